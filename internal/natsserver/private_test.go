@@ -34,14 +34,14 @@ func TestLinknamesHaveTheServersSignatures(t *testing.T) {
 	}
 
 	checked := 0
-	for _, f := range append(functionsIn(t, "*.go"), functionsIn(t, "../../mq/broker/mqtt*.go")...) {
+	for _, f := range append(functionsIn(t, "*.go"), functionsIn(t, "../../mq/broker/internal/legacymqtt/*.go")...) {
 		if f.Body == nil {
 			directive := strings.Fields(f.Doc.List[len(f.Doc.List)-1].Text)
 			require.Equal(t, theirs[directive[2]], signatureOf(f), f.Name.Name)
 			checked++
 		}
 	}
-	require.GreaterOrEqual(t, checked, 3)
+	require.GreaterOrEqual(t, checked, 4)
 }
 
 func TestConsumerWaitIsTheServers(t *testing.T) {

@@ -55,11 +55,11 @@ func (m *Record) countObjects(r state.Reader, system string, changes []Object) e
 
 		if old, ok := r.Get(Objects, key); ok {
 			m.Objects--
-			m.ObjectBytes -= uint64(len(key)+len(old))
+			m.ObjectBytes -= uint64(len(key) + len(old))
 		}
 		if !o.Deleted {
 			m.Objects++
-			m.ObjectBytes += uint64(len(key)+len(o.Data))
+			m.ObjectBytes += uint64(len(key) + len(o.Data))
 		}
 	}
 

@@ -47,8 +47,7 @@ func protectBacklogs(streamDir string, limits server.StreamConsumerLimits) error
 
 		// A deletion that a crash has interrupted leaves the same files, so the start goes on if a placeholder can last.
 		if limits.InactiveThreshold > 0 {
-			return fmt.Errorf("%w with its messages: %s is missing; restore the file, or delete its directory to give them up",
-				ErrConsumerAtRisk, consumer.path())
+			return fmt.Errorf("%w with its messages: %s is missing; restore the file", ErrConsumerAtRisk, consumer.path())
 		}
 		if err := addPlaceholder(streamDir, consumer); err != nil {
 			return fmt.Errorf("%w: %w; make the directory writable, or free disk space", ErrConsumerAtRisk, err)
@@ -108,7 +107,7 @@ func checkConsumerState(path string) error {
 		return fmt.Errorf("%w; make the file readable", err)
 	}
 	if len(state) > 0 && !isLoadableState(state) {
-		return fmt.Errorf("%s is damaged; delete it, and the consumer starts again as its deliver policy says", path)
+		return fmt.Errorf("%s is damaged; restore it, or delete it if the consumer's deliver policy is all, which repeats messages", path)
 	}
 	return nil
 }

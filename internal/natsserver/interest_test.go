@@ -91,6 +91,11 @@ func TestBacklogOutlivesTheMetadataOfItsConsumer(t *testing.T) {
 
 		_, err := Repair(store, "ORDERS", func(string, []byte) error { return nil })
 		require.ErrorIs(t, err, ErrConsumerAtRisk)
+		require.ErrorContains(t, err, "otherwise delete the consumer's directory")
+
+		require.NoError(t, streamMeta(dir).update(map[string]any{"num_replicas": 3}))
+		_, err = Repair(store, "ORDERS", func(string, []byte) error { return nil })
+		require.ErrorContains(t, err, "otherwise replace this node")
 	})
 
 	t.Run("an empty directory is no consumer", func(t *testing.T) {

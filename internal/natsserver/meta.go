@@ -140,8 +140,8 @@ func repairConsumer(m metaFiles, retention server.RetentionPolicy) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w; make the file readable and writable, or free disk space", ErrConsumerAtRisk, err)
 	case isDamaged && retention == server.InterestPolicy:
-		return fmt.Errorf("%w with its messages: %s does not match its checksum; check the file and save it again, "+
-			"or delete its directory to give them up", ErrConsumerAtRisk, m.path())
+		return fmt.Errorf("%w with its messages: %s does not match its checksum; check the file and save it again",
+			ErrConsumerAtRisk, m.path())
 	}
 	return nil
 }

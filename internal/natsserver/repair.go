@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash"
 	"os"
 	"path/filepath"
@@ -39,6 +40,10 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = errors.Join(err, protectBacklogs(dir, config.ConsumerLimits))
 	}
 
+	if errors.Is(err, ErrConsumerAtRisk) {
+		err = fmt.Errorf("%w; %s", err, lastResort(&config))
+	}
+
 	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(indexPath(dir))
 	changed := modTime(filepath.Join(dir, "msgs")).Add(-time.Second) // by the removal of a file, but not by the index itself
@@ -53,6 +58,15 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = errors.Join(err, r.salvage(keep))
 	}
 	return r.hasLive && changed.After(indexed), err
+}
+
+// lastResort says how to start a node whose consumer cannot be repaired. A replica that started without the consumer
+// would delete messages that the other replicas keep.
+func lastResort(config *server.StreamConfig) string {
+	if config.Replicas > 1 {
+		return "otherwise replace this node, since the stream has other replicas, and do not delete the consumer's directory"
+	}
+	return "otherwise delete the consumer's directory, which gives up its messages"
 }
 
 // StoredConfig returns the configuration in the files of a stream, or none if it is unreadable.

@@ -74,7 +74,8 @@ func WithPlaceholder(store string) []string {
 }
 
 const placeholderRemedy = "The description of the consumer " + natsserver.PlaceholderConsumer + " names the lost one. " +
-	"Create that again if you need it, and then delete the placeholder. A cluster does both within a minute; if not, restart the node"
+	"Create that again if you need it, raising max_consumers if necessary, and only then delete the placeholder. " +
+	"A cluster does both within a minute; if not, restart the node"
 
 // DamageRule reports what was wrong with this node's files when its server started.
 func DamageRule(running embedded.Locator, node, folder string) console.Rule {

@@ -11,7 +11,7 @@
 package clusterversion
 
 // Latest is the newest version that this binary supports.
-const Latest = 4
+const Latest = 5
 
 // Version 2, of release 51e4335d.
 const (
@@ -101,4 +101,17 @@ const (
 	InstanceOwners      = 4 // the clients of discovery have owners, and the secrets of health checks are encrypted
 	PipelineAccept      = 4 // the option accept of a pipeline
 	RunUsers            = 4 // a worker records its owner, and a start the revision at which it was authorized
+)
+
+// Version 5, which is not released yet.
+const (
+	// The platform.
+	LimitShares = 5 // at a limit that an applier checks, a small holder is still served; see package share
+
+	// Messaging.
+	RetainedLimit     = 5 // MQTT's retained messages have a total limit
+	VirtualHostLimits = 5 // a virtual host has limits for bytes, queues and connections
+
+	// The other services.
+	KeyHistoryShares = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
 )

@@ -131,6 +131,12 @@ func (c *catalog) findInstance(area, lower, id string) (api.Instance, bool) {
 	return in.Instance, true
 }
 
+// hasInstance reports whether either store has an instance, even a hidden one. name.Service is in lower case.
+func (c *catalog) hasInstance(name table.Name, d *table.Directory) bool {
+	_, _, isEphemeral := c.registry.Liveness(name.Area, name.Service, name.ID)
+	return isEphemeral || d.Instance(name.Area, name.Service, name.ID) != nil
+}
+
 func (c *catalog) countInstances(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
 	_, list := c.collectInstances(n, lower, area, d)
 	counts := healthCounts{instances: len(list)}

@@ -1,15 +1,19 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"nekoq/internal/leader"
+	"nekoq/internal/share"
 	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
@@ -31,8 +35,11 @@ type checkScheduler struct {
 	runner      *check.Runner
 	clock       clock.Clock
 
-	slots chan struct{} // has an element for each busy worker
-	wg    sync.WaitGroup
+	topArea     func(area string) string
+	maxWorkers  int64
+	workers     share.Counter // the running checks, by top area
+	workerFreed leader.Signal
+	wg          sync.WaitGroup
 
 	// Only the goroutine of run uses these fields.
 	tasks map[checkKey]*checkTask
@@ -43,9 +50,10 @@ type checkKey struct{ area, service, id, check string }
 
 // checkTask is one check of one instance.
 type checkTask struct {
-	key  checkKey
-	spec checkSpec // replaced by plan; each run gets a copy
-	next time.Time
+	key     checkKey
+	spec    checkSpec // replaced by plan; each run gets a copy
+	topArea string    // updated by plan
+	next    time.Time
 
 	// running prevents overlapping runs. The current run owns the fields below.
 	running       atomic.Bool
@@ -84,35 +92,78 @@ func (c *checkScheduler) run(ctx context.Context) {
 	}
 }
 
+// checkFunc runs a check once.
+type checkFunc func(context.Context, *checkTask, *checkSpec)
+
 // runUntilTick starts the checks that are due as workers become free. It returns at the next tick.
-func (c *checkScheduler) runUntilTick(
-	ctx context.Context, now time.Time, tick <-chan time.Time, run func(context.Context, *checkTask, *checkSpec),
-) {
+func (c *checkScheduler) runUntilTick(ctx context.Context, now time.Time, tick <-chan time.Time, run checkFunc) {
+	due := map[string][]*checkTask{} // by top area
 	for _, t := range c.tasks {
-		if t.next.After(now) || t.running.Load() {
-			continue
+		if !t.next.After(now) && !t.running.Load() {
+			due[t.topArea] = append(due[t.topArea], t)
 		}
+	}
+
+	c.startInTurns(ctx, now, due, run)
+	for len(due) > 0 {
 		select {
-		case c.slots <- struct{}{}:
+		case <-c.workerFreed:
+			c.startInTurns(ctx, now, due, run)
 		case <-tick:
 			return
 		case <-ctx.Done():
 			return
 		}
-
-		// Jitter of ±5% spreads the checks over time.
-		spec := t.spec
-		interval := time.Duration(spec.check.Interval)
-		t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))
-		t.running.Store(true)
-		c.wg.Go(func() {
-			defer func() { <-c.slots }()
-			defer t.running.Store(false)
-			run(ctx, t, &spec)
-		})
 	}
-
 	wake.Wait(ctx, tick)
+}
+
+// startInTurns starts as many checks as the workers allow, and removes them from due. The areas take turns, and
+// those with the fewest running checks go first, so that the hanging checks of one do not delay the others.
+func (c *checkScheduler) startInTurns(ctx context.Context, now time.Time, due map[string][]*checkTask, run checkFunc) {
+	turns := make([]share.Holder, 0, len(due))
+	for area := range due {
+		turns = append(turns, share.Holder{Name: area, Amount: c.workers.Held(area)})
+	}
+	slices.SortFunc(turns, func(a, b share.Holder) int { return cmp.Compare(a.Amount, b.Amount) })
+
+	for len(turns) > 0 {
+		turn := turns[0]
+		turns = turns[1:]
+		if !c.workers.Acquire(c.maxWorkers, turn.Name, 1) {
+			continue
+		}
+
+		tasks := due[turn.Name]
+		c.start(ctx, now, tasks[0], run)
+		if len(tasks) == 1 {
+			delete(due, turn.Name)
+			continue
+		}
+		due[turn.Name] = tasks[1:]
+		turns = append(turns, turn)
+	}
+}
+
+// start runs a check on a worker that the caller has acquired.
+func (c *checkScheduler) start(ctx context.Context, now time.Time, t *checkTask, run checkFunc) {
+	spec, area := t.spec, t.topArea
+
+	// Jitter of ±5% spreads the checks over time.
+	interval := time.Duration(spec.check.Interval)
+	t.next = now.Add(interval - interval/20 + rand.N(interval/10+1))
+
+	t.running.Store(true)
+	c.wg.Go(func() {
+		run(ctx, t, &spec)
+		t.running.Store(false)
+		c.workers.Release(area, 1)
+		c.workerFreed.Notify()
+	})
+}
+
+func (c *checkScheduler) usage(context.Context) share.Usage {
+	return c.workers.Usage(share.Limit{Max: c.maxWorkers, Holders: share.Area})
 }
 
 // checkPlan caches which of a service's checks this node runs. It is valid until the service or
@@ -206,6 +257,7 @@ func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckR
 		c.tasks[key] = t
 	}
 	t.spec = *spec
+	t.topArea = c.topArea(key.area)
 }
 
 // runCheck runs a check once and stores the debounced result. It deregisters an ephemeral instance whose

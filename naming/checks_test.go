@@ -17,6 +17,7 @@ func TestThePlanFollowsTheNodesShareOfChecks(t *testing.T) {
 	c := &checkScheduler{
 		clusterView: func() registry.ClusterView { return cluster },
 		catalog:     newTestCatalog(t),
+		topArea:     func(area string) string { return area },
 		ttls:        &ttlTimers{byCheck: map[checkKey]*ttlTimer{}},
 		tasks:       map[checkKey]*checkTask{},
 	}

@@ -18,14 +18,14 @@ type Config struct {
 	EditsKept         time.Duration `koanf:"edits_kept" live:"true" doc:"How long an operator override that matches no instance is kept."`
 
 	NotifyInterval time.Duration `koanf:"notify_interval" live:"true" doc:"Minimum interval between notifications to the watchers of a service. It grows to one second while changes continue."`
-	MaxInstances   int           `koanf:"max_instances" live:"true" doc:"Maximum number of instances for which this node accepts registrations; beyond it, the response is 507."`
+	MaxInstances   int           `koanf:"max_instances" live:"true" doc:"Maximum number of ephemeral and persistent instances. Beyond it, a new instance gets 507, unless its top area has less than a sixteenth of the limit."`
 	MaxMetadata    int           `koanf:"max_metadata_bytes" live:"true" doc:"Maximum total size of an instance's metadata keys and values, in bytes."`
-	MaxWatchers    int           `koanf:"max_watchers" live:"true" doc:"Maximum number of open discovery streams and long polls on this node; beyond it, the response is 429."`
+	MaxWatchers    int           `koanf:"max_watchers" live:"true" doc:"Maximum number of open discovery streams and long polls on this node. Beyond it, the response is 429, unless the user has less than a sixteenth of the limit."`
 	AnswerBytes    int64         `koanf:"answer_cache_bytes" live:"true" doc:"Size of the cache of encoded discovery responses, in bytes. Rarely used responses are evicted first."`
 	ChangesKept    int           `koanf:"changes_kept" doc:"Number of registry changes kept for other nodes. A node that is further behind copies the whole registry."`
 	History        int           `koanf:"history" doc:"Number of instance status changes that this node keeps in its history, across all services."`
 
-	CheckWorkers int  `koanf:"check_workers" doc:"Maximum number of concurrent health checks on this node. 0 disables this node's share of the checks; other nodes do not take it over."`
+	CheckWorkers int  `koanf:"check_workers" doc:"Maximum number of concurrent health checks on this node. A top area with less than a sixteenth of them may exceed it. 0 disables this node's share of the checks; other nodes do not take it over."`
 	SelfRegister bool `koanf:"register_nodes" doc:"Register each node of a cluster as an instance of the service nekoq, with a named port for each listener."`
 }
 

@@ -96,11 +96,12 @@ const maxNotices = 20
 
 // Rules returns the console rules that detect discovery problems.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{
+	rules := []console.Rule{
 		{Code: "service_down", Judge: s.serviceDownNotices},
 		{Code: "service_protected", Judge: s.protectionNotices},
 		{Code: "naming_not_ready", Judge: s.notReadyNotices},
 	}
+	return append(rules, s.limitRules()...)
 }
 
 // consulNodes holds the external nodes of the Consul API, as instances that are always disabled.

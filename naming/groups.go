@@ -48,12 +48,14 @@ func (s *Service) ChangeGroup(ctx context.Context, c *GroupChange) error {
 		p.Deregister = append(p.Deregister, table.Name{Area: cmp.Or(x.Area, rootArea), Service: x.Service, ID: x.ID})
 	}
 
+	change := instanceChange{deregister: p.Deregister}
 	n := normalizer{s: s, cfg: s.cfg.Load(), caller: callerIP(ctx, "")}
 	for i := range c.Register {
 		x, err := n.normalize("", &c.Register[i])
 		if err != nil {
 			return err
 		}
+		change.register = append(change.register, x)
 		p.Register = append(p.Register, table.RegisterOne{Area: x.Area, Instance: storedInstance(x.Service, x.Spec)})
 	}
 	if len(p.Register) > 0 {
@@ -62,6 +64,12 @@ func (s *Service) ChangeGroup(ctx context.Context, c *GroupChange) error {
 		}
 	}
 
-	_, err := submit[table.Changed](ctx, s, table.KindChangeGroup, p)
+	release, err := s.instanceLimit.admit(change)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	_, err = submit[table.Changed](ctx, s, table.KindChangeGroup, p)
 	return err
 }

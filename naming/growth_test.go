@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/table"
 	"nekoq/services/clock"
@@ -32,7 +33,7 @@ func startService(t *testing.T) *Service {
 	require.NoError(t, err)
 	guard := outgoing.New(outgoing.DefaultConfig())
 	guard.Connect = loopback.For(t).Dial
-	s, err := New(Deps{NodeID: "a", Replica: r, Events: hub, Folder: t.TempDir(), Outgoing: guard}, DefaultConfig())
+	s, err := New(Deps{NodeID: "a", Replica: r, Events: hub, Folder: t.TempDir(), Outgoing: guard, Levels: levelsByName}, DefaultConfig())
 	require.NoError(t, err)
 
 	r.Start()
@@ -124,7 +125,7 @@ func TestAGroupHasOnlyItsMembers(t *testing.T) {
 
 func TestAWorkerRunsSeveralChecksInOneTick(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := &checkScheduler{tasks: map[checkKey]*checkTask{}, slots: make(chan struct{}, 2)}
+		c := &checkScheduler{tasks: map[checkKey]*checkTask{}, maxWorkers: 2, workerFreed: leader.NewSignal()}
 		for i := range 100 {
 			c.tasks[checkKey{id: fmt.Sprint(i)}] = &checkTask{}
 		}

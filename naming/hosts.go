@@ -91,8 +91,8 @@ func checkHostOptions(host hostName, in *api.InstanceSpec, times api.Times) erro
 var withheldToken = registry.Version{Clock: 1, Run: 1}.String()
 
 // registerForHost registers the instances of a host, and fills in their tokens. An agent repeats the
-// registrations of all its apps in one request, so a forbidden app is left out, and fails the request
-// only if no other remains.
+// registrations of all its apps in one request, so an app that is forbidden or over the limit is left out,
+// and fails the request only if no other remains.
 func (s *Service) registerForHost(
 	ctx context.Context, host hostName, times api.Times, list []registry.Registration, out *api.Registered,
 ) error {
@@ -106,17 +106,31 @@ func (s *Service) registerForHost(
 	}
 
 	rejections := make([]error, len(list))
-	for i, x := range list {
-		instance := &out.Instances[i]
-		instance.Token = withheldToken
-		if rejections[i] = s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)); rejections[i] == nil {
-			instance.Token = s.registry.Register(instance.Client, list[i:i+1])[0].String()
-		}
+	for i := range list {
+		out.Instances[i].Token = withheldToken
+		rejections[i] = s.registerApp(ctx, list[i], &out.Instances[i])
 	}
 	if slices.Contains(rejections, nil) {
 		return nil
 	}
 	return rejections[0]
+}
+
+// registerApp registers one instance of the calling host, and sets its token in out.
+func (s *Service) registerApp(ctx context.Context, x registry.Registration, out *api.RegisteredInstance) error {
+	if err := s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)); err != nil {
+		return err
+	}
+
+	list := []registry.Registration{x}
+	release, err := s.admitInstances(ctx, list)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	out.Token = s.registry.Register(out.Client, list)[0].String()
+	return nil
 }
 
 // deregisterForbidden deregisters a client's instances of the services that the calling host may no longer join.

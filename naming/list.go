@@ -266,6 +266,7 @@ func (l *serviceList) cachedCounts(n *registry.Name, lower, area string, d *tabl
 // listWatcher is the stream source of WatchList.
 type listWatcher struct {
 	s     *Service
+	user  string
 	area  string
 	index uint64
 	open  bool
@@ -276,11 +277,12 @@ func (s *Service) WatchList(ctx context.Context, req *api.WatchListRequest) (ope
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.acquireWatchSlot(); err != nil {
+	user := auth.FromContext(ctx).Name
+	if err := s.acquireWatchSlot(ctx, user); err != nil {
 		return nil, err
 	}
 	s.list.notifier.watchers.Add(1)
-	return &listWatcher{s: s, area: req.Area, index: req.Index, open: true}, nil
+	return &listWatcher{s: s, user: user, area: req.Area, index: req.Index, open: true}, nil
 }
 
 // Next blocks until the list's index differs from the reader's.
@@ -308,6 +310,6 @@ func (w *listWatcher) Close() {
 	if w.open {
 		w.open = false
 		w.s.list.notifier.watchers.Add(-1)
-		w.s.watchers.Add(-1)
+		w.s.watchers.Release(w.user, 1)
 	}
 }

@@ -14,7 +14,7 @@ func (s *Service) registerMetrics(reg prometheus.Registerer) {
 	reg.MustRegister(
 		gauge("instances", "Ephemeral instances known to this node.", func() float64 { return float64(s.registry.Counts().Instances) }),
 		gauge("clients", "Clients whose heartbeats keep instances alive.", func() float64 { return float64(s.registry.Counts().Clients) }),
-		gauge("watchers", "Open discovery streams and long polls on this node.", func() float64 { return float64(s.watchers.Load()) }),
+		gauge("watchers", "Open discovery streams and long polls on this node.", func() float64 { return float64(s.watchers.Used()) }),
 		gauge("answer_bytes", "Bytes of cached discovery responses.", func() float64 { return float64(s.cache.bytes.Load()) }),
 		gauge("ready", "1 while this node serves discovery queries.", func() float64 {
 			if s.Ready(s.ctx) != nil {

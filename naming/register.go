@@ -30,12 +30,6 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 			return nil, err
 		}
 	}
-	if count := s.registry.Counts().Instances; count+len(req.Instances) > cfg.MaxInstances {
-		return nil, errTooMany(errs.Exhausted, "instances", "naming.max_instances", cfg.MaxInstances)
-	}
-	if err := memory.CheckHeap(); err != nil {
-		return nil, err
-	}
 
 	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
 	list := make([]registry.Registration, len(req.Instances))
@@ -65,6 +59,9 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	if req.New && persistent == 0 {
 		return nil, errs.Invalid("new", true, "new only with persistent instances, because nodes register the others without coordination")
 	}
+	if err := s.checkHeap(ctx, client, list); err != nil {
+		return nil, err
+	}
 
 	resp := &api.Registered{
 		Instances: make([]api.RegisteredInstance, len(list)),
@@ -80,28 +77,55 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		return resp, s.registerForHost(ctx, host, req.Times, list, resp)
 	}
 
-	switch persistent {
-	case 0:
-		if err := s.rejectShadowed(list); err != nil {
-			return nil, err
-		}
-		s.forceNewVersionsIfPartitioned(list)
-		for i := range list {
-			s.dropStaleResults(ctx, &list[i])
-		}
-		for i, v := range s.registry.Register(s.registryClient(client, list), list) {
-			resp.Instances[i].Token = v.String()
-			s.startTTLs(&list[i], req.KeptChecks)
-		}
-		if s.leaving.Load() { // checked last, so that HandOver sees whatever is confirmed
-			return nil, errs.New(errs.ShuttingDown, "node %s was removed from the cluster; use another node", s.deps.NodeID)
-		}
-		return resp, nil
-	case len(list):
+	if persistent != 0 && persistent != len(list) {
+		return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)),
+			"either all or none of the instances in a request to be persistent")
+	}
+	release, err := s.admitInstances(ctx, list)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
+	if persistent != 0 {
 		return resp, s.registerPersistent(ctx, list, req.New, resp)
 	}
-	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)),
-		"either all or none of the instances in a request to be persistent")
+	if err := s.registerEphemeral(ctx, client, list, req.KeptChecks, resp); err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+// checkHeap rejects registrations while memory is short, except the node's own and those that change nothing.
+func (s *Service) checkHeap(ctx context.Context, client string, list []registry.Registration) error {
+	err := memory.CheckHeap()
+	if err == nil || s.isSelf(ctx, list) || s.registry.HasUnchanged(s.registryClient(client, list), list) {
+		return nil
+	}
+	return err
+}
+
+// registerEphemeral stores instances in the registry, and sets their tokens in out.
+func (s *Service) registerEphemeral(
+	ctx context.Context, client string, list []registry.Registration, keptChecks []string, out *api.Registered,
+) error {
+	if err := s.rejectShadowed(list); err != nil {
+		return err
+	}
+
+	s.forceNewVersionsIfPartitioned(list)
+	for i := range list {
+		s.dropStaleResults(ctx, &list[i])
+	}
+	for i, v := range s.registry.Register(s.registryClient(client, list), list) {
+		out.Instances[i].Token = v.String()
+		s.startTTLs(&list[i], keptChecks)
+	}
+
+	if s.leaving.Load() { // checked last, so that HandOver sees whatever is confirmed
+		return errs.New(errs.ShuttingDown, "node %s was removed from the cluster; use another node", s.deps.NodeID)
+	}
+	return nil
 }
 
 // dropStaleResults deletes the results of the checks that a registration adds or removes, so that a

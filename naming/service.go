@@ -23,6 +23,7 @@ import (
 
 	"nekoq/internal/clustertime"
 	"nekoq/internal/leader"
+	"nekoq/internal/share"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/mesh"
@@ -31,7 +32,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/replica"
@@ -97,8 +97,10 @@ type Service struct {
 	checks  *checkScheduler
 	saver   *instanceSaver
 
+	instanceLimit *instanceLimit
+
 	changes     atomic.Uint64 // counts the changes that queries can see
-	watchers    atomic.Int64
+	watchers    share.Counter // open watches, by user
 	notifyQueue notifyQueue
 	subscribers subscribers
 
@@ -192,6 +194,7 @@ func (s *Service) initStores() {
 	}
 
 	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: s.deps.Replica}
+	s.instanceLimit = &instanceLimit{catalog: s.catalog, config: s.cfg.Load, topArea: s.topArea, reserved: map[string]int64{}}
 }
 
 // initQueries creates the parts that serve reads from the catalog.
@@ -230,7 +233,9 @@ func (s *Service) initChecks() {
 		ttls:        s.ttls,
 		runner:      check.New(s.deps.Outgoing),
 		clock:       s.clock,
-		slots:       make(chan struct{}, s.cfg.Load().CheckWorkers),
+		topArea:     s.topArea,
+		maxWorkers:  int64(s.cfg.Load().CheckWorkers),
+		workerFreed: leader.NewSignal(),
 		tasks:       map[checkKey]*checkTask{},
 	}
 }
@@ -375,9 +380,4 @@ func (s *Service) clusterView() registry.ClusterView {
 	o.Removed = s.deps.WasRemoved
 	o.IsPersistent = func(area, lower, id string) bool { return s.catalog.directory().Instance(area, lower, id) != nil }
 	return o
-}
-
-// errTooMany returns the error for a request that would exceed a configured limit.
-func errTooMany(code errs.Code, what, setting string, limit int) error {
-	return errs.New(code, "too many %s: the limit is %s = %d", what, setting, limit).With(errs.Detail{Field: setting, Limit: itoa(limit)})
 }

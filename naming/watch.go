@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -15,6 +16,7 @@ import (
 type watcher struct {
 	s           *Service
 	name        *registry.Name
+	user        string
 	filter      api.Filter
 	index       uint64 // the index of the reader's last response
 	unsubscribe func()
@@ -31,20 +33,20 @@ func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (operation.S
 	if _, err := compileFilter(&req.Filter); err != nil {
 		return nil, err
 	}
-	if err := s.acquireWatchSlot(); err != nil {
+	user := auth.FromContext(ctx).Name
+	if err := s.acquireWatchSlot(ctx, user); err != nil {
 		return nil, err
 	}
 
-	w := &watcher{s: s, name: s.registry.Hold(strings.ToLower(req.Service)), filter: req.Filter, index: req.Index}
+	w := &watcher{s: s, user: user, name: s.registry.Hold(strings.ToLower(req.Service)), filter: req.Filter, index: req.Index}
 	cacheOf(w.name).notifier.watchers.Add(1)
 	w.unsubscribe = s.subscribers.addWatch(ctx, s, &req.QueryRequest)
 	return w, nil
 }
 
-func (s *Service) acquireWatchSlot() error {
-	if n := s.watchers.Add(1); n > int64(s.cfg.Load().MaxWatchers) {
-		s.watchers.Add(-1)
-		return errTooMany(errs.TooManyRequests, "service watches", "naming.max_watchers", s.cfg.Load().MaxWatchers)
+func (s *Service) acquireWatchSlot(ctx context.Context, user string) error {
+	if !s.watchers.Acquire(int64(s.cfg.Load().MaxWatchers), user, 1) {
+		return errTooMany(errs.TooManyRequests, "service watches", "naming.max_watchers", s.watcherUsage(ctx), "close some")
 	}
 	return nil
 }
@@ -92,6 +94,6 @@ func (w *watcher) Close() {
 	w.unsubscribe()
 	cacheOf(w.name).notifier.watchers.Add(-1)
 	w.s.registry.Release(w.name)
-	w.s.watchers.Add(-1)
+	w.s.watchers.Release(w.user, 1)
 	w.name = nil
 }

@@ -104,6 +104,8 @@ func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 	if err != nil || w.deps.InProcess {
 		return d, err
 	}
+
+	w.catalog.add(running{attentionRules: d.Rules(w.cfg.Node.ID)})
 	return d, d.Start(ctx)
 }
 
@@ -145,7 +147,13 @@ func (w namingWiring) consulMembers() []consul.Member {
 }
 
 func (w namingWiring) startPush(context.Context) (runningListener, error) {
-	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth, Admit: w.admitListener}, w.cfg.Push)
+	d, err := push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth, Admit: w.admitListener}, w.cfg.Push)
+	if err != nil {
+		return nil, err
+	}
+
+	w.catalog.add(running{attentionRules: d.Rules(w.cfg.Node.ID)})
+	return d, nil
 }
 
 // dnsDiscovery sends the DNS listener's lookups through the gate, which checks limits and permissions.

@@ -19,7 +19,7 @@ type Config struct {
 	MaxUDPBytes    int           `koanf:"max_udp_bytes" doc:"Maximum size of a DNS response over UDP, for clients that accept that size. A longer response is truncated so that the client retries over TCP. Use 1232 if large packets get lost."`
 	Forward        []string      `koanf:"forward" doc:"Upstream DNS servers (host:port) for all other names, tried in order. If empty, such queries get REFUSED."`
 	ForwardTimeout time.Duration `koanf:"forward_timeout" doc:"Timeout for each upstream DNS server."`
-	MaxForwards    int           `koanf:"max_forwards" doc:"Maximum number of concurrent forwarded DNS queries. Further queries get SERVFAIL."`
+	MaxForwards    int           `koanf:"max_forwards" doc:"Maximum number of concurrent forwarded DNS queries. Further queries get SERVFAIL, unless their client's IP address has less than a sixteenth of the limit."`
 	KeptBytes      int           `koanf:"kept_bytes" doc:"Size of the DNS response cache, in bytes. A response is cached until its service changes."`
 }
 

@@ -157,12 +157,15 @@ func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	defer buffers.Put(buf)
 
 	ctx := s.ctx
+	if s.responder.upstream.isEnabled() {
+		ctx = withClient(ctx, w.RemoteAddr())
+	}
 	if s.responder.authEnabled() {
 		ctx = auth.NewContext(ctx, auth.Principal{Name: auth.Anonymous, Door: "dns", Addr: w.RemoteAddr().String()})
 	}
 	out, handled := s.responder.appendResponse(ctx, (*buf)[:0], req, tcp)
 	if !handled {
-		out = s.responder.upstream.appendResponse(s.ctx, out, req, tcp)
+		out = s.responder.upstream.appendResponse(ctx, out, req, tcp)
 	} else if s.servesNothing() { // the response may come from the cache
 		out = appendError(out[:0], req, dns.RcodeServerFailure, s.deps.Admit())
 	}

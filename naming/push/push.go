@@ -17,16 +17,18 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/share"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/console"
 	"nekoq/services/errs"
 )
 
 // Config is the section [naming.push].
 type Config struct {
 	Listen         string        `koanf:"listen" doc:"Address (host:port) on which applications subscribe to services over UDP. Empty disables it."`
-	MaxSubscribers int           `koanf:"max_subscribers" doc:"Maximum number of UDP subscriptions; further requests are ignored."`
+	MaxSubscribers int           `koanf:"max_subscribers" doc:"Maximum number of UDP subscriptions. Beyond it, a new one gets an error, unless its IP address has less than a sixteenth of the limit."`
 	KeptFor        time.Duration `koanf:"kept_for" doc:"How long a UDP subscription lasts after its last refresh."`
 	Interval       time.Duration `koanf:"interval" doc:"Minimum interval between two lists sent to one UDP subscriber, and the delay before an unacknowledged list is resent."`
 }
@@ -69,8 +71,9 @@ type Door struct {
 	conn *net.UDPConn
 	key  [32]byte // HMAC key for tokens
 
-	mu   sync.Mutex
-	subs map[subscriberKey]*subscriber
+	mu        sync.Mutex
+	subs      map[subscriberKey]*subscriber
+	byAddress share.Counter // counts subs; subscribers are anonymous
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -131,6 +134,21 @@ func (x *Door) Stop(context.Context) error {
 	return err
 }
 
+const limitSetting = "naming.push.max_subscribers"
+
+// Rules returns the console's warning for the limit of subscriptions on this node.
+func (x *Door) Rules(node string) []console.Rule {
+	limit := console.SharedLimit{
+		Name: limitSetting, Items: "UDP subscriptions", Node: node, Usage: x.usage, Link: console.Link("services", ""),
+		Remedy: "Stop the program that subscribes too often, or raise " + limitSetting,
+	}
+	return []console.Rule{limit.Rule()}
+}
+
+func (x *Door) usage(context.Context) share.Usage {
+	return x.byAddress.Usage(share.Limit{Max: int64(x.cfg.MaxSubscribers), Holders: "address"})
+}
+
 func (x *Door) readLoop() {
 	b := make([]byte, 4096)
 	for {
@@ -173,7 +191,8 @@ func (x *Door) handleRequest(from netip.AddrPort, b []byte) {
 			x.send(from, message{Error: errs.From(err).Message})
 			return
 		}
-		if len(x.subs) >= x.cfg.MaxSubscribers {
+		if !x.byAddress.Acquire(int64(x.cfg.MaxSubscribers), from.Addr().String(), 1) {
+			x.send(from, message{Error: "too many subscriptions: " + x.usage(x.ctx).String() + "; end some, or raise " + limitSetting})
 			return
 		}
 		sub = &subscriber{}
@@ -217,6 +236,7 @@ func (x *Door) dueDeliveries(now time.Time) (out []delivery) {
 	for key, sub := range x.subs {
 		if now.After(sub.expires) || x.authorize(key.from, request{Service: key.service, Area: key.area}) != nil {
 			delete(x.subs, key)
+			x.byAddress.Release(key.from.Addr().String(), 1)
 			continue
 		}
 		if now.Sub(sub.lastSent) < x.cfg.Interval {

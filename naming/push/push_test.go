@@ -169,3 +169,24 @@ func TestMaintenanceRenewsSubscriptionsAndAcceptsNoNewOne(t *testing.T) {
 	require.Len(t, d.subs, 1)
 	require.EqualValues(t, 7, d.subs[subscriberKey{from: from, service: "web"}].ackedIndex)
 }
+
+func TestTheLimitLeavesRoomForOtherAddresses(t *testing.T) {
+	f := &finder{}
+	f.list.Store(instances(7, 1))
+	d, err := Start(Deps{Service: f}, Config{Listen: "127.0.0.1:0", MaxSubscribers: 2, KeptFor: time.Hour, Interval: time.Minute})
+	require.NoError(t, err)
+	require.NoError(t, d.Stop(t.Context())) // the test drives it, and no datagram leaves
+	subscribe := func(address string) {
+		from := netip.MustParseAddrPort(address)
+		b, _ := json.Marshal(request{Service: "web", Token: d.token(from)})
+		d.handleRequest(from, b)
+	}
+
+	for _, address := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "127.0.0.2:1"} {
+		subscribe(address)
+	}
+	require.Equal(t, "address 127.0.0.1 has 2, address 127.0.0.2 has 1", d.usage(t.Context()).ListLargest())
+
+	d.dueDeliveries(time.Now().Add(2 * time.Hour))
+	require.Zero(t, d.byAddress.Used())
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/naming"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
@@ -16,6 +17,7 @@ type changeSet struct {
 	r       *request
 	needs   []auth.Demand
 	changes []func() error
+	removes bool // it deregisters an instance, whose place a new one may take
 }
 
 func (s *Door) newChangeSet(r *request) *changeSet { return &changeSet{s: s, r: r} }
@@ -33,7 +35,11 @@ func (cs *changeSet) put(d *draft) {
 
 	cs.needs = append(cs.needs, api.Register.Needs(req)...)
 	cs.changes = append(cs.changes, func() error {
-		_, err := cs.s.calls.register(cs.r.Context(), req)
+		ctx := cs.r.Context()
+		if cs.removes {
+			ctx = naming.Replacing(ctx)
+		}
+		_, err := cs.s.calls.register(ctx, req)
 		return err
 	})
 }
@@ -56,6 +62,7 @@ func (cs *changeSet) deregister(id, exceptService string) {
 		if strings.EqualFold(ref.Service, exceptService) {
 			continue
 		}
+		cs.removes = true
 		req := &api.DeregisterRequest{Service: ref.Service, Area: ref.Area, ID: ref.ID}
 		cs.needs = append(cs.needs, api.Deregister.Needs(req)...)
 		cs.changes = append(cs.changes, func() error {

@@ -90,10 +90,15 @@ func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive bool) {
 	if isAlive && !wasAlive {
 		s.live++
 		r.counts.Instances++
+		r.byArea[s.area]++
 	}
 	if wasAlive && !isAlive {
 		s.live--
 		r.counts.Instances--
+		r.byArea[s.area]--
+		if r.byArea[s.area] == 0 {
+			delete(r.byArea, s.area)
+		}
 	}
 }
 

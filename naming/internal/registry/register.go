@@ -19,6 +19,14 @@ type Registration struct {
 	ForceNewVersion bool
 }
 
+// sessionKey returns the key of the session to which a client's registration belongs.
+func (x *Registration) sessionKey(client string) string {
+	if x.Owner == "" {
+		return client
+	}
+	return ClientKey(cmp.Or(client, OwnClient(x.Area, x.Service, x.Spec.ID)), x.Owner)
+}
+
 // Register stores a client's instances and returns their versions. If client is empty, each instance is
 // its own client (see OwnClient). An unchanged instance keeps its version.
 func (r *Registry) Register(client string, list []Registration) []Version {
@@ -39,9 +47,7 @@ func (r *Registry) Register(client string, list []Registration) []Version {
 }
 
 func (r *Registry) register(client string, x *Registration, enc *encoded) Version {
-	if x.Owner != "" {
-		client = ClientKey(cmp.Or(client, OwnClient(x.Area, x.Service, x.Spec.ID)), x.Owner)
-	}
+	client = x.sessionKey(client)
 	s := r.getOrCreateSet(x.Area, x.Service)
 	i, found := s.seek(x.Spec.ID, kindInstance)
 	alive := found && !s.entries[i].dead
@@ -62,6 +68,20 @@ func (r *Registry) register(client string, x *Registration, enc *encoded) Versio
 	}
 	r.put(s, i, found, e, source{})
 	return r.version(&e)
+}
+
+// HasUnchanged reports whether all registrations repeat what the client has registered.
+func (r *Registry) HasUnchanged(client string, list []Registration) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for n := range list {
+		x := &list[n]
+		s, i := r.seekAlive(x.Area, lower(x.Service), x.Spec.ID)
+		if s == nil || !r.isUnchanged(&s.entries[i], x.sessionKey(client), x) {
+			return false
+		}
+	}
+	return true
 }
 
 // isUnchanged reports whether e has the same client and contents as the registration x.

@@ -69,8 +69,9 @@ type Registry struct {
 	changeLog    changeLog
 	history      history
 	counts       Counts
-	sweeps       int           // counts sweeps, and so selects the sets for sweepSets
-	unsavedSum   atomic.Uint64 // of the key hashes; see UnsavedSum
+	byArea       map[string]int // Counts.Instances, by area
+	sweeps       int            // counts sweeps, and so selects the sets for sweepSets
+	unsavedSum   atomic.Uint64  // of the key hashes; see UnsavedSum
 	savedChanges atomic.Uint64
 	sweptAt      uint32  // in tenths of a second since start
 	now          instant // set by lock
@@ -137,7 +138,7 @@ const self = 0
 
 // New returns an empty registry.
 func New(o Options) *Registry {
-	r := &Registry{opts: o, start: o.Now(), names: map[string]*Name{}, sets: make([]*set, 1)}
+	r := &Registry{opts: o, start: o.Now(), names: map[string]*Name{}, byArea: map[string]int{}, sets: make([]*set, 1)}
 	r.nodes.intern(o.Node)
 	r.runs.intern(o.Run)
 	r.lost, r.removed = make([]bool, 1), make([]bool, 1)
@@ -161,6 +162,13 @@ func (r *Registry) Counts() Counts {
 	c := r.counts
 	c.Clients, c.Changes = r.sessions.used, r.changeLog.next
 	return c
+}
+
+// InstancesByArea returns the number of live instances in each area that has any.
+func (r *Registry) InstancesByArea() map[string]int {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return maps.Clone(r.byArea)
 }
 
 // Epoch returns a counter that increases when the query results of all services may have changed.

@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+	"maps"
 	"strings"
 
 	"github.com/tidwall/btree"
@@ -20,6 +21,7 @@ type Directory struct {
 	instances *btree.Map[string, *Instance]
 
 	rows     *btree.Map[string, *Rows]     // by service
+	byArea   *btree.Map[string, int]       // the number of instances
 	bySuffix *btree.Map[string, *Instance] // the instances with "@" in their ID, by suffixKey, service and ID
 }
 
@@ -55,6 +57,12 @@ func (d *Directory) Edit(area, lower, id string) *Edit {
 
 // HasEdits reports whether any override exists.
 func (d *Directory) HasEdits() bool { return d.edits.Len() > 0 }
+
+// InstanceCount returns the number of persistent instances.
+func (d *Directory) InstanceCount() int { return d.instances.Len() }
+
+// InstancesByArea returns the number of persistent instances in each area that has any.
+func (d *Directory) InstancesByArea() map[string]int { return maps.Collect(d.byArea.Scan) }
 
 // Instances calls f for each persistent instance of a service in an area, in ID order.
 func (d *Directory) Instances(area, lower string, f func(x *Instance)) {
@@ -117,7 +125,7 @@ type index struct{ d Directory }
 func newIndex() *index {
 	return &index{Directory{
 		services: btree.NewMap[string, *Service](0), edits: btree.NewMap[string, *Edit](0), instances: btree.NewMap[string, *Instance](0),
-		rows: btree.NewMap[string, *Rows](0), bySuffix: btree.NewMap[string, *Instance](0),
+		rows: btree.NewMap[string, *Rows](0), byArea: btree.NewMap[string, int](0), bySuffix: btree.NewMap[string, *Instance](0),
 	}}
 }
 
@@ -140,7 +148,13 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	case Edits:
 		rows.Edits += updateRow(x.d.edits, name, value)
 	case Instances:
-		rows.Instances += updateRow(x.d.instances, name, value)
+		added := updateRow(x.d.instances, name, value)
+		rows.Instances += added
+
+		inArea, _ := x.d.byArea.Get(area)
+		inArea += added
+		setOrDelete(x.d.byArea, area, inArea, inArea > 0)
+
 		if strings.Contains(id, "@") {
 			instance, exists := x.d.instances.Get(name)
 			setOrDelete(x.d.bySuffix, suffixKey(area, id)+rest, instance, exists)
@@ -177,5 +191,5 @@ func (x *index) Save() func() {
 
 // Freeze returns a copy-on-write snapshot, as a *Directory.
 func (x *index) Freeze() any {
-	return &Directory{x.d.services.Copy(), x.d.edits.Copy(), x.d.instances.Copy(), x.d.rows.Copy(), x.d.bySuffix.Copy()}
+	return &Directory{x.d.services.Copy(), x.d.edits.Copy(), x.d.instances.Copy(), x.d.rows.Copy(), x.d.byArea.Copy(), x.d.bySuffix.Copy()}
 }

@@ -4,7 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"nekoq/internal/share"
+	"nekoq/numgen/idgen"
+	"nekoq/numgen/internal/table"
 	"nekoq/services/console"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // clockBehindWarnSeconds is how far the clock must be behind the latest ID's timestamp to raise a warning.
@@ -12,7 +17,43 @@ const clockBehindWarnSeconds = 5
 
 // Rules returns the service's checks for the console's list of problems that need attention.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "clock_behind_ids", Judge: s.checkClock}}
+	generators := console.SharedLimit{
+		Name: "numgen.max_generators", Items: "ID generators", Link: "/portal/ids",
+		Remedy: "Stop the program that uses ever new names and delete its generators, or raise numgen.max_generators",
+		Usage: s.usageOf(func(v *state.View) (share.Usage, error) {
+			return table.GeneratorUsage(v, int64(s.cfg.Load().MaxGenerators))
+		}),
+	}
+	return []console.Rule{
+		{Code: "clock_behind_ids", Judge: s.checkClock},
+		generators.Rule(),
+		s.workerRule(idgen.DefaultSnowflake().WorkerBits),
+		s.workerRule(idgen.WideWorkerBits),
+	}
+}
+
+// workerRule returns the warning for the worker numbers of the layouts with width worker bits.
+func (s *Service) workerRule(width uint) console.Rule {
+	from, to := idgen.WorkerRange(width)
+	return console.SharedLimit{
+		Name: fmt.Sprintf("worker numbers %d to %d", from, to-1), Items: "leased worker numbers", Link: "/portal/ids",
+		Remedy: "Stop the program that leases too many; its leases end after numgen.worker_ttl",
+		Usage:  s.usageOf(func(v *state.View) (share.Usage, error) { return table.WorkerUsage(v, from, to) }),
+	}.Rule()
+}
+
+// usageOf applies measure to this node's state. A state that cannot be read gives no warning.
+func (s *Service) usageOf(measure func(*state.View) (share.Usage, error)) func(context.Context) share.Usage {
+	return func(ctx context.Context) (usage share.Usage) {
+		err := replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) (err error) {
+			usage, err = measure(v)
+			return err
+		})
+		if err != nil {
+			return share.Usage{}
+		}
+		return usage
+	}
 }
 
 func (s *Service) checkClock(context.Context) []console.Notice {

@@ -13,7 +13,7 @@ import (
 type Config struct {
 	DefaultKind      string        `koanf:"default_kind" live:"true" doc:"Kind of a generator that is created without one or on first use: id128, snowflake, uuidv7, ulid, segment or sequence."`
 	AutoCreate       bool          `koanf:"auto_create" live:"true" doc:"Create a generator on first use of its name. If false, an unknown name returns not_found."`
-	MaxGenerators    int           `koanf:"max_generators" live:"true" doc:"Maximum number of generators."`
+	MaxGenerators    int           `koanf:"max_generators" live:"true" doc:"Maximum number of generators. A user who has created less than a sixteenth of it may exceed it."`
 	MaxBatch         int           `koanf:"max_batch" live:"true" doc:"Maximum number of IDs in one request."`
 	WorkerReserve    time.Duration `koanf:"worker_reserve" doc:"How far ahead of the clock a worker's durable high-water time is kept. ID generation continues for about this long without a leader; after a crash, ID times may run ahead by up to this much."`
 	WorkerTTL        time.Duration `koanf:"worker_ttl" doc:"Time without an extension after which a worker number can be reassigned to another holder."`

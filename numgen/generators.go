@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/numgen/api"
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
@@ -34,13 +35,13 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if err != nil {
 		return nil, false, err
 	}
-	if err := s.checkGeneratorLimit(ctx, req.Name); err != nil {
+
+	create := &table.Create{Name: req.Name, Kind: req.Kind, Description: req.Description, Options: table.Options(opts)}
+	if err := s.limitCreate(ctx, create); err != nil {
 		return nil, false, err
 	}
 
-	stored, res, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindCreate, &table.Create{
-		Name: req.Name, Kind: req.Kind, Description: req.Description, Options: table.Options(opts),
-	})
+	stored, res, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindCreate, create)
 	if err != nil {
 		return nil, false, err
 	}
@@ -55,23 +56,25 @@ func toAPIGenerator(g table.Generator) api.Generator {
 	}
 }
 
-// checkGeneratorLimit rejects a new name once max_generators is reached. It runs before the command is
-// proposed, because an applier must not depend on a node's settings.
-func (s *Service) checkGeneratorLimit(ctx context.Context, name string) error {
+// limitCreate rejects a new name at max_generators, so that a refused loop costs no log entries. Once the cluster
+// supports it, the command also gets its creator and the limit, because an applier cannot read a node's settings.
+func (s *Service) limitCreate(ctx context.Context, create *table.Create) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
 	}
 	defer v.Release()
-	count, err := table.Count(v)
-	if err != nil || count < uint64(s.cfg.Load().MaxGenerators) {
+
+	limit := int64(s.cfg.Load().MaxGenerators)
+	if v.ClusterVersion() >= clusterversion.LimitShares {
+		create.Creator = cmp.Or(auth.FromContext(ctx).Name, auth.Anonymous)
+		create.MaxGenerators = limit
+	}
+
+	if _, exists, err := table.Get(v, create.Name); exists || err != nil {
 		return err
 	}
-	if _, ok, err := table.Get(v, name); ok || err != nil {
-		return err
-	}
-	return errs.New(errs.Exhausted, "too many generators: %d exist, and numgen.max_generators = %d", count, s.cfg.Load().MaxGenerators).
-		With(errs.Detail{Field: "numgen.max_generators", Limit: strconv.Itoa(s.cfg.Load().MaxGenerators)})
+	return table.CheckGeneratorLimit(v, create.Creator, limit)
 }
 
 const maxDescription = 256

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
 	"nekoq/services/errs"
@@ -18,6 +19,7 @@ type Generator struct {
 	Options                          Options
 	CreatedRevision, UpdatedRevision uint64 // store revisions
 	Created                          int64  // Unix nanoseconds
+	Creator                          string // the user whose share it counts for; "" if not recorded
 }
 
 // Fields defines the binary encoding.
@@ -30,6 +32,9 @@ func (g *Generator) Fields(c *record.Codec) {
 	c.Uint(&g.CreatedRevision)
 	c.Uint(&g.UpdatedRevision)
 	c.Int(&g.Created)
+	if c.More(g.Creator != "") {
+		c.String(&g.Creator)
+	}
 }
 
 // underlyingKind returns the kind that supplies the generator's numbers.
@@ -68,6 +73,10 @@ func (o *Options) Fields(c *record.Codec) {
 type Create struct {
 	Name, Kind, Description string
 	Options                 Options
+
+	// MaxGenerators applies only with a Creator. Concurrent requests could otherwise exceed it together.
+	Creator       string
+	MaxGenerators int64
 }
 
 // Fields defines the binary encoding.
@@ -76,6 +85,10 @@ func (p *Create) Fields(c *record.Codec) {
 	c.String(&p.Kind)
 	c.String(&p.Description)
 	p.Options.Fields(c)
+	if c.Since(clusterversion.LimitShares, p.Creator != "") {
+		c.String(&p.Creator)
+		c.Int(&p.MaxGenerators)
+	}
 }
 
 // Update changes the settings of a generator that cannot cause duplicate IDs. Nil fields are left unchanged.
@@ -164,6 +177,11 @@ func applyCreate(tx *state.Tx, p Create) ([]byte, error) {
 		return record.Encode(&old), nil
 	}
 
+	if p.Creator != "" {
+		if err := CheckGeneratorLimit(tx, p.Creator, p.MaxGenerators); err != nil {
+			return nil, err
+		}
+	}
 	e, err := readElementCounts(tx)
 	if err != nil {
 		return nil, err
@@ -174,9 +192,10 @@ func applyCreate(tx *state.Tx, p Create) ([]byte, error) {
 
 	g := Generator{
 		Name: p.Name, Kind: p.Kind, Description: p.Description, Element: uint32(e.last + 1), Options: p.Options,
-		CreatedRevision: tx.Next(), UpdatedRevision: tx.Next(), Created: tx.Time(),
+		CreatedRevision: tx.Next(), UpdatedRevision: tx.Next(), Created: tx.Time(), Creator: p.Creator,
 	}
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last + 1, count: e.count + 1}))
+	countCreated(tx, g.Creator, 1)
 	if k := g.underlyingKind(); k == idgen.Segment || k == idgen.Sequence {
 		start := uint64(max(g.Options.Start, 1))
 		counter{start: start, next: start}.put(tx, g.Element)
@@ -283,6 +302,7 @@ func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 	statetable.DeleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
 	statetable.DeleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
+	countCreated(tx, g.Creator, -1)
 	emit(tx, g, true /* deleted */)
 	return record.Encode(&g), nil
 }

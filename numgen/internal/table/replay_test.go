@@ -108,5 +108,9 @@ func TestFormats(t *testing.T) {
 		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 20, Nonce: 8})},
 		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 30, Nonce: 9})},
 		{Kind: KindAllocate, Payload: (&Allocation{Element: 1002, N: 3, Period: 20_000, PeriodStart: ms / 1000, AtMS: ms + 5}).Encode()},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.LimitShares).Payload},
+		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "carts", Kind: "ulid", Creator: "ann", MaxGenerators: 1})},
+		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "items", Kind: "ulid", Creator: "ann", MaxGenerators: 1}), Refused: true},
+		{Kind: KindDelete, Payload: record.Encode(&Delete{Name: "carts"})},
 	})
 }

@@ -27,6 +27,7 @@ const (
 	SegmentHolders state.TableID = 0x45 // element, holder → segmentHolder
 	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord
 	Periods        state.TableID = 0x47 // element, reset period that the counter has left → its next number
+	Creators       state.TableID = 0x48 // user → number of generators that it has created
 )
 
 // The commands, with their payloads and results.
@@ -62,6 +63,7 @@ func Register(reg *state.Registry) {
 	reg.Table(SegmentHolders, "numgen_segment_holders")
 	reg.Table(Meta, "numgen_meta")
 	reg.Table(Periods, "numgen_periods")
+	reg.Table(Creators, "numgen_creators")
 
 	reg.Handle(KindCreate, "numgen_create", 1, statetable.Decoded(applyCreate))
 	reg.Handle(KindUpdate, "numgen_update", 1, statetable.Decoded(applyUpdate))
@@ -72,6 +74,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindLeaseSegment, "numgen_lease_segment", 1, statetable.Decoded(applyLeaseSegment))
 	reg.Handle(KindReturnSegment, "numgen_return_segment", 1, statetable.Decoded(applyReturnSegment))
 	reg.Handle(KindAllocate, "numgen_allocate", 1, applyAllocate)
+	state.Payload[Create](reg, KindCreate)
 
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.Unaudited("allocating IDs and leasing worker numbers is routine traffic",

@@ -184,8 +184,11 @@ func findFreeWorker(tx *state.Tx, from, to int, now int64, exclude []uint16) (be
 }
 
 func errWorkersExhausted(from, to int) error {
-	return errs.New(errs.Exhausted, "all worker numbers from %d to %d are in use", from, to-1).
-		With(errs.Detail{Field: "worker", Limit: itoa(from) + " to " + itoa(to-1), Help: "GET /v1/numgen/workers lists their holders"})
+	return errs.New(errs.Exhausted, "all worker numbers from %d to %d are in use", from, to-1).With(workerRangeDetail(from, to))
+}
+
+func workerRangeDetail(from, to int) errs.Detail {
+	return errs.Detail{Field: "worker", Limit: itoa(from) + " to " + itoa(to-1), Help: "GET /v1/numgen/workers lists their holders"}
 }
 
 func checkRange(from, to int, reserve int64) error {
@@ -254,12 +257,9 @@ func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 	if len(owned) > 0 {
 		chosen = owned[0]
 	} else {
-		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, nil)
+		p, err := workerClaim{holder: r.Holder, isClient: r.Ephemeral, from: r.Min, to: r.Max, now: r.NowMS}.find(tx)
 		if err != nil {
 			return nil, err
-		}
-		if !ok {
-			return nil, errWorkersExhausted(r.Min, r.Max)
 		}
 		chosen = p
 	}
@@ -359,6 +359,15 @@ func errLeasedByNode(number int) error {
 	return errs.New(errs.Forbidden, "worker %d is leased by a node; a client cannot extend or release it", number)
 }
 
+// wantedCount returns how many numbers the holder may have afterwards. A client gets one more at a time, because
+// the search and the share see only the rows that are written.
+func (p *ExtendWorker) wantedCount(tx *state.Tx) int {
+	if p.Ephemeral && tx.AtLeastVersion(clusterversion.LimitShares) {
+		return min(p.Count, len(p.Numbers)+1)
+	}
+	return p.Count
+}
+
 func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
 		return nil, err
@@ -392,12 +401,15 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	var added []workerEntry
 	numbers := slices.Clone(r.Numbers)
 	floor := int64(0)
-	for len(numbers) < r.Count {
-		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, numbers)
+	for len(numbers) < r.wantedCount(tx) {
+		p, err := workerClaim{holder: r.Holder, isClient: r.Ephemeral, from: r.Min, to: r.Max, now: r.NowMS, exclude: numbers}.find(tx)
+		if errs.Has(err, errs.Exhausted) {
+			break // the holder goes on with the numbers that it has
+		}
 		if err != nil {
 			return nil, err
 		}
-		if !ok || max(p.row.High, restored.high) > r.NowMS {
+		if max(p.row.High, restored.high) > r.NowMS {
 			break // this number would make the holder's timestamps jump ahead
 		}
 		added = append(added, p)

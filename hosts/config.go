@@ -13,7 +13,7 @@ type Config struct {
 	MetricsInterval   time.Duration `koanf:"metrics_interval" doc:"Time between the metrics samples of an agent."`
 	OutputBytes       int64         `koanf:"output_bytes" doc:"Maximum size of the command output that this node stores. The oldest is deleted first."`
 
-	MaxPackageTotalBytes int64         `koanf:"max_package_total_bytes" doc:"Maximum size of all packages together. Every node stores all of them."`
+	MaxPackageTotalBytes int64         `koanf:"max_package_total_bytes" doc:"Maximum size of all packages together. Every node stores all of them. A top area with less than a sixteenth of it may exceed it by an eighth."`
 	PackageGrace         time.Duration `koanf:"package_grace" doc:"How long an unfinished upload, and a package that no release uses, is kept after it was last uploaded."`
 }
 

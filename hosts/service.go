@@ -129,6 +129,7 @@ func (s *Service) Rules() []console.Rule {
 	return slices.Concat(
 		s.inventory.Rules(),
 		s.apps.Rules(),
+		s.limitRules(),
 	)
 }
 

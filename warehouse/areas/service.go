@@ -57,6 +57,12 @@ func CanMove(kind command.Kind) bool { return kind == table.KindUpdate }
 // Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 
+// Levels returns an area followed by its ancestors, or nil if it does not exist. Appliers may call it.
+func (r *Registered) Levels(s state.Reader, area string) []string {
+	levels, _ := table.Levels(s, area) // a damaged tree fails every other use of the area
+	return levels
+}
+
 // Exists reports whether an area exists.
 func Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 

@@ -363,7 +363,7 @@ func TestApplyRejects(t *testing.T) {
 	requireCode(t, errs.NotFound, err)
 
 	for n := range api.MaxApps {
-		f.propose(table.KindAppApply, &table.ApplyApp{Area: "dev", Name: strconv.Itoa(n)})
+		f.propose(table.KindAppApply, &table.ApplyApp{Area: "prod", Name: strconv.Itoa(n)})
 	}
 	_, err = f.try(version("1"))
 	requireCode(t, errs.QuotaExceeded, err)

@@ -86,8 +86,20 @@ func (s *Service) findDue(ctx context.Context, elected time.Time) (*dueWork, err
 
 		held := time.Duration(now.UnixNano() - state.RetentionTime(view, now.UnixNano()))
 		oldest, err := table.OldestFinished(view)
-		if oldest != nil && (table.Load(view) > api.MaxResults || isDue(time.Unix(0, oldest.Finished).Add(api.KeepCommands+held))) {
+		if err != nil || oldest == nil {
+			return err
+		}
+		if isDue(time.Unix(0, oldest.Finished).Add(api.KeepCommands + held)) {
 			due.prune = oldest.ID
+			return nil
+		}
+
+		if table.Load(view) <= api.MaxResults {
+			return nil
+		}
+		evicted, err := table.NextToEvict(view)
+		if evicted != nil {
+			due.prune = evicted.ID
 		}
 		return err
 	})

@@ -80,7 +80,7 @@ func (s *Service) begin(ctx context.Context, q *api.PackagePart, offset int64) (
 	var row table.Package
 	err = s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		if row, err = table.GetPackageRow(view, q.AppRef.String(), q.Hash); errs.Has(err, errs.NotFound) {
-			return table.CheckPackageQuota(view, pkg, s.opts.MaxTotalBytes)
+			return table.CheckPackageQuota(view, s.Areas().Levels, s.putCommand(q))
 		}
 		return err
 	})
@@ -109,8 +109,11 @@ func (s *Service) begin(ctx context.Context, q *api.PackagePart, offset int64) (
 }
 
 func (s *Service) putRow(ctx context.Context, q *api.PackagePart) error {
-	put := &table.PutPackage{Hash: q.Hash, App: q.AppRef.String(), Size: q.Size, MaxTotalBytes: s.opts.MaxTotalBytes}
-	return s.Submit(ctx, table.KindPutPackage, put)
+	return s.Submit(ctx, table.KindPutPackage, s.putCommand(q))
+}
+
+func (s *Service) putCommand(q *api.PackagePart) *table.PutPackage {
+	return &table.PutPackage{Hash: q.Hash, App: q.AppRef.String(), Size: q.Size, MaxTotalBytes: s.opts.MaxTotalBytes}
 }
 
 // receive appends what is new in a part, and returns how many bytes have arrived. With the last one the

@@ -188,8 +188,8 @@ func appToApply(tx *state.Tx, p *ApplyApp, areas Areas) (*App, error) {
 		return app, err
 	}
 
-	if statetable.Count(tx, Apps, nil, nil) >= api.MaxApps {
-		return nil, errs.New(errs.QuotaExceeded, "name: the cluster has the maximum of %d apps; delete one first", api.MaxApps).
+	if apps := TallyApps(tx, levelsIn(tx, areas)); !apps.allows(tx, p.Area, 1) {
+		return nil, errs.New(errs.QuotaExceeded, "name: too many apps: %s, which is the maximum; delete one first", apps.Usage()).
 			With(errs.Detail{Field: "name", Value: p.Name, Limit: strconv.Itoa(api.MaxApps) + " apps"})
 	}
 	return &App{Key: key, Incarnation: tx.Next()}, nil

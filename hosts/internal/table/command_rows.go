@@ -21,7 +21,7 @@ const (
 	Outcomes    state.TableID = 0x186 // ID, ordinal → host, in the order in which results became final
 	Open        state.TableID = 0x187 // hostKey(host, ID) → Deadline, for running and waiting results
 	CommandKeys state.TableID = 0x188 // Spec.DedupeKey → ID
-	CommandLoad state.TableID = 0x189 // loadKey → sum of Command.Weight
+	CommandLoad state.TableID = 0x189 // loadKey or userLoadKey → sum of Command.Weight
 
 	// TopicResults has an event for each final result. The key is CommandKey.
 	TopicResults = watch.Topic(Results)
@@ -87,6 +87,7 @@ type Command struct {
 	Weight            int    // for retention, in results; large inputs and nested results count as several
 	Cancelled         string // why it was cancelled, if hosts were running then
 	Rewound           int64  // replaces a Created that lay in the future, as the start of its expiry
+	User              string // whose share Weight counts for; "" if not recorded
 }
 
 // Fields is the stored form.
@@ -100,11 +101,14 @@ func (m *Command) Fields(c *record.Codec) {
 	}
 	record.Map(c, &m.Outcomes, record.Int[int])
 	c.String(&m.NextHost)
-	if c.More(m.Cancelled != "" || m.Rewound != 0) {
+	if c.More(m.Cancelled != "" || m.Rewound != 0 || m.User != "") {
 		c.String(&m.Cancelled)
 	}
-	if c.More(m.Rewound != 0) {
+	if c.More(m.Rewound != 0 || m.User != "") {
 		c.Int(&m.Rewound)
+	}
+	if c.More(m.User != "") {
+		c.String(&m.User)
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
+	"nekoq/services/auth"
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -110,14 +110,15 @@ func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	} else if earlier != nil {
 		return record.Encode(earlier), nil
 	}
-	if load := Load(tx); load > 2*api.MaxResults {
-		return nil, errs.New(errs.QuotaExceeded,
-			"%d results of unfinished commands are stored, and the maximum is %d; wait for them or cancel some", load, 2*api.MaxResults)
-	}
 
 	spec := record.Encode(&p.Spec)
+	user, weight := chargedUser(tx, &p.Spec), len(p.Hosts)+len(spec)/bytesPerWeight
+	if err := checkLoad(tx, user, weight); err != nil {
+		return nil, err
+	}
+
 	e := execution{tx: tx, spec: &p.Spec, Command: &Command{
-		ID: tx.Next(), Name: p.Spec.Message.Name(), Created: tx.Time(), Total: len(p.Hosts), Queued: len(p.Hosts),
+		ID: tx.Next(), Name: p.Spec.Message.Name(), Created: tx.Time(), Total: len(p.Hosts), Queued: len(p.Hosts), User: user,
 	}}
 	tx.Put(Specs, CommandKey(e.ID), spec)
 	if p.Spec.DedupeKey != "" {
@@ -126,10 +127,18 @@ func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	for _, host := range p.Hosts {
 		e.put(&Result{Host: host, Outcome: Outcome{State: api.Queued}})
 	}
-	e.addWeight(len(p.Hosts) + len(spec)/bytesPerWeight)
+	e.addWeight(weight)
 
 	noteDispatch(tx, e.Command, &p)
 	return e.advance()
+}
+
+// chargedUser returns the value of Command.User. The command of a job counts for the job's owner.
+func chargedUser(tx *state.Tx, spec *Spec) string {
+	if !tx.AtLeastVersion(clusterversion.LimitShares) {
+		return ""
+	}
+	return cmp.Or(spec.Owner.User, spec.Actor, auth.Anonymous)
 }
 
 // noteDispatch audits the command with its arguments, and each host that it goes to.
@@ -291,23 +300,14 @@ func endUnfinished(tx *state.Tx, r *state.Restoration) error {
 	return nil
 }
 
-var loadKey = []byte("load")
-
-// Load returns the weight of all stored commands.
-func Load(r state.Reader) int {
-	stored, _ := r.Get(CommandLoad, loadKey)
-	n, _ := strconv.Atoi(string(stored))
-	return n
-}
-
-func addLoad(tx *state.Tx, n int) {
-	tx.Put(CommandLoad, loadKey, []byte(strconv.Itoa(Load(tx)+n)))
-}
-
-// OldestFinished returns the finished command that retention removes next, or nil.
+// OldestFinished returns the finished command that expires next, or nil.
 func OldestFinished(r state.Reader) (oldest *Command, err error) {
+	return oldestFinishedExcept(r, nil)
+}
+
+func oldestFinishedExcept(r state.Reader, spared map[string]bool) (oldest *Command, err error) {
 	err = statetable.Scan(r, Commands, nil, nil, func(_ []byte, c Command) bool {
-		if c.Finished != 0 {
+		if c.Finished != 0 && !spared[c.User] {
 			oldest = &c
 		}
 		return oldest == nil
@@ -328,6 +328,6 @@ func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 	if e.spec.DedupeKey != "" {
 		tx.Delete(CommandKeys, []byte(e.spec.DedupeKey))
 	}
-	addLoad(tx, -e.Weight)
+	addLoad(tx, e.User, -e.Weight)
 	return nil, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,14 @@ type everyArea struct{}
 
 func (everyArea) Exists(state.Reader, string) bool                       { return true }
 func (everyArea) AddUser(string, func(r state.Reader, area string) bool) {}
+
+// Levels puts "shop.eu" below "shop".
+func (everyArea) Levels(_ state.Reader, area string) []string {
+	if parent, _, isNested := strings.Cut(area, "."); isNested {
+		return []string{area, parent, api.DefaultArea}
+	}
+	return []string{area, api.DefaultArea}
+}
 
 func registerWithEveryArea(reg *state.Registry) { Register(reg, everyArea{}) }
 

@@ -46,7 +46,7 @@ func (e *execution) expired() bool { return e.tx.Time() >= e.expires() }
 func (e *execution) addWeight(n int) {
 	if n > 0 {
 		e.Weight += n
-		addLoad(e.tx, n)
+		addLoad(e.tx, e.User, n)
 	}
 }
 

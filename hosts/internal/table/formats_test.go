@@ -23,7 +23,17 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, packageSamples()...)
 	samples = append(samples, ownerSamples(revision()-4)...) // four of the samples before make none
 	samples = append(samples, protocolSamples(revision()-5)...)
+	samples = append(samples, shareSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
+}
+
+// shareSamples raise the cluster version, after which a command counts for its user.
+func shareSamples() []formats.Command {
+	upgrade := state.SetClusterVersion(clusterversion.LimitShares)
+	return []formats.Command{
+		{Kind: upgrade.Kind, Payload: upgrade.Payload},
+		sampleOf(KindDispatch, &Dispatch{Spec: Spec{BatchSize: 1, Actor: "ann"}, Hosts: []HostRef{{Name: "gone", Area: "prod"}}}),
+	}
 }
 
 func sampleOf(kind command.Kind, payload record.Fields) formats.Command {

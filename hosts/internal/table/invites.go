@@ -98,25 +98,17 @@ func applyInviteCreate(tx *state.Tx, invite Invite, areas Areas) ([]byte, error)
 		return nil, err
 	}
 
-	var valid int
-	var invalid []string
-	err := ScanInvites(tx, func(i *Invite) {
-		if i.IsValid(tx.Time()) {
-			valid++
-		} else {
-			invalid = append(invalid, i.ID)
-		}
-	})
+	valid, invalid, err := TallyInvites(tx, levelsIn(tx, areas), tx.Time())
 	if err != nil {
 		return nil, err
 	}
-	if valid >= api.MaxInvites {
+	if !valid.allows(tx, invite.Area, 1) {
 		return nil, errs.New(errs.QuotaExceeded,
-			"%d enrolment tokens are valid, which is the maximum; revoke some, or use one token for many hosts", valid)
+			"too many valid enrolment tokens: %s, which is the maximum; revoke some, or use one token for many hosts", valid.Usage())
 	}
 
 	// Invalid tokens stay until room is needed, so that an agent learns why its token fails.
-	if valid+len(invalid) >= api.MaxInvites {
+	if int(valid.used)+len(invalid) >= api.MaxInvites {
 		for _, id := range invalid {
 			tx.Delete(Invites, []byte(id))
 		}
@@ -184,8 +176,8 @@ func applyEnrol(tx *state.Tx, p Enrolment, areas Areas) ([]byte, error) {
 		return nil, err
 	}
 
-	if count := tx.Index(indexHosts).(*hostIndex).names.Len(); count >= api.MaxHosts {
-		return nil, errs.New(errs.QuotaExceeded, "the cluster has %d hosts, which is the maximum; remove some, or attach a child cluster", count)
+	if err := checkHostLimit(tx, invite.Area, areas); err != nil {
+		return nil, err
 	}
 
 	if p.Cluster {

@@ -80,9 +80,12 @@ type CollectPackages struct{ Before time.Time }
 // Fields is the stored form.
 func (p *CollectPackages) Fields(c *record.Codec) { c.Time(&p.Before) }
 
-func registerPackages(reg *state.Registry) {
+func registerPackages(reg *state.Registry, areas Areas) {
 	reg.Table(Packages, "packages")
-	reg.Handle(KindPutPackage, "package_put", clusterversion.Hosts, statetable.WithCommand(applyPutPackage))
+	put := func(tx *state.Tx, cmd *command.Command, p PutPackage) ([]byte, error) {
+		return applyPutPackage(tx, cmd, p, areas)
+	}
+	reg.Handle(KindPutPackage, "package_put", clusterversion.Hosts, statetable.WithCommand(put))
 	reg.Handle(KindDeletePackage, "package_delete", clusterversion.Hosts, statetable.Decoded(applyDeletePackage))
 	reg.Handle(KindCollectPackages, "package_collect", clusterversion.Hosts, statetable.Decoded(applyCollectPackages))
 	reg.Audited(KindPutPackage, KindDeletePackage, KindCollectPackages)
@@ -110,47 +113,53 @@ func ScanPackages(r state.Reader, from string, fn func(*Package) bool) error {
 }
 
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
-func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) error {
+func CheckPackageQuota(r state.Reader, levels Levels, add *PutPackage) error {
 	// An upload asks before it writes files, which is long before its command is checked.
 	if r.ClusterVersion() < clusterversion.Hosts {
 		return state.ErrVersionTooOld("packages", clusterversion.Hosts, r.ClusterVersion())
 	}
 
-	rows := 0
-	others := int64(0)
-	last := ""
-	err := ScanPackages(r, "", func(p *Package) bool {
-		if p.Hash != last && p.Hash != add.Hash {
-			others += p.Size
-		}
-		rows++
-		last = p.Hash
-		return true
-	})
-
-	switch {
-	case err != nil:
+	rows, bytes, err := TallyPackages(r, levels, add.MaxTotalBytes)
+	if err != nil {
 		return err
-	case rows >= MaxPackages:
-		return errs.New(errs.QuotaExceeded, "the cluster has the maximum of %d packages; delete unused packages or apps", MaxPackages)
-	case others+add.Size > maxTotalBytes:
+	}
+	storedSize, err := fileSize(r, add.Hash)
+	if err != nil {
+		return err
+	}
+
+	area, added := areaOfApp(add.App), add.Size-storedSize
+	if !rows.allows(r, area, 1) {
+		return errs.New(errs.QuotaExceeded, "too many packages: %s, which is the maximum; delete unused packages or apps", rows.Usage())
+	}
+	if added > add.MaxTotalBytes || !bytes.allows(r, area, added) {
 		return errs.New(errs.QuotaExceeded,
-			"a package of %d bytes does not fit: packages use %d of %d bytes; delete unused packages or apps, or raise hosts.max_package_total_bytes",
-			add.Size, others, maxTotalBytes).
+			"a package of %d bytes does not fit: %s; delete unused packages or apps, or raise hosts.max_package_total_bytes",
+			add.Size, bytes.Usage()).
 			With(errs.Detail{
 				Field: "size",
 				Value: strconv.FormatInt(add.Size, 10),
-				Limit: strconv.FormatInt(maxTotalBytes, 10) + " bytes for all packages",
+				Limit: strconv.FormatInt(add.MaxTotalBytes, 10) + " bytes for all packages",
 			})
 	}
 	return nil
 }
 
-func applyPutPackage(tx *state.Tx, cmd *command.Command, p PutPackage) ([]byte, error) {
+// fileSize returns the size of the file with a hash, or 0 if no app has it.
+func fileSize(r state.Reader, hash string) (size int64, err error) {
+	start, end := ownedRange(hash)
+	err = statetable.Scan(r, Packages, start, end, func(_ []byte, p Package) bool {
+		size = p.Size
+		return false
+	})
+	return size, err
+}
+
+func applyPutPackage(tx *state.Tx, cmd *command.Command, p PutPackage, areas Areas) ([]byte, error) {
 	row := Package{Hash: p.Hash, App: p.App, Size: p.Size, Actor: cmd.Actor, Uploaded: time.Unix(0, tx.Time())}
 	key := pairKey(p.Hash, p.App)
 	if _, exists := tx.Get(Packages, key); !exists {
-		if err := CheckPackageQuota(tx, row.File(), p.MaxTotalBytes); err != nil {
+		if err := CheckPackageQuota(tx, levelsIn(tx, areas), &p); err != nil {
 			return nil, err
 		}
 	}

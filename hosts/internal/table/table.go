@@ -26,7 +26,7 @@ func Register(reg *state.Registry, areas Areas) {
 	registerHosts(reg, areas)
 	registerInvites(reg, areas)
 	registerCommands(reg)
-	registerPackages(reg)
+	registerPackages(reg, areas)
 	registerApps(reg, areas)
 	registerUplink(reg)
 	reg.AddIndex(indexHosts, []state.TableID{Hosts, AppPins, AppInstances, AppReleases}, func() state.Index { return &hostIndex{} })

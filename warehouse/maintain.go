@@ -137,7 +137,7 @@ func (s *Service) Quotas(ctx context.Context, stale bool) ([]api.QuotaUse, error
 	err = table.Quotas(v.View, func(q table.Quota) bool {
 		out = append(out, api.QuotaUse{
 			Quota: api.Quota{Prefix: string(q.Prefix), MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate},
-			Bytes: q.Bytes, Keys: q.Keys, Watches: uint64(s.prefixWatches.count(q.Prefix)),
+			Bytes: q.Bytes, Keys: q.Keys, HistoryBytes: q.HistoryBytes, Watches: uint64(s.prefixWatches.count(q.Prefix)),
 		})
 		return true
 	})

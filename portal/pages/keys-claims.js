@@ -75,6 +75,7 @@ export function Quotas() {
 		[t`Prefix`, (q) => html`<span class="mono">${q.prefix || t`all keys`}</span>`],
 		[t`Keys`, (q) => shareOf(q.keys, q.max_keys), 'num'],
 		[t`Size`, (q) => shareOf(q.bytes, q.max_bytes, bytes), 'num'],
+		[t`History`, (q) => bytes(q.history_bytes), 'num'],
 		[t`Watches on this node`, (q) => shareOf(q.watches, q.max_watches), 'num'],
 		[t`Maximum writes per second`, (q) => q.write_rate ? num(q.write_rate) : '–', 'num'],
 	];

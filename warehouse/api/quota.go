@@ -17,6 +17,8 @@ type QuotaUse struct {
 	Bytes   uint64 `json:"bytes" doc:"Size of the keys and their current values, in bytes."`
 	Keys    uint64 `json:"keys" doc:"Number of keys with the prefix."`
 	Watches uint64 `json:"watches" doc:"Number of watches open on this node."`
+
+	HistoryBytes uint64 `json:"history_bytes" doc:"Size of the history that the keys have written since the quota was set, in bytes. It counts towards the store's size limit, not towards max_bytes, and compaction frees it."`
 }
 
 // QuotaList holds all quotas, sorted by prefix.

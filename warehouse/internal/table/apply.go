@@ -74,6 +74,9 @@ type writer struct {
 	quotas     []Quota  // pending state of the affected quotas
 	idleLeases []uint64 // leases that lost a key and may need closing
 
+	lastKey    []byte // the argument of the last loadQuotas
+	lastQuotas []int  // its result
+
 	changes []Change // backs many events with one allocation
 }
 
@@ -100,7 +103,7 @@ func (w *writer) updateUsage(key []byte, keys, size int64) {
 	w.updateQuotas(key, keys, size)
 }
 
-// finish writes the meta row and the quotas, and closes idle leases. It is called once, and only if a key changed.
+// finish writes the meta row and the quotas, and closes idle leases. It is called once, and only if something changed.
 func (w *writer) finish() {
 	w.tx.Put(TableMeta, metaKey, w.meta.encode())
 	for i := range w.quotas {
@@ -246,18 +249,18 @@ func (w *writer) writeHistory(a arena, l *LogRow, prev *Record) {
 }
 
 func (w *writer) writeCheckpoint(a *arena, l *LogRow, prev *Record) {
-	cp := checkpoint{mod: l.Prev, create: prev.CreateRevision, pos: logPos{l.Revision, l.Sub}, links: prev.links}
+	cp := checkpoint{mod: l.Prev, create: prev.CreateRevision, pos: l.position(), links: prev.links}
 	k := a.build(func(b []byte) []byte { return appendHistKey(b, l.Key, cp.mod) })
 	v := a.build(cp.append)
 	w.tx.Put(TableHist, k, v)
-	w.meta.HistoryBytes += uint64(len(k) + len(v))
+	w.countHistory(l, len(k)+len(v))
 }
 
 func (w *writer) writeLog(a *arena, l *LogRow) {
 	k := a.build(func(b []byte) []byte { return appendLogKey(b, l.Revision, l.Sub) })
 	v := a.build(l.append)
 	w.tx.Put(TableLog, k, v)
-	w.meta.HistoryBytes += uint64(len(k) + len(v))
+	w.countHistory(l, len(k)+len(v))
 }
 
 // emit notifies watchers of a change that wrote row, and advances the sub-revision.

@@ -19,6 +19,15 @@ type logPos struct {
 	sub      uint32
 }
 
+func (l *LogRow) position() logPos { return logPos{l.Revision, l.Sub} }
+
+func (p logPos) before(other logPos) bool {
+	if p.revision != other.revision {
+		return p.revision < other.revision
+	}
+	return p.sub < other.sub
+}
+
 // readLog returns the log row at p, which must have superseded key's record with the mod revision mod. ok
 // is false if the row was compacted.
 func (p logPos) readLog(r state.Reader, key []byte, mod uint64) (l LogRow, ok bool, err error) {

@@ -41,10 +41,11 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 	maxRows = min(maxRows, MaxSweep)
 
-	m, err := ReadMeta(tx)
-	if err != nil {
+	w := writer{tx: tx}
+	if w.meta, err = ReadMeta(tx); err != nil {
 		return nil, err
 	}
+	m := &w.meta
 	if m.SweepDone() || maxRows == 0 {
 		return Compacted{Revision: m.Compact}.encode(), nil
 	}
@@ -58,11 +59,10 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		end = logKey(m.Compact+1, 0)
 	}
 
-	var swept sweep
+	swept := sweep{w: &w}
 	if err := swept.run(tx, start, end, maxRows, atCompact); err != nil {
 		return nil, err
 	}
-	m.HistoryBytes -= swept.bytes
 
 	switch {
 	case atCompact && swept.more:
@@ -77,16 +77,17 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		swept.more = true
 	}
 
-	tx.Put(TableMeta, metaKey, m.encode())
+	w.finish()
 	return Compacted{Revision: m.Compact, Rows: swept.rows, More: swept.more}.encode(), nil
 }
 
 // sweep tracks the progress of one sweep command.
 type sweep struct {
-	rows, bytes uint64
-	revision    uint64 // revision of the last log row visited
-	sub         uint32
-	more        bool // further log rows remain
+	w        *writer // counts the history
+	rows     uint64
+	revision uint64 // revision of the last log row visited
+	sub      uint32
+	more     bool // further log rows remain
 }
 
 // run deletes up to maxRows log rows in [start, end), or with stripOnly just their superseded records.
@@ -117,7 +118,7 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, maxRows uint64, stripOnly b
 		}
 
 		s.rows++
-		s.bytes += uint64(len(k) + len(v))
+		s.w.uncountHistory(&l, len(k)+len(v))
 		tx.DeleteFound(TableLog, k)
 		return true
 	})
@@ -140,7 +141,7 @@ func (s *sweep) strip(tx *state.Tx, l *LogRow, size int) error {
 	stripped := make([]byte, 0, size-len(l.old))
 	l.old = nil
 	v := l.append(stripped)
-	s.bytes += uint64(size - len(v))
+	s.w.uncountHistory(l, size-len(v))
 	tx.Put(TableLog, logKey(l.Revision, l.Sub), v)
 	return nil
 }
@@ -161,7 +162,7 @@ func (s *sweep) deleteCheckpoint(tx *state.Tx, l *LogRow) error {
 		return nil
 	}
 	s.rows++
-	s.bytes += uint64(len(k) + len(v))
+	s.w.uncountHistory(l, len(k)+len(v))
 	tx.DeleteFound(TableHist, k)
 	return nil
 }

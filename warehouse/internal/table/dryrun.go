@@ -26,13 +26,15 @@ func (w *writer) reader() state.Reader {
 	return w.tx
 }
 
-// budgeted reports whether the cluster version enforces the limits of one revision.
-func (w *writer) budgeted() bool {
+func (w *writer) atLeastVersion(version uint32) bool {
 	if w.view != nil {
-		return w.view.ClusterVersion() >= clusterversion.Budgets
+		return w.view.ClusterVersion() >= version
 	}
-	return w.tx.AtLeastVersion(clusterversion.Budgets)
+	return w.tx.AtLeastVersion(version)
 }
+
+// budgeted reports whether the cluster version enforces the limits of one revision.
+func (w *writer) budgeted() bool { return w.atLeastVersion(clusterversion.Budgets) }
 
 // DryRun rejects a copy of the planned keys that exceeds a limit or a quota, as the applier would.
 func (c *CopyCommand) DryRun(v *state.View, keys [][]byte) error {

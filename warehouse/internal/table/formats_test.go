@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -45,7 +46,7 @@ func TestFormats(t *testing.T) {
 	revert := RevertCommand{Span: span, Revision: 6}
 	move := CopyCommand{From: []byte("a"), To: []byte("e"), Move: true, IfExists: ExistReplace, UnchangedSince: 99, MaxKey: 4096}
 
-	formats.Check(t, registerWithMigrations, append([]formats.Command{
+	formats.Check(t, registerWithMigrations, slices.Concat([]formats.Command{
 		{Kind: leasetable.KindGrant, Payload: (&leasetable.Grant{ID: 7, TTL: 60_000}).Encode()},
 		{Kind: KindQuota, Payload: quota.Encode()},
 		put(PutCommand{Key: []byte("a"), Value: []byte("one"), IfRevision: 0, TTL: 3000}),
@@ -60,8 +61,28 @@ func TestFormats(t *testing.T) {
 		number(KindSweep, 2),
 		{Kind: KindCopy, Payload: record.Encode(&move)},
 		{Kind: state.KindRestored, Payload: state.Restored(time.Unix(1_800_000_000, 0), 1000).Payload},
-	}, importSamples()...))
+	}, importSamples(), historySamples()))
 }
+
+// historySamples write a quota that counts history.
+func historySamples() []formats.Command {
+	upgrade := state.SetClusterVersion(clusterversion.KeyHistoryShares)
+	fence := migrationtable.Fence{System: migration.Etcd, Token: migrationToken, Batch: 7}
+	samples := []formats.Command{{Kind: upgrade.Kind, Payload: upgrade.Payload}}
+	for _, req := range []api.ImportRequest{
+		{Action: api.ImportLoad, Revision: 70, Keys: []api.ImportedKey{version37("a", 0)}},
+		{Action: api.ImportReplay, Revision: 72, Keys: []api.ImportedKey{{Key: []byte("a"), ModRevision: 71, Deleted: true}}},
+		{Action: api.ImportDiscard},
+	} {
+		req.Fence = migration.Fence(fence)
+		fence.Batch++
+		samples = append(samples, formats.Command{Kind: KindImport, Payload: record.Encode(&req)})
+	}
+	return samples
+}
+
+// migrationToken is the store revision at which importSamples begins its migration.
+const migrationToken = 1016
 
 // importSamples empties the store, and imports into it.
 func importSamples() []formats.Command {
@@ -72,7 +93,6 @@ func importSamples() []formats.Command {
 		{Kind: migrationtable.KindBegin, Payload: record.Encode(&migrationtable.Begin{System: migration.Etcd, Source: "source"})},
 	}
 
-	const token = 1016 // the store revision of the sample above
 	for i, req := range []api.ImportRequest{
 		{Action: api.ImportLoad, Revision: 60, More: true},
 		{Action: api.ImportLoad, Revision: 60, Keys: []api.ImportedKey{version37("a", 8)}},
@@ -81,7 +101,7 @@ func importSamples() []formats.Command {
 		{Action: api.ImportDiscard},
 		{Action: api.ImportDiscard},
 	} {
-		req.Fence = migration.Fence{System: migration.Etcd, Token: token, Batch: uint64(i + 1)}
+		req.Fence = migration.Fence{System: migration.Etcd, Token: migrationToken, Batch: uint64(i + 1)}
 		samples = append(samples, formats.Command{Kind: KindImport, Payload: record.Encode(&req)})
 	}
 	return samples

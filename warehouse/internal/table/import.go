@@ -273,10 +273,8 @@ func hasHistory(r state.Reader) bool { return statetable.Any(r, TableLog, nil, n
 func (im *importer) dropHistory() error {
 	im.rebase(max(im.meta.Revision, im.Highest))
 
-	var swept sweep
-	err := swept.run(im.tx, nil, nil, api.MaxImportBatch, false /* stripOnly */)
-	im.meta.HistoryBytes -= swept.bytes
-	return err
+	swept := sweep{w: &im.writer}
+	return swept.run(im.tx, nil, nil, api.MaxImportBatch, false /* stripOnly */)
 }
 
 // erase deletes a key, if it exists, without history.

@@ -227,9 +227,6 @@ func (im *importer) plan(inspect func(k *api.ImportedKey) (prev Record, needed b
 		keys = append(keys, plannedKey{k, exists})
 	}
 
-	for i := range g.byQuota {
-		g.byQuota[i].puts = 0 // write rates are for clients
-	}
 	im.result = ImportResult{Applied: uint64(n), Done: n == len(im.batch.Keys)}
-	return keys, g.check()
+	return keys, g.checkLimits() // shares and write rates are for clients
 }

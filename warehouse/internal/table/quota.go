@@ -37,6 +37,11 @@ type Quota struct {
 	Bytes, Keys uint64 // current usage
 	tokens      uint64 // token bucket of WriteRate, in thousandths of a put
 	refilledAt  int64  // Unix nanoseconds
+
+	// HistoryBytes is the size of the history of the quota's keys, from the change at historyFrom on. Older
+	// changes were made before the quota existed, or before the cluster version that counts them.
+	HistoryBytes uint64
+	historyFrom  logPos
 }
 
 func quotaKey(prefix []byte) []byte { return append([]byte{'q'}, prefix...) }
@@ -46,17 +51,27 @@ func QuotaRow(prefix []byte) state.NamedRow {
 	return state.NamedRow{Table: TableQuota, Key: quotaKey(prefix), Noun: "the quota of", Name: string(prefix)}
 }
 
+// write stores the quota. Without history, its row has the format of the versions that count none.
 func (q *Quota) write(tx *state.Tx) {
-	tx.Put(TableQuota, quotaKey(q.Prefix), record.AppendUints(make([]byte, 0, 48),
-		q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate, q.Bytes, q.Keys, q.tokens, uint64(q.refilledAt)))
+	row := record.AppendUints(make([]byte, 0, 64),
+		q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate, q.Bytes, q.Keys, q.tokens, uint64(q.refilledAt))
+	if q.HistoryBytes > 0 {
+		row = record.AppendUints(row, q.HistoryBytes, q.historyFrom.revision, uint64(q.historyFrom.sub))
+	}
+	tx.Put(TableQuota, quotaKey(q.Prefix), row)
 }
 
 func decodeQuota(k, v []byte) (q Quota, err error) {
-	var refilledAt uint64
-	err = record.DecodeUints("a quota", v, &q.MaxBytes, &q.MaxKeys, &q.MaxWatches, &q.WriteRate, &q.Bytes, &q.Keys, &q.tokens, &refilledAt)
 	q.Prefix = bytes.Clone(k[1:])
-	q.refilledAt = int64(refilledAt)
-	return q, err
+
+	r := record.NewReader(v)
+	r.Uints(&q.MaxBytes, &q.MaxKeys, &q.MaxWatches, &q.WriteRate, &q.Bytes, &q.Keys, &q.tokens)
+	q.refilledAt = int64(r.Uint())
+	if r.Len() > 0 {
+		r.Uints(&q.HistoryBytes, &q.historyFrom.revision)
+		q.historyFrom.sub = uint32(r.Uint())
+	}
+	return q, r.Err("a quota")
 }
 
 // Quotas calls fn with every quota in the order of prefixes.
@@ -118,11 +133,16 @@ func commonPrefixLen(a, b []byte) int {
 	return n
 }
 
-// loadQuotas loads the quotas that apply to key into w.quotas, and returns their indexes.
+// loadQuotas loads the quotas that apply to key into w.quotas, and returns their indexes, longest prefix
+// first. One change asks several times, so the last result is kept.
 func (w *writer) loadQuotas(key []byte) []int {
 	if w.meta.Quotas == 0 || bytes.HasPrefix(key, systemPrefix) {
 		return nil
 	}
+	if len(key) > 0 && bytes.Equal(key, w.lastKey) {
+		return w.lastQuotas
+	}
+
 	found, err := QuotasOf(w.reader(), key)
 	if err != nil {
 		panic(err) // a damaged row halts the node
@@ -140,6 +160,9 @@ next:
 		w.quotas = append(w.quotas, q)
 		out = append(out, len(w.quotas)-1)
 	}
+
+	w.lastKey = append(w.lastKey[:0], key...)
+	w.lastQuotas = out
 	return out
 }
 
@@ -161,20 +184,37 @@ type growth struct {
 	txnPuts []pendingPut    // the transaction's puts so far
 	removed map[string]bool // the keys that the transaction has deleted so far
 	size    revisionSize
+
+	systemPuts       int64 // puts of system keys
+	putsWithoutQuota int64 // puts of other keys to which no quota applies
 }
 
-type delta struct{ keys, bytes, puts int64 }
+type delta struct {
+	keys, bytes, puts int64
+	ownPuts           int64 // puts to which no quota with a longer prefix applies
+}
 
 func (g *growth) add(key []byte, d delta) {
 	g.bytes += d.bytes
 	g.puts += d.puts
-	for _, i := range g.w.loadQuotas(key) {
+
+	quotas := g.w.loadQuotas(key)
+	for _, i := range quotas {
 		for len(g.byQuota) <= i {
 			g.byQuota = append(g.byQuota, delta{})
 		}
 		g.byQuota[i].keys += d.keys
 		g.byQuota[i].bytes += d.bytes
 		g.byQuota[i].puts += d.puts
+	}
+
+	switch {
+	case len(quotas) > 0:
+		g.byQuota[quotas[0]].ownPuts += d.puts
+	case bytes.HasPrefix(key, systemPrefix):
+		g.systemPuts += d.puts
+	default:
+		g.putsWithoutQuota += d.puts
 	}
 }
 
@@ -208,17 +248,29 @@ func (g *growth) removeOnce(key []byte, size int) {
 	g.remove(key, size)
 }
 
-// check rejects growth that exceeds a limit or a quota. Otherwise it consumes the write-rate tokens for the puts.
+// check rejects a client's growth that exceeds a limit, a quota, a share or a write rate. Otherwise it consumes
+// the write-rate tokens for the puts.
 func (g *growth) check() error {
+	if err := g.checkLimits(); err != nil {
+		return err
+	}
+	if err := g.checkShares(); err != nil {
+		return err
+	}
+	return g.takeTokens() // last, so that a rejected command consumes none
+}
+
+// checkLimits rejects growth that exceeds the size of a revision, of the store or of a quota.
+func (g *growth) checkLimits() error {
 	if err := g.checkRevisionSize(); err != nil {
 		return err
 	}
 
 	m := &g.w.meta
-	if limit := m.StoreLimit(); g.puts > 0 && m.Used()+uint64(max(g.bytes, 0)) >= limit {
+	if g.puts > 0 && m.Used()+uint64(max(g.bytes, 0)) >= g.storeCeiling() {
 		return errs.New(errs.QuotaExceeded,
-			"the key-value store is full: %d of %d bytes used; delete keys or compact the history", m.Used(), limit).
-			With(errs.Detail{Field: "store", Value: strconv.FormatUint(m.Used(), 10), Limit: strconv.FormatUint(limit, 10) + " bytes"})
+			"the key-value store is full: %d of %d bytes used; delete keys or compact the history", m.Used(), m.StoreLimit()).
+			With(m.usageDetail())
 	}
 
 	for i, d := range g.byQuota {
@@ -230,8 +282,11 @@ func (g *growth) check() error {
 			return quotaError(q, "keys", q.Keys, q.MaxKeys)
 		}
 	}
+	return nil
+}
 
-	// Check rates last, so that a rejected command consumes no tokens.
+// takeTokens consumes the write-rate tokens of all quotas, or of none if one has too few.
+func (g *growth) takeTokens() error {
 	for i, d := range g.byQuota {
 		q := &g.w.quotas[i]
 		if d.puts == 0 || q.WriteRate == 0 {
@@ -277,6 +332,11 @@ func (m *Meta) Used() uint64 { return m.Bytes + m.HistoryBytes }
 // StoreLimit is the limit of the whole store in bytes.
 func (m *Meta) StoreLimit() uint64 {
 	return cmp.Or(m.Limit, DefaultLimit)
+}
+
+// usageDetail describes the store's usage in an error.
+func (m *Meta) usageDetail() errs.Detail {
+	return errs.Detail{Field: "store", Value: strconv.FormatUint(m.Used(), 10), Limit: strconv.FormatUint(m.StoreLimit(), 10) + " bytes"}
 }
 
 // QuotaCommand is the payload of KindQuota. All limits zero removes the quota.

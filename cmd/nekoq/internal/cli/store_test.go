@@ -425,7 +425,7 @@ func TestJSONOutputMatchesREST(t *testing.T) {
 	require.Equal(t, map[string]any{"revision": 4.0, "put": 0.0, "deleted": 1.0}, json1("kv", "rollback", "--prefix", "f/", "--revision", "2"))
 	require.Equal(t, map[string]any{"prefix": "f/", "max_keys": 3.0}, json1("kv", "quota", "set", "f/", "--keys", "3"))
 	q := json1("kv", "quota", "list")["quotas"].([]any)[0]
-	require.Equal(t, map[string]any{"prefix": "f/", "max_keys": 3.0, "keys": 1.0, "bytes": 4.0, "watches": 0.0}, q)
+	require.Equal(t, map[string]any{"prefix": "f/", "max_keys": 3.0, "keys": 1.0, "bytes": 4.0, "history_bytes": 0.0, "watches": 0.0}, q)
 	id := json1("kv", "lease", "grant", "1m")["id"].(string)
 	require.Equal(t, map[string]any{"id": id}, json1("kv", "lease", "revoke", id))
 	require.Equal(t, map[string]any{"deleted": 1.0, "revision": 5.0}, json1("kv", "del", "--prefix", "f/"))

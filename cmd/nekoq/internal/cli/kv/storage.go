@@ -22,13 +22,13 @@ func (a *app) kvQuota() *cobra.Command {
 	list.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		quotas, err := c.KV().Quotas(ctx)
 		return a.PrintResponse(err, map[string]any{"quotas": quotas}, func(t *output.Table) {
-			t.Row("PREFIX", "KEYS", "BYTES", "WATCHES", "WRITES/S")
+			t.Row("PREFIX", "KEYS", "BYTES", "HISTORY", "WATCHES", "WRITES/S")
 			usage := func(used, limit uint64) string {
 				return fmt.Sprintf("%d/%s", used, output.OrDash(output.NonZero(limit)))
 			}
 			for _, q := range quotas {
 				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), usage(q.Keys, q.MaxKeys),
-					usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), output.NonZero(q.WriteRate))
+					usage(q.Bytes, q.MaxBytes), q.HistoryBytes, usage(q.Watches, q.MaxWatches), output.NonZero(q.WriteRate))
 			}
 		})
 	})

@@ -23,7 +23,7 @@ var areasService = service{
 		}
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Areas) }, operations: s.Operations(),
-			watchSubjects: s.Subjects(), searchFinders: s.Finders(),
+			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(),
 		}, nil
 	},
 }

@@ -24,7 +24,8 @@ var configService = service{
 		// Stop runs in the drain, because it needs the replica to withdraw the report of this node's watchers.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Config) }, operations: s.Operations(),
-			watchSubjects: s.Subjects(), searchFinders: s.Finders(), forms: rest.Forms(), drain: s.Stop, reseal: []reseal.Source{s.Reseal},
+			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.Forms(),
+			drain: s.Stop, reseal: []reseal.Source{s.Reseal},
 		}, s.Start(ctx)
 	},
 }

@@ -12,12 +12,14 @@ import (
 // quotaWarnRatio is the fraction of a quota at which the console warns.
 const quotaWarnRatio = 0.8
 
-// Rules returns the console's rules for warning that the store or a quota is nearly full.
+// Rules returns the console's rules for warning that the store, a quota or a shared limit is nearly full.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		{Code: "store_nearly_full", Judge: s.spaceNotices},
 		{Code: "history_large", Judge: s.historyNotices},
 		{Code: "quota_nearly_used", Judge: s.quotaNotices},
+		s.watchRule(),
+		s.responseRule(),
 	}
 }
 
@@ -35,17 +37,24 @@ func (s *Service) historyNotices(ctx context.Context) []console.Notice {
 	}
 	return []console.Notice{{
 		Code: "history_large", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
-		Text:   fmt.Sprintf("The history of keys fills %d%% of the key-value store", percent),
+		Text:   fmt.Sprintf("The history of keys fills %d%% of the key-value store", percent) + v.largestHolders(),
 		Remedy: "Compact it (nekoq kv compact), or set warehouse.compact_mode = periodic and a short enough compact_retention on every node",
 	}}
 }
 
 // spaceNotices returns a notice for the most severe space alarm, if any.
 func (s *Service) spaceNotices(ctx context.Context) []console.Notice {
-	active, err := s.Alarms(ctx)
-	if err != nil || len(active) == 0 {
+	v, err := s.view(ctx, true /* stale */)
+	if err != nil {
 		return nil
 	}
+	defer v.Release()
+
+	active := activeAlarms(v.meta)
+	if len(active) == 0 {
+		return nil
+	}
+
 	worst := active[len(active)-1]
 	n := console.Notice{
 		Code: "store_nearly_full", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
@@ -55,6 +64,7 @@ func (s *Service) spaceNotices(ctx context.Context) []console.Notice {
 	if worst.Kind == AlarmNoSpace {
 		n.Code, n.Severity, n.Text = "store_full", console.Bad, "The key-value store is full: it accepts deletes but rejects writes that need more space"
 	}
+	n.Text += v.largestHolders()
 	return []console.Notice{n}
 }
 

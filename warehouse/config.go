@@ -15,7 +15,7 @@ type Config struct {
 	MaxListLimit      int           `koanf:"max_list_limit" live:"true" doc:"Maximum number of keys per list page."`
 	MaxPageBytes      int64         `koanf:"max_page_bytes" live:"true" doc:"Size of keys and values, in bytes, at which a list page ends early."`
 	MaxAnswerBytes    int64         `koanf:"max_answer_bytes" live:"true" doc:"Maximum memory for the response to one range read or read-only transaction, in bytes. Larger responses are rejected. All concurrent responses together may use twice this amount."`
-	MaxWatchers       int64         `koanf:"max_watchers" live:"true" doc:"Maximum concurrent key watches on this node. Further watches are rejected with 429."`
+	MaxWatchers       int64         `koanf:"max_watchers" live:"true" doc:"Maximum concurrent key watches on this node. Further watches are rejected with 429, except those of a user who has few."`
 	WatchBuffer       int           `koanf:"watch_buffer" doc:"Number of events buffered for a slow watcher. A watcher that falls further behind catches up from the history."`
 	WatchBatchBytes   int64         `koanf:"watch_batch_bytes" live:"true" doc:"Size of keys and values, in bytes, at which a batch of historical watch events ends. A revision is never split."`
 	WatchProgress     time.Duration `koanf:"watch_progress" doc:"Interval at which an idle watch receives a progress notification with the current revision."`

@@ -273,11 +273,11 @@ func (q *claimQueue) awaitPredecessor(ctx context.Context, claims []api.KV, rev,
 
 // watchSystem is Watch for system keys. It bypasses validation, limits and quotas.
 func (s *Service) watchSystem(ctx context.Context, req *api.WatchRequest) (*Watcher, error) {
-	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), system: true}
+	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), system: true, user: auth.FromContext(ctx).Name}
 	if req.Exact {
 		w.end = append(bytes.Clone(req.Start), 0)
 	}
-	s.watchers.Add(1)
+	s.watchers.Add(w.user, 1)
 	w.subscribe()
 	if err := w.start(ctx); err != nil {
 		w.Close()

@@ -2,6 +2,7 @@ package warehouse
 
 import (
 	"context"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -38,9 +39,9 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	if reg == nil {
 		return m
 	}
-	reg.MustRegister(ops, m.rejected, m.events, m.caughtUp, m.compacted, m.swept,
+	reg.MustRegister(ops, m.rejected, m.events, m.caughtUp, m.compacted, m.swept, quotaCollector{s},
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_warehouse_watchers", Help: "Open key watches on this node."},
-			func() float64 { return float64(s.watchers.Load()) }))
+			func() float64 { return float64(s.watchers.Used()) }))
 
 	for _, g := range []struct {
 		name, help string
@@ -55,6 +56,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 			"Size of keys, values and history, in bytes. It counts towards the store's size limit.",
 			func(m table.Meta) uint64 { return m.Used() },
 		},
+		{"history_bytes", "Size of the history of all keys, in bytes.", func(m table.Meta) uint64 { return m.HistoryBytes }},
 		{"limit_bytes", "Size limit of the key-value store, in bytes.", func(m table.Meta) uint64 { return m.StoreLimit() }},
 	} {
 		reg.MustRegister(prometheus.NewGaugeFunc(
@@ -62,6 +64,26 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 			func() float64 { return float64(g.value(s.localMeta())) }))
 	}
 	return m
+}
+
+var quotaHistoryDesc = prometheus.NewDesc("nekoq_warehouse_quota_history_bytes",
+	"Size of the history that the keys of a quota have written, in bytes.", []string{"prefix"}, nil)
+
+// quotaCollector exports one series for each quota.
+type quotaCollector struct{ s *Service }
+
+func (quotaCollector) Describe(ch chan<- *prometheus.Desc) { ch <- quotaHistoryDesc }
+
+func (c quotaCollector) Collect(ch chan<- prometheus.Metric) {
+	quotas, err := c.s.Quotas(context.Background(), true /* stale */)
+	if err != nil {
+		return
+	}
+	for _, q := range quotas {
+		if utf8.ValidString(q.Prefix) { // as a label must be
+			ch <- prometheus.MustNewConstMetric(quotaHistoryDesc, prometheus.GaugeValue, float64(q.HistoryBytes), q.Prefix)
+		}
+	}
 }
 
 func (s *Service) localMeta() table.Meta {

@@ -27,8 +27,8 @@ func (s *Service) newResponseBudget(ctx context.Context) responseBudget {
 const budgetStep = 1 << 20
 
 // reserve accounts for n more bytes, or releases bytes if n is negative. It fails if this response would
-// exceed MaxAnswerBytes, if all responses together would exceed twice that, or if the request's memory
-// account rejects it.
+// exceed MaxAnswerBytes, if all responses together would exceed twice that and the user's are not small,
+// or if the request's memory account rejects it.
 func (b *responseBudget) reserve(n int64) error {
 	b.used += n
 	limit := b.s.cfg.Load().MaxAnswerBytes
@@ -48,18 +48,24 @@ func (b *responseBudget) reserve(n int64) error {
 		return nil
 	}
 	more := (b.used - b.shared) / budgetStep * budgetStep
-	if b.s.responseBytes.Add(more) > 2*limit {
-		b.s.responseBytes.Add(-more)
+	if total := b.s.responseLimit(); !b.s.responseBytes.Acquire(total.Max, b.user(), more) {
 		b.used -= n
 		return errs.New(errs.TooManyRequests,
-			"other large responses in progress use up the limit of %d bytes (twice warehouse.max_answer_bytes); try again, or request fewer keys", 2*limit)
+			"too many large responses in progress: %s (twice warehouse.max_answer_bytes); try again, or request fewer keys",
+			b.s.responseBytes.Usage(total))
 	}
 	b.shared += more
 	return nil
 }
 
 // release returns the response's part of the shared budget.
-func (b *responseBudget) release() { b.s.responseBytes.Add(-b.shared) }
+func (b *responseBudget) release() {
+	if b.shared > 0 {
+		b.s.responseBytes.Release(b.user(), b.shared)
+	}
+}
+
+func (b *responseBudget) user() string { return auth.FromContext(b.ctx).Name }
 
 // query returns a table.Query on the view, restricted to the keys that the caller may list.
 func (v *view) query(ctx context.Context) table.Query {

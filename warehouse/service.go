@@ -20,6 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/share"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -69,8 +70,8 @@ type Service struct {
 	log           *slog.Logger
 	cfg           atomic.Pointer[Config]
 	metrics       *metrics
-	watchers      atomic.Int64
-	responseBytes atomic.Int64 // total size of the large responses being built
+	watchers      share.Counter // open watches by user
+	responseBytes share.Counter // size of the large responses being built, by user
 	leases        *lease.Service
 	auth          auth.Authorizer
 	storage       Storage

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/internal/longpoll"
 	"nekoq/internal/sleep"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
@@ -34,6 +35,7 @@ type Watcher struct {
 	closed bool
 	system bool   // includes system keys, for locks and elections
 	notify func() // set by Watches
+	user   string // holds the watch in Service.watchers
 	quotas []string
 
 	// startedAt is the store revision of the state that the reader knows. It is 0 for a watch from a
@@ -44,7 +46,7 @@ type Watcher struct {
 // Watch starts a watch. It first delivers any historical events after req.After, which must be neither in
 // the future nor compacted.
 func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (*Watcher, error) {
-	w, err := s.newWatcher(req, nil)
+	w, err := s.newWatcher(ctx, req, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -56,19 +58,20 @@ func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (*Watcher, e
 }
 
 // newWatcher returns a watcher that is subscribed to events. The caller must then call start.
-func (s *Service) newWatcher(req *api.WatchRequest, notify func()) (*Watcher, error) {
+func (s *Service) newWatcher(ctx context.Context, req *api.WatchRequest, notify func()) (*Watcher, error) {
 	s.metrics.watches.Inc()
 	if err := s.checkWatch(req); err != nil {
 		return nil, err
 	}
 
-	if n := s.watchers.Add(1); n > s.cfg.Load().MaxWatchers {
-		s.watchers.Add(-1)
-		return nil, errs.New(errs.TooManyRequests, "too many watches: the limit is warehouse.max_watchers = %d", s.cfg.Load().MaxWatchers).
-			With(errs.Detail{Field: "warehouse.max_watchers", Limit: itoa(s.cfg.Load().MaxWatchers)})
+	user := auth.FromContext(ctx).Name
+	if limit := s.watchLimit(); !s.watchers.Acquire(limit.Max, user, 1) {
+		return nil, errs.New(errs.TooManyRequests,
+			"too many watches: %s (warehouse.max_watchers); close unused watches, or raise the limit", s.watchers.Usage(limit)).
+			With(errs.Detail{Field: "warehouse.max_watchers", Limit: itoa(limit.Max)})
 	}
 
-	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), notify: notify}
+	w := &Watcher{s: s, req: *req, end: nilIfEmpty(req.End), notify: notify, user: user}
 	w.req.Start = bytes.Clone(req.Start)
 	w.end = bytes.Clone(w.end)
 	if req.Exact {
@@ -76,7 +79,7 @@ func (s *Service) newWatcher(req *api.WatchRequest, notify func()) (*Watcher, er
 	}
 
 	if err := w.acquireQuotas(); err != nil {
-		s.watchers.Add(-1)
+		s.watchers.Release(user, 1)
 		return nil, err
 	}
 	w.subscribe()
@@ -230,7 +233,7 @@ func (w *Watcher) Close() {
 		return
 	}
 	w.closed = true
-	w.s.watchers.Add(-1)
+	w.s.watchers.Release(w.user, 1)
 	w.s.prefixWatches.release(w.quotas)
 	if w.live != nil {
 		w.live.Close()

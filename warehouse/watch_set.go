@@ -81,7 +81,7 @@ func (ws *Watches) Add(ctx context.Context, id int64, req *api.WatchRequest) (fr
 		return 0, errs.New(errs.AlreadyExists, "watch %d already exists", id)
 	}
 
-	w, err := ws.s.newWatcher(req, m.notify)
+	w, err := ws.s.newWatcher(ctx, req, m.notify)
 	if err == nil {
 		if err = w.start(ctx); errs.Has(err, errs.Compacted) {
 			m.err, err = err, nil

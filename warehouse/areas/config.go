@@ -4,8 +4,8 @@ import "nekoq/services/errs"
 
 // Config is the [areas] section.
 type Config struct {
-	MaxAreas    int `koanf:"max_areas" live:"true" doc:"Maximum number of areas."`
-	MaxWatchers int `koanf:"max_watchers" live:"true" doc:"Maximum concurrent watches of the area tree on this node. Further watches are rejected with 429."`
+	MaxAreas    int `koanf:"max_areas" live:"true" doc:"Maximum number of areas. A top-level area with few descendants can still add some beyond it."`
+	MaxWatchers int `koanf:"max_watchers" live:"true" doc:"Maximum concurrent watches of the area tree on this node. Further watches are rejected with 429, except those of a user who has few."`
 }
 
 // DefaultConfig returns the default settings.

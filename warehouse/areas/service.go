@@ -12,11 +12,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strconv"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/share"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -27,6 +27,7 @@ import (
 	"nekoq/services/watch"
 	"nekoq/warehouse/areas/api"
 	"nekoq/warehouse/areas/internal/table"
+	"nekoq/warehouse/internal/creations"
 )
 
 // Topic is the event topic for changes of areas.
@@ -86,7 +87,8 @@ type Service struct {
 	events   watch.Source
 	auth     auth.Authorizer
 	cfg      atomic.Pointer[Config]
-	watchers atomic.Int64
+	watchers share.Counter // open watches by user
+	newAreas creations.InFlight
 }
 
 // New returns a Service, or an error if cfg is invalid.
@@ -135,9 +137,12 @@ func (s *Service) Create(ctx context.Context, req *api.CreateRequest) (*api.Area
 	if err != nil {
 		return nil, err
 	}
-	if _, exists := t.Get(req.Name); !exists && t.Len() >= s.cfg.Load().MaxAreas {
-		return nil, errs.New(errs.Exhausted, "too many areas: %d exist, and the limit is areas.max_areas = %d", t.Len(), s.cfg.Load().MaxAreas).
-			With(errs.Detail{Field: "areas.max_areas", Limit: strconv.Itoa(s.cfg.Load().MaxAreas)})
+	if _, exists := t.Get(req.Name); !exists {
+		release, err := s.admitArea(t, req.Parent)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
 	}
 
 	return s.write(ctx, table.KindCreate, &table.Create{Name: req.Name, Parent: req.Parent, Description: req.Description})

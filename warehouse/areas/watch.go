@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"nekoq/internal/longpoll"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
 	"nekoq/warehouse/areas/api"
@@ -18,6 +19,7 @@ const watchBuffer = 256
 // behind gets the whole tree instead of the changes.
 type Watcher struct {
 	s             *Service
+	user          string // holds the watch in Service.watchers
 	live          *watch.Follower
 	revision      uint64 // the tree revision that the reader has
 	needsSnapshot bool   // the next update is the whole tree
@@ -26,14 +28,15 @@ type Watcher struct {
 
 // Watch starts a watch. The first message is the whole tree, unless req.Revision is the current revision.
 func (s *Service) Watch(ctx context.Context, req *api.WatchRequest) (*Watcher, error) {
-	if n := s.watchers.Add(1); n > int64(s.cfg.Load().MaxWatchers) {
-		s.watchers.Add(-1)
-		return nil, errs.New(errs.TooManyRequests, "too many area watches: the limit is areas.max_watchers = %d", s.cfg.Load().MaxWatchers).
-			With(errs.Detail{Field: "areas.max_watchers", Limit: strconv.Itoa(s.cfg.Load().MaxWatchers)})
+	user := auth.FromContext(ctx).Name
+	if limit := s.watchLimit(); !s.watchers.Acquire(limit.Max, user, 1) {
+		return nil, errs.New(errs.TooManyRequests,
+			"too many area watches: %s (areas.max_watchers); close unused watches, or raise the limit", s.watchers.Usage(limit)).
+			With(errs.Detail{Field: "areas.max_watchers", Limit: strconv.FormatInt(limit.Max, 10)})
 	}
 
 	// Subscribe before reading the tree, so that no change is missed in between.
-	w := &Watcher{s: s, needsSnapshot: true, open: true, live: watch.Follow(s.events, watch.Filter{Topic: table.Topic}, watchBuffer)}
+	w := &Watcher{s: s, user: user, needsSnapshot: true, open: true, live: watch.Follow(s.events, watch.Filter{Topic: table.Topic}, watchBuffer)}
 	t, err := s.Tree(ctx, false /* stale */)
 	if err != nil {
 		w.Close()
@@ -127,6 +130,6 @@ func (w *Watcher) Close() {
 		return
 	}
 	w.open = false
-	w.s.watchers.Add(-1)
+	w.s.watchers.Release(w.user, 1)
 	w.live.Close()
 }

@@ -9,10 +9,10 @@ import (
 
 // Config is the [config] section.
 type Config struct {
-	MaxItems          int           `koanf:"max_items" live:"true" doc:"Maximum number of configuration items."`
+	MaxItems          int           `koanf:"max_items" live:"true" doc:"Maximum number of configuration items. A top-level area with few items can still add some beyond it."`
 	MaxContentBytes   int64         `koanf:"max_content_bytes" doc:"Maximum size of an item's content, in bytes. Cannot exceed 10 MiB."`
 	MaxImportBytes    int64         `koanf:"max_import_bytes" doc:"Maximum unpacked size of one import or clone, in bytes. Each is a single log entry."`
-	MaxListeners      int           `koanf:"max_listeners" live:"true" doc:"Maximum clients listening for configuration changes on this node. Further clients are rejected with 429."`
+	MaxListeners      int           `koanf:"max_listeners" live:"true" doc:"Maximum clients listening for configuration changes on this node. Further clients are rejected with 429, except those of a user who has few."`
 	HistoryAge        time.Duration `koanf:"history_age" live:"true" doc:"Retention period of superseded releases."`
 	HistoryCount      int           `koanf:"history_count" live:"true" doc:"Maximum releases retained per item, regardless of age."`
 	RetentionInterval time.Duration `koanf:"retention_interval" doc:"Interval at which the leader removes releases that are past their retention."`

@@ -104,7 +104,7 @@ func itemError(item *api.Archived, err error) error {
 
 // planImport returns the ops for a batch, and appends the action for each item to out.Steps.
 func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBatch, out *api.Outcome) (ops []table.Op, err error) {
-	total, created := int64(0), 0
+	total := int64(0)
 	seen := map[api.Address]bool{}
 	batch.warnings = map[api.Address]string{}
 	batch.pending = s.pendingContents(v, batch)
@@ -127,9 +127,6 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		if op == nil {
 			continue
 		}
-		if action == "create" {
-			created++
-		}
 		if total += int64(op.Size()); total > s.cfg.Load().MaxImportBytes {
 			return nil, errs.New(errs.TooLarge, "the contents exceed config.max_import_bytes = %d; import one group at a time, or omit the history",
 				s.cfg.Load().MaxImportBytes).
@@ -137,7 +134,7 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		}
 		ops = append(ops, *op)
 	}
-	return ops, s.checkItemLimit(indexOf(v), created)
+	return ops, s.checkItemLimit(v, itemsWithContent(ops)...)
 }
 
 // pendingContents returns the contents that the batch publishes, so that references between its items

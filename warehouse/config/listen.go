@@ -282,7 +282,7 @@ func (s *Service) Listen(ctx context.Context, req api.EffectiveRequest) (*Listen
 	l := &Listening{s: s, query: query, principal: auth.FromContext(ctx), hash: req.Hash, minRevision: req.Revision, first: true, open: true}
 	l.principal.Granted = nil // the loss of a secret withholds it, and does not end the watch
 	l.lastRead = api.Effective{Area: req.Area, Group: req.Group, Hash: req.Hash, Revision: req.Revision}
-	l.entry, err = s.listeners.register(s, query, l.principal.Door)
+	l.entry, err = s.listeners.register(s, query, &l.principal)
 	if err != nil {
 		return nil, err
 	}
@@ -372,6 +372,6 @@ func (l *Listening) Unchanged() *api.Effective { return &l.lastRead }
 func (l *Listening) Close() {
 	if l.open {
 		l.open = false
-		l.s.listeners.unregister(l.entry, l.s.clock.Now())
+		l.s.listeners.unregister(l.entry, l.principal.Name, l.s.clock.Now())
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/share"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -24,8 +26,8 @@ import (
 type listenerRegistry struct {
 	mu      sync.Mutex
 	entries map[listenerKey]*listenerEntry
-	active  int
-	version uint64 // incremented on every change of the list
+	active  share.Counter // open watches by user
+	version uint64        // incremented on every change of the list
 }
 
 type listenerKey struct{ client, addr, area, group, key string }
@@ -38,20 +40,15 @@ type listenerEntry struct {
 	idleSince time.Time // when refs became 0
 }
 
-func (r *listenerRegistry) count() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.active
-}
-
-func (r *listenerRegistry) register(s *Service, query *effectiveQuery, protocol string) (*listenerEntry, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.active >= s.cfg.Load().MaxListeners {
-		return nil, errs.New(errs.TooManyRequests, "too many listening clients: the limit is config.max_listeners = %d",
-			s.cfg.Load().MaxListeners).
-			With(errs.Detail{Field: "config.max_listeners", Limit: itoa(s.cfg.Load().MaxListeners)})
+func (r *listenerRegistry) register(s *Service, query *effectiveQuery, caller *auth.Principal) (*listenerEntry, error) {
+	if limit := s.listenerLimit(); !r.active.Acquire(limit.Max, caller.Name, 1) {
+		return nil, errs.New(errs.TooManyRequests,
+			"too many listening clients: %s (config.max_listeners); close unused watches, or raise the limit", r.active.Usage(limit)).
+			With(errs.Detail{Field: "config.max_listeners", Limit: itoa(limit.Max)})
 	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
 
 	now := s.clock.Now()
 	if len(r.entries) >= 2*s.cfg.Load().MaxListeners {
@@ -62,7 +59,7 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, protocol 
 	e := r.entries[k]
 	if e == nil {
 		e = &listenerEntry{registry: r, listener: api.Listener{
-			Client: cmp.Or(query.Client, query.IP), Addr: query.IP, Labels: query.Labels, Door: protocol, Node: s.replica.NodeID(),
+			Client: cmp.Or(query.Client, query.IP), Addr: query.IP, Labels: query.Labels, Door: caller.Door, Node: s.replica.NodeID(),
 			Area: query.Area, Group: query.Group, Key: query.Key, Hash: query.Hash, Since: now.UTC(),
 		}}
 		r.entries[k] = e
@@ -70,7 +67,6 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, protocol 
 	}
 
 	e.refs++
-	r.active++
 	return e, nil
 }
 
@@ -84,10 +80,11 @@ func (e *listenerEntry) set(area, hash string) {
 	}
 }
 
-func (r *listenerRegistry) unregister(e *listenerEntry, now time.Time) {
+func (r *listenerRegistry) unregister(e *listenerEntry, user string, now time.Time) {
+	r.active.Release(user, 1)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.active--
 	if e.refs--; e.refs == 0 {
 		e.idleSince = now
 	}

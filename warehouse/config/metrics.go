@@ -24,7 +24,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 				Name: "nekoq_conf_listeners",
 				Help: "Clients listening for configuration changes on this node.",
 			},
-				func() float64 { return float64(s.listeners.count()) }))
+				func() float64 { return float64(s.listeners.active.Used()) }))
 	}
 	return m
 }

@@ -35,6 +35,7 @@ import (
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
+	"nekoq/warehouse/internal/creations"
 )
 
 // Register declares the tables and commands of the configuration centre. tree is the result of areas.Register.
@@ -66,6 +67,7 @@ type Service struct {
 	cache     effectiveCache
 	listeners listenerRegistry
 	versions  versionCache
+	newItems  creations.InFlight
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -143,6 +145,12 @@ func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*ta
 
 // write proposes ops as one atomic batch, and returns its result and store revision.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult, uint64, error) {
+	release, err := s.admitOps(ctx, ops)
+	if err != nil {
+		return table.WriteResult{}, 0, err
+	}
+	defer release()
+
 	s.metrics.writes.Inc()
 	res, err := replica.Submit(ctx, s.replica, table.KindWrite, table.Batch(ops).Encode())
 	if err != nil {

@@ -49,6 +49,9 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	if err != nil {
 		return invalidResponse(c.Type, err)
 	}
+	if err := s.checkItemLimit(v, addr); err != nil {
+		return invalidResponse(c.Type, err)
+	}
 
 	out := &api.Validity{Valid: true, Type: c.Type}
 	if !c.Refs || secret {

@@ -96,21 +96,14 @@ func (s *Service) prepareContent(
 	return c, stored, row.SchemaHash(), err
 }
 
-// describeAndCheck validates a new content for an item and returns its metadata. For a new item it also
-// checks the item limit.
+// describeAndCheck validates a new content for an item and returns its metadata.
 func (s *Service) describeAndCheck(
 	ctx context.Context, v *state.View, a api.Address, typ string, b []byte, pending candidates,
 ) (api.Content, error) {
-	index := indexOf(v)
-	row, known := index.Item(a)
+	row, known := indexOf(v).Item(a)
 	c, err := s.describeContent(contentTypeFor(a, row, known, typ), b)
 	if err != nil {
 		return c, err
-	}
-	if !known {
-		if err := s.checkItemLimit(index, 1); err != nil {
-			return c, err
-		}
 	}
 	return c, s.checkContent(ctx, v, a, c, b, pending)
 }
@@ -127,16 +120,6 @@ func contentTypeFor(a api.Address, row *table.Row, known bool, typ string) strin
 		return row.Release.Type
 	}
 	return format.TypeOf(a.Key)
-}
-
-// checkItemLimit rejects new items that would exceed config.max_items.
-func (s *Service) checkItemLimit(index *table.Index, added int) error {
-	if index.Counters.Items+uint64(added) <= uint64(s.cfg.Load().MaxItems) {
-		return nil
-	}
-	return errs.New(errs.Exhausted, "too many items: %d exist, and the limit is config.max_items = %d",
-		index.Counters.Items, s.cfg.Load().MaxItems).
-		With(errs.Detail{Field: "config.max_items", Limit: itoa(s.cfg.Load().MaxItems)})
 }
 
 // Draft saves an item's draft, which clients do not receive until it is published. It creates the item if necessary.

@@ -22,7 +22,7 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.store.Range(ctx, rangeRequest(r))
+	res, err := s.store.Range(withUser(ctx, acc.user), rangeRequest(r))
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}

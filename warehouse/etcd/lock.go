@@ -149,7 +149,7 @@ func (s *Door) waitForDelete(ctx context.Context, mayWait func(access) error, ke
 	}
 	s.cancelWhenDenied(ctx, acc, cancel, mayWait)
 
-	w, err := s.store.Watch(ctx, &api.WatchRequest{Start: key, Exact: true, From: uint64(from), NoPut: true})
+	w, err := s.store.Watch(withUser(ctx, acc.user), &api.WatchRequest{Start: key, Exact: true, From: uint64(from), NoPut: true})
 	if errs.Has(err, errs.Compacted) {
 		return nil // the caller reads the queue again
 	}
@@ -338,10 +338,11 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 func (s *Door) forwardProclamations(
 	ctx context.Context, r *api.WatchRequest, stream electionpb.Election_ObserveServer, sent *proclamation,
 ) error {
-	if err := s.authorizeObserve(ctx, r); err != nil {
+	user, err := s.authorizeObserve(ctx, r)
+	if err != nil {
 		return err
 	}
-	w, err := s.store.Watch(ctx, r)
+	w, err := s.store.Watch(withUser(ctx, user), r)
 	if errs.Has(err, errs.Compacted) {
 		return nil
 	}
@@ -358,7 +359,7 @@ func (s *Door) forwardProclamations(
 		if err != nil {
 			return s.waitError(ctx, err)
 		}
-		if err := s.authorizeObserve(ctx, r); err != nil {
+		if _, err := s.authorizeObserve(ctx, r); err != nil {
 			return err
 		}
 
@@ -376,15 +377,16 @@ func (s *Door) forwardProclamations(
 	}
 }
 
-func (s *Door) authorizeObserve(ctx context.Context, r *api.WatchRequest) error {
+// authorizeObserve checks the permission for an observer's watch, and returns its user.
+func (s *Door) authorizeObserve(ctx context.Context, r *api.WatchRequest) (user string, err error) {
 	acc, err := s.resolveAccess(ctx, false /* final */)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err := acc.requireOnKeys(auth.Watch, r.Start, r.End); err != nil {
-		return err
+		return "", err
 	}
-	return s.authorize(ctx, acc.user, api.Watch.Needs(r)...)
+	return acc.user, s.authorize(ctx, acc.user, api.Watch.Needs(r)...)
 }
 
 // waitError returns the status with which a wait ends. A shutdown, or the cause of a

@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"context"
-	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/share"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -32,10 +32,12 @@ type login struct {
 type loginCache struct {
 	mu         sync.Mutex
 	logins     map[string]login
+	byUser     share.Counter
 	lastPruned time.Time
 }
 
-// maxCachedLogins bounds the memory of loginCache. Further tokens keep their signed expiry.
+// maxCachedLogins bounds the memory of loginCache. Further tokens keep their signed expiry, unless their
+// user has few.
 const maxCachedLogins = 100_000
 
 func (c *loginCache) get(token string) (login, bool) {
@@ -57,16 +59,26 @@ func (c *loginCache) renew(token string, l login, now time.Time, ttl time.Durati
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.lastPruned).Abs() > time.Minute {
-		maps.DeleteFunc(c.logins, func(_ string, l login) bool { return l.expiry.Before(now) })
-		c.lastPruned = now
+		c.prune(now)
 	}
 	if c.logins == nil {
 		c.logins = map[string]login{}
 	}
-	if _, known := c.logins[token]; known || len(c.logins) < maxCachedLogins {
+	if _, known := c.logins[token]; known || c.byUser.Acquire(maxCachedLogins, l.user, 1) {
 		c.logins[token] = l
 	}
 	return true
+}
+
+// prune removes the expired logins. The caller holds c.mu.
+func (c *loginCache) prune(now time.Time) {
+	for token, l := range c.logins {
+		if l.expiry.Before(now) {
+			delete(c.logins, token)
+			c.byUser.Release(l.user, 1)
+		}
+	}
+	c.lastPruned = now
 }
 
 // keepAliveKey marks the context of a keep-alive stream. Such a stream accepts an expired etcd login

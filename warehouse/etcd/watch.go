@@ -198,12 +198,16 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		return w.reject(h, reason)
 	}
 
-	from, err := w.set.Add(w.ctx, r.WatchId, watchRequest(r))
+	from, err := w.set.Add(withUser(w.ctx, w.caller.user), r.WatchId, watchRequest(r))
 	if err != nil {
 		if w.ctx.Err() != nil {
 			return context.Cause(w.ctx)
 		}
-		return w.reject(h, grpcError(w.ctx, err).Error())
+		reason := grpcError(w.ctx, err).Error()
+		if errs.Has(err, errs.TooManyRequests) {
+			reason += ": " + errs.From(err).Message // names the user who has the most watches
+		}
+		return w.reject(h, reason)
 	}
 
 	if r.StartRevision == 0 { // the client expects every event after the header's revision

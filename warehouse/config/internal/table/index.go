@@ -18,7 +18,8 @@ const IndexName = "conf"
 // may outlive its view.
 type Index struct {
 	Counters Counters
-	items    *btree.Map[string, *Row] // by ItemKey
+	items    *btree.Map[string, *Row]  // by ItemKey
+	perArea  *btree.Map[string, int64] // number of items in each area that has any
 	groups   *btree.Map[string, api.Group]
 	scopes   []api.Scope // in matching order; never modified in place
 }
@@ -28,6 +29,9 @@ func (x *Index) Item(a api.Address) (*Row, bool) {
 	r, ok := x.items.Get(string(ItemKey(a)))
 	return r, ok && !r.Deleted
 }
+
+// ItemsByArea yields each area that has items, with their number. Deleted items do not count.
+func (x *Index) ItemsByArea(yield func(area string, items int64) bool) { x.perArea.Scan(yield) }
 
 // Ascend calls fn for each item in key order, starting at from, until fn returns false. It includes deleted items.
 func (x *Index) Ascend(from string, fn func(key string, r *Row) bool) { x.items.Ascend(from, fn) }
@@ -78,7 +82,11 @@ func newMutableIndex() *mutableIndex {
 }
 
 func (i *mutableIndex) clear() {
-	i.current = Index{items: btree.NewMap[string, *Row](0), groups: btree.NewMap[string, api.Group](0)}
+	i.current = Index{
+		items:   btree.NewMap[string, *Row](0),
+		perArea: btree.NewMap[string, int64](0),
+		groups:  btree.NewMap[string, api.Group](0),
+	}
 }
 
 // Rebuild reloads the index from the tables.
@@ -94,9 +102,12 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 	switch t {
 	case Items:
 		if value == nil {
-			i.current.items.Delete(name)
+			old, _ := i.current.items.Delete(name)
+			i.count(old, -1)
 		} else if row, err := record.Decode[Row](value); err == nil {
-			i.current.items.Set(name, &row)
+			old, _ := i.current.items.Set(name, &row)
+			i.count(&row, 1)
+			i.count(old, -1)
 		}
 	case Groups:
 		if value == nil {
@@ -111,6 +122,20 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 			i.current.Counters = c
 		}
 	}
+}
+
+// count adds n to the number of items in the row's area, unless the row is nil or a deleted item.
+func (i *mutableIndex) count(row *Row, n int64) {
+	if row == nil || row.Deleted {
+		return
+	}
+
+	items, _ := i.current.perArea.Get(row.Area)
+	if items+n == 0 {
+		i.current.perArea.Delete(row.Area)
+		return
+	}
+	i.current.perArea.Set(row.Area, items+n)
 }
 
 // updateScope sets or deletes a scope. It copies the list, because frozen indexes share it.
@@ -135,5 +160,9 @@ func (i *mutableIndex) Save() func() {
 
 // Freeze returns a copy-on-write snapshot of the index.
 func (i *mutableIndex) Freeze() any {
-	return &Index{Counters: i.current.Counters, items: i.current.items.Copy(), groups: i.current.groups.Copy(), scopes: i.current.scopes}
+	frozen := i.current
+	frozen.items = i.current.items.Copy()
+	frozen.perArea = i.current.perArea.Copy()
+	frozen.groups = i.current.groups.Copy()
+	return &frozen
 }

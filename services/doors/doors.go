@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/internal/ipnet"
 	"nekoq/internal/syncmap"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
@@ -25,11 +26,13 @@ type Config struct {
 	Names       []string `koanf:"names" doc:"Host names, such as nekoq.test, that HTTP listeners on a loopback address accept in addition to localhost and IP addresses. Other names are rejected to prevent DNS rebinding attacks."`
 	MemoryBytes int64    `koanf:"memory_bytes" doc:"Memory for partly received requests and unread responses across all listeners and connections, in bytes. A listener that has used its share rejects further requests; other listeners are unaffected."`
 	SpareFiles  int64    `koanf:"spare_files" doc:"File descriptors reserved for the node's own files and outgoing connections. Listeners accept no connection that would use them. If the system limit is less than twice this value, half of the limit is reserved."`
+
+	ProxyProtocolFrom []string `koanf:"proxy_protocol_from" doc:"Addresses or networks of load balancers, such as 10.0.0.0/28, that send the client's address in a PROXY protocol header (version 1 or 2). All TCP listeners for clients require the header from them, and trust it from nobody else."`
 }
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
-	return Config{Names: []string{}, MemoryBytes: 128 << 20, SpareFiles: 256}
+	return Config{Names: []string{}, MemoryBytes: 128 << 20, SpareFiles: 256, ProxyProtocolFrom: []string{}}
 }
 
 // Validate returns an error for each invalid setting, with a field path relative to the section.
@@ -41,6 +44,12 @@ func (c Config) Validate() []error {
 	}
 	bad.Number("memory_bytes", c.MemoryBytes, 16<<20, 16<<30, "bytes")
 	bad.Number("spare_files", c.SpareFiles, 64, 1<<16, "files")
+
+	bad.Number("proxy_protocol_from", int64(len(c.ProxyProtocolFrom)), 0, maxBalancers, "entries")
+	for _, network := range c.ProxyProtocolFrom {
+		_, err := ipnet.Parse(network)
+		bad.Want(err == nil, "proxy_protocol_from", network, "addresses or networks, such as 10.0.0.5 or 10.0.0.0/28")
+	}
 	return bad
 }
 

@@ -50,6 +50,14 @@ func (d *Door) listen(setting, addr string, acceptPlaintext bool) (net.Listener,
 // ListenToForward is Listen without TLS, for a port whose bytes are proxied unchanged. Each connection is
 // charged files descriptors. If files is 0, the caller must reserve and count descriptors itself.
 func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener, error) {
+	ln, err := d.openPort(setting, addr, files)
+	if err != nil {
+		return nil, err
+	}
+	return d.acceptProxyProtocol(setting, ln), nil
+}
+
+func (d *Door) openPort(setting, addr string, files int64) (net.Listener, error) {
 	if d.guard.Listen != nil {
 		return d.guard.Listen(addr) // its connections use no file descriptors
 	}

@@ -107,7 +107,7 @@ func (l *clientListener) Accept() (net.Conn, error) {
 	}
 
 	if l.owner.tls == nil {
-		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.owner.newFilter(conn)}, nil
+		return &plainConn{TCPConn: doors.Socket(conn), client: conn.RemoteAddr(), filter: l.owner.newFilter(conn)}, nil
 	}
 	c := &upgradingConn{Conn: conn, owner: l.owner}
 	c.filter = l.owner.newFilter(readerFunc(c.readPlaintext))
@@ -129,6 +129,7 @@ type clientAddr struct {
 // plainConn embeds the concrete type, so that the server's writes remain vectored.
 type plainConn struct {
 	*net.TCPConn
+	client net.Addr // not the socket's peer, if that is a load balancer
 	filter *Filter
 }
 
@@ -143,7 +144,7 @@ func (c *plainConn) SetWriteDeadline(t time.Time) error {
 }
 
 func (c *plainConn) RemoteAddr() net.Addr {
-	return clientAddr{Addr: c.TCPConn.RemoteAddr(), filter: c.filter}
+	return clientAddr{Addr: c.client, filter: c.filter}
 }
 
 func (c *plainConn) Close() error {

@@ -43,7 +43,8 @@ func startConsole(_ context.Context, n *node) (running, error) {
 			watch, api.Search.Do(search.Find), api.ListTasks.Do(listTasks),
 			api.GetTask.Do(console.GuardResult(n.auth, n.tasks.Get)), api.CancelTask.Do(console.GuardResult(n.auth, n.tasks.Cancel)),
 		},
-		watchSubjects: []console.Subject{tasks},
+		watchSubjects:  []console.Subject{tasks},
+		attentionRules: n.tasks.Rules(),
 		drain: func(ctx context.Context) error {
 			stream.Close()
 			return n.tasks.Close(ctx)

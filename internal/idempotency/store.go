@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/share"
 	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -26,7 +27,7 @@ import (
 
 // Keys are kept for Retention. Above softLimitBytes the oldest are removed earlier, but never before
 // MinRetention. If the store still grows, new keys are rejected: for one user at maxUserBytes, and for
-// all users at maxBytes.
+// all but small users at maxBytes (see package share).
 const (
 	Retention    = 24 * time.Hour
 	MinRetention = 10 * time.Minute
@@ -83,7 +84,7 @@ func (s *Store) Begin(ctx context.Context, user, key string, requestHash []byte)
 	for _, secret := range s.hmacKeys() {
 		copy(a.Key.Request[:], mac(secret, key, requestHash))
 		if first == nil {
-			return a, checkQuota(view, &a.Key)
+			return a, checkQuota(state.IdempotencyUsage(view, a.Key.User))
 		}
 		if !bytes.Equal(first.Request, a.Key.Request[:]) {
 			continue
@@ -114,15 +115,18 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 }
 
 // checkQuota rejects a new key if the stored responses of its user, or of all users, have reached their limit.
-func checkQuota(r state.Reader, key *command.IdempotencyKey) error {
-	userBytes, totalBytes := state.IdempotencyUsage(r, key.User)
-	scope, used, limit := "this user", userBytes, uint64(maxUserBytes)
-	if userBytes < maxUserBytes {
-		scope, used, limit = "all users", totalBytes, maxBytes
+// Users are stored as hashes, so the error can give only the caller's own part.
+func checkQuota(userBytes, totalBytes uint64) error {
+	if userBytes >= maxUserBytes {
+		return errStoreFull("this user", userBytes, maxUserBytes)
 	}
-	if used < limit {
-		return nil
+	if !share.Allows(maxBytes, int64(totalBytes), int64(userBytes), 1) {
+		return errStoreFull(fmt.Sprintf("all users (this user has %d bytes)", userBytes), totalBytes, maxBytes)
 	}
+	return nil
+}
+
+func errStoreFull(scope string, used, limit uint64) error {
 	return errs.New(errs.TooManyRequests,
 		"the responses stored for the idempotency keys of %s take %d bytes, and the limit is %d: retry later, when keys older than %s have been removed, or omit the header; nothing was changed",
 		scope, used, limit, MinRetention).With(errs.Detail{Field: "Idempotency-Key", Value: fmt.Sprint(used), Limit: fmt.Sprint(limit)})

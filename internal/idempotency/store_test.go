@@ -111,3 +111,9 @@ func TestFullStoreRejectsNewKeysOfTheUserWhoFilledIt(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestFullStoreHasRoomForASmallUser(t *testing.T) {
+	require.NoError(t, checkQuota(1<<20, maxBytes))
+	require.ErrorContains(t, checkQuota(maxBytes/16, maxBytes), "this user has 33554432 bytes")
+	require.Equal(t, errs.TooManyRequests, errs.CodeOf(checkQuota(0, maxBytes+maxBytes/8)))
+}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -16,12 +17,14 @@ import (
 )
 
 const (
-	// maxRunning limits the concurrent tasks on a node.
+	// maxRunning limits the concurrent tasks on a node. Users share it by the rule of package share.
 	maxRunning = 32
 	// maxEnded limits the finished tasks that a node keeps, and maxResultBytes the total size of their results.
 	maxEnded       = 100
 	maxResultBytes = 16 << 20
 )
+
+var runningLimit = share.Limit{Max: maxRunning, Holders: share.User}
 
 // The states of a task.
 const (
@@ -117,12 +120,14 @@ type Tasks struct {
 	wg     sync.WaitGroup
 
 	mu         sync.Mutex
-	lastNumber int64   // the number in the newest task ID
-	all        []*task // oldest first
+	lastNumber int64         // the number in the newest task ID
+	all        []*task       // oldest first
+	running    share.Counter // by user
 }
 
 type task struct {
 	info      Task // without progress and result
+	user      string
 	progress  Progress
 	cancel    context.CancelFunc
 	begun     chan struct{}
@@ -146,7 +151,7 @@ func (t *Tasks) Start(
 	if err := t.addWork(); err != nil {
 		return "", err
 	}
-	entry := &task{info: Task{Subject: subject, Actor: caller.Actor()}, begun: make(chan struct{})}
+	entry := &task{info: Task{Subject: subject, Actor: caller.Actor()}, user: caller.Name, begun: make(chan struct{})}
 	ctx, cancel := context.WithCancel(WithProgress(auth.NewContext(t.ctx, caller), &entry.progress))
 	entry.cancel = cancel
 
@@ -189,8 +194,9 @@ func (t *Tasks) begin(entry *task, op *operation.Operation, needs []auth.Demand)
 	if entry.info.ID != "" {
 		return nil
 	}
-	if n := t.countRunning(); n >= maxRunning {
-		return errs.New(errs.TooManyRequests, "the maximum of %d tasks is running on node %s; wait for one to finish, or cancel one", n, t.node)
+	if !t.running.Acquire(maxRunning, entry.user, 1) {
+		return errs.New(errs.TooManyRequests, "the maximum of %d tasks is running on node %s: %s; wait for one to finish, or cancel one",
+			maxRunning, t.node, t.running.Usage(runningLimit))
 	}
 
 	// The number is a timestamp, so that a restarted node does not reuse IDs.
@@ -203,13 +209,17 @@ func (t *Tasks) begin(entry *task, op *operation.Operation, needs []auth.Demand)
 	return nil
 }
 
-func (t *Tasks) countRunning() (n int) {
-	for _, entry := range t.all {
-		if entry.info.State == Running {
-			n++
-		}
+// Rules returns the warning that names who runs the most tasks.
+func (t *Tasks) Rules() []Rule {
+	limit := SharedLimit{
+		Name:   "tasks",
+		Items:  "running tasks",
+		Node:   t.node,
+		Remedy: "Wait for tasks to finish, or cancel some.",
+		Link:   Link("cluster", ""),
+		Usage:  func(context.Context) share.Usage { return t.running.Usage(runningLimit) },
 	}
-	return n
+	return []Rule{limit.Rule()}
 }
 
 // end records a task's outcome, and evicts the oldest finished tasks beyond the limits.
@@ -219,6 +229,8 @@ func (t *Tasks) end(entry *task, result json.RawMessage, err error) {
 	if entry.info.ID == "" {
 		return // the work never became a task
 	}
+	t.running.Release(entry.user, 1)
+
 	if err == nil {
 		entry.progress.finish()
 	}

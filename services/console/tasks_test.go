@@ -143,5 +143,13 @@ func TestTasksAreBounded(t *testing.T) {
 		}
 		_, err = start(tasks, nil)
 		require.True(t, errs.Has(err, errs.TooManyRequests))
+		require.ErrorContains(t, err, "user me has 32 of 32")
+		require.Contains(t, tasks.Rules()[0].Judge(t.Context())[0].Text, "user me has 32")
+
+		// Another user still has room.
+		_, err = tasks.Start(auth.Principal{Name: "root"}, "POST /x", func(_ context.Context, begin operation.Begin) (json.RawMessage, error) {
+			return nil, begin(&operation.Operation{Name: "x.y"}, nil)
+		})
+		require.NoError(t, err)
 	})
 }

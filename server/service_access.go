@@ -42,5 +42,8 @@ func startAccess(_ context.Context, n *node) (running, error) {
 			provider.Close()
 		}
 	})
-	return running{instance: n.access, operations: n.access.Operations(), forms: rest.Forms(), reseal: []reseal.Source{n.access.Reseal}}, nil
+	return running{
+		instance: n.access, operations: n.access.Operations(), forms: rest.Forms(), reseal: []reseal.Source{n.access.Reseal},
+		attentionRules: n.access.Rules(n.cfg.Node.ID),
+	}, nil
 }

@@ -33,7 +33,7 @@ type authenticator struct {
 	clock       clock.Clock
 	log         *slog.Logger
 
-	cache             basicAuthCache
+	recent            *recentLogins
 	inFlight          singleflight.Group // see checkPasswordOnce
 	failureLog        rate.Sometimes     // a client may repeat a wrong secret without a pause
 	admittedUnchecked atomic.Bool        // see admitUnchecked
@@ -94,25 +94,27 @@ func (a *authenticator) identifyByPassword(ctx context.Context, user, password, 
 	d := a.store.directory()
 	now := a.clock.Now()
 	u, known := d.Who(user, "" /* token */, now)
-	var key basicAuthKey
+	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
 	if known {
-		key = newBasicAuthKey(user, u.Hash, password)
+		attempt.Hash = u.Hash
 
-		// A paused address must not go on guessing against the cache.
-		if a.cache.has(key, now) && u.MayComeFrom(addr) && a.passwords.Guesses.Check(user, addr, now) == nil {
+		// A paused client must not go on guessing against the cache.
+		if a.recent.confirms(attempt, now) && u.MayComeFrom(addr) && a.passwords.Guesses.Admit(attempt, now) == nil {
 			p.Name = user
 			p.Shown = auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
-
 	}
 
 	revision, err := a.checkPasswordOnce(ctx, d.Revision, user, password, addr)
 	if err != nil {
+		if !errs.Has(err, errs.Unauthenticated) {
+			a.recent.noteUnchecked(attempt, now)
+		}
 		return p, err
 	}
 	if known {
-		a.cache.add(key, now)
+		a.recent.add(attempt, now)
 	}
 
 	p.Name = user
@@ -143,7 +145,7 @@ func (a *authenticator) checkPasswordOnce(ctx context.Context, seenRevision uint
 // user. If the leader is unreachable, it falls back to this node's copy, which can confirm a password
 // but may be too old to reject one.
 func (a *authenticator) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
-	if err := a.passwords.Guesses.Check(user, addr, a.clock.Now()); err != nil {
+	if err := a.passwords.Guesses.Admit(credentials.Attempt{User: user, Addr: addr, Password: password}, a.clock.Now()); err != nil {
 		return nil, nil, err // avoid the round trip to the leader
 	}
 	d, unconfirmed := a.store.directoryForLogin(ctx)
@@ -153,12 +155,8 @@ func (a *authenticator) checkPassword(ctx context.Context, user, password, addr 
 		}
 	}
 
-	u, ok := d.Who(user, "" /* token */, a.clock.Now())
-	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
-	if ok && u.MayComeFrom(addr) {
-		attempt.Hash = u.Hash
-	}
-	renew, err := a.passwords.LogIn(ctx, attempt, a.clock.Now())
+	u, ok := d.User(user)
+	renew, err := a.passwords.LogIn(ctx, d.Attempt(user, password, addr), a.clock.Now())
 	if err != nil {
 		if !ok {
 			user = "" // do not log an unknown name: it may be a password typed into the wrong field

@@ -35,7 +35,7 @@ import (
 type Config struct {
 	Required      bool          `koanf:"required" doc:"While authentication is disabled, serve only clients on this machine. This allows a LocalSwitch to listen on non-loopback addresses."`
 	SessionTTL    time.Duration `koanf:"session_ttl" doc:"Lifetime of a login session."`
-	LoginsWaiting int           `koanf:"logins_waiting" doc:"Maximum number of queued logins. Passwords are checked one at a time, because each check takes 75 ms of CPU time."`
+	LoginsWaiting int           `koanf:"logins_waiting" doc:"Maximum number of queued logins. Passwords are checked one at a time, because each check takes 75 ms of CPU time. In a full queue, the address and the user with the most logins give way."`
 	MaxPolicyAge  time.Duration `koanf:"max_policy_age" doc:"How long a node without a leader keeps authorising discovery, ID and messaging requests with its last known users and roles. 0 means no limit."`
 
 	TokenTTL       time.Duration `koanf:"token_ttl" doc:"Lifetime of an access token issued for a service account key. Other applications accept the token without contacting a server."`
@@ -147,6 +147,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		clusterKeys: s.clusterKeys,
 		sessionKey:  s.sessionKey,
 		passwords:   s.passwords,
+		recent:      newRecentLogins(),
 		auditor:     s.auditor,
 		clock:       s.clock,
 		log:         s.log,

@@ -115,18 +115,13 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 // password, and repeated failures are throttled.
 func (s *Door) checkPassword(ctx context.Context, users *accesstable.Directory, r *pb.AuthenticateRequest) error {
 	addr := clientAddress(ctx)
-	attempt := credentials.Attempt{User: r.Name, Addr: addr, Password: r.Password}
-	u, ok := users.User(r.Name)
-	if ok && !u.NoPassword && !u.Disabled && u.MayComeFrom(addr) {
-		attempt.Hash = u.Hash
-	}
-	_, err := s.deps.Passwords.LogIn(ctx, attempt, s.clock.Now())
+	_, err := s.deps.Passwords.LogIn(ctx, users.Attempt(r.Name, r.Password, addr), s.clock.Now())
 	if err == nil {
 		return nil
 	}
 
 	name := ""
-	if ok {
+	if _, exists := users.User(r.Name); exists {
 		name = r.Name // an unknown name is not logged: it may be a misplaced password
 	}
 	s.log.Info("etcd: authentication failed", "user", name, "from", addr, "error", err)

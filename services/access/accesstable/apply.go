@@ -411,7 +411,7 @@ func checkRolesExist(tx *state.Tx, roles []string) error {
 // These limits affect the results of appliers, so they cannot be settings.
 const (
 	maxDescription = 256
-	MaxTokens      = 10_000 // across all users
+	MaxTokens      = 10_000 // across all users; see checkTokenLimit
 )
 
 func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
@@ -528,7 +528,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 	}
 
 	if !tx.AtLeastVersion(clusterversion.TokenSweepOnDemand) || tx.Index(IndexName).(*index).needsTokenSweep(cmd.Time) {
-		if err := sweepTokens(tx, cmd.Time, t.Creator); err != nil {
+		if err := sweepTokens(tx, cmd.Time, &t); err != nil {
 			return nil, err
 		}
 	}
@@ -542,18 +542,15 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 
 // sweepTokens deletes expired tokens, and checks that there is room for a new one. It keeps that token's
 // creator, which may have expired while its request was in flight.
-func sweepTokens(tx *state.Tx, now int64, creator string) error {
+func sweepTokens(tx *state.Tx, now int64, next *Token) error {
 	cutoff := state.RetentionTime(tx, now)
 	if cutoff < now && statetable.Count(tx, Tokens, nil, nil) >= MaxTokens {
 		cutoff = now
 	}
 	deleteTokens(tx, func(old *Token) bool {
-		return old.Expires != 0 && old.Expires <= cutoff && TokenSource(old.ID) != creator
+		return old.Expires != 0 && old.Expires <= cutoff && TokenSource(old.ID) != next.Creator
 	})
-	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
-		return errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)
-	}
-	return nil
+	return checkTokenLimit(tx, next.User)
 }
 
 func applyTokenDelete(tx *state.Tx, p Name) ([]byte, error) {

@@ -1,6 +1,7 @@
 package accesstable
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -33,7 +34,8 @@ type Directory struct {
 	signingKeys     []SigningKey
 	revokedSessions map[string]bool
 	publicKeys      *accesstoken.KeySet
-	tokenCache      *accesstoken.Cache // shared between snapshots
+	tokenCache      *accesstoken.Cache        // shared between snapshots
+	formerHashes    *credentials.FormerHashes // shared between snapshots; no applier reads it
 	guard           *command.Guard
 }
 
@@ -44,12 +46,30 @@ type tokenRights interface {
 	Set(id string, rights *Rights) (*Rights, bool)
 	Delete(id string) (*Rights, bool)
 	Keys() []string
+	Len() int
 }
 
 // User returns a user's permissions, even if the user is disabled.
 func (d *Directory) User(name string) (*Rights, bool) {
 	u, ok := d.users[name]
 	return u, ok
+}
+
+// Attempt returns a login attempt with the hashes to check it against. It has none from an address that the user
+// may not use.
+func (d *Directory) Attempt(user, password, addr string) credentials.Attempt {
+	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
+	u, exists := d.users[user]
+	if exists && !u.MayComeFrom(addr) {
+		return attempt
+	}
+
+	attempt.FormerHash = d.formerHashes.Get(user)
+	if exists && !u.NoPassword {
+		attempt.Hash = u.Hash
+		attempt.Disabled = u.Disabled
+	}
+	return attempt
 }
 
 // Role returns a stored role. It does not look up built-in roles.
@@ -229,10 +249,11 @@ type index struct {
 	revokedSessions map[string]bool
 	meta            AuthMeta
 
-	rights     map[string]*Rights // cache for users unchanged since the last Freeze
-	tokenCache *accesstoken.Cache
-	frozen     *Directory // nil if it must be rebuilt
-	shared     bool       // a savepoint shares the maps; clone them before writing
+	rights       map[string]*Rights // cache for users unchanged since the last Freeze
+	tokenCache   *accesstoken.Cache
+	formerHashes *credentials.FormerHashes
+	frozen       *Directory // nil if it must be rebuilt
+	shared       bool       // a savepoint shares the maps; clone them before writing
 }
 
 // Rebuild reads all rows.
@@ -241,6 +262,7 @@ func (x *index) Rebuild(r state.Reader) {
 		users: map[string]User{}, roles: map[string]Role{},
 		keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
 		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
+		formerHashes: &credentials.FormerHashes{},
 	}
 	state.FeedIndex(x, r, indexedTables...)
 }
@@ -256,8 +278,7 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 
 	switch t {
 	case Users:
-		updateRow(x.users, key, value)
-		delete(x.rights, string(key))
+		x.changeUser(key, value)
 	case Roles:
 		updateRow(x.roles, key, value)
 		x.rights = map[string]*Rights{}
@@ -285,6 +306,18 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 			x.frozen.AuthMeta = x.meta
 			x.frozen.guard = Guard(x.meta.Revision)
 		}
+	}
+}
+
+// changeUser writes or deletes a user, and remembers the password hash that it loses.
+func (x *index) changeUser(key, row []byte) {
+	name := string(key)
+	oldHash := x.users[name].Hash
+	updateRow(x.users, key, row)
+	delete(x.rights, name)
+
+	if len(oldHash) > 0 && !bytes.Equal(oldHash, x.users[name].Hash) {
+		x.formerHashes.Put(name, oldHash)
 	}
 }
 
@@ -365,7 +398,7 @@ func (x *index) Freeze() any {
 		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)),
 		roles: maps.Clone(x.roles), tokens: &btree.Map[string, *Rights]{}, importedTokens: map[string]*Token{},
 		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
-		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, guard: Guard(x.meta.Revision),
+		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, formerHashes: x.formerHashes, guard: Guard(x.meta.Revision),
 	}
 
 	groupsOf := map[string][]*Group{}

@@ -22,7 +22,7 @@ var (
 		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/login", Summary: "Log in with a password",
 		Text: "Returns a session token that is valid on all listeners: Authorization: Bearer TOKEN. Browsers also receive it as a cookie. " +
-			"After ten different wrong passwords for one user or from one address, further attempts are blocked for an increasing time.",
+			"After ten guesses from one address, the users and passwords that were guessed are blocked there for an increasing time.",
 		Needs: operation.Public[LogInRequest],
 	}
 	LogOut = operation.Call[operation.Empty, operation.Empty]{

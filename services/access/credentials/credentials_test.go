@@ -1,6 +1,7 @@
 package credentials
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -95,4 +96,18 @@ func TestProofs(t *testing.T) {
 	require.Equal(t, errs.Unauthenticated, errs.CodeOf(used.Use(&p, window, now.Add(window))))
 	other := NewProof("nqs_a", "secret", "2", now)
 	require.NoError(t, used.Use(&other, window, now))
+}
+
+func TestFullReplayCacheHasRoomForAnotherKey(t *testing.T) {
+	var used Proofs
+	now, window := time.Now(), time.Minute
+	for i := range maxProofs {
+		require.NoError(t, used.Use(&Proof{Key: "nqs_busy", Sum: fmt.Sprint(i)}, window, now))
+	}
+
+	err := used.Use(&Proof{Key: "nqs_busy"}, window, now)
+	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+	require.ErrorContains(t, err, "key nqs_busy has 100,000 of 100,000")
+	require.NoError(t, used.Use(&Proof{Key: "nqs_other"}, window, now))
+	require.Zero(t, used.Usage(now.Add(2*window)).Used)
 }

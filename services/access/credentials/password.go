@@ -20,6 +20,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/sync/singleflight"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
 
@@ -37,32 +38,22 @@ const MaxPassword = 1024
 // Passwords hashes and verifies passwords one at a time, because a few logins per second would otherwise
 // use all CPUs.
 type Passwords struct {
-	hashing chan struct{} // semaphore held while hashing
-	waiting chan struct{} // semaphore that limits the number of waiters
-	Guesses *Guesses      // throttles wrong passwords
+	queue   *hashQueue
+	Guesses *Guesses // throttles wrong passwords
 
 	inFlight singleflight.Group // logins in progress
 }
 
-// NewPasswords returns a hasher that queues up to maxWaiting callers and rejects any more.
+// NewPasswords returns a hasher that queues up to maxWaiting callers. Beyond that, it rejects callers from
+// the address and of the user that have the most.
 func NewPasswords(maxWaiting int) *Passwords {
-	return &Passwords{hashing: make(chan struct{}, 1), waiting: make(chan struct{}, maxWaiting), Guesses: NewGuesses()}
+	return &Passwords{queue: newHashQueue(maxWaiting), Guesses: NewGuesses()}
 }
 
+// acquire waits for the turn of the caller in ctx.
 func (p *Passwords) acquire(ctx context.Context) (release func(), err error) {
-	select {
-	case p.waiting <- struct{}{}:
-	default:
-		return nil, errs.New(errs.TooManyRequests, "%d logins are already waiting; try again in a few seconds", cap(p.waiting))
-	}
-	defer func() { <-p.waiting }()
-
-	select {
-	case p.hashing <- struct{}{}:
-		return func() { <-p.hashing }, nil
-	case <-ctx.Done():
-		return nil, errs.From(ctx.Err())
-	}
+	caller := auth.FromContext(ctx)
+	return p.queue.acquire(ctx, caller.Name, caller.Addr)
 }
 
 // Hash returns the salted argon2id hash of a password.
@@ -116,44 +107,55 @@ var dummyHash = sync.OnceValue(func() []byte {
 // Verify reports whether password matches hash. No password matches an empty hash. renew means that the
 // hash is not argon2id and should be replaced.
 func (p *Passwords) Verify(ctx context.Context, hash []byte, password string) (ok, renew bool, err error) {
-	hasHash := len(hash) > 0
-	if !hasHash {
-		hash = dummyHash()
-	}
-	if len(password) > MaxPassword {
-		return false, false, nil
-	}
 	release, err := p.acquire(ctx)
 	if err != nil {
 		return false, false, err
 	}
 	defer release()
 
+	ok, renew = verify(hash, password)
+	return ok, renew, nil
+}
+
+// verify is Verify for a caller whose turn it is.
+func verify(hash []byte, password string) (ok, renew bool) {
+	if len(password) > MaxPassword {
+		return false, false
+	}
+	hasHash := len(hash) > 0
+	if !hasHash {
+		hash = dummyHash()
+	}
+
 	if isRabbitHash(hash) {
 		if ok = MatchesRabbitHash(hash, password); !ok {
 			verifyArgon2(string(dummyHash()), password) // a quick failure would reveal that the user exists
 		}
-		return ok, ok, nil
+		return ok, ok
 	}
 	if !bytes.HasPrefix(hash, []byte("$argon2id$")) {
 		ok = bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil
-		return ok, ok, nil
+		return ok, ok
 	}
-	return verifyArgon2(string(hash), password) && hasHash, false, nil
+	return verifyArgon2(string(hash), password) && hasHash, false
 }
 
 // Attempt is one attempt to log in with a password.
 type Attempt struct {
 	User, Addr string
-	Hash       []byte // the stored hash; empty if the user does not exist or cannot log in
+	Hash       []byte // the stored hash; empty if the user does not exist or cannot log in from Addr
 	Password   string
+
+	// A retired client fails, but does not count as a guesser if it sends the password of a disabled user, or a former one.
+	Disabled   bool
+	FormerHash []byte // see FormerHashes
 }
 
 // LogIn is Verify with throttling. It fails with unauthenticated for a wrong password, and with
 // too_many_requests during a pause. Identical concurrent attempts from one host share a check, and the
 // repetition of a wrong one is neither hashed nor counted.
 func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
-	key := fmt.Sprintf("%q %v %q %q", a.User, p.Guesses.keysOf(a.User, a.Addr).address.addr, a.Hash, a.Password)
+	key := fmt.Sprintf("%q %v %q %q %t", a.User, hostOf(a.Addr), a.Hash, a.Password, a.Disabled)
 	for {
 		renewed, err, _ := p.inFlight.Do(key, func() (any, error) { return p.checkAttempt(ctx, a, now) })
 		sharedCheckCanceled := ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded))
@@ -164,23 +166,49 @@ func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew 
 }
 
 func (p *Passwords) checkAttempt(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
-	if err := p.Guesses.Check(a.User, a.Addr, now); err != nil {
+	if err := p.Guesses.Admit(a, now); err != nil {
 		return false, err
 	}
 	if p.Guesses.isRepeat(a, now) {
 		return false, errWrongPassword()
 	}
 
-	valid, renew, err := p.Verify(ctx, a.Hash, a.Password)
-	switch {
-	case err != nil:
+	release, err := p.queue.acquire(ctx, a.User, a.Addr)
+	if err != nil {
 		return false, err
-	case !valid:
-		p.Guesses.reject(a, now)
+	}
+	defer release()
+	if err := p.Guesses.Admit(a, now); err != nil {
+		return false, err // the attempts ahead in the queue have begun a pause
+	}
+
+	valid, renew := verify(a.Hash, a.Password)
+	if !valid || a.Disabled {
+		p.reject(a, valid, now)
 		return false, errWrongPassword()
 	}
+
+	p.Guesses.rememberRight(a)
 	p.Guesses.Succeeded(a.User, a.Addr)
 	return renew, nil
+}
+
+// reject records a failed attempt, whose password matches its hash only if the user is disabled.
+func (p *Passwords) reject(a Attempt, matches bool, now time.Time) {
+	if matches && isRabbitHash(a.Hash) {
+		verify(nil, a.Password) // a quick failure would confirm the password
+	}
+
+	// Retired devices with one password look like spraying. The second hash takes as long without a former one.
+	wasRight := false
+	if p.Guesses.looksLikeSpraying(a, now) {
+		wasRight, _ = verify(a.FormerHash, a.Password)
+	}
+
+	if matches || wasRight {
+		p.Guesses.rememberRight(a)
+	}
+	p.Guesses.Reject(a, now)
 }
 
 func errWrongPassword() error { return errs.New(errs.Unauthenticated, "wrong user name or password") }

@@ -4,11 +4,11 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"strconv"
 	"sync"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/services/errs"
 )
 
@@ -43,12 +43,21 @@ func (p *Proof) IsOf(secret string) bool {
 
 // Proofs prevents the replay of proofs on this node.
 type Proofs struct {
-	mu   sync.Mutex
-	used map[[sha256.Size]byte]time.Time // proof hash → when the entry expires
+	mu      sync.Mutex
+	used    map[[sha256.Size]byte]usedProof // by the hash of the proof
+	byKey   share.Counter
+	sweptAt time.Time
+}
+
+type usedProof struct {
+	key     string
+	expires time.Time
 }
 
 // maxProofs limits the replay cache, which holds only verified proofs.
 const maxProofs = 100_000
+
+var proofLimit = share.Limit{Max: maxProofs, Holders: "key"}
 
 // CheckTime rejects a proof whose time differs from now by more than window.
 func (p *Proof) CheckTime(window time.Duration, now time.Time) error {
@@ -65,20 +74,57 @@ func (u *Proofs) Use(p *Proof, window time.Duration, now time.Time) error {
 	sum := sha256.Sum256([]byte(p.Key + "\n" + p.Sum))
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if expires, used := u.used[sum]; used && now.Before(expires) {
+	earlier, isKnown := u.used[sum]
+	if isKnown && now.Before(earlier.expires) {
 		return errs.New(errs.Unauthenticated, "proof: already used; compute a new one, with a different nonce if it is for the same second").
 			With(errs.Detail{Field: "proof"})
 	}
 
+	if isKnown {
+		u.forget(sum)
+	}
 	if len(u.used) >= maxProofs {
-		maps.DeleteFunc(u.used, func(_ [sha256.Size]byte, expires time.Time) bool { return !now.Before(expires) })
-		if len(u.used) >= maxProofs {
-			return errs.New(errs.TooManyRequests, "too many logins with proofs within %s; the limit is %d", window, maxProofs)
+		u.sweep(now)
+	}
+	if !u.byKey.Acquire(maxProofs, p.Key, 1) {
+		return errs.New(errs.TooManyRequests, "too many logins with proofs within %s: %s; reuse access tokens until they expire",
+			window, u.byKey.Usage(proofLimit))
+	}
+
+	if u.used == nil {
+		u.used = map[[sha256.Size]byte]usedProof{}
+	}
+	u.used[sum] = usedProof{key: p.Key, expires: now.Add(2 * window)} // the proof's time may be up to one window ahead
+	return nil
+}
+
+// Usage returns how full the replay cache is, and near its limit, which keys fill it.
+func (u *Proofs) Usage(now time.Time) share.Usage {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
+	if used := u.byKey.Used(); !share.NearlyReached(maxProofs, used) {
+		return share.Usage{Limit: proofLimit, Used: used}
+	}
+	u.sweep(now)
+	return u.byKey.Usage(proofLimit)
+}
+
+// sweep forgets the expired proofs. It does so at most once a second, because other logins wait meanwhile.
+func (u *Proofs) sweep(now time.Time) {
+	if now.Sub(u.sweptAt).Abs() < time.Second {
+		return
+	}
+	u.sweptAt = now
+
+	for sum, proof := range u.used {
+		if !now.Before(proof.expires) {
+			u.forget(sum)
 		}
 	}
-	if u.used == nil {
-		u.used = map[[sha256.Size]byte]time.Time{}
-	}
-	u.used[sum] = now.Add(2 * window) // the proof's time may be up to one window ahead
-	return nil
+}
+
+func (u *Proofs) forget(sum [sha256.Size]byte) {
+	u.byKey.Release(u.used[sum].key, 1)
+	delete(u.used, sum)
 }

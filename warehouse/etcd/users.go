@@ -126,7 +126,9 @@ func (s *Door) checkPassword(ctx context.Context, users *accesstable.Directory, 
 	}
 	s.log.Info("etcd: authentication failed", "user", name, "from", addr, "error", err)
 	if errs.Has(err, errs.Unauthenticated) && s.deps.Witness != nil {
-		s.deps.Witness.Note(*principalOf(ctx), auth.Demand{
+		caller := *principalOf(ctx)
+		caller.Addr = addr // the JSON gateway has a connection of its own
+		s.deps.Witness.Note(caller, auth.Demand{
 			Action:   "log-in",
 			Resource: auth.Resource{Service: "auth", Kind: "users", Name: name},
 		}, err)

@@ -102,6 +102,7 @@ func (c *connection) admit(caller auth.Principal) error {
 
 	c.unfollow()
 	c.caller.Store(&caller)
+	doors.Identify(c.socket, &caller)
 	c.rate = deps.Door.Rates.Of(caller)
 	c.unfollow = c.follow(func(denial error) { c.fail(cmp.Or(c.checkHost(), denial)) }, c.toStayOpen()...)
 	return nil

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"math"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -140,7 +141,8 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	}
 	o := &server.Options{
 		ServerName: s.deps.NodeID, Host: host, Port: port, DontListen: s.deps.InProcess,
-		NoSigs: true, DisableJetStreamBanner: true, MaxConn: s.maxConns, MaxPayload: int32(s.deps.MaxPayload + maxHeaderBytes),
+		NoSigs: true, DisableJetStreamBanner: true, MaxPayload: int32(s.deps.MaxPayload + maxHeaderBytes),
+		MaxConn:                    math.MaxInt32, // the listener applies the limit, once it knows the user
 		MaxPending:                 maxPending(s.deps.MaxPayload),
 		CustomClientAuthentication: s.access,
 		JetStream:                  !s.readReplica.Load(), StoreDir: filepath.Join(s.deps.Folder, custody.StandaloneDir),

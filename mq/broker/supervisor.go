@@ -40,7 +40,6 @@ type supervisor struct {
 	routesPort  int  // as advertised
 	servesMQTT  bool // the server has its own MQTT enabled
 	reservedFDs int
-	maxConns    int // the configured limit, capped by the available file descriptors
 
 	readReplica atomic.Bool // the server runs without JetStream; see voters.go
 
@@ -91,23 +90,17 @@ func (s *supervisor) stop() {
 	s.deps.Door.Return(s.reservedFDs)
 }
 
-// reserveFDs reserves file descriptors for clients and for unauthenticated connections on the route port,
-// and sets maxConns. The route port has two handshake pools, one for members and one for other addresses.
+// reserveFDs reserves file descriptors for unauthenticated connections on the route port, which has two handshake
+// pools, one for members and one for other addresses. Clients share the descriptors of all listeners.
 func (s *supervisor) reserveFDs() {
-	clients := s.cfg.MaxConnections
-	if s.inCluster() {
-		s.reservedFDs = s.deps.Door.Reserve(clients + proxy.MaxRouteFDs)
-		s.maxConns = min(clients, max(s.reservedFDs-s.routes.InitPools(s.reservedFDs, clients), s.reservedFDs/2))
-	} else {
-		s.reservedFDs = s.deps.Door.Reserve(clients)
-		s.maxConns = s.reservedFDs
+	if !s.inCluster() {
+		return
 	}
 
-	if s.maxConns < clients {
-		s.log.Info("nats: lowered the connection limit to leave file descriptors for other listeners", "connections", s.maxConns,
-			"mq.nats.max_connections", clients,
-			"help", "raise the file descriptor limit of the process (ulimit -n, LimitNOFILE) to allow more connections")
-	}
+	clients := s.cfg.MaxConnections
+	available := s.deps.Door.Reserve(clients + proxy.MaxRouteFDs)
+	s.reservedFDs = min(s.routes.InitPools(available, clients), available)
+	s.deps.Door.Return(available - s.reservedFDs)
 }
 
 // ready returns nil while the listener can serve clients.

@@ -103,6 +103,7 @@ func (p *parts) newListener(ctx context.Context, throttled prometheus.Counter) *
 		MaxMessageBytes: p.maxMessageBytes(),
 		Running:         p.running,
 		Limits:          p.deps.Door,
+		Connections:     p.deps.Door.NewConnLimit("mq.nats.max_connections", p.cfg.MaxConnections),
 		Certificates:    p.deps.TLS,
 		Inboxes:         p.inboxes,
 		Holds:           p.holds,

@@ -11,7 +11,7 @@ import (
 // Config is the section [mq.mqtt]. A zero limit selects its default.
 type Config struct {
 	Listen            string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
-	MaxConnections    int    `koanf:"max_connections" doc:"Maximum connected MQTT clients of this node, including those over WebSocket."`
+	MaxConnections    int    `koanf:"max_connections" doc:"Maximum connected MQTT clients of this node, including those over WebSocket. At the limit, users with few connections are still admitted."`
 	BacklogMessages   int64  `koanf:"backlog_messages" doc:"Maximum messages in the backlog of a session or shared subscription. Beyond it, the oldest unsent message is dropped. Use the same value on all nodes."`
 	BacklogBytes      int64  `koanf:"backlog_bytes" doc:"Maximum size of such a backlog, in bytes."`
 	TotalBacklogBytes int64  `koanf:"total_backlog_bytes" doc:"Size of all backlogs, in bytes, beyond which those with more than an equal share drop a message for each new one."`

@@ -54,6 +54,7 @@ type connection struct {
 	isBridge    bool
 	session     *session.Session
 	backlog     uint64
+	freePlace   func() // among mq.mqtt.max_connections; nil if it has none
 
 	// Only the reader uses these fields.
 	accepted      bool // CONNACK was sent

@@ -22,6 +22,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -63,6 +64,7 @@ type Listener struct {
 	service  *Service
 	deps     ListenerDeps
 	port     net.Listener
+	limit    *doors.ConnLimit
 	sessions *session.Manager
 	batcher  *batcher
 	live     *liveSubscriptions
@@ -94,6 +96,7 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, Protocol: Name}),
 		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{},
 	}
+	l.limit = d.Door.NewConnLimit("mq.mqtt.max_connections", s.cfg.MaxConnections)
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.batcher = startBatcher(l)
 	s.bus.receive = l.live.receive
@@ -167,6 +170,10 @@ func (l *Listener) add(c *connection) bool {
 }
 
 func (l *Listener) remove(c *connection) {
+	if c.freePlace != nil {
+		c.freePlace()
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -178,14 +185,16 @@ func (l *Listener) remove(c *connection) {
 	l.serving.Done()
 }
 
-// admit counts a connection that has logged in. At the limit, it may only replace another one.
-func (l *Listener) admit(c *connection, replaces bool) error {
+// admit counts a connection that has logged in. One that replaces another is never rejected.
+func (l *Listener) admit(c *connection, replaces bool) (err error) {
+	if replaces {
+		c.freePlace = l.limit.AdmitReplacement(c.socket, &c.caller)
+	} else if c.freePlace, err = l.limit.Admit(c.socket, &c.caller); err != nil {
+		return packet.QuotaExceeded.Errorf("%s", errs.From(err).Message)
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-
-	if limit := l.service.cfg.MaxConnections; len(l.byClient) >= limit && !replaces {
-		return packet.QuotaExceeded.Errorf("the node has %d clients, which is mq.mqtt.max_connections; raise it, or try another node", limit)
-	}
 	l.byClient[c.session.Client()] = c
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/internal/longpoll"
+	"nekoq/services/auth"
 	"nekoq/services/memory"
 )
 
@@ -89,11 +90,17 @@ func (s *Door) blockingParams(r *request) (index uint64, timeout time.Duration) 
 }
 
 // waitContext returns the context for a blocking query's wait. It ends at the timeout, with the request,
-// or when the listener drains.
+// when the listener drains, or when the caller is refused.
 func (s *Door) waitContext(r *request, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := longpoll.WithWait(r.Context(), timeout)
 	stop := context.AfterFunc(s.ctx, cancel)
+
+	endWait := func() {}
+	if r.number("index") > 0 {
+		endWait = s.deps.Door.BeginWait(new(auth.FromContext(ctx)), func(error) { cancel() })
+	}
 	return ctx, func() {
+		endWait()
 		stop()
 		cancel()
 	}

@@ -216,7 +216,9 @@ func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 		s.writeLoginError(w, hr, err)
 		return
 	}
+	doors.IdentifyRequest(hr, &caller)
 	if delay := s.deps.Door.Rates.Early(&caller); delay > 0 {
+		s.deps.Door.Rates.CloseIfRefused(w, &caller)
 		w.Header().Set("Retry-After", "1")
 		s.writeError(w, hr, limits.Refused)
 		limits.HoldBack(w, hr, delay)

@@ -7,6 +7,7 @@ package doors
 
 import (
 	"log/slog"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -58,10 +59,12 @@ func (c Config) LargestRequest() int64 { return c.MemoryBytes / 2 }
 
 // Guard holds the budgets and TLS state that a node's listeners share. It is safe for concurrent use.
 type Guard struct {
-	cfg           Config
-	log           *slog.Logger
-	memory, files *link.Budget
-	tls           *tlsdoor.Keeper // nil disables TLS
+	cfg     Config
+	log     *slog.Logger
+	memory  *link.Budget
+	files   *descriptors
+	waiting waitingRequests
+	tls     *tlsdoor.Keeper // nil disables TLS
 	// Rates limits each caller's request rate. It must be set before the first call of Door.
 	Rates *limits.Limiter
 	// Requests is the memory budget for decoded bodies and responses. It must be set before the first call of Door.
@@ -69,15 +72,16 @@ type Guard struct {
 	// Listen replaces TCP listeners in tests. It must be set before the first call of Door.
 	Listen func(addr string) (net.Listener, error)
 
-	mu    sync.Mutex
-	doors map[string]*Door
+	mu         sync.Mutex
+	doors      map[string]*Door
+	connLimits map[string]*ConnLimit // by setting
 }
 
 // New returns the Guard of a node.
 func New(cfg Config, log *slog.Logger) *Guard {
 	return &Guard{
 		cfg: cfg, log: log, doors: map[string]*Door{},
-		memory: link.NewBudget(cfg.MemoryBytes), files: link.NewBudget(maxConnections(cfg.SpareFiles)),
+		memory: link.NewBudget(cfg.MemoryBytes), files: &descriptors{limit: maxConnections(cfg.SpareFiles), log: log},
 	}
 }
 
@@ -91,7 +95,6 @@ type Door struct {
 	Rates *limits.Limiter
 	// Requests is the memory for decoded bodies and responses of all listeners; nil has no limit.
 	Requests *memory.Budget
-	conns    *link.Share
 
 	open      syncmap.Map // of *limitedConn
 	suspended atomic.Bool
@@ -103,12 +106,14 @@ func (d *Door) Name() string { return d.name }
 // Door returns the Door of the named listener, such as "http". If g is nil, its shares are unlimited.
 func (g *Guard) Door(name string) *Door {
 	if g == nil {
-		return &Door{name: name, open: syncmap.New(), guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}
+		log := slog.New(slog.DiscardHandler)
+		unlimited := &Guard{cfg: DefaultConfig(), log: log, files: &descriptors{limit: math.MaxInt64, log: log}}
+		return &Door{name: name, open: syncmap.New(), guard: unlimited}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.doors[name] == nil {
-		g.doors[name] = &Door{name: name, open: syncmap.New(), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests, conns: g.files.Share()}
+		g.doors[name] = &Door{name: name, open: syncmap.New(), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests}
 	}
 	return g.doors[name]
 }

@@ -51,7 +51,7 @@ func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, reject Refuse) error
 		if h, ok := c.(interface{ account() *memory.Account }); ok { // HTTP/1 only
 			ctx = memory.NewContext(ctx, h.account())
 		}
-		return context.WithValue(ctx, connKey{}, c)
+		return WithConn(ctx, c)
 	}
 	return srv.Serve(&httpListener{Listener: ln, door: d, lingering: map[*httpConn]struct{}{}})
 }

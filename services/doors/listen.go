@@ -11,6 +11,7 @@ import (
 
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
+	"nekoq/services/internal/link"
 )
 
 // maxConnections returns the number of file descriptors available to all listeners: the process limit
@@ -27,8 +28,8 @@ func maxConnections(spare int64) int64 {
 // Listen opens a TCP port. setting is the configuration key of addr, for error messages. With TLS, Accept
 // returns connections after their handshake (see TLSState).
 //
-// When the listener has used its share of file descriptors, Accept waits until a connection closes.
-// Otherwise idle clients could use up the descriptors that the node needs for its log.
+// Connections never take the file descriptors that the node needs for its log. When the others run out, a new
+// connection takes the place of an idle one of the user who has the most, so the server must call Identify.
 func (d *Door) Listen(setting, addr string) (net.Listener, error) {
 	return d.listen(setting, addr, false /* acceptPlaintext */)
 }
@@ -77,14 +78,14 @@ func (d *Door) openPort(setting, addr string, files int64) (net.Listener, error)
 // amount until it is available.
 func (d *Door) Reserve(want int) int {
 	n := min(int64(want), maxConnections(d.guard.cfg.SpareFiles)/2)
-	for n > 0 && !d.conns.Take(n) {
+	for n > 0 && !d.guard.files.reserve(n) {
 		n /= 2
 	}
 	return int(n)
 }
 
 // Return releases descriptors obtained from Reserve.
-func (d *Door) Return(reserved int) { d.conns.Return(int64(reserved)) }
+func (d *Door) Return(reserved int) { d.guard.files.unreserve(int64(reserved)) }
 
 // ListenBoth opens the same port for TCP, as Listen does, and for UDP. Port 0 selects a port that is free for both.
 func (d *Door) ListenBoth(setting, addr string) (net.Listener, *net.UDPConn, error) {
@@ -120,14 +121,13 @@ func listenError(setting, addr string, err error) error {
 		With(errs.Detail{Field: setting, Value: addr, Help: help}).Wrap(err)
 }
 
-// limitedListener takes descriptors from the Door's share before it accepts each connection.
+// limitedListener charges descriptors for each connection that it accepts.
 type limitedListener struct {
 	net.Listener
-	door        *Door
-	files       int64 // descriptors per connection
-	once        sync.Once
-	done        chan struct{}
-	lastWarning time.Time // used only by the accepting goroutine
+	door  *Door
+	files int64 // descriptors per connection
+	once  sync.Once
+	done  chan struct{}
 }
 
 // SetSuspended closes the Door's connections, and each new one while it is on. Clients that balance over
@@ -160,34 +160,21 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	}
 }
 
+// accept uses one of the spare descriptors until the connection is charged.
 func (l *limitedListener) accept() (*limitedConn, error) {
-	for {
-		freed := l.door.conns.TakeOrWait(l.files)
-		if freed == nil {
-			break
-		}
-		l.warn()
-		select {
-		case <-freed:
-		case <-l.done:
-			return nil, net.ErrClosed
-		}
-	}
-	c, err := l.Listener.Accept()
+	socket, err := l.Listener.Accept()
 	if err != nil {
-		l.door.conns.Return(l.files)
 		return nil, err
 	}
-	return &limitedConn{TCPConn: c.(*net.TCPConn), door: l.door, files: l.files}, nil
-}
 
-// warn logs that the listener is out of descriptors, at most every 10 s.
-func (l *limitedListener) warn() {
-	if now := time.Now(); now.Sub(l.lastWarning) > 10*time.Second {
-		l.lastWarning = now
-		l.door.guard.log.Warn("listener is out of file descriptors and accepts no new connections until others close",
-			"door", l.door.name, "addr", l.Addr().String(), "help", "if the load is legitimate, raise the process limit (ulimit -n, LimitNOFILE)")
+	c := &limitedConn{TCPConn: socket.(*net.TCPConn), door: l.door, since: time.Now()}
+	c.charge.entry = entry{conn: c, amount: l.files}
+	c.readAt.Store(link.Nano())
+	if !l.door.guard.files.take(c, l.done) {
+		_ = socket.Close()
+		return nil, net.ErrClosed
 	}
+	return c, nil
 }
 
 func (l *limitedListener) Close() error {
@@ -195,19 +182,22 @@ func (l *limitedListener) Close() error {
 	return l.Listener.Close()
 }
 
-// limitedConn returns its descriptors to the Door's share when it is closed.
+// limitedConn returns its descriptors when it is closed.
 type limitedConn struct {
 	*net.TCPConn
-	door   *Door
-	files  int64 // descriptors charged
-	closed atomic.Bool
+	door     *Door
+	since    time.Time
+	charge   charge
+	identity atomic.Pointer[identity] // nil before Identify
+	readAt   atomic.Int64             // see lastRead
+	closed   atomic.Bool
 }
 
 func (c *limitedConn) Close() error {
 	err := c.TCPConn.Close()
 	if !c.closed.Swap(true) {
 		c.door.open.Delete(c)
-		c.door.conns.Return(c.files)
+		c.door.guard.files.release(c)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package doors
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -82,76 +81,15 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	}
 }
 
-// A listener without free descriptors stops accepting until a connection closes.
-func TestAcceptWaitsForFreeDescriptor(t *testing.T) {
-	guard := New(DefaultConfig(), slog.New(slog.DiscardHandler))
-	door := guard.Door("http")
-	ln, err := door.Listen("http.listen", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rest := int64(0)
-	for step := int64(1 << 40); step > 0; step /= 2 {
-		for door.conns.Take(step) {
-			rest += step
-		}
-	}
-	if free := rest; free < 1 {
-		t.Fatal("the door has no connections at all")
-	}
-	door.conns.Return(1)
-
-	accepted := make(chan net.Conn)
-	go func() {
-		defer close(accepted)
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				if !errors.Is(err, net.ErrClosed) {
-					t.Error(err)
-				}
-				return
-			}
-			accepted <- c
-		}
-	}()
-	dial(t, ln.Addr())
-	dial(t, ln.Addr())
-	first := <-accepted
-	if door.conns.Take(1) {
-		t.Fatal("a connection takes no descriptor")
-	}
-	if !guard.Door("cluster").conns.Take(1) {
-		t.Error("another door has none left")
-	}
-	if err := errors.Join(first.Close(), ignoreClosed(first.Close())); err != nil {
-		t.Fatal(err)
-	}
-	second := <-accepted
-	if err := errors.Join(ln.Close(), second.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if _, open := <-accepted; open {
-		t.Error("a closed listener accepts")
-	}
-}
-
-func ignoreClosed(err error) error {
-	if errors.Is(err, net.ErrClosed) {
-		return nil
-	}
-	return err
-}
-
 func TestReserveLeavesDescriptorsForOtherListeners(t *testing.T) {
 	g := New(DefaultConfig(), slog.New(slog.DiscardHandler))
 	all := int(min(maxConnections(g.cfg.SpareFiles), 1<<40))
-	greedy, other := g.Door("greedy"), g.Door("other")
+	greedy := g.Door("greedy")
 	reserved := greedy.Reserve(2 * all)
 	if reserved == 0 || reserved > all/2 {
 		t.Errorf("%d of %d", reserved, all)
 	}
-	if !other.conns.Take(int64(all / 4)) {
+	if !g.files.reserve(int64(all / 4)) {
 		t.Error("nothing is left for others")
 	}
 	greedy.Return(reserved)

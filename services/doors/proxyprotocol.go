@@ -141,6 +141,6 @@ func (c *proxiedConn) Peek() (byte, error) {
 	return c.Head[0], nil
 }
 
-// Socket returns the socket of a connection from ListenToForward with no descriptors charged, for vectored writes.
-// Reads and the client's address must come from conn itself.
-func Socket(conn net.Conn) *net.TCPConn { return unwrapConn(conn).(*net.TCPConn) }
+// Socket returns the socket of a connection from ListenToForward, for vectored writes. Reads, Close and the
+// client's address must go through conn itself.
+func Socket(conn net.Conn) *net.TCPConn { return acceptedConn(conn).TCPConn }

@@ -5,14 +5,20 @@ import (
 
 	"nekoq/internal/wake"
 	"nekoq/services/auth"
+	"nekoq/services/doors"
 )
 
 // SetClient records the authenticated caller of the request of ctx. Server.Clients and Server.Reconnect
 // then identify the connection by that principal. It does nothing with Options.Standard.
 func SetClient(ctx context.Context, principal auth.Principal) {
 	if s, ok := ctx.Value(streamKey{}).(*stream); ok {
-		s.c.client.Store(&principal)
+		s.c.setClient(&principal)
 	}
+}
+
+func (c *conn) setClient(principal *auth.Principal) {
+	c.client.Store(principal)
+	doors.Identify(c.nc, principal)
 }
 
 // UntilDrain returns a context that is also cancelled, with cause, when the request's connection starts

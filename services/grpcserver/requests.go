@@ -204,6 +204,9 @@ func (c *conn) throttle() bool {
 	}
 	if !c.callerResolved || token != c.callerToken {
 		c.caller, c.callerToken, c.callerResolved = c.srv.opts.Caller(c.principal, token), token, true
+		if c.caller != nil {
+			c.setClient(new(c.caller.Principal()))
+		}
 	}
 
 	pause, allowed := c.caller.Take()

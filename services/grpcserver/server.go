@@ -68,6 +68,7 @@ type Options struct {
 	Refuse func(net.Conn) *status.Status
 	// Caller, if set, returns the rate limiter for a request. token comes from the request's headers and
 	// may be empty. The result is cached per connection until the token changes, except with Standard.
+	// Its principal becomes the connection's client, as with SetClient.
 	Caller func(p auth.Principal, token string) *limits.Caller
 	// After, if set, is called when a request has ended.
 	After  func(Result)

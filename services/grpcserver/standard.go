@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/services/auth"
+	"nekoq/services/doors"
 	"nekoq/services/internal/link"
 	"nekoq/services/limits"
 )
@@ -81,7 +82,12 @@ func (x *standardServer) throttle(ctx context.Context, path string) error {
 		token, _ = Header(ctx, "authorization")
 	}
 
-	pause, allowed := x.s.opts.Caller(auth.FromContext(ctx), token).Take()
+	caller := x.s.opts.Caller(auth.FromContext(ctx), token)
+	if info, ok := principalInfoOf(ctx); ok && caller != nil {
+		doors.Identify(info.conn, new(caller.Principal()))
+	}
+
+	pause, allowed := caller.Take()
 	if pause > 0 {
 		limits.Pause(ctx, pause)
 	}
@@ -104,10 +110,8 @@ type standardCallKey struct{}
 // TagRPC implements stats.Handler. It adds the principal and the default timeout to a request's context.
 func (x *standardServer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
 	c := &standardCall{method: x.s.methods[info.FullMethodName], started: link.Nano(), cancel: func() {}}
-	if p, ok := peer.FromContext(ctx); ok {
-		if principal, ok := p.AuthInfo.(principalInfo); ok {
-			ctx = auth.NewContext(ctx, principal.principal)
-		}
+	if info, ok := principalInfoOf(ctx); ok {
+		ctx = auth.NewContext(ctx, info.principal)
 	}
 	if _, has := ctx.Deadline(); !has && c.method != nil && c.method.defaultTimeout > 0 {
 		c.serverDeadline = true
@@ -157,6 +161,14 @@ type principalCreds struct {
 type principalInfo struct {
 	credentials.CommonAuthInfo
 	principal auth.Principal
+	conn      net.Conn
+}
+
+func principalInfoOf(ctx context.Context) (info principalInfo, ok bool) {
+	if p, found := peer.FromContext(ctx); found {
+		info, ok = p.AuthInfo.(principalInfo)
+	}
+	return info, ok
 }
 
 func (principalInfo) AuthType() string { return "nekoq" }
@@ -166,7 +178,7 @@ func (pc principalCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.Auth
 	if st := pc.opts.Refuse(c); st != nil {
 		return nil, nil, st.Err()
 	}
-	return c, principalInfo{principal: pc.opts.Principal(c)}, nil
+	return c, principalInfo{principal: pc.opts.Principal(c), conn: c}, nil
 }
 
 // codec makes grpc-go encode and decode messages as this package's transport does.

@@ -13,6 +13,8 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
+
+	"nekoq/services/doors"
 )
 
 // This file serves plain HTTP requests through Options.HTTP. They arrive here because clients such as
@@ -103,7 +105,7 @@ func (s *stream) httpRequest() (*http.Request, error) {
 	if state := s.c.srv.opts.TLSState; state != nil {
 		r.TLS = state(s.c.nc)
 	}
-	return r.WithContext(s), nil
+	return r.WithContext(doors.WithConn(s, s.c.nc)), nil
 }
 
 // webBodyTimeout limits the time for receiving a whole request body.

@@ -145,6 +145,13 @@ func (l *Limiter) Refuses(p *auth.Principal) bool {
 	return s != nil && s.resolve(p, l.now()).blocked
 }
 
+// CloseIfRefused ends the connection of a caller that Refuses reports, after the response. It must precede the response.
+func (l *Limiter) CloseIfRefused(w http.ResponseWriter, p *auth.Principal) {
+	if l.Refuses(p) {
+		w.Header().Set("Connection", "close")
+	}
+}
+
 // Caller caches the rate limit of one principal. A listener that authenticates whole connections keeps
 // one Caller per connection.
 type Caller struct {
@@ -167,6 +174,9 @@ func (l *Limiter) Of(p auth.Principal) *Caller {
 	}
 	return &Caller{limiter: l, principal: p}
 }
+
+// Principal returns the principal that was given to Of.
+func (c *Caller) Principal() auth.Principal { return c.principal }
 
 // Early is for listeners, such as HTTP, that reject excess requests instead of delaying them. It counts a
 // request within the rate and returns 0. Otherwise it returns a pause, and the listener must respond with
@@ -267,16 +277,12 @@ func (s *state) resolve(p *auth.Principal, now time.Duration) *callerLimit {
 }
 
 // callerKey returns the identity whose requests share a bucket: the user, or the address of an
-// unauthenticated client. IPv6 clients are grouped by /64, because one machine can use any address in it.
+// unauthenticated client.
 func callerKey(p *auth.Principal, from netip.Addr) string {
-	switch {
-	case p.Name != auth.Anonymous && p.Name != "":
-		return "user " + p.Name
-	case from.Is6():
-		network, _ := from.Prefix(64)
-		return network.String()
+	if isAnonymous(p) {
+		return sourceOf(from)
 	}
-	return from.String()
+	return "user " + p.Name
 }
 
 func addressOf(text string) netip.Addr {

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
+	"nekoq/services/doors"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/wire"
@@ -200,6 +201,7 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 		c.Close()
 		return
 	}
+	accepted := c
 	c = secured
 	if certPeer != nil && certPeer.Joins {
 		s.serveJoin(c)
@@ -224,6 +226,7 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 	}
 	if kind != handshake.Guest {
 		release()
+		doors.IdentifyNode(accepted)
 		if victim, node := s.conns.evict(s.cfg.MaxConnections, s.roster.refresh().Members); victim != nil {
 			s.metrics.countRejection("busy")
 			s.log.Warn("too many node-to-node connections; closed the oldest of the node with the most",

@@ -20,7 +20,7 @@ type Limits struct {
 	MaxFrameBytes int64         `koanf:"max_frame_bytes" doc:"Maximum frame size in bytes, which limits one request, response or stream message."`
 	MaxRequests   int           `koanf:"max_requests" doc:"Maximum number of concurrent requests and streams on one connection."`
 	MaxStreams    int           `koanf:"max_streams" doc:"Maximum number of open streams (watches) on one connection."`
-	MaxConns      int           `koanf:"max_connections" doc:"Maximum number of open connections."`
+	MaxConns      int           `koanf:"max_connections" doc:"Maximum number of open connections. At the limit, users with few connections are still admitted."`
 	WindowBytes   int64         `koanf:"stream_window_bytes" doc:"Flow-control window of a stream: the bytes of messages that may be sent ahead of the reader."`
 	WriteTimeout  time.Duration `koanf:"write_timeout" doc:"How long a peer may read nothing before it is disconnected."`
 	Handshake     time.Duration `koanf:"handshake_timeout" doc:"Timeout for the handshake of a new connection."`
@@ -125,6 +125,9 @@ type ServerOptions struct {
 	// Authenticate returns the principal for a connection's token, which may be empty, or rejects the
 	// connection. conn provides the TLS state. If Authenticate is nil, every client is "anonymous".
 	Authenticate func(ctx context.Context, conn net.Conn, token []byte) (auth.Principal, error)
+	// Admit, if set, accepts or rejects each authenticated connection, in place of Limits.MaxConns. agent is the
+	// client's Options.Agent.
+	Admit func(conn net.Conn, p *auth.Principal, agent string) (Admission, error)
 	// Divert, if set, may take over a connection that speaks another protocol, and reports whether it did.
 	// head holds the bytes that were read from conn.
 	Divert func(conn net.Conn, head []byte) bool
@@ -143,6 +146,12 @@ type ServerOptions struct {
 	// After runs once a request has completed.
 	After  func(Result)
 	Logger *slog.Logger
+}
+
+// Admission is the result of ServerOptions.Admit.
+type Admission struct {
+	Release      func() // called when the connection has ended; may be nil
+	IgnoresRates bool   // ServerOptions.Rates does not apply
 }
 
 // Options configures a Conn.

@@ -83,6 +83,7 @@ func (s *Server) ServeConn(c net.Conn) {
 		return
 	}
 	defer s.release(sc)
+	defer sc.endAdmission()
 	sc.serve()
 }
 
@@ -92,7 +93,7 @@ func (s *Server) admit(sc *serverConn) *errs.Error {
 	if s.draining {
 		return errs.New(errs.ShuttingDown, "the server is stopping; use another one")
 	}
-	if n := s.opts.Limits.MaxConns; len(s.conns) >= n {
+	if n := s.opts.Limits.MaxConns; s.opts.Admit == nil && len(s.conns) >= n {
 		return errs.New(errs.TooManyRequests, "the server has reached its limit of %d connections", n)
 	}
 	s.conns[sc] = struct{}{}

@@ -36,6 +36,7 @@ type serverConn struct {
 	principal     auth.Principal
 	authenticated atomic.Bool // principal has been set
 	connectedAt   time.Time
+	admission     Admission
 	rateLimit     *limits.Caller
 	window        int64 // initial credit of each stream, chosen by the client
 	maxOut        int   // longest frame that the client accepts
@@ -153,9 +154,9 @@ func (sc *serverConn) handshake() error {
 	}
 	principal.Door = cmp.Or(principal.Door, opts.Door)
 	principal.Addr = cmp.Or(principal.Addr, sc.conn.RemoteAddr().String())
-	sc.principal = principal
-	sc.authenticated.Store(true)
-	sc.rateLimit = opts.Rates.Of(principal)
+	if err := sc.admit(principal, h.Agent); err != nil {
+		return err
+	}
 	sc.window = min(max(h.Window, 1), 1<<30)
 	sc.maxOut = max(h.MaxFrame, maxHelloBytes)
 	sc.agent, sc.unversioned = h.Agent, h.Messages == 0 && opts.Screen != nil
@@ -178,6 +179,29 @@ func (sc *serverConn) handshake() error {
 	}
 	sc.fr.limit = int(sc.limits.MaxFrameBytes)
 	return sc.conn.SetDeadline(time.Time{})
+}
+
+// admit makes principal the connection's caller, unless ServerOptions.Admit rejects it.
+func (sc *serverConn) admit(principal auth.Principal, agent string) (err error) {
+	opts := &sc.srv.opts
+	if opts.Admit != nil {
+		if sc.admission, err = opts.Admit(sc.conn, &principal, agent); err != nil {
+			return errs.From(err)
+		}
+	}
+
+	sc.principal = principal
+	sc.authenticated.Store(true)
+	if !sc.admission.IgnoresRates {
+		sc.rateLimit = opts.Rates.Of(principal)
+	}
+	return nil
+}
+
+func (sc *serverConn) endAdmission() {
+	if release := sc.admission.Release; release != nil {
+		release()
+	}
 }
 
 // errDiverted ends the handshake of a connection that ServerOptions.Divert has taken over.

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -100,7 +101,7 @@ func newGateway(s *Door) (*gateway, error) {
 		mux.Handle("/metrics", s.guardMetrics(promhttp.HandlerFor(compatGatherer{s}, promhttp.HandlerOpts{})))
 	}
 
-	rateLimited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.serveRateLimited(mux, w, r) })
+	rateLimited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.serveRateLimited(mux, s.gatewayCaller(r), w, r) })
 	g.http2Handler = g.guard.ProtectPages(s.splitter.http.Addr(), rateLimited, rejectRequest)
 	g.server = &http.Server{
 		Handler:           rateLimited,
@@ -126,15 +127,33 @@ func (s *Door) guardMetrics(next http.Handler) http.Handler {
 	})
 }
 
-// serveRateLimited rejects API requests that exceed the rate limit of the client's address. Paths outside
-// /v3, such as health checks, are never rejected.
-func (g *gateway) serveRateLimited(next http.Handler, w http.ResponseWriter, r *http.Request) {
-	delay := g.guard.Rates.Early(&auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr})
+// gatewayCaller returns the caller to whose limits a request counts. The gRPC server authenticates it later.
+func (s *Door) gatewayCaller(r *http.Request) *auth.Principal {
+	p := auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr}
+	if s.deps.CertificateUser != nil {
+		user, _ := s.deps.CertificateUser(r.TLS)
+		p.Name = cmp.Or(user, p.Name)
+	}
+
+	token, isWebSocket := protocolToken(r)
+	if !isWebSocket {
+		token = r.Header.Get("Authorization")
+	}
+	return new(s.withUserOf(p, token))
+}
+
+// serveRateLimited rejects API requests that exceed the caller's rate limit. Paths outside /v3, such as
+// health checks, are never rejected.
+func (g *gateway) serveRateLimited(next http.Handler, caller *auth.Principal, w http.ResponseWriter, r *http.Request) {
+	doors.IdentifyRequest(r, caller)
+	delay := g.guard.Rates.Early(caller)
 	if delay == 0 || !strings.HasPrefix(r.URL.Path, "/v3") {
 		r.Header.Set(runtime.MetadataHeaderPrefix+clientHeader, r.RemoteAddr) // overwrites any value that the client sent
 		next.ServeHTTP(w, r)
 		return
 	}
+
+	g.guard.Rates.CloseIfRefused(w, caller)
 	w.Header().Set("Retry-After", "1")
 	writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, limits.Refused.Message))
 	limits.HoldBack(w, r, delay)

@@ -222,11 +222,19 @@ func (s *Door) rateLimiterFor(p auth.Principal, token string) *limits.Caller {
 	if _, _, err := net.SplitHostPort(p.Addr); err != nil {
 		return nil
 	}
-	users := s.localAuth()
-	if user, _, ok := users.Identify(strings.TrimPrefix(token, "Bearer "), s.sessionKey(users), s.clock.Now()); token != "" && ok {
+	return s.deps.Door.Rates.Of(s.withUserOf(p, token))
+}
+
+// withUserOf returns p with the name of the token's user, if the token is valid. It serves limits, not permissions.
+func (s *Door) withUserOf(p auth.Principal, token string) auth.Principal {
+	if token == "" {
+		return p
+	}
+
+	if user, _, ok := s.identifyToken(s.ctx, s.localAuth(), strings.TrimPrefix(token, "Bearer ")); ok {
 		p.Name = user.Name
 	}
-	return s.deps.Door.Rates.Of(p)
+	return p
 }
 
 // defaultTimeout returns the timeout of a request without a client deadline, or 0 for none. Only key and

@@ -125,7 +125,9 @@ func (l *Listener) Stop(context.Context) error {
 func (l *Listener) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	caller, err := l.authenticate(hr)
 	if err == nil {
+		identifyConnection(hr, caller)
 		if delay := l.deps.Door.Rates.Early(&caller); delay > 0 {
+			l.deps.Door.Rates.CloseIfRefused(w, &caller)
 			defer limits.HoldBack(w, hr, delay)
 			err = limits.Refused
 		} else {
@@ -139,6 +141,12 @@ func (l *Listener) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 		l.writeError(w, hr, err)
 	}
 	l.requests.WithLabelValues(code).Inc()
+}
+
+// identifyConnection lists a client under a listener name of its own, because it has no AMQP connection.
+func identifyConnection(hr *http.Request, caller auth.Principal) {
+	caller.Door = "amqp-management"
+	doors.IdentifyRequest(hr, &caller)
 }
 
 func (l *Listener) authenticate(hr *http.Request) (caller auth.Principal, err error) {

@@ -14,7 +14,7 @@ import (
 // Config is the section [mq.nats].
 type Config struct {
 	Listen         string        `koanf:"listen" doc:"Address (host:port) of the NATS listener. Empty disables it, along with MQTT, WebSocket, request-reply and at_most_once topics."`
-	MaxConnections int           `koanf:"max_connections" doc:"Maximum concurrent NATS connections, including those over WebSocket. It is capped at half of the file descriptors available to all listeners."`
+	MaxConnections int           `koanf:"max_connections" doc:"Maximum concurrent NATS connections, including those over WebSocket. At the limit, users with few connections are still admitted."`
 	StreamBytes    int64         `koanf:"stream_bytes" doc:"Maximum disk space for JetStream streams that clients create, in bytes. Queues do not count towards it."`
 	MemoryBytes    int64         `koanf:"memory_bytes" doc:"Maximum memory for in-memory JetStream streams that clients create, in bytes."`
 	SyncInterval   time.Duration `koanf:"sync_interval" doc:"How often JetStream streams and event logs are synced to disk. 0 syncs each message before it is acknowledged. Anything else is faster, but a power failure can lose the acknowledged messages of that period."`

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"nekoq/internal/handoff"
+	"nekoq/services/access/accesstable"
+	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
@@ -17,6 +19,7 @@ import (
 type Listener struct {
 	*wire.Server
 	door   *doors.Door
+	limit  *doors.ConnLimit
 	failed chan error
 	http   atomic.Pointer[handoff.Listener] // nil before Listen
 
@@ -28,9 +31,28 @@ type Listener struct {
 // New returns a listener that accepts only in-process connections until Listen is called.
 func New(mux *wire.Mux, opts wire.ServerOptions, door *doors.Door) *Listener {
 	l := &Listener{door: door, failed: make(chan error, 1)}
+	l.limit = door.NewConnLimit("native.max_connections", opts.Limits.MaxConns)
 	opts.Divert = l.divert
+	opts.Admit = l.admit
 	l.Server = wire.NewServer(mux, opts)
 	return l
+}
+
+// cliAgent is the name that the command nekoq gives itself in the handshake.
+const cliAgent = "nekoq-cli"
+
+// admit applies native.max_connections. Root's CLI passes that limit, rate limits and blocks, because it is the
+// means to end an incident, and to lift a block.
+func (l *Listener) admit(conn net.Conn, p *auth.Principal, agent string) (wire.Admission, error) {
+	if _, isInternal := conn.(InternalConn); isInternal {
+		return wire.Admission{}, nil
+	}
+	if p.Name == accesstable.Root && agent == cliAgent {
+		return wire.Admission{Release: l.limit.AdmitOperator(conn, p), IgnoresRates: true}, nil
+	}
+
+	release, err := l.limit.Admit(conn, p)
+	return wire.Admission{Release: release}, err
 }
 
 // Listen opens the TCP port and serves it in the background.

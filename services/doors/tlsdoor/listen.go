@@ -285,6 +285,9 @@ func (c *throttledConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
+// Unwrap returns the connection that was accepted.
+func (c *throttledConn) Unwrap() net.Conn { return c.Conn }
+
 func (c *throttledConn) Close() error {
 	if c.untrack != nil {
 		c.untrack()

@@ -230,6 +230,11 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 	if a.deps.Limits.Rates.Refuses(&p) {
 		return errs.New(errs.Forbidden, "a limit blocks all requests of %s", p.Name)
 	}
+	if from.Filter != nil {
+		if err := from.Filter.TakePlace(&p); err != nil {
+			return err
+		}
+	}
 	if from.MQTT {
 		if err := a.deps.PrepareMQTT(c.GetID(), p); err != nil {
 			return err

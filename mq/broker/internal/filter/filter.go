@@ -36,6 +36,7 @@ import (
 // It also removes the operations that its handoff takes.
 type Filter struct {
 	deps      *Deps
+	conn      net.Conn // to the client
 	source    io.Reader
 	proxied   bool // the output reaches the server through the WebSocket proxy
 	inboxes   *inbox.Set
@@ -55,6 +56,7 @@ type Filter struct {
 	closed     chan struct{}
 	closing    sync.Once
 	revoked    atomic.Bool            // the grant no longer holds
+	release    atomic.Pointer[func()] // frees the place among mq.nats.max_connections
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
@@ -149,6 +151,7 @@ func (f *Filter) close() {
 	f.closing.Do(func() {
 		close(f.closed)
 		f.inboxes.Close()
+		f.releasePlace()
 	})
 }
 

@@ -53,6 +53,7 @@ type Deps struct {
 
 	Running      embedded.Locator
 	Limits       *doors.Door
+	Connections  *doors.ConnLimit
 	Certificates *tlsdoor.Keeper
 	Inboxes      *inbox.Registry
 	Holds        *replicas.Holds
@@ -85,7 +86,7 @@ func (l *Listener) SuspendLogins() (resume func()) { return l.gate.shut() }
 
 // ListenForClients opens the NATS port and hands it to a server that has not started yet.
 func (l *Listener) ListenForClients(srv *server.Server) error {
-	port, err := l.deps.Limits.ListenToForward("mq.nats.listen", l.deps.Addr, 0)
+	port, err := l.deps.Limits.ListenToForward("mq.nats.listen", l.deps.Addr, 1)
 	if err != nil {
 		return err
 	}
@@ -107,10 +108,13 @@ func (l *clientListener) Accept() (net.Conn, error) {
 	}
 
 	if l.owner.tls == nil {
-		return &plainConn{TCPConn: doors.Socket(conn), client: conn.RemoteAddr(), filter: l.owner.newFilter(conn)}, nil
+		c := &plainConn{TCPConn: doors.Socket(conn), accepted: conn, filter: l.owner.newFilter(conn)}
+		c.filter.conn = c
+		return c, nil
 	}
 	c := &upgradingConn{Conn: conn, owner: l.owner}
 	c.filter = l.owner.newFilter(readerFunc(c.readPlaintext))
+	c.filter.conn = c
 	return c, nil
 }
 
@@ -129,9 +133,12 @@ type clientAddr struct {
 // plainConn embeds the concrete type, so that the server's writes remain vectored.
 type plainConn struct {
 	*net.TCPConn
-	client net.Addr // not the socket's peer, if that is a load balancer
-	filter *Filter
+	accepted net.Conn // the same connection as the port returned it, with the client's address from a load balancer
+	filter   *Filter
 }
+
+// Unwrap lets package doors find the connection that it has accepted.
+func (c *plainConn) Unwrap() net.Conn { return c.accepted }
 
 func (c *plainConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
@@ -144,12 +151,12 @@ func (c *plainConn) SetWriteDeadline(t time.Time) error {
 }
 
 func (c *plainConn) RemoteAddr() net.Addr {
-	return clientAddr{Addr: c.client, filter: c.filter}
+	return clientAddr{Addr: c.accepted.RemoteAddr(), filter: c.filter}
 }
 
 func (c *plainConn) Close() error {
 	c.filter.close()
-	return c.TCPConn.Close()
+	return c.accepted.Close()
 }
 
 // HandshakeTimeout limits the TLS handshake of a NATS client.
@@ -166,6 +173,9 @@ type upgradingConn struct {
 	secured   atomic.Pointer[tls.Conn] // set when the client starts the handshake
 	plaintext io.Reader                // nil until the client's first byte
 }
+
+// Unwrap lets package doors find the connection that it has accepted.
+func (c *upgradingConn) Unwrap() net.Conn { return c.Conn }
 
 func (c *upgradingConn) isTLSRequired() bool {
 	return c.owner.deps.Certificates.Mode("nats") != tlsdoor.Optional

@@ -58,6 +58,7 @@ func (l *Listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	w.request = request
 	w.filter = l.newFilter(&w.frames)
 	w.filter.proxied = true
+	w.filter.conn = w
 	return w, request.Write(&w.out)
 }
 
@@ -83,6 +84,9 @@ func (w *filteredWebSocket) Write(p []byte) (int, error) {
 	}
 	return w.Conn.Write(p)
 }
+
+// Unwrap lets package doors find the connection that it has accepted.
+func (w *filteredWebSocket) Unwrap() net.Conn { return w.Conn }
 
 func (w *filteredWebSocket) CloseWrite() error {
 	proxy.CloseWrite(w.Conn)

@@ -14,8 +14,7 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// WebSocket is the proxy for the WebSocket port. As on the other listeners, new connections wait
-// while no file descriptors are available.
+// WebSocket is the proxy for the WebSocket port.
 type WebSocket struct {
 	proxy     proxy
 	addresses sync.Map // the server's client ID → the client's real address

@@ -19,8 +19,8 @@ type Config struct {
 	Listen                string        `koanf:"listen" doc:"Address (host:port) of the HTTP listener."`
 	MaxBodyBytes          int64         `koanf:"max_body_bytes" doc:"Maximum size of a request body in bytes, unless the route has its own limit."`
 	MaxHeaderBytes        int64         `koanf:"max_header_bytes" doc:"Maximum size of the request line and headers together, in bytes."`
-	MaxConcurrentRequests int64         `koanf:"max_concurrent_requests" live:"true" doc:"Maximum number of concurrent requests, excluding waiting long polls and streams. Further requests get 429."`
-	MaxWaiting            int64         `koanf:"max_waiting" live:"true" doc:"Maximum number of waiting long polls and event streams. Further ones get 429."`
+	MaxConcurrentRequests int64         `koanf:"max_concurrent_requests" live:"true" doc:"Maximum number of concurrent requests, excluding waiting long polls and streams. Further requests get 429, except health checks and those of users who have few."`
+	MaxWaiting            int64         `koanf:"max_waiting" live:"true" doc:"Maximum number of waiting long polls and event streams. Further ones get 429, except those of users who have few."`
 	RequestTimeout        time.Duration `koanf:"request_timeout" doc:"Timeout of a request. A client can shorten it with the Request-Timeout header. Long polls and streams have separate limits."`
 	LongRequestTimeout    time.Duration `koanf:"long_request_timeout" doc:"Timeout of requests whose work grows with the stored data: import, export, clone, compare, range delete, rollback, diff, defragmentation and hash comparison."`
 	MaxWait               time.Duration `koanf:"max_wait" live:"true" doc:"Maximum value of a long poll's wait parameter."`

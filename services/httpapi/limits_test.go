@@ -180,7 +180,7 @@ func TestConcurrencyLimit(t *testing.T) {
 		go func() { done <- call(s, "GET", "/hold", "").Code }()
 		<-entered
 	}
-	rec := call(s, "GET", "/healthz", "")
+	rec := call(s, "GET", "/openapi.json", "")
 	if p := problemOfRec(t, rec); p.Code != "too_many_requests" || !p.Retryable || rec.Header().Get("Retry-After") != "1" || !strings.Contains(p.Detail, "http.max_concurrent_requests = 2") {
 		t.Errorf("%s %v", rec.Body, rec.Header())
 	}
@@ -190,7 +190,7 @@ func TestConcurrencyLimit(t *testing.T) {
 			t.Errorf("status %d", code)
 		}
 	}
-	if rec := call(s, "GET", "/healthz", ""); rec.Code != 200 {
+	if rec := call(s, "GET", "/openapi.json", ""); rec.Code != 200 {
 		t.Errorf("after the others were through: %d", rec.Code)
 	}
 }

@@ -113,8 +113,8 @@ func (s *Server) EndWaits(reason error) {
 }
 
 // beginWait parks the request of ctx and suspends the route's timeout. The returned context has the
-// values of ctx, and ends on disconnect, on drain, or at the deadline that the client set. The caller
-// must call the returned function after the wait.
+// values of ctx, and ends on disconnect, on drain, when its user is refused, or at the deadline that
+// the client set. The caller must call the returned function after the wait.
 func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	r := requestOf(ctx)
 	if r == nil {
@@ -130,6 +130,7 @@ func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error)
 	unhookClient := context.AfterFunc(r.parent, func() { cancel(context.Cause(r.parent)) })
 	scope := r.srv.waits.Load().ctx
 	unhookDrain := context.AfterFunc(scope, func() { cancel(context.Cause(scope)) })
+	endWait := r.srv.connLimits.BeginWait(&r.principal, cancel)
 	waitCtx, stop := base, context.CancelFunc(func() {})
 	if r.hasClientDeadline {
 		deadline, _ := r.Deadline()
@@ -151,6 +152,7 @@ func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error)
 		unhookDerived()
 		unhookClient()
 		unhookDrain()
+		endWait()
 		stop()
 		cancel(nil)
 	}, nil

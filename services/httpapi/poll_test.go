@@ -111,7 +111,7 @@ func TestWaitingHasItsOwnLimit(t *testing.T) {
 		if p := problemOfRec(t, call(s, "GET", "/poll?wait=1m", "")); p.Code != "too_many_requests" || !strings.Contains(p.Detail, "http.max_waiting = 2") {
 			t.Errorf("%+v", p)
 		}
-		if rec := call(s, "GET", "/healthz", ""); rec.Code != 200 {
+		if rec := call(s, "GET", "/openapi.json", ""); rec.Code != 200 {
 			t.Errorf("waiting requests take the running ones' place: %s", rec.Body)
 		}
 		wg.Wait()

@@ -34,6 +34,7 @@ type request struct {
 	cause                 error            // first server-side error, for the access log; handler's goroutine only
 	reqHeader, respHeader http.Header
 	conditionHeader       string // the header that set a write's precondition, or ""
+	holder                string // its name in Server.shares, or "" if it is not counted there
 	parked                bool   // counted in Server.waiting instead of Server.active
 	wait                  latency.Wait
 	throttleDelay         time.Duration // time until the caller's rate limit would allow the request
@@ -118,23 +119,6 @@ func (r *request) setTimeout(timeout time.Duration) {
 func (r *request) end() {
 	r.srv.sweeper.remove(r)
 	r.Cancel(context.Canceled, nil)
-}
-
-// park counts the request as waiting instead of active. Waiting requests have their own limit.
-func (r *request) park() error {
-	if r.parked {
-		return nil
-	}
-	s := r.srv
-	if n := s.waiting.Add(1); n > s.cfg.Load().MaxWaiting {
-		s.waiting.Add(-1)
-		return errs.New(errs.TooManyRequests, "too many waiting requests: the limit is http.max_waiting = %d", s.cfg.Load().MaxWaiting).
-			With(errs.Detail{Field: "http.max_waiting", Limit: itoa(s.cfg.Load().MaxWaiting)})
-	}
-	s.active.Add(-1)
-	r.parked = true
-	latency.BeginWait(r)
-	return nil
 }
 
 // recordedStatus returns the status for metrics and spans. A client that gave up waiting has cancelled its request.

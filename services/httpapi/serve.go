@@ -66,9 +66,15 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 			Fail(c, err)
 			return
 		}
+		holder := doors.IdentifyRequest(c.Request, &r.principal)
 		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.Path) {
+			s.connLimits.Rates.CloseIfRefused(c.Writer, &r.principal)
 			Fail(c, limits.Refused)
 			c.Writer.Flush()
+			return
+		}
+		if err := r.takeShare(holder); err != nil {
+			Fail(c, err)
 			return
 		}
 		if err := s.checkRequest(c, r); err != nil {
@@ -93,7 +99,10 @@ func (s *Server) dispatch(c *gin.Context, r *request, h gin.HandlerFunc) {
 }
 
 // isProbe reports whether path is a monitoring route. These are exempt from rate limits.
-func isProbe(path string) bool { return path == "/healthz" || path == "/readyz" || path == "/metrics" }
+func isProbe(path string) bool { return isHealthCheck(path) || path == "/metrics" }
+
+// isHealthCheck reports whether path is a route that is also exempt from http.max_concurrent_requests.
+func isHealthCheck(path string) bool { return path == "/healthz" || path == "/readyz" }
 
 // throttleConnection delays the return from a rate-limited request, after its response has been sent.
 // This slows the client down, because net/http does not read the connection's next request until then.
@@ -109,6 +118,16 @@ func (s *Server) authenticate(req *http.Request, r *request) error {
 	if s.identify == nil || !mayHaveCredentials(req, r.reqHeader) {
 		return nil
 	}
+
+	// The user is not known yet, so an overloaded server limits the checks of credentials by address.
+	if limit := s.cfg.Load().MaxConcurrentRequests; s.active.Load() > limit && !isHealthCheck(r.route.Path) {
+		source := limits.HolderOf(&r.principal)
+		if !s.shares.authenticating.Acquire(limit, source, 1) {
+			return tooManyConcurrent(&s.shares.authenticating, limit)
+		}
+		defer s.shares.authenticating.Release(source, 1)
+	}
+
 	p, err := s.identify(req)
 	if err != nil {
 		return err
@@ -124,19 +143,12 @@ func mayHaveCredentials(req *http.Request, header http.Header) bool {
 	return hasClientCert || hasHeader || strings.Contains(req.URL.RawQuery, "access_token=")
 }
 
-// admit counts the request as active, or rejects it if the server is draining or at its concurrency
-// limit. finish releases the count.
+// admit counts the request as active, or rejects it if the server is draining. finish releases the count.
 func (s *Server) admit() error {
-	n := s.active.Add(1)
+	s.active.Add(1)
 	if s.draining.Load() {
 		s.release(&s.active)
 		return errs.New(errs.ShuttingDown, "the server is stopping")
-	}
-	if n > s.cfg.Load().MaxConcurrentRequests {
-		s.release(&s.active)
-		return errs.New(errs.TooManyRequests, "too many concurrent requests: the limit is http.max_concurrent_requests = %d",
-			s.cfg.Load().MaxConcurrentRequests).
-			With(errs.Detail{Field: "http.max_concurrent_requests", Limit: itoa(s.cfg.Load().MaxConcurrentRequests)})
 	}
 	return nil
 }
@@ -416,6 +428,7 @@ func (s *Server) finish(c *gin.Context, r *request, wasAdmitted bool) {
 	}
 	s.logAccess(c, r, status, elapsed)
 
+	r.releaseShare()
 	if wasAdmitted {
 		if r.parked {
 			s.release(&s.waiting)

@@ -78,6 +78,7 @@ type Server struct {
 	sweeper       sweeper
 
 	active, waiting atomic.Int64
+	shares          shares
 	draining        atomic.Bool
 	drainCtx        context.Context // ends waiting requests and streams
 	drainCancel     context.CancelCauseFunc

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/server/internal/clientlist"
 	"nekoq/server/system"
 	accessapi "nekoq/services/access/api"
@@ -41,14 +42,15 @@ func (w systemWiring) start(context.Context) error {
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
 		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
 		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Auth: w.auth,
-		Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
+		Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates, Inbound: w.inbound,
 	})
 	w.scrapeMetrics.MustRegister(w.system.Collector(), w.certs)
 	w.system.Start()
 
 	w.catalog.add(running{
-		operations:    append(w.system.Operations(handshake(w).serverInfo), accessapi.CreateCertificate.Do(w.certs.IssueUser)),
-		watchSubjects: []console.Subject{clusterSubject(members), attentionSubject(w.system)},
+		operations:     append(w.system.Operations(handshake(w).serverInfo), accessapi.CreateCertificate.Do(w.certs.IssueUser)),
+		attentionRules: []console.Rule{{Code: "limit_nearly_reached", Judge: w.judgeClientLimits}},
+		watchSubjects:  []console.Subject{clusterSubject(members), attentionSubject(w.system)},
 		searchFinders: []console.Finder{
 			{Kind: "members", Find: w.findMembers},
 			{Kind: "settings", Find: w.findSettings},
@@ -68,6 +70,25 @@ func (w systemWiring) connections() []system.Connections {
 		}
 	}
 	return all
+}
+
+// judgeClientLimits warns of the limits of requests and connections. Listeners add theirs when they start.
+func (w systemWiring) judgeClientLimits(ctx context.Context) (notices []console.Notice) {
+	judge := func(setting, items string, usage share.Usage) {
+		limit := console.SharedLimit{
+			Name: setting, Items: items, Node: w.cfg.Node.ID, Link: console.Link("cluster", w.cfg.Node.ID+"/clients"),
+			Remedy: "Stop a client that leaks them with nekoq clients refuse, or raise " + setting,
+			Usage:  func(context.Context) share.Usage { return usage },
+		}
+		notices = append(notices, limit.Rule().Judge(ctx)...)
+	}
+
+	judge("http.max_concurrent_requests", "concurrent requests", w.http.ConcurrentRequests())
+	judge("http.max_waiting", "waiting requests", w.http.WaitingRequests())
+	for _, limit := range w.inbound.ConnLimits() {
+		judge(limit.Setting(), "connections", limit.Usage())
+	}
+	return notices
 }
 
 func (w systemWiring) findMembers(_ context.Context, q *console.Query) error {

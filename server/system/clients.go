@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/limits"
 	"nekoq/services/operation"
@@ -23,6 +24,9 @@ type Connections interface {
 
 // maxRejectDuration limits how long RefuseClients can block a client. A longer block requires a setting.
 const maxRejectDuration = 24 * time.Hour
+
+// maxHTTPClients limits how many HTTP clients of one listener are listed.
+const maxHTTPClients = 1000
 
 // ListClients returns the connected and the blocked clients: of this node if req names it, and of all
 // nodes otherwise.
@@ -46,6 +50,7 @@ func (s *Service) localClients() *api.ClientList {
 	for _, listener := range s.Doors() {
 		list.Clients = append(list.Clients, listener.Clients()...)
 	}
+	list.Clients = append(list.Clients, s.httpClients()...)
 	for i := range list.Clients {
 		list.Clients[i].Node = s.NodeID
 	}
@@ -58,6 +63,22 @@ func (s *Service) localClients() *api.ClientList {
 		})
 	}
 	return list
+}
+
+// httpClients returns the clients of each HTTP listener that hold the most.
+func (s *Service) httpClients() (clients []api.Client) {
+	listed := map[string]int{}
+	for _, c := range s.Inbound.HTTPClients() {
+		if listed[c.Listener] == maxHTTPClients {
+			continue
+		}
+		listed[c.Listener]++
+		clients = append(clients, api.Client{
+			Door: c.Listener, Name: c.Name, Address: c.Host, Since: c.Since.UTC().Truncate(time.Second),
+			Connections: c.Connections, Waiting: c.Waiting,
+		})
+	}
+	return clients
 }
 
 // newClientMatcher returns a function that reports whether a client has the given user name and connects
@@ -96,8 +117,8 @@ func (s *Service) RedirectClients(ctx context.Context, req *api.RedirectRequest)
 	return out, nil
 }
 
-// RefuseClients rejects all requests of the matching clients for the duration req.For, and makes them
-// reconnect. It applies to this node if req names it, and to all nodes otherwise.
+// RefuseClients rejects all requests of the matching clients for the duration req.For, and ends their
+// connections and waiting requests. It applies to this node if req names it, and to all nodes otherwise.
 func (s *Service) RefuseClients(ctx context.Context, req *api.RefuseRequest) (*api.ClientList, error) {
 	match, err := newClientMatcher(req.Name, req.Address)
 	switch {
@@ -111,10 +132,8 @@ func (s *Service) RefuseClients(ctx context.Context, req *api.RefuseRequest) (*a
 	}
 
 	s.Rates.Refuse(limits.Refusal{Name: req.Name, Network: req.Address, Until: time.Now().Add(time.Duration(req.For))})
-	for _, listener := range s.Doors() {
-		if req.For > 0 {
-			listener.Redirect(match)
-		}
+	if req.For > 0 {
+		s.disconnect(ctx, match)
 	}
 	if req.Node == "" {
 		callPeers(ctx, s, &api.RefuseClients, func(id string) *api.RefuseRequest {
@@ -124,4 +143,17 @@ func (s *Service) RefuseClients(ctx context.Context, req *api.RefuseRequest) (*a
 		}, func(*api.ClientList) {})
 	}
 	return s.ListClients(ctx, &api.ClientsRequest{OnNode: req.OnNode})
+}
+
+// disconnect ends the connections of the matching clients. Each listener first says so in its own protocol. That
+// lets waiting requests go on, so the sockets are closed afterwards, except the one on which the caller waits.
+func (s *Service) disconnect(ctx context.Context, match func(c *api.Client) bool) {
+	for _, listener := range s.Doors() {
+		listener.Redirect(match)
+	}
+
+	caller := auth.FromContext(ctx)
+	s.Inbound.Disconnect(ctx, func(name, addr string) bool {
+		return addr != caller.Addr && match(&api.Client{Name: name, Address: addr})
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/internal/bytesize"
+	"nekoq/internal/share"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/replica"
@@ -72,15 +73,28 @@ func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 	return n
 }
 
+// checkFileDescriptors warns when the process nears its limit, or the listeners their part of it.
 func checkFileDescriptors(s *Service, _ context.Context) *api.Notice {
 	open, limit := s.Past.latest("files", 1), s.Past.latest("files_limit", 1)
-	if len(open) == 0 || len(limit) == 0 || open[0] < maxFileUsage*limit[0] {
+	listeners := s.Inbound.Descriptors()
+
+	var text string
+	switch {
+	case share.NearlyReached(listeners.Limit.Max, listeners.Used):
+		text = fmt.Sprintf("Node %s uses %d of the %d file descriptors for connections", s.NodeID, listeners.Used, listeners.Limit.Max)
+	case len(open) > 0 && len(limit) > 0 && open[0] >= maxFileUsage*limit[0]:
+		text = fmt.Sprintf("Node %s uses %.0f of %.0f file descriptors", s.NodeID, open[0], limit[0])
+	default:
 		return nil
 	}
+	if holders := listeners.ListLargest(); holders != "" {
+		text += ": " + holders
+	}
+
 	return &api.Notice{
-		Code: "files_nearly_used", Severity: api.Warn,
-		Text:   fmt.Sprintf("Node %s uses %.0f of %.0f file descriptors. At the limit, it cannot accept connections", s.NodeID, open[0], limit[0]),
-		Remedy: "Raise the limit (ulimit -n, or LimitNOFILE in the systemd unit) and restart the node, or close connections", Link: linkNode + s.NodeID,
+		Code: "files_nearly_used", Severity: api.Warn, Link: linkNode + s.NodeID + "/clients",
+		Text:   text + ". At the limit, it closes idle connections of the user who has the most",
+		Remedy: "Stop a leak with nekoq clients refuse, or raise the limit (ulimit -n, or LimitNOFILE in the systemd unit) and restart the node",
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
+	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
 	"nekoq/services/limits"
@@ -76,6 +77,8 @@ type Deps struct {
 	// Doors returns the listeners that keep client connections. Rates is the rate limiter that all listeners share.
 	Doors func() []Connections
 	Rates *limits.Limiter
+	// Inbound knows the connections of all listeners.
+	Inbound *doors.Guard
 }
 
 // Store is the part of the state machine that the service reads.

@@ -13,7 +13,7 @@ var (
 	GetClients = operation.Call[ClientsRequest, ClientList]{
 		Name: "system.clients", Method: wire.MethodClients, Route: "GET /v1/system/clients", InMaintenance: true,
 		Summary: "List connected and blocked clients",
-		Text:    "Lists Go client, etcd, gRPC, NATS and AMQP connections to all nodes, or to the one given as node. HTTP clients are not listed, because they have no lasting connection.",
+		Text:    "Lists the clients of all nodes, or of the one given as node. A client of an HTTP API has one entry for each host, with its connections and waiting requests. Any other connection has an entry of its own.",
 		Needs:   operation.OnSystem[ClientsRequest](auth.Read, "clients"),
 	}
 	RedirectClients = operation.Call[RedirectRequest, Redirected]{
@@ -27,7 +27,7 @@ var (
 		Name: "system.clients_refuse", Method: wire.MethodClientsRefuse, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/clients/refuse", Noted: "refuse",
 		Summary: "Block a client temporarily",
-		Text:    "Rejects the client's requests on all nodes, or on the one given as node. The block does not survive a restart; for a permanent one, disable the user or set limits.rules.",
+		Text:    "Rejects the client's requests, and ends its connections and waiting requests, on all nodes or on the one given as node. Root's CLI is exempt. The block does not survive a restart; for a permanent one, disable the user or set limits.rules.",
 		Needs:   operation.OnSystem[RefuseRequest](auth.Admin, "clients"),
 	}
 )
@@ -35,13 +35,16 @@ var (
 // ClientsRequest selects one node, or all nodes if Node is empty.
 type ClientsRequest struct{ operation.OnNode }
 
-// Client describes a client connection.
+// Client describes a connection, or all HTTP connections that a user has from one host.
 type Client struct {
 	Node    string    `json:"node" doc:"Node to which the client is connected."`
-	Door    string    `json:"door" doc:"Listener of the connection: native, etcd, grpc, nats or amqp."`
+	Door    string    `json:"door" doc:"Listener of the connection: native, http, etcd, consul, grpc, nats, amqp or amqp-management."`
 	Name    string    `json:"name" doc:"User name, or anonymous."`
-	Address string    `json:"address" doc:"Client address."`
+	Address string    `json:"address" doc:"Client address, without a port for an HTTP client."`
 	Since   time.Time `json:"since" doc:"When the client connected."`
+
+	Connections int `json:"connections,omitempty" doc:"Open connections of an HTTP client. Absent for an entry that is one connection."`
+	Waiting     int `json:"waiting,omitempty" doc:"Long polls, event streams and blocking queries of an HTTP client."`
 }
 
 // RefusedClient is a temporarily blocked user or address.
@@ -54,7 +57,7 @@ type RefusedClient struct {
 
 // ClientList lists the connected and the blocked clients.
 type ClientList struct {
-	Clients []Client        `json:"clients" doc:"Client connections, up to 1,000 per node and listener."`
+	Clients []Client        `json:"clients" doc:"Clients, up to 1,000 per node and listener."`
 	Refused []RefusedClient `json:"refused" doc:"Temporarily blocked clients."`
 }
 

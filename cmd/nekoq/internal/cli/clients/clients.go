@@ -4,6 +4,7 @@ package clients
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,19 +39,27 @@ func addNodeFlag(cmd *cobra.Command, target *operation.OnNode) {
 }
 
 func printClients(t *output.Table, list *api.ClientList) {
-	t.Row("NODE", "LISTENER", "NAME", "ADDRESS", "SINCE")
+	t.Row("NODE", "LISTENER", "NAME", "ADDRESS", "SINCE", "CONNECTIONS", "WAITING")
 	for _, c := range list.Clients {
-		t.Row(c.Node, c.Door, c.Name, c.Address, output.UTC(c.Since))
+		t.Row(c.Node, c.Door, c.Name, c.Address, output.UTC(c.Since), strconv.Itoa(max(c.Connections, 1)), formatWaiting(&c))
 	}
 	for _, block := range list.Refused {
-		t.Row(block.Node, "refused", cmp.Or(block.Name, "any"), cmp.Or(block.Address, "any"), "until "+output.UTC(block.Until))
+		t.Row(block.Node, "refused", cmp.Or(block.Name, "any"), cmp.Or(block.Address, "any"), "until "+output.UTC(block.Until), "-", "-")
 	}
+}
+
+// formatWaiting returns "-" for the protocols whose waiting requests are not counted.
+func formatWaiting(c *api.Client) string {
+	if c.Connections == 0 && c.Waiting == 0 {
+		return "-"
+	}
+	return strconv.Itoa(c.Waiting)
 }
 
 func (a *app) clientsList() *cobra.Command {
 	var req api.ClientsRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List connected Go, etcd, gRPC, NATS and AMQP clients, and active blocks", Args: cobra.NoArgs,
+		Use: "list", Short: "List the clients of all listeners, and active blocks", Args: cobra.NoArgs,
 		RunE: invocation.RunCall(a.State, &api.GetClients, &req, printClients),
 	}
 	addNodeFlag(cmd, &req.OnNode)
@@ -75,9 +84,9 @@ func (a *app) clientsRefuse() *cobra.Command {
 	req := api.RefuseRequest{For: operation.Duration(10 * time.Minute)}
 	cmd := &cobra.Command{
 		Use: "refuse", Short: "Temporarily block a user or an address", Args: cobra.NoArgs,
-		Long: `Reject all requests from a user or an address on every listener for a limited time. --for 0s lifts
-the block, and a node forgets it on restart. For a permanent block, disable the user or set
-limits.rules.`,
+		Long: `Reject all requests from a user or an address on every listener for a limited time, and end its
+connections and waiting requests. Commands that root runs are exempt. --for 0s lifts the block, and
+a node forgets it on restart. For a permanent block, disable the user or set limits.rules.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if req.Name == "" && req.Address == "" {
 				return errs.New(errs.InvalidArgument, "specify the clients to block with --name or --address")

@@ -61,10 +61,11 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 	}
 
 	if account := memory.FromContext(ctx); account != nil && req.Wait > 0 && c.key.protocol != protocolNATS { // the listener counts pulls
-		if err := account.Budget.AddWaiter(); err != nil {
+		user := auth.FromContext(ctx).Name
+		if err := account.Budget.AddWaiterOf(user); err != nil {
 			return nil, err
 		}
-		defer account.Budget.RemoveWaiter()
+		defer account.Budget.RemoveWaiterOf(user)
 	}
 
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{

@@ -9,6 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/configs"
+	"nekoq/internal/share"
+	"nekoq/mq/amqp"
+	"nekoq/services/console"
 	"nekoq/services/memory"
 )
 
@@ -33,6 +36,27 @@ func newRequestBudget(n *node) *memory.Budget {
 		return used
 	})
 	return budget
+}
+
+// memoryRules returns the warnings of the limits of messaging that follow from the node's memory.
+func memoryRules(n *node) []console.Rule {
+	link := console.Link("cluster", n.cfg.Node.ID+"/clients")
+	waiters := console.SharedLimit{
+		Name: "waiting_receives", Items: "waiting receives", Node: n.cfg.Node.ID, Link: link,
+		Remedy: "Stop the client that leaks them, or raise the memory limit of the process",
+		Usage:  func(context.Context) share.Usage { return n.inbound.Requests.Waiters() },
+	}
+	channels := console.SharedLimit{
+		Name: "doors.memory_bytes", Items: "AMQP channels and consumers", Node: n.cfg.Node.ID, Link: link,
+		Remedy: "Stop the client that leaks them, or raise doors.memory_bytes",
+		Usage: func(context.Context) share.Usage {
+			if l := instance[*amqp.Listener](n); l != nil {
+				return l.Objects()
+			}
+			return share.Usage{}
+		},
+	}
+	return []console.Rule{waiters.Rule(), channels.Rule()}
 }
 
 // limitHeap sets the soft memory limit of the Go runtime, unless GOMEMLIMIT is set.

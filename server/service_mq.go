@@ -54,6 +54,7 @@ var mqService = service{
 		}
 		s.SampleRates()
 		mqWiring{n}.startMQTTService(s)
+		n.catalog.add(running{attentionRules: memoryRules(n)})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
 			stop:          instance[*mqtt.Service](n).Stop,

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/services/doors"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -59,8 +60,8 @@ func TestStalledConnectionsYieldTheirMemory(t *testing.T) {
 		b.hoard(64).expectClose(frame.ResourceError, "publish on fewer channels")
 
 		// A listener can get a little over 99 of the budget's 128 MiB.
-		stalled, r := []*rawClient{b.hoard(50), b.hoard(49)}, b.raw()
-		time.Sleep(time.Second)
+		largest, other, r := b.hoard(50), b.hoard(49), b.raw()
+		time.Sleep(2 * doors.StallTime)
 		start := time.Now()
 		r.send(1, publishOfSize("nowhere", 1000))
 		r.ping()
@@ -68,10 +69,9 @@ func TestStalledConnectionsYieldTheirMemory(t *testing.T) {
 
 		r.send(1, publishOfSize("nowhere", 1_000_000))
 		r.ping()
-		require.Less(t, time.Since(start), 6*time.Second)
-		for _, r := range stalled {
-			r.expectClose(frame.ResourceError, "doors.memory_bytes")
-		}
+		require.Less(t, time.Since(start), time.Second, "a large message takes the memory at once")
+		largest.expectClose(frame.ResourceError, "doors.memory_bytes")
+		other.ping()
 	})
 }
 
@@ -85,14 +85,16 @@ func TestLargeDeliveriesWaitForMemory(t *testing.T) {
 
 		b.hoard(50)
 		b.hoard(49)
-		time.Sleep(time.Second)
+		b.hoard(8) // small holders use the room beyond the limit
+		b.hoard(8)
+		time.Sleep(doors.StallTime / 10)
 		start := time.Now()
 		getter.send(1, &frame.BasicGet{Queue: "q"})
-		time.Sleep(time.Second)
+		time.Sleep(doors.StallTime / 10)
 		consumer.send(1, &frame.BasicConsume{Queue: "q", NoWait: true})
 
 		expect[*frame.BasicDeliver](consumer)
-		require.Greater(t, time.Since(start), 3*time.Second, "the stalled connections had the memory")
+		require.Greater(t, time.Since(start), doors.StallTime/2, "the stalled connections had the memory")
 		expect[*frame.ConnectionBlocked](getter)
 		expect[*frame.BasicGetOk](getter)
 	})

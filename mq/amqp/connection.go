@@ -15,6 +15,7 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/session"
 	"nekoq/services/auth"
+	"nekoq/services/doors"
 	"nekoq/services/limits"
 )
 
@@ -65,6 +66,7 @@ type connection struct {
 
 	ownsQueues   atomic.Bool // the connection may have exclusive queues
 	uncommitted  txMemory
+	objectMemory doors.Holder // of its channels and consumers
 	consumers    atomic.Int64
 	lastConsumer atomic.Uint64 // numbers the consumers
 }
@@ -89,6 +91,8 @@ func newConnection(l *Listener, socket net.Conn) *connection {
 	c.reading, c.stopReading = context.WithCancelCause(c.ctx)
 	c.in.init(c)
 	c.out.init(c)
+	c.uncommitted.memory.Init(l.deps.Door, inputOwner{c})
+	c.objectMemory.Share = l.deps.Door.Memory
 	return c
 }
 

@@ -108,7 +108,6 @@ func (ch *channel) transfer(pubs []publication, settles []queuetable.Settle) (re
 		case len(t.Messages) == 0: // settlements free space, so they may use the reserve
 			return submit(replica.Essential(c.ctx))
 		case c.listener.heap.isFull():
-			c.listener.reclaimMemory()
 			return errLowMemory
 		}
 		return c.guarded(submit)

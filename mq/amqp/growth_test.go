@@ -65,8 +65,12 @@ func TestIdleChannelsCountAgainstTheBudget(t *testing.T) {
 		for range 2 { // the closed connection returns its share
 			last := b.rawWithChannels(free + share)
 			require.Equal(t, []string{"1"}, drainQueue(t, b.queueOfNumbers(1, nil), "q"), "modest clients still work")
+			modest := b.rawWithChannels(100)
+			modest.send(0, &frame.ConnectionClose{})
+			expect[*frame.ConnectionCloseOk](modest)
+
 			last.send(2000, &frame.ChannelOpen{})
-			last.expectClose(frame.ResourceError, "(at most 8192); close some, or raise doors.memory_bytes")
+			last.expectClose(frame.ResourceError, "(at most 8192); close some, or raise doors.memory_bytes: user guest has 8,192")
 		}
 	})
 }

@@ -31,7 +31,6 @@ type input struct {
 	heartbeat  time.Duration
 	waited     time.Duration // for the current frame
 	incomplete int           // bytes reserved for messages that are still arriving
-	stall      buffers.Stall // runs while incomplete is not 0
 
 	mu     sync.Mutex
 	memory buffers.Reservation // the backlog and the incomplete messages
@@ -39,7 +38,8 @@ type input struct {
 }
 
 func (in *input) init(c *connection) {
-	in.conn, in.memory.Door, in.freed = c, c.listener.deps.Door, make(chan struct{}, 1)
+	in.conn, in.freed = c, make(chan struct{}, 1)
+	in.memory.Init(c.listener.deps.Door, inputOwner{c})
 	in.frames.Source, in.frames.MaxSize = in, maxHandshakeFrame
 }
 
@@ -61,6 +61,7 @@ func (in *input) Read(b []byte) (int, error) {
 	}
 
 	n, err := in.conn.socket.Read(b)
+	in.memory.Advance(n)
 	if inFrame {
 		in.waited += time.Since(start)
 	}
@@ -114,7 +115,6 @@ func (in *input) reserve(n int) error {
 			return nil
 		}
 		if hasRoom {
-			in.conn.listener.reclaimMemory()
 			retry = time.After(buffers.RetryDelay)
 		}
 
@@ -139,9 +139,9 @@ func (in *input) release(n int) {
 func (in *input) addIncomplete(n int) {
 	in.incomplete += n
 	if n < 0 {
-		in.stall.End()
+		in.memory.EndWait()
 	}
-	if in.incomplete > buffers.UncountedBytes {
-		in.stall.Begin()
+	if in.incomplete >= buffers.UncountedBytes {
+		in.memory.BeginWait()
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/share"
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/amqp/internal/frame"
@@ -86,8 +87,8 @@ type Listener struct {
 	mu           sync.Mutex
 	open         map[*connection]struct{}
 	draining     bool
-	objectMemory atomic.Int64 // the part of the budget that channels and consumers use
-	lastReclaim  atomic.Int64 // Unix seconds
+	objectMemory atomic.Int64  // the part of the budget that channels and consumers use
+	objects      share.Counter // those channels and consumers, by user
 
 	replies   *replyto.Router
 	heap      heapCheck

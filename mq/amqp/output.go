@@ -44,7 +44,8 @@ type output struct {
 }
 
 func (o *output) init(c *connection) {
-	o.conn, o.memory.Door, o.frameSize = c, c.listener.deps.Door, frame.MinSize
+	o.conn, o.frameSize = c, frame.MinSize
+	o.memory.Init(c.listener.deps.Door, outputOwner{inputOwner{c}})
 }
 
 // tune applies the negotiated values. Heartbeats go out at half their timeout.
@@ -114,9 +115,7 @@ func (o *output) appendLocked(encode func([]byte) []byte) (size int) {
 // resizeLocked charges the budget for the queue. The frames exist even if that fails, but room is then 0.
 func (o *output) resizeLocked(delta int) {
 	o.unwritten += delta
-	if !o.memory.Add(o.unwritten - o.memory.Used) {
-		o.conn.listener.reclaimMemory()
-	}
+	o.memory.Add(o.unwritten - o.memory.Used)
 }
 
 // room returns how many bytes of deliveries the queue takes, which the last message may exceed. If that
@@ -141,19 +140,11 @@ func (o *output) affords(n int) bool {
 		return true
 	}
 
-	probe := buffers.Reservation{Door: o.memory.Door}
-	if !probe.Add(n) {
-		o.conn.listener.reclaimMemory()
+	if !o.memory.Take(int64(n)) {
 		return false
 	}
-	probe.Add(-n)
+	o.memory.Return(int64(n))
 	return true
-}
-
-func (o *output) holdsMemory() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.unwritten >= buffers.UncountedBytes
 }
 
 // awaitReader waits while too many replies are unread. It returns false if the client has stopped reading.
@@ -201,10 +192,14 @@ func (o *output) write() {
 }
 
 func (o *output) writeChunks(b []byte) error {
+	o.memory.BeginWait()
+	defer o.memory.EndWait()
+
 	for chunk := range slices.Chunk(b, writeChunk) {
 		o.stall.Begin()
 		_, err := o.conn.socket.Write(chunk)
 		o.stall.End()
+		o.memory.Advance(len(chunk))
 		if err != nil {
 			o.conn.failAfterInput()
 			return err

@@ -80,7 +80,7 @@ func (ch *channel) growTransaction(pub *publication, size int) error {
 	}
 
 	cost := methodCost + len(pub.AMQP.Exchange) + size + keyCost*(len(pub.AMQP.CC)+len(pub.AMQP.BCC))
-	if err := c.awaitResources(func() error { return c.uncommitted.reserve(c.listener, cost) }); err != nil {
+	if err := c.awaitResources(func() error { return c.uncommitted.reserve(cost) }); err != nil {
 		return err
 	}
 	p.reserved += cost
@@ -91,11 +91,10 @@ func (ch *channel) growTransaction(pub *publication, size int) error {
 // the input's backlog, or the reader would pause before it reaches tx.commit.
 type txMemory struct {
 	mu     sync.Mutex
-	memory buffers.Reservation
-	stall  buffers.Stall // runs while the budget is charged, and restarts when a transaction ends
+	memory buffers.Reservation // waits for the client while the budget is charged, and anew when a transaction ends
 }
 
-func (t *txMemory) reserve(l *Listener, n int) error {
+func (t *txMemory) reserve(n int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -103,14 +102,12 @@ func (t *txMemory) reserve(l *Listener, n int) error {
 		return frame.PreconditionFailed.Errorf(
 			"the connection's open transactions need %d bytes, over the limit of %d; commit more often", total, maxUncommitted)
 	}
-	t.memory.Door = l.deps.Door
 	if !t.memory.Add(n) {
-		t.stall.Begin()
-		l.reclaimMemory()
 		return errLowMemory
 	}
 	if t.memory.Taken > 0 {
-		t.stall.Begin()
+		t.memory.BeginWait()
+		t.memory.Advance(n)
 	}
 	return nil
 }
@@ -120,8 +117,8 @@ func (t *txMemory) release(n int) {
 	defer t.mu.Unlock()
 
 	t.memory.Add(-n)
-	t.stall.End()
+	t.memory.EndWait()
 	if t.memory.Taken > 0 {
-		t.stall.Begin()
+		t.memory.BeginWait()
 	}
 }

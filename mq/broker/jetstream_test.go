@@ -219,9 +219,18 @@ func TestWaitingRequestsCountTowardsRequestMemory(t *testing.T) {
 		require.NoError(t, nc.PublishRequest("$JS.mq.API.CONSUMER.MSG.NEXT.orders.work", inbox.Subject, nil))
 	}
 	require.Equal(t, "Exceeded MaxWaiting", next(t, inbox).Header.Get("Description"))
-	_, err := server.Find[*mq.Service](n.app).Take(memory.NewContext(t.Context(), &memory.Account{Budget: budget}),
-		&api.TakeRequest{Queue: "work", Wait: operation.Duration(time.Millisecond)})
+	take := func() error {
+		_, err := server.Find[*mq.Service](n.app).Take(memory.NewContext(t.Context(), &memory.Account{Budget: budget}),
+			&api.TakeRequest{Queue: "work", Wait: operation.Duration(time.Millisecond)})
+		return err
+	}
+	require.NoError(t, take(), "another user is still served")
+
+	require.NoError(t, budget.AddWaiterOf("third"))
+	err := take()
+	budget.RemoveWaiterOf("third")
 	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+	require.ErrorContains(t, err, "user (NATS) has 2 of 2")
 
 	for _, key := range []string{"a", "b"} {
 		call(n, &api.Publish, publication("orders", key))

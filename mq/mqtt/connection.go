@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -68,7 +69,8 @@ type connection struct {
 	levels        int                 // of their filters
 	unfollow      func()
 
-	liveFilters                int // guarded by liveSubscriptions.mu
+	loggedIn                   atomic.Bool // the handshake has set its fields
+	liveFilters                int         // guarded by liveSubscriptions.mu
 	subscribed, received, sent atomic.Int64
 }
 
@@ -93,6 +95,7 @@ func (c *connection) serve() {
 	go func() { result <- c.handshake() }()
 	err := <-result
 	if err == nil { // nothing is processed after a rejected CONNECT [MQTT-3.1.4-6]
+		c.loggedIn.Store(true)
 		lease := c.session.Context()
 		defer context.AfterFunc(lease, func() { c.fail(context.Cause(lease)) })()
 		defer c.listener.deps.TLS.Follow(doors.TLSState(c.socket), func() {
@@ -114,6 +117,19 @@ func (c *connection) fail(reason error) {
 		c.cancel(reason)
 		_ = c.socket.SetReadDeadline(time.Now())
 	}
+}
+
+// evict starts to close a connection whose memory others need.
+func (c *connection) evict(reason error) {
+	c.fail(packet.QuotaExceeded.Errorf("%s", errs.From(reason).Message))
+}
+
+// name identifies the client in the log. Any goroutine may call it.
+func (c *connection) name() string {
+	if !c.loggedIn.Load() {
+		return c.socket.RemoteAddr().String()
+	}
+	return fmt.Sprintf("%.100q (user %s, %s)", c.clientID, c.caller.Name, c.caller.Addr)
 }
 
 // read handles packets until the connection ends. A malformed packet or a protocol error ends it [MQTT-4.13.1-1].

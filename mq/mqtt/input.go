@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/buffers"
 	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/doors"
 )
 
 const (
@@ -22,6 +23,9 @@ const (
 
 	// Once a packet has begun, each stepBytes of it must arrive within stepTimeout.
 	stepBytes, stepTimeout = 16 << 10, 30 * time.Second
+
+	// connectRetries is how often a large CONNECT lets the connected clients go first, if memory is scarce.
+	connectRetries = int(2 * doors.StallTime / buffers.RetryDelay)
 
 	// maxReadAhead limits the requests that wait for the log, each of which counts requestOverhead beside its packet.
 	maxReadAhead, requestOverhead = 1 << 20, 512
@@ -40,7 +44,6 @@ type input struct {
 	isTimed bool          // the socket has the deadline of that step
 	packet  int           // the reservation of the current packet
 
-	stall  buffers.Stall
 	freed  chan struct{}
 	mu     sync.Mutex
 	memory buffers.Reservation
@@ -48,7 +51,7 @@ type input struct {
 
 func (in *input) init(c *connection) {
 	in.conn = c
-	in.memory.Door = c.listener.deps.Door
+	in.memory.Init(c.listener.deps.Door, in)
 	in.freed = make(chan struct{}, 1)
 	in.reader = bufio.NewReaderSize(in, readBufferBytes)
 	in.maxSize = int(c.listener.deps.MaxMessageBytes) + extraPacketBytes
@@ -158,19 +161,19 @@ func (in *input) body(h packet.Header, timeout time.Duration) ([]byte, error) {
 		}
 	}
 
+	if h.Length+requestOverhead >= buffers.UncountedBytes {
+		in.memory.BeginWait()
+		defer in.memory.EndWait()
+	}
+
 	body := make([]byte, h.Length)
 	for rest := body; len(rest) > 0; {
 		in.allow(timeout)
-		if len(body) > stepBytes {
-			in.stall.Begin()
-		}
 		n, err := io.ReadFull(in.reader, rest[:min(len(rest), stepBytes)])
 		if err != nil {
 			return nil, in.explain(err, "the rest of a packet")
 		}
-		if len(body) > stepBytes {
-			in.stall.End()
-		}
+		in.memory.Advance(n)
 		rest = rest[n:]
 	}
 	return body, nil
@@ -187,19 +190,19 @@ func (in *input) explain(err error, awaited string) error {
 }
 
 // reserve waits until n more bytes of the current packet fit. Beyond a quarter of the budget, clients hold about
-// one packet each, and a large CONNECT waits. That leaves the rest to large messages and to the other listeners.
+// one packet each, and a large CONNECT waits for a while. That leaves the rest to large messages and to the other listeners.
 //
 // A reader that waits cannot notice that its client is gone, so the wait ends with the keep-alive.
 func (in *input) reserve(n int) error {
-	l := in.conn.listener
 	limit := cmp.Or(in.keepAlive*3/2, in.timeout)
 	var timeout <-chan time.Time
-	for {
+	for retries := 0; ; retries++ {
 		in.mu.Lock()
 		waiting := in.memory.Used - in.packet
 		isAlone := waiting < buffers.UncountedBytes
 		isLargeConnect := !in.conn.accepted && n >= buffers.UncountedBytes
-		hasRoom := (isAlone && !isLargeConnect) || in.mayReadAhead(waiting)
+		mustYield := isLargeConnect && retries < connectRetries
+		hasRoom := (isAlone && !mustYield) || in.mayReadAhead(waiting)
 		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 		if reserved {
@@ -209,7 +212,6 @@ func (in *input) reserve(n int) error {
 
 		var retry <-chan time.Time
 		if hasRoom || isAlone {
-			l.reclaimMemory()
 			retry = time.After(buffers.RetryDelay)
 		}
 		if timeout == nil {
@@ -252,8 +254,8 @@ func (in *input) release(n int) {
 	wake.Notify(in.freed)
 }
 
-func (in *input) isStalled() bool {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.memory.Taken > 0 && in.stall.Exceeds(buffers.MaxStall)
-}
+// ClientName implements doors.Owner.
+func (in *input) ClientName() string { return in.conn.name() }
+
+// Evict implements doors.Owner.
+func (in *input) Evict(reason error) { in.conn.evict(reason) }

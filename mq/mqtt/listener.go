@@ -14,7 +14,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/buffers"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
@@ -74,8 +73,7 @@ type Listener struct {
 	running sync.WaitGroup // the goroutines that end with ctx
 	serving sync.WaitGroup // the accept loop and the connections
 
-	isOpen      atomic.Bool // the state of MQTT has been imported
-	lastReclaim atomic.Int64
+	isOpen atomic.Bool // the state of MQTT has been imported
 
 	mu       sync.Mutex
 	lastID   uint64
@@ -255,22 +253,6 @@ func (l *Listener) apply(changes *mqtttable.Changes) {
 			l.live.deliver(m, changes.Live[i].From, "" /* via */)
 		}
 	}
-}
-
-// reclaimMemory closes the connections that hold memory without progress, at most once a second. It is called
-// when the budget is used up.
-func (l *Listener) reclaimMemory() {
-	if now := time.Now().Unix(); l.lastReclaim.Swap(now) == now {
-		return
-	}
-	go func() { // the caller may hold locks
-		for _, c := range l.connections() {
-			if c.in.isStalled() || c.out.isStalled() {
-				c.fail(packet.QuotaExceeded.Errorf(
-					"the connection held memory for %s without progress, and the node has run out of it (doors.memory_bytes)", buffers.MaxStall))
-			}
-		}
-	}()
 }
 
 // Addr returns the listen address.

@@ -21,10 +21,14 @@ import (
 // yieldBytes is the unwritten output of a subscriber at which the publisher lets the writers run.
 const yieldBytes = 32 << 10
 
-var (
-	errSlow     = errors.New("the subscriber reads too slowly, or the node lacks the memory (doors.memory_bytes)")
-	errTooLarge = errors.New("the packet exceeds the subscriber's Maximum Packet Size")
-)
+var errTooLarge = errors.New("the packet exceeds the subscriber's Maximum Packet Size")
+
+// slowError is why a subscriber has missed a message. Few are logged, so its text is built on demand.
+type slowError struct{ subscriber *connection }
+
+func (e slowError) Error() string {
+	return "subscriber " + e.subscriber.name() + " reads too slowly, or the node lacks the memory (doors.memory_bytes)"
+}
 
 // liveSubscriptions delivers messages at QoS 0 to the clients of this node.
 type liveSubscriptions struct {
@@ -214,11 +218,11 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 	}
 
 	if f.shared == nil && len(f.Payload) >= minSharedBytes {
-		f.shared = share(f.Payload, c.listener.deps.Door)
+		f.shared = sharePayload(f.Payload, c.listener.deps.Door)
 	}
 	unwritten := c.out.offerLive(&p, size, f.shared)
 	if unwritten == 0 {
-		f.service.metrics.drop(droppedSlow, f.Topic, errSlow)
+		f.service.metrics.drop(droppedSlow, f.Topic, slowError{c})
 	}
 	f.lags = f.lags || unwritten > yieldBytes
 }

@@ -23,19 +23,22 @@ const (
 	minSharedBytes = 4 << 10
 	// writeBytes is the step in which the progress of a client is measured.
 	writeBytes = 64 << 10
+	// freePerUnread is how many bytes must stay free for each that a subscriber has left unread. However many
+	// subscribers lag, they leave more to the next one than any of them holds.
+	freePerUnread = 2
 )
 
 // output queues the packets for a client, and never blocks a sender. A writer goroutine runs while there is
 // something to do. It also fetches the session's messages, so a client that does not read costs no work.
 type output struct {
 	conn   *connection
-	stall  buffers.Stall
 	writer sync.WaitGroup
 
 	mu      sync.Mutex
 	next    chunk
 	waiting sizes // of next, and of the chunk that is being written
 	memory  buffers.Reservation
+	shared  int // bytes of the shared payloads among those that wait
 	writing bool
 	woken   bool // the state may have more for the client
 	starved bool // offerStored has lacked room
@@ -61,24 +64,24 @@ type insertion struct {
 
 // sharedPayload is charged to the budget once, from the first reference to the last.
 type sharedPayload struct {
-	data []byte
-	door *doors.Door
-	refs atomic.Int32
+	data   []byte
+	memory doors.Holder
+	refs   atomic.Int32
 }
 
-// share returns nil if the budget lacks the memory. The caller has a reference.
-func share(data []byte, door *doors.Door) *sharedPayload {
-	if !door.Memory.Take(int64(len(data))) {
+// sharePayload returns nil if the budget lacks the memory. The caller has a reference.
+func sharePayload(data []byte, door *doors.Door) *sharedPayload {
+	p := &sharedPayload{data: data, memory: doors.Holder{Share: door.Memory}}
+	if !p.memory.Take(int64(len(data))) {
 		return nil
 	}
-	p := &sharedPayload{data: data, door: door}
 	p.refs.Store(1)
 	return p
 }
 
 func (p *sharedPayload) release() {
 	if p != nil && p.refs.Add(-1) == 0 {
-		p.door.Memory.Return(int64(len(p.data)))
+		p.memory.Return(int64(len(p.data)))
 	}
 }
 
@@ -86,7 +89,7 @@ var chunkBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func (o *output) init(c *connection) {
 	o.conn = c
-	o.memory.Door = c.listener.deps.Door
+	o.memory.Init(c.listener.deps.Door, o)
 }
 
 // buffer returns the bytes to append to, and starts the writer. The caller holds mu.
@@ -151,7 +154,7 @@ func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) 
 	if o.closed { // it is lost with the connection
 		return size
 	}
-	if o.waiting.live >= maxLiveOutput || !o.appendPublish(m, size, payload) {
+	if !o.takesLive() || !o.appendPublish(m, size, payload) {
 		return 0
 	}
 	o.next.live += size
@@ -159,15 +162,32 @@ func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) 
 	return o.next.live
 }
 
+// takesLive reports whether the subscriber may lag further. The caller holds mu.
+func (o *output) takesLive() bool {
+	switch unread := o.waiting.live; {
+	case unread < buffers.UncountedBytes:
+		return true
+	case unread >= maxLiveOutput:
+		return false
+	default:
+		return o.memory.MakeRoom(int64(freePerUnread * unread))
+	}
+}
+
+// addShared records that the output refers to n more bytes of shared payloads. The caller holds mu.
+func (o *output) addShared(n int) {
+	before := o.shared / buffers.UncountedBytes
+	o.shared += n
+	if steps := o.shared / buffers.UncountedBytes; steps != before {
+		o.memory.Pin(int64(steps * buffers.UncountedBytes))
+	}
+}
+
 func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPayload) bool {
 	if payload != nil {
 		size -= len(m.Payload)
 	}
-	if o.closed {
-		return false
-	}
-	if !o.memory.Add(size) {
-		o.conn.listener.reclaimMemory()
+	if o.closed || !o.memory.Add(size) {
 		return false
 	}
 
@@ -177,6 +197,7 @@ func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPaylo
 		*b = append(*b, m.Payload...)
 	} else {
 		payload.refs.Add(1)
+		o.addShared(len(payload.data))
 		o.next.shared = append(o.next.shared, insertion{len(*b), payload})
 	}
 	o.next.reserved += size
@@ -217,6 +238,9 @@ func (o *output) run() {
 }
 
 func (o *output) write(c *chunk) error {
+	o.memory.BeginWait()
+	defer o.memory.EndWait()
+
 	written := 0
 	for _, in := range c.shared {
 		if err := o.writeAll((*c.bytes)[written:in.offset]); err != nil {
@@ -232,18 +256,19 @@ func (o *output) write(c *chunk) error {
 
 func (o *output) writeAll(b []byte) error {
 	for part := range slices.Chunk(b, writeBytes) {
-		o.stall.Begin()
 		if _, err := o.conn.socket.Write(part); err != nil {
 			return err
 		}
-		o.stall.End()
+		o.memory.Advance(len(part))
 	}
 	return nil
 }
 
 // finish frees a chunk. After a failed write, the reader still handles what the client had sent.
 func (o *output) finish(c *chunk, err error) {
+	shared := 0
 	for _, in := range c.shared {
+		shared += len(in.payload.data)
 		in.payload.release()
 	}
 	if cap(*c.bytes) <= writeBytes {
@@ -256,6 +281,7 @@ func (o *output) finish(c *chunk, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.memory.Add(-c.reserved)
+	o.addShared(-shared)
 	o.waiting = sizes{o.waiting.stored - c.stored, o.waiting.live - c.live, o.waiting.control - c.control}
 	o.closed = o.closed || err != nil
 	o.woken = (o.woken || o.starved) && !o.closed
@@ -279,6 +305,12 @@ func (o *output) pendingBytes() int {
 	return o.waiting.stored + o.waiting.live + o.waiting.control
 }
 
-func (o *output) isStalled() bool {
-	return o.stall.Exceeds(buffers.MaxStall) && o.pendingBytes() >= buffers.UncountedBytes
+// ClientName implements doors.Owner.
+func (o *output) ClientName() string { return o.conn.name() }
+
+// Evict implements doors.Owner. The client would not read a DISCONNECT, so the socket is closed at once.
+func (o *output) Evict(reason error) {
+	o.conn.evict(reason)
+	_ = o.conn.socket.SetWriteDeadline(time.Now()) // closing a WebSocket writes to it
+	_ = o.conn.socket.Close()
 }

@@ -128,7 +128,7 @@ func (q *queueConsumer) consume(ctx context.Context) error {
 	}
 
 	c.settle(settlement{queue: q.queueName, action: api.Return}, unsent)
-	sleep.For(ctx, backoff.Delay(buffers.RetryDelay, buffers.MaxStall, q.refusals))
+	sleep.For(ctx, backoff.Delay(buffers.RetryDelay, buffers.MaxRetryDelay, q.refusals))
 	q.refusals++
 	return endErr
 }

@@ -216,10 +216,11 @@ func (c *limitedConn) Read(b []byte) (int, error) {
 
 // Write charges the response to the listener's memory limit until it has been written.
 func (c *limitedConn) Write(b []byte) (int, error) {
-	if !c.limits.Memory.Take(int64(len(b))) {
+	holder := doors.Holder{Share: c.limits.Memory}
+	if !holder.Take(int64(len(b))) {
 		return 0, errMemoryLimit
 	}
-	defer c.limits.Memory.Return(int64(len(b)))
+	defer holder.Return(int64(len(b)))
 	_ = c.Conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	return c.Conn.Write(b)
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 
+	"nekoq/services/internal/link"
 	"nekoq/services/memory"
 )
 
@@ -12,12 +13,23 @@ import (
 // arrived, so that a slow sender holds none.
 func reserveBodies(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.ContentLength < 0 || r.ContentLength > memory.Small {
+		if r.ContentLength < 0 || r.ContentLength > link.UnreservedBytes {
 			r = r.WithContext(r.Context()) // copy, because net/http inspects the type of the original request's body
-			r.Body = &reservedBody{ReadCloser: r.Body, ctx: r.Context(), length: r.ContentLength}
+			r.Body = &reservedBody{ReadCloser: r.Body, ctx: r.Context(), length: r.ContentLength, holder: holderOf(r)}
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// holderOf returns the holder to which the body of a request is charged as it arrives.
+func holderOf(r *http.Request) *link.Holder {
+	if h2, ok := r.Body.(*http2Body); ok {
+		return &h2.stream.memory.Holder
+	}
+	if c, ok := r.Context().Value(connKey{}).(interface{ holder() *link.Holder }); ok {
+		return c.holder()
+	}
+	return new(link.Holder) // nothing is charged
 }
 
 // maxStreamedCharge is the maximum memory, in bytes, that a body is charged after StreamBody.
@@ -51,6 +63,7 @@ func chargedBytes(received int64, streamed bool) int64 {
 type reservedBody struct {
 	io.ReadCloser
 	ctx          context.Context
+	holder       *link.Holder
 	length, read int64
 	skipReserve  bool // Reserve has been called, or the body is streamed
 	reserveErr   error
@@ -61,8 +74,15 @@ func (b *reservedBody) Read(p []byte) (int, error) {
 		return 0, b.reserveErr
 	}
 
+	b.holder.BeginWait()
 	n, err := b.ReadCloser.Read(p)
-	if b.read += int64(n); !b.skipReserve && (err == io.EOF || b.read == b.length) {
+	b.read += int64(n)
+	isComplete := err == io.EOF || b.read == b.length
+	if isComplete {
+		b.holder.EndWait()
+	}
+
+	if isComplete && !b.skipReserve {
 		b.skipReserve = true
 		if b.reserveErr = memory.Reserve(b.ctx, int(b.read)); b.reserveErr != nil {
 			return 0, b.reserveErr

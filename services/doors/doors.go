@@ -25,7 +25,7 @@ import (
 // Config is the section [doors].
 type Config struct {
 	Names       []string `koanf:"names" doc:"Host names, such as nekoq.test, that HTTP listeners on a loopback address accept in addition to localhost and IP addresses. Other names are rejected to prevent DNS rebinding attacks."`
-	MemoryBytes int64    `koanf:"memory_bytes" doc:"Memory for partly received requests and unread responses across all listeners and connections, in bytes. A listener that has used its share rejects further requests; other listeners are unaffected."`
+	MemoryBytes int64    `koanf:"memory_bytes" doc:"Memory for partly received requests and unread responses across all listeners and connections, in bytes. When it is used up, the clients that have stopped sending or reading are disconnected. If there are none, large requests wait or are rejected."`
 	SpareFiles  int64    `koanf:"spare_files" doc:"File descriptors reserved for the node's own files and outgoing connections. Listeners accept no connection that would use them. If the system limit is less than twice this value, half of the limit is reserved."`
 
 	ProxyProtocolFrom []string `koanf:"proxy_protocol_from" doc:"Addresses or networks of load balancers, such as 10.0.0.0/28, that send the client's address in a PROXY protocol header (version 1 or 2). All TCP listeners for clients require the header from them, and trust it from nobody else."`
@@ -79,10 +79,12 @@ type Guard struct {
 
 // New returns the Guard of a node.
 func New(cfg Config, log *slog.Logger) *Guard {
-	return &Guard{
+	g := &Guard{
 		cfg: cfg, log: log, doors: map[string]*Door{},
 		memory: link.NewBudget(cfg.MemoryBytes), files: &descriptors{limit: maxConnections(cfg.SpareFiles), log: log},
 	}
+	g.memory.Log = log
+	return g
 }
 
 // Door is one listener's share of the node's budgets. The listener opens its ports through it.
@@ -114,6 +116,7 @@ func (g *Guard) Door(name string) *Door {
 	defer g.mu.Unlock()
 	if g.doors[name] == nil {
 		g.doors[name] = &Door{name: name, open: syncmap.New(), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests}
+		g.doors[name].Memory.Name = name
 	}
 	return g.doors[name]
 }

@@ -122,6 +122,7 @@ func (l *httpListener) Accept() (net.Conn, error) {
 
 	h := &httpConn{Conn: c, listener: l}
 	h.memory.Share, h.request.Budget = l.door.Memory, l.door.Requests
+	h.memory.Owner = h
 	if state != nil {
 		return &httpsConn{h, *state}, nil
 	}
@@ -203,7 +204,12 @@ func (c *httpConn) Read(b []byte) (int, error) {
 
 	c.mu.Lock()
 	_ = c.armReadDeadline() // fails only on a closed connection, where the read fails too
+	rejected := c.rejected && !c.hijacked
 	c.mu.Unlock()
+	if rejected {
+		defer c.state.Store(connIdle)
+		return 0, c.reject()
+	}
 
 	n, err := c.Conn.Read(b)
 	next := int32(connIdle)
@@ -255,11 +261,42 @@ func (c *httpConn) armReadDeadline() error {
 // chargeExceedsBudget charges n received bytes to the listener's memory share, and reports whether the
 // request must be rejected.
 func (c *httpConn) chargeExceedsBudget(n int) bool {
+	return !c.charge(n) && !c.memory.Retry(func() bool { return c.charge(0) })
+}
+
+// charge adds n bytes to the current request, and reports whether it has the memory for all of them.
+func (c *httpConn) charge(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.hijacked {
+		return true
+	}
+
+	// A body is awaited by reservedBody, which knows where it ends.
 	c.received += int64(n)
-	return !c.hijacked && (c.rejected || !c.memory.Set(chargedBytes(c.received, c.streamed)))
+	if !c.headerRead && c.received > link.UnreservedBytes {
+		c.memory.BeginWait()
+	}
+	c.memory.Advance(n)
+	return !c.rejected && c.memory.Set(chargedBytes(c.received, c.streamed))
 }
+
+// ClientName implements link.Owner.
+func (c *httpConn) ClientName() string { return c.RemoteAddr().String() }
+
+// Evict implements link.Owner. It rejects the request that is being received.
+func (c *httpConn) Evict(error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.memory.IsEvicted() { // otherwise the request has ended meanwhile
+		c.rejected = true
+		c.readDeadline = time.Now()
+		_ = c.armReadDeadline() // fails only on a closed connection
+	}
+}
+
+func (c *httpConn) holder() *link.Holder { return &c.memory.Holder }
 
 func (c *httpConn) markBodyStreamed() {
 	c.mu.Lock()
@@ -271,6 +308,8 @@ func (c *httpConn) markBodyStreamed() {
 func (c *httpConn) enter(state http.ConnState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	c.memory.EndWait()
 	switch state {
 	case http.StateActive:
 		c.headerRead = true
@@ -309,45 +348,13 @@ func (c *httpConn) reject() error {
 	return readErr
 }
 
-// A write above largeWriteBytes is sent in chunks, and the client must accept each chunk within
-// writeTimeout. It gets less time if the listener's memory share is exhausted.
-const (
-	largeWriteBytes        = 16 << 10
-	writeChunkBytes        = 256 << 10
-	writeTimeout           = 30 * time.Second
-	overBudgetWriteTimeout = 100 * time.Millisecond
-)
-
 // Write limits the memory and time that a large write takes.
 func (c *httpConn) Write(b []byte) (int, error) {
 	if len(b) <= largeWriteBytes || c.hijacked {
 		return c.Conn.Write(b)
 	}
-	return c.listener.door.writeLarge(c.Conn, b, c.Conn.SetWriteDeadline, c.writeDeadline)
-}
-
-// writeLarge charges b to the memory share, because it stays in memory until the client reads it, and sends
-// it in chunks that each have a deadline. limit is the handler's own deadline, which applies again afterwards.
-func (d *Door) writeLarge(w io.Writer, b []byte, setDeadline func(time.Time) error, limit time.Time) (n int, err error) {
-	timeout, size := writeTimeout, int64(len(b))
-	if d.Memory.Take(size) {
-		defer d.Memory.Return(size)
-	} else {
-		timeout = overBudgetWriteTimeout
-	}
-
-	for n < len(b) && err == nil {
-		deadline := time.Now().Add(timeout)
-		if !limit.IsZero() && limit.Before(deadline) {
-			deadline = limit
-		}
-		_ = setDeadline(deadline)
-		var k int
-		k, err = w.Write(b[n:min(len(b), n+writeChunkBytes)])
-		n += k
-	}
-	_ = setDeadline(limit)
-	return n, err
+	large := largeWrite{client: c.ClientName(), setDeadline: c.Conn.SetWriteDeadline, limit: c.writeDeadline}
+	return large.write(c.listener.door, c.Conn, b)
 }
 
 // Unwrap returns the underlying connection, for CheckTLS.

@@ -21,7 +21,7 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 			return
 		}
 
-		s := &stream{ResponseWriter: w, door: d}
+		s := &stream{ResponseWriter: w, door: d, client: r.RemoteAddr}
 		s.memory.Share = d.Memory
 		defer s.memory.Set(0)
 
@@ -32,7 +32,9 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 		if r.ContentLength == 0 {
 			r.Body = http.NoBody // as in HTTP/1
 		} else {
-			r.Body = &http2Body{r.Body, s}
+			body := &http2Body{r.Body, s}
+			s.memory.Owner = body
+			r.Body = body
 		}
 		next.ServeHTTP(s, r)
 	})
@@ -42,6 +44,7 @@ func (d *Door) boundStreams(next http.Handler) http.Handler {
 type stream struct {
 	http.ResponseWriter
 	door          *Door
+	client        string
 	received      int64 // bytes of the body
 	streamed      bool  // see StreamBody
 	memory        link.Reservation
@@ -55,18 +58,27 @@ type http2Body struct {
 
 func (b *http2Body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.stream.received += int64(n); !b.stream.memory.Set(chargedBytes(b.stream.received, b.stream.streamed)) {
+	b.stream.received += int64(n)
+	b.stream.memory.Advance(n)
+	if b.stream.memory.IsEvicted() || !b.stream.memory.SetOrRetry(chargedBytes(b.stream.received, b.stream.streamed)) {
 		return 0, link.ErrMemoryLimit
 	}
 	return n, err
 }
+
+// ClientName implements link.Owner.
+func (b *http2Body) ClientName() string { return b.stream.client }
+
+// Evict implements link.Owner. Closing the body interrupts Read.
+func (b *http2Body) Evict(error) { _ = b.Close() }
 
 // Write limits the memory and time that a large write takes, like httpConn.Write.
 func (s *stream) Write(b []byte) (int, error) {
 	if len(b) <= largeWriteBytes {
 		return s.ResponseWriter.Write(b)
 	}
-	return s.door.writeLarge(s.ResponseWriter, b, http.NewResponseController(s.ResponseWriter).SetWriteDeadline, s.writeDeadline)
+	large := largeWrite{client: s.client, setDeadline: http.NewResponseController(s.ResponseWriter).SetWriteDeadline, limit: s.writeDeadline}
+	return large.write(s.door, s.ResponseWriter, b)
 }
 
 // SetWriteDeadline records t for Write. http.ResponseController calls it.

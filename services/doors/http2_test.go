@@ -17,7 +17,7 @@ func TestStreamsShareMemory(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.MemoryBytes = 4 << 20
 	door := New(cfg, slog.New(slog.DiscardHandler)).Door("http")
-	srv := httptest.NewUnstartedServer(door.boundStreams(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := httptest.NewUnstartedServer(door.boundStreams(reserveBodies(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/large" {
 			_, _ = w.Write(make([]byte, 3<<20))
 			return
@@ -25,7 +25,7 @@ func TestStreamsShareMemory(t *testing.T) {
 		if _, err := io.ReadAll(r.Body); errs.Has(err, errs.TooManyRequests) {
 			w.WriteHeader(http.StatusTooManyRequests)
 		}
-	})))
+	}))))
 	srv.EnableHTTP2 = true
 	srv.StartTLS()
 	defer srv.Close()
@@ -70,14 +70,12 @@ func TestStreamsShareMemory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			end := hold()
 			wait.For(t, "the share is used up", func() bool { return door.Memory.Used() >= 3<<20 })
-			if got := put(1 << 20); got != http.StatusTooManyRequests {
-				t.Errorf("a large request got %d", got)
-			}
 			if got := put(1000); got != http.StatusOK {
 				t.Errorf("a small request got %d", got)
 			}
-			end()
+			wait.For(t, "a large request is served", func() bool { return put(2<<20) == http.StatusOK })
 			wait.For(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
+			end()
 		})
 	}
 }

@@ -24,8 +24,8 @@ func dial(t *testing.T, addr net.Addr) net.Conn {
 	return c
 }
 
-// While one client holds nearly all of a listener's memory, large requests are rejected, small ones are
-// served, and other listeners are unaffected.
+// While one client holds nearly all of a listener's memory, small requests are served, and other listeners are
+// unaffected. Once it has stalled, it loses the memory to a large request.
 func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.MemoryBytes = 4 << 20
@@ -68,14 +68,13 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			// rejected instead.
 			wait.For(t, "the share is used up", func() bool { return door.Memory.Used() >= int64(max(len(hold), 5<<19)) })
 
-			wait.For(t, "a large request is refused", func() bool { return put(1<<20) == "429" })
 			if got := put(1000); got != "200" {
 				t.Errorf("a small request got %s", got)
 			}
 			if !guard.Door("native").Memory.Take(100 << 10) {
 				t.Error("another door has nothing left")
 			}
-			_ = greedy.Close()
+			wait.For(t, "a large request is served", func() bool { return put(2<<20) == "200" })
 			wait.For(t, "what it held comes back", func() bool { return door.Memory.Used() == 0 })
 		})
 	}

@@ -88,6 +88,7 @@ type conn struct {
 	lastStreamID      uint32           // highest stream ID that the client has opened
 	pendingBytes      int              // buffered request bytes of all streams
 	memory            link.Reservation // reserves pendingBytes
+	partialMessages   int              // see beginMessageLocked
 	sendWindow        int64            // bytes that the server may still send
 	initialSendWindow int64            // send window of a new stream
 	windowChanged     chan struct{}
@@ -109,6 +110,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	}
 	c.w = link.NewWriter(nc, c.fail)
 	c.w.Memory.Share, c.memory.Share, c.blockMemory.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	c.w.Memory.Owner, c.memory.Owner, c.blockMemory.Owner = c, c, c
 	c.in = newReader(nc, c.markRead)
 	c.fr = http2.NewFramer(io.Discard, c.in) // only for reading; see frames.go for writing
 	c.fr.SetReuseFrames()
@@ -396,13 +398,22 @@ func (c *conn) handleData(f *http2.DataFrame) error {
 	}
 
 	c.mu.Lock()
-	s, unopened, overLimit := c.streams[f.StreamID], c.isUnopenedLocked(f.StreamID), false
+	s, unopened := c.streams[f.StreamID], c.isUnopenedLocked(f.StreamID)
+	var overLimit, lacksMemory bool
 	if s != nil {
 		s.pendingBytes += len(f.Data())
 		c.pendingBytes += len(f.Data())
-		overLimit = c.pendingBytes > maxPendingBytes || !c.memory.Set(int64(c.pendingBytes))
+		if len(f.Data()) > 0 && !f.StreamEnded() {
+			c.beginMessageLocked(s)
+		}
+		c.memory.Advance(len(f.Data()))
+		overLimit = c.pendingBytes > maxPendingBytes
+		lacksMemory = !overLimit && !c.memory.Set(int64(c.pendingBytes))
 	}
 	c.mu.Unlock()
+	if lacksMemory {
+		overLimit = !c.memory.Retry(c.reservePending)
+	}
 
 	if s == nil {
 		if unopened {
@@ -479,6 +490,7 @@ func (c *conn) releasePending(s *stream, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !s.removed {
+		c.endMessageLocked(s)
 		s.pendingBytes -= n
 		c.pendingBytes -= n
 		c.memory.Set(int64(c.pendingBytes))

@@ -13,7 +13,7 @@ import (
 )
 
 // A client that has sent half of a large request, or reads no responses, does not block small requests of
-// others. Its memory is released when it disconnects.
+// others. Once it has stalled, it loses its memory to a large request.
 func TestUnfinishedRequestsShareMemory(t *testing.T) {
 	const share = 3<<20 + 128<<10 // of a budget of 4 MiB
 	for name, hold := range map[string]func(r *raw){
@@ -44,14 +44,18 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			wait.For(t, "the request to take memory", func() bool { return room.Used() > 5<<19 })
 
 			cc := dial(t, addr)
-			_, err := call(wait.Context(t), cc, pattern(1<<20))
-			require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
-			require.ErrorContains(t, err, "doors.memory_bytes")
 			got, err := call(wait.Context(t), cc, pattern(1000))
 			require.NoError(t, err)
 			require.Equal(t, pattern(1000), got)
 
-			require.NoError(t, r.nc.Close())
+			wait.For(t, "a large request to be served", func() bool {
+				_, err := call(wait.Context(t), cc, pattern(3<<19))
+				if err != nil {
+					require.Contains(t, []codes.Code{codes.ResourceExhausted, codes.Unavailable}, status.Code(err), "%v", err)
+					require.ErrorContains(t, err, "doors.memory_bytes")
+				}
+				return err == nil
+			})
 			wait.For(t, "the release of its memory", func() bool { return share-room.Used() >= 3<<20 })
 		})
 	}

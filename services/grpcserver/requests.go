@@ -46,11 +46,13 @@ func (c *conn) handleHeaderFragment(block []byte, isLast bool, now int64) error 
 	}
 	if !isLast {
 		c.block = append(c.block, block...)
+		c.blockMemory.BeginWait()
 		if !c.blockMemory.Set(int64(cap(c.block))) {
 			return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
 		}
 		return nil
 	}
+	c.blockMemory.EndWait()
 	if len(c.block) > 0 {
 		block = append(c.block, block...)
 		c.block = nil
@@ -316,6 +318,7 @@ func (c *conn) abortStream(s *stream) (removed, idle bool) {
 func (c *conn) removeLocked(s *stream) {
 	s.removed = true
 	delete(c.streams, s.id)
+	c.endMessageLocked(s)
 	c.pendingBytes -= s.pendingBytes
 	c.memory.Set(int64(c.pendingBytes))
 	s.pendingBytes = 0
@@ -328,6 +331,7 @@ func (c *conn) startHandler(s *stream) {
 		return
 	}
 	s.handlerStarted = true
+	c.endMessageLocked(s)
 	w := c.pool.Take()
 	c.mu.Unlock()
 	c.pool.Start(w, s)

@@ -134,8 +134,7 @@ func (c *conn) fail(err error) {
 		return
 	}
 	c.closed = true
-	c.memory.Set(0)
-	c.memory.Share = nil
+	c.memory.Close()
 	c.pool.Close()
 	c.deadlines.Stop()
 

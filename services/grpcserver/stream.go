@@ -57,6 +57,7 @@ type stream struct {
 	pendingBytes   int   // this stream's part of conn.pendingBytes
 	removed        bool  // finished or reset, and no longer in conn.streams
 	handlerStarted bool
+	inMessage      bool // see beginMessageLocked
 
 	mu        sync.Mutex
 	in        []byte // input of a streaming handler, unread from inOff on
@@ -459,27 +460,6 @@ func (s *stream) finish(err error) {
 	c.closeIfDrained(idle)
 }
 
-// sendReservation charges an outgoing message to Options.Room. It is acquired only if the message spans
-// several frames or must wait for the send window.
-type sendReservation struct {
-	share *link.Share
-	size  int64
-	held  bool
-}
-
-func (r *sendReservation) acquire() bool {
-	if !r.held {
-		r.held = r.share.Take(r.size)
-	}
-	return r.held
-}
-
-func (r *sendReservation) release() {
-	if r.held {
-		r.share.Return(r.size)
-	}
-}
-
 // errSendBufferFull uses Unavailable, after which clients resume a watch or retry a read, but do not retry a write.
 var errSendBufferFull = status.New(codes.Unavailable,
 	"the client is not reading, and the response cannot be buffered: "+link.ErrMemoryLimit.Message)
@@ -488,7 +468,7 @@ var errSendBufferFull = status.New(codes.Unavailable,
 // If buffered is true, the last frame waits for the next write or flush.
 func (s *stream) send(msg []byte, buffered bool) error {
 	c := s.c
-	reservation := sendReservation{share: c.srv.opts.Room, size: int64(len(msg))}
+	reservation := sendReservation{conn: c, size: int64(len(msg))}
 	defer reservation.release()
 	if len(msg) > maxFrameSize && !reservation.acquire() {
 		return errSendBufferFull.Err()
@@ -512,6 +492,7 @@ func (s *stream) send(msg []byte, buffered bool) error {
 		c.w.Buf = append(appendFrameHeader(b, n, http2.FrameData, 0, s.id), msg[:n]...)
 
 		msg = msg[n:]
+		reservation.advance(n)
 		c.markSent()
 		if buffered && len(msg) == 0 {
 			c.w.EndBuffered()

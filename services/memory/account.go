@@ -68,7 +68,8 @@ func (a *Account) Reserve(ctx context.Context, n int64) error {
 		select {
 		case <-freed:
 			freed, err = a.tryReserve(n)
-		case <-timeout.C:
+		case <-timeout.C: // the holders may have stalled meanwhile, and can then be evicted
+			_, err = a.tryReserve(n)
 			return err
 		case <-ctx.Done():
 			return errs.From(ctx.Err())

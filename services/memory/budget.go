@@ -3,6 +3,7 @@ package memory
 import (
 	"sync"
 
+	"nekoq/internal/share"
 	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
@@ -18,9 +19,13 @@ var ErrBusy = errs.New(errs.TooManyRequests,
 
 // Budget is the memory for the decoded bodies and the responses of all requests of a node.
 type Budget struct {
+	// Evict, if set before the first use, ends requests whose clients have stopped reading their responses. It
+	// reports whether those responses amount to the bytes, and must not block.
+	Evict func(bytes int64) bool
+
 	mu         sync.Mutex
 	size, used int64
-	waiters    int64          // see AddWaiter
+	waiters    share.Counter  // by user; see AddWaiterOf
 	freed      wake.Broadcast // notified when memory is released
 }
 
@@ -44,35 +49,52 @@ func (b *Budget) Usage() (used, size int64) {
 // waiterBytes covers the goroutine and the state of a waiting request.
 const waiterBytes = 16 << 10
 
-// AddWaiter charges the budget for a request that may wait for long, until RemoveWaiter. Such requests get
-// half of the budget, so that memory remains for their responses. Large requests cannot keep them out. b may be nil.
-func (b *Budget) AddWaiter() error {
+// AddWaiter is AddWaiterOf for a request whose user is not known.
+func (b *Budget) AddWaiter() error { return b.AddWaiterOf("") }
+
+// RemoveWaiter undoes a successful AddWaiter.
+func (b *Budget) RemoveWaiter() { b.RemoveWaiterOf("") }
+
+// AddWaiterOf charges the budget for a user's request that may wait for long, until RemoveWaiterOf. Such requests
+// get half of the budget, so that memory remains for their responses, and beyond that a user with few is still
+// served. Large requests cannot keep them out. b may be nil.
+func (b *Budget) AddWaiterOf(user string) error {
 	if b == nil {
 		return nil
 	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.waiters*waiterBytes >= b.size/2 {
+	if limit := b.waiterLimit(); !b.waiters.Acquire(limit.Max, user, 1) {
+		usage := b.waiters.Usage(limit)
 		return errs.New(errs.TooManyRequests,
-			"%d waiting requests use all memory that this node has for them; try another node, or raise the memory limit of the process", b.waiters).
-			With(errs.Detail{Field: "memory"})
+			"%d waiting requests use all memory that this node has for them: %s; try another node, or raise the memory limit of the process",
+			usage.Used, usage).With(errs.Detail{Field: "memory"})
 	}
-	b.waiters++
 	b.used += waiterBytes
 	return nil
 }
 
-// RemoveWaiter undoes a successful AddWaiter.
-func (b *Budget) RemoveWaiter() {
+// RemoveWaiterOf undoes a successful AddWaiterOf.
+func (b *Budget) RemoveWaiterOf(user string) {
 	if b == nil {
 		return
 	}
 
-	b.mu.Lock()
-	b.waiters--
-	b.mu.Unlock()
+	b.waiters.Release(user, 1)
 	b.release(waiterBytes)
+}
+
+// Waiters returns how many requests wait, and whose they are.
+func (b *Budget) Waiters() share.Usage {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiters.Usage(b.waiterLimit())
+}
+
+// waiterLimit returns the number of waiters that fill half of the budget. The caller holds b.mu.
+func (b *Budget) waiterLimit() share.Limit {
+	return share.Limit{Max: (b.size/2 + waiterBytes - 1) / waiterBytes, Holders: share.User}
 }
 
 // acquire raises a request's share from held to want bytes. With ErrBusy, it returns a channel that is
@@ -86,12 +108,21 @@ func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 			"the request needs more than the %d bytes of memory that this node has for all requests; make smaller requests, or raise the memory limit of the process", b.size).
 			With(errs.Detail{Field: errs.ResponseField})
 	}
-	if b.used+want-held > b.size {
+	if b.used+want-held > b.size && !b.mayOverdraw(want-held) {
 		return b.freed.Next(), ErrBusy
 	}
 
 	b.used += want - held
 	return nil, nil
+}
+
+// mayOverdraw reports whether evicted requests are about to return n bytes. The caller holds b.mu.
+func (b *Budget) mayOverdraw(n int64) bool {
+	if b.Evict == nil {
+		return false
+	}
+	evicted := b.Evict(n / Copies)
+	return evicted && b.used+n <= share.Ceiling(b.size)
 }
 
 func (b *Budget) release(n int64) {

@@ -293,6 +293,8 @@ func (s *Service) initServers() {
 			return auth.Principal{Name: s.conns.nodeID(c), Door: "peer"}, nil
 		},
 	}
-	s.memberServer = wire.NewServer(s.mux, opts)
 	s.guestServer = wire.NewServer(s.guestMux, opts)
+
+	opts.KeepStalled = true // a member's connection carries the requests of all its clients
+	s.memberServer = wire.NewServer(s.mux, opts)
 }

@@ -31,7 +31,7 @@ func dialTCP(t *testing.T, addr string) net.Conn {
 }
 
 // One client stalls in the middle of a large request. Other clients' requests that exceed the remaining
-// memory are rejected individually, and succeed once it has disconnected.
+// memory are rejected individually, until it counts as stalled and is disconnected.
 func TestPartialRequestsShareMemory(t *testing.T) {
 	room, addr := memoryLimitedServer(t)
 	large := make([]byte, 4<<20)
@@ -43,13 +43,20 @@ func TestPartialRequestsShareMemory(t *testing.T) {
 
 	other, err := NewConn(t.Context(), dialTCP(t, addr), Options{})
 	require.NoError(t, err)
-	_, err = other.Call(t.Context(), mEcho, large)
+	wait.For(t, "a large request to be served", func() bool {
+		_, err := other.Call(t.Context(), mEcho, large[:2<<20])
+		if err != nil {
+			require.ErrorContains(t, err, "doors.memory_bytes")
+		}
+		return err == nil
+	})
+
+	_, err = other.Call(t.Context(), mEcho, make([]byte, 8<<20))
 	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err), "%v", err)
 	require.ErrorContains(t, err, "doors.memory_bytes")
 	_, err = other.Call(t.Context(), mEcho, []byte("small"))
 	require.NoError(t, err, "the connection goes on")
 
-	require.NoError(t, half.Close())
 	wait.For(t, "the release of its memory", func() bool { return room.Used() <= 1<<18 })
 	require.NoError(t, other.Close())
 }

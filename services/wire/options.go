@@ -133,6 +133,8 @@ type ServerOptions struct {
 	Divert func(conn net.Conn, head []byte) bool
 	// Room is this listener's share of the memory for buffered requests and unsent responses. Nil means no limit.
 	Room *link.Share
+	// KeepStalled keeps the connection of a client that has stopped sending or reading, even if others need its memory.
+	KeepStalled bool
 	// Requests is the memory for decoded requests and for responses; nil has no limit.
 	Requests *memory.Budget
 	// Rates limits each client's request rate. The server pauses reading from a client that exceeds its

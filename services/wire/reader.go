@@ -128,6 +128,11 @@ var errOverBudget = errors.New("wire: no memory for a frame")
 // fill reads until buf[r:] holds n bytes. The buffer grows only as data arrives, so a peer cannot force a
 // large allocation with a header alone.
 func (f *frameReader) fill(n int) error {
+	if n > link.UnreservedBytes {
+		f.reserved.BeginWait()
+		defer f.reserved.EndWait()
+	}
+
 	for f.w-f.r < n {
 		if f.r == f.w {
 			f.r, f.w = 0, 0
@@ -146,7 +151,7 @@ func (f *frameReader) fill(n int) error {
 		if f.w == size {
 			size = max(min(growthFactor*size, n), f.w+1)
 		}
-		if !f.reserved.Set(int64(min(n, size))) {
+		if !f.reserved.SetOrRetry(int64(min(n, size))) {
 			return errOverBudget
 		}
 		if size > len(f.buf) {
@@ -206,6 +211,7 @@ func (f *frameReader) read() error {
 	}
 	n, err := f.src.Read(f.buf[f.w:])
 	f.w += n
+	f.reserved.Advance(n)
 	f.full = f.w == len(f.buf)
 	if n > 0 {
 		if f.onRead != nil {

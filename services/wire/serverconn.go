@@ -63,6 +63,10 @@ func newServerConn(s *Server, c net.Conn) *serverConn {
 	sc.w = link.NewWriter(c, sc.fail)
 	sc.fr = newFrameReader(c, maxHelloBytes)
 	sc.w.Memory.Share, sc.fr.reserved.Share, sc.reserved.Share = s.opts.Room, s.opts.Room, s.opts.Room
+	if !s.opts.KeepStalled {
+		sc.w.Memory.Owner = sc
+		sc.fr.reserved.Owner = sc
+	}
 	sc.keepalive = &keepalive{
 		w: sc.w, fail: sc.fail,
 		interval: sc.limits.PingInterval, timeout: sc.limits.PingTimeout, writeTimeout: sc.limits.WriteTimeout,
@@ -73,6 +77,17 @@ func newServerConn(s *Server, c net.Conn) *serverConn {
 	sc.pool.Mu, sc.pool.Serve = &sc.mu, (*call).run
 	return sc
 }
+
+// ClientName implements link.Owner.
+func (sc *serverConn) ClientName() string {
+	if !sc.authenticated.Load() {
+		return sc.conn.RemoteAddr().String()
+	}
+	return sc.principal.Addr + " (user " + sc.principal.Name + ")"
+}
+
+// Evict implements link.Owner.
+func (sc *serverConn) Evict(reason error) { sc.fail(reason) }
 
 // reject sends e in place of the server's hello and closes the connection.
 func (sc *serverConn) reject(e *errs.Error) {

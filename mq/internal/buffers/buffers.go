@@ -14,31 +14,37 @@ const (
 	UncountedBytes = 16 << 10
 	// RetryDelay is how long a connection waits before it asks for memory again.
 	RetryDelay = 20 * time.Millisecond
-	// MaxStall is how long a connection may hold memory without progress while others need it.
-	MaxStall = 5 * time.Second
+	// MaxRetryDelay is the longest such wait.
+	MaxRetryDelay = 5 * time.Second
 )
 
-// Reservation is the memory of a connection's input or output. Its owner synchronizes access.
+// Reservation is the memory of a connection's input or output. Its user synchronizes access to Used, Taken and Add.
 type Reservation struct {
-	Door        *doors.Door
+	doors.Holder
 	Used, Taken int
+}
+
+// Init names the listener whose memory is used, and the owner that is evicted if it stalls.
+func (r *Reservation) Init(door *doors.Door, owner doors.Owner) {
+	r.Share = door.Memory
+	r.Owner = owner
 }
 
 // Add changes the reservation by n bytes, unless the budget lacks them.
 func (r *Reservation) Add(n int) bool {
 	need := (r.Used + n) / UncountedBytes * UncountedBytes
-	if need > r.Taken && !r.Door.Memory.Take(int64(need-r.Taken)) {
+	if need > r.Taken && !r.Take(int64(need-r.Taken)) {
 		return false
 	}
 	if need < r.Taken {
-		r.Door.Memory.Return(int64(r.Taken - need))
+		r.Return(int64(r.Taken - need))
 	}
 	r.Used += n
 	r.Taken = need
 	return true
 }
 
-// Stall measures how long a connection has held memory without progress.
+// Stall measures how long a connection has made no progress.
 type Stall struct{ since atomic.Pointer[time.Time] }
 
 // Begin starts the measurement, unless it is running.

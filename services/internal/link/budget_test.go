@@ -31,10 +31,10 @@ func TestEachShareKeepsItsReservedPart(t *testing.T) {
 
 func TestSmallReservationsAreNotCounted(t *testing.T) {
 	b := NewBudget(16 * reservationStep)
-	l := Reservation{Share: b.Share()}
-	require.True(t, l.Set(unreservedBytes))
+	l := Reservation{Holder: Holder{Share: b.Share()}}
+	require.True(t, l.Set(UnreservedBytes))
 	require.Zero(t, l.held)
-	require.True(t, l.Set(unreservedBytes+1))
+	require.True(t, l.Set(UnreservedBytes+1))
 	require.Equal(t, int64(reservationStep), l.held)
 	require.False(t, l.Set(17*reservationStep))
 	require.Equal(t, int64(reservationStep), l.held, "as before")

@@ -38,7 +38,7 @@ const (
 // that sets writing either writes or wakes the flusher.
 type Writer struct {
 	conn net.Conn
-	// Memory reserves memory for unsent responses. Its Share must be set before the first response.
+	// Memory reserves memory for unsent responses. Its Share and Owner must be set before the first response.
 	Memory Reservation
 
 	mu              sync.Mutex
@@ -69,7 +69,9 @@ type Writer struct {
 // NewWriter returns a writer to conn. onError is called, without the writer's mutex, when a write fails
 // or the peer does not read.
 func NewWriter(conn net.Conn, onError func(error)) *Writer {
-	return &Writer{conn: conn, onError: onError, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
+	w := &Writer{conn: conn, onError: onError, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
+	w.Memory.IsResponse = true
+	return w
 }
 
 // Begin locks the writer. If it returns nil, the caller must append its frame to w.Buf and call End.
@@ -89,15 +91,27 @@ const largeResponseBytes = 64 << 10
 // the listener's memory limit, a large response fails with ErrMemoryLimit. A small one is still sent,
 // because it may be the result of a write; the server then uses OverBudget to reject further requests.
 func (w *Writer) BeginResponse(done <-chan struct{}, n int) error {
-	w.mu.Lock()
-	if w.err == nil && !w.Memory.Set(int64(w.pendingBytes()+n)) {
-		w.overBudget.Store(true)
-		if n > largeResponseBytes {
-			w.mu.Unlock()
+	if !w.lockIfReserved(n) {
+		if n <= largeResponseBytes {
+			w.mu.Lock()
+		} else if !w.Memory.Retry(func() bool { return w.lockIfReserved(n) }) {
 			return ErrMemoryLimit
 		}
 	}
 	return w.beginLocked(done, nil, false /* urgent */, n)
+}
+
+// lockIfReserved reserves memory for n more bytes. If it returns true, the caller holds w.mu.
+func (w *Writer) lockIfReserved(n int) bool {
+	w.mu.Lock()
+	if w.Memory.Set(int64(w.pendingBytes() + n)) {
+		return true
+	}
+
+	// Only a write clears the flag, so it must not be set while nothing is left to write.
+	w.overBudget.Store(w.pendingBytes() > 0 || n <= largeResponseBytes)
+	w.mu.Unlock()
+	return false
 }
 
 // OverBudget reports whether this connection's unsent responses have hit the listener's memory limit. The
@@ -251,11 +265,15 @@ func (w *Writer) writeOnce() {
 }
 
 func (w *Writer) writeAll(out []byte) (n int, err error) {
+	w.Memory.BeginWait()
+	defer w.Memory.EndWait()
+
 	for n < len(out) && err == nil {
 		w.writeStart.Store(Nano())
 		var k int
 		k, err = w.conn.Write(out[n:min(len(out), n+maxWriteBytes)])
 		n += k
+		w.Memory.Advance(k)
 	}
 	w.writeStart.Store(0)
 	return n, err
@@ -352,8 +370,7 @@ func (w *Writer) Stop(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.err = cmp.Or(w.err, err)
-	w.Memory.Set(0)
-	w.Memory.Share = nil // a write still in progress must not reserve memory again
+	w.Memory.Close() // a write still in progress must not reserve memory again
 	if !wake.IsClosed(w.stopped) {
 		close(w.stopped)
 	}

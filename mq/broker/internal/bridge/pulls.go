@@ -87,6 +87,9 @@ func (s *pullServer) queuePull(id consumerID, m inbound, body []byte) {
 	}
 }
 
+// pullUser stands for all NATS clients among the node's waiting requests, because a pull does not name its user.
+const pullUser = "(NATS)"
+
 // addPull queues p, and starts serving it if it is the first for its inbox. It returns false if the
 // consumer already has maxWaiting pulls with subscribers on this node, or the node has no memory for another.
 func (s *pullServer) addPull(p *pull, maxWaiting int) (added bool) {
@@ -99,7 +102,7 @@ func (s *pullServer) addPull(p *pull, maxWaiting int) (added bool) {
 	if queues.count(nil) >= maxWaiting && queues.count(s.hasSubscriber) >= maxWaiting {
 		return false
 	}
-	if s.limits.Requests.AddWaiter() != nil {
+	if s.limits.Requests.AddWaiterOf(pullUser) != nil {
 		return false
 	}
 
@@ -141,7 +144,7 @@ func (s *pullServer) servePulls(p *pull) {
 
 // removePull dequeues p and returns the next pull of its inbox, or nil.
 func (s *pullServer) removePull(p *pull) (next *pull) {
-	s.limits.Requests.RemoveWaiter()
+	s.limits.Requests.RemoveWaiterOf(pullUser)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,8 +47,8 @@ var (
 	}
 	DeleteMQTTRetained = operation.Call[DeleteMQTTRetainedRequest, MQTTRemoved]{
 		Name: "mq.mqtt_retained_delete", Method: 0x0587, Effect: operation.Write, Route: "DELETE " + route + "/mqtt/retained",
-		Summary: "Delete a retained MQTT message",
-		Text:    "Subscribers are not told. If the message belongs to a topic, the caller also needs write on that topic.",
+		Summary: "Delete retained MQTT messages",
+		Text:    "Deletes the message of a topic, or up to 1,000 that match a filter. Subscribers are not told. If a message belongs to a topic, the caller also needs write on that topic.",
 		Needs:   func(*DeleteMQTTRetainedRequest) []auth.Demand { return onListener(auth.Admin) },
 	}
 	SkipMQTTImport = operation.Call[SkipMQTTImportRequest, MQTTImport]{
@@ -69,13 +69,15 @@ type MQTTRequest struct{}
 
 // MQTT has the totals of all nodes.
 type MQTT struct {
-	Address       string      `json:"address,omitempty" doc:"Address of the responding node's MQTT listener. Absent if that is off."`
-	Import        MQTTImport  `json:"import" doc:"Import of the state that nats-server kept below cluster version 4."`
-	Sessions      uint64      `json:"sessions" doc:"Number of sessions."`
-	Connected     uint64      `json:"connected" doc:"Number of sessions whose client is connected."`
-	Subscriptions uint64      `json:"subscriptions" doc:"Number of subscriptions."`
-	Retained      uint64      `json:"retained" doc:"Number of retained messages."`
-	Backlog       MQTTBacklog `json:"backlog" doc:"All backlogs together. A message that several share counts once towards the bytes."`
+	Address          string      `json:"address,omitempty" doc:"Address of the responding node's MQTT listener. Absent if that is off."`
+	Import           MQTTImport  `json:"import" doc:"Import of the state that nats-server kept below cluster version 4."`
+	Sessions         uint64      `json:"sessions" doc:"Number of sessions."`
+	Connected        uint64      `json:"connected" doc:"Number of sessions whose client is connected."`
+	Subscriptions    uint64      `json:"subscriptions" doc:"Number of subscriptions."`
+	Retained         uint64      `json:"retained" doc:"Number of retained messages."`
+	RetainedBytes    uint64      `json:"retained_bytes" doc:"Their size in bytes, as the limit counts it. It is 0 below cluster version 5."`
+	MaxRetainedBytes uint64      `json:"max_retained_bytes" doc:"Value of mq.mqtt.total_retained_bytes."`
+	Backlog          MQTTBacklog `json:"backlog" doc:"All backlogs together. A message that several share counts once towards the bytes."`
 }
 
 // MQTTImport is the state of the import from nats-server's streams.
@@ -180,14 +182,17 @@ type MQTTRetained struct {
 	Content
 }
 
-// DeleteMQTTRetainedRequest names a retained message.
+// DeleteMQTTRetainedRequest names a retained message, or selects several.
 type DeleteMQTTRetainedRequest struct {
-	Topic string `json:"topic" required:"true" maxBytes:"4096" doc:"MQTT topic, without wildcards."`
+	Topic  string `json:"topic,omitempty" maxBytes:"4096" doc:"MQTT topic, without wildcards. Required unless filter is set."`
+	Filter string `json:"filter,omitempty" maxBytes:"4096" doc:"Topic filter, such as sensors/#, in place of topic."`
 }
 
 // MQTTRemoved confirms a deletion or a disconnect.
 type MQTTRemoved struct {
-	Revision uint64 `json:"revision" doc:"Store revision of the change."`
+	Revision uint64 `json:"revision" doc:"Store revision of the change, or 0 if a filter has matched nothing."`
+	Deleted  int    `json:"deleted,omitempty" doc:"Number of retained messages that a filter has deleted."`
+	More     bool   `json:"more,omitempty" doc:"Whether more messages match the filter. Repeat the request to delete them."`
 }
 
 // SkipMQTTImportRequest names a stream that cannot be imported.

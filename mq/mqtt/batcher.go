@@ -277,7 +277,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 		caller.Guard = s.policy.Guard() // before the checks, which hold as long as it does
 	}
 
-	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits()}
+	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits(), Shares: s.shares(b.listener.ctx)}
 	for i := range turns {
 		batch.Ops = turns[i].appendOps(batch.Ops)
 	}
@@ -413,10 +413,10 @@ func (b *batcher) requeue(c *connection, left remainder) {
 
 	if left.finishedPublish && l.repeats > 0 {
 		l.repeats = 0
-		c.in.stall.End()
+		c.in.memory.EndWait()
 	}
 	if left.repeatsPublish {
-		c.in.stall.Begin()
+		c.in.memory.BeginWait() // the requests behind it may hold their memory for long
 		pause := backoff.Delay(minRepeatDelay, maxRepeatDelay, l.repeats)
 		time.AfterFunc(pause, func() { b.unpause(c) })
 		l.paused = true

@@ -10,16 +10,17 @@ import (
 
 // Config is the section [mq.mqtt]. A zero limit selects its default.
 type Config struct {
-	Listen            string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
-	MaxConnections    int    `koanf:"max_connections" doc:"Maximum connected MQTT clients of this node, including those over WebSocket. At the limit, users with few connections are still admitted."`
-	BacklogMessages   int64  `koanf:"backlog_messages" doc:"Maximum messages in the backlog of a session or shared subscription. Beyond it, the oldest unsent message is dropped. Use the same value on all nodes."`
-	BacklogBytes      int64  `koanf:"backlog_bytes" doc:"Maximum size of such a backlog, in bytes."`
-	TotalBacklogBytes int64  `koanf:"total_backlog_bytes" doc:"Size of all backlogs, in bytes, beyond which those with more than an equal share drop a message for each new one."`
+	Listen             string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
+	MaxConnections     int    `koanf:"max_connections" doc:"Maximum connected MQTT clients of this node, including those over WebSocket. At the limit, users with few connections are still admitted."`
+	BacklogMessages    int64  `koanf:"backlog_messages" doc:"Maximum messages in the backlog of a session or shared subscription. Beyond it, the oldest unsent message is dropped. Use the same value on all nodes."`
+	BacklogBytes       int64  `koanf:"backlog_bytes" doc:"Maximum size of such a backlog, in bytes."`
+	TotalBacklogBytes  int64  `koanf:"total_backlog_bytes" doc:"Size of all backlogs, in bytes, beyond which those with more than an equal share drop a message for each new one. Users who have little are spared."`
+	TotalRetainedBytes int64  `koanf:"total_retained_bytes" doc:"Size of all retained messages, in bytes, beyond which only topics whose first level has less than a sixteenth of it may retain more. Use the same value on all nodes."`
 }
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
-	return Config{MaxConnections: 100_000, BacklogMessages: 100_000, BacklogBytes: 256 << 20, TotalBacklogBytes: 4 << 30}
+	return Config{MaxConnections: 100_000, BacklogMessages: 100_000, BacklogBytes: 256 << 20, TotalBacklogBytes: 4 << 30, TotalRetainedBytes: 4 << 30}
 }
 
 func (c Config) withDefaults() Config {
@@ -27,6 +28,7 @@ func (c Config) withDefaults() Config {
 	return Config{
 		Listen: c.Listen, MaxConnections: cmp.Or(c.MaxConnections, d.MaxConnections), BacklogMessages: cmp.Or(c.BacklogMessages, d.BacklogMessages),
 		BacklogBytes: cmp.Or(c.BacklogBytes, d.BacklogBytes), TotalBacklogBytes: cmp.Or(c.TotalBacklogBytes, d.TotalBacklogBytes),
+		TotalRetainedBytes: cmp.Or(c.TotalRetainedBytes, d.TotalRetainedBytes),
 	}
 }
 
@@ -41,6 +43,7 @@ func (c Config) Validate() []error {
 	problems.Number("backlog_messages", c.BacklogMessages, 1, 1<<32, "")
 	problems.Number("backlog_bytes", c.BacklogBytes, 1<<10, 1<<50, "bytes")
 	problems.Number("total_backlog_bytes", c.TotalBacklogBytes, 1<<20, 1<<50, "bytes")
+	problems.Number("total_retained_bytes", c.TotalRetainedBytes, 1<<20, 1<<50, "bytes")
 	return problems
 }
 

@@ -231,7 +231,7 @@ func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
 	case mqtttable.Later:
 		return packet.ServerBusy.Errorf("a later connection has taken the client ID; try again")
 	case mqtttable.Full:
-		return packet.QuotaExceeded.Errorf("the cluster has %d MQTT sessions, which is the limit; delete unused ones", mqtttable.MaxSessions)
+		return packet.QuotaExceeded.Errorf("too many MQTT sessions: %s; delete unused ones", c.listener.service.surveyor.current().sessions)
 	case mqtttable.Forbidden:
 		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user", c.caller.Name, c.clientID)
 		auth.Note(c.listener.service.deps.Auth, c.caller, onOtherSubjects, err)

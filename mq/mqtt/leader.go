@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/auth"
@@ -38,14 +39,18 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
 	var now, maintenance, will uint64
 	var wills []mqtttable.DueWill
+	var awaitsUpgrade bool
 	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
 		now = s.now(view)
+		awaitsUpgrade = view.ClusterVersion() < clusterversion.RetainedLimit
 		maintenance, will = mqtttable.NextDue(view)
 		wills, err = mqtttable.ReadDueWills(view, now)
 		return err
 	})
 
 	switch next := min(maintenance, will); {
+	case err == nil && next == mqtttable.Never && awaitsUpgrade: // the upgrade sets a timer without an event
+		return leader.WaitAtMost(maxLeaderWait), nil
 	case err != nil || next == mqtttable.Never:
 		return leader.Wait(), err
 	case next > now:
@@ -55,7 +60,8 @@ func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
 	if err := s.publishWills(ctx, wills); err != nil || maintenance > now {
 		return leader.Again(), err
 	}
-	_, err = replica.Submit(asNode(ctx), s.deps.Replica, mqtttable.KindMaintain, record.Encode(new(s.cfg.limits())))
+	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
+	_, err = replica.Submit(asNode(ctx), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
 	return leader.Again(), err
 }
 
@@ -69,7 +75,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		return nil
 	}
 
-	batch := mqtttable.Batch{Limits: s.cfg.limits()}
+	batch := mqtttable.Batch{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
 	messages := make([]*message, len(wills))
 	rejections := make([]error, len(wills))
 	for i := range wills {

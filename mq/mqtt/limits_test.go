@@ -11,6 +11,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/mq/api"
+	"nekoq/services/doors"
 	"nekoq/services/testkit/virtual"
 	mqtt "nekoq/test/mqttclient"
 )
@@ -196,5 +197,99 @@ func TestPublishToAQueueOrSharedFilterIsRefused(t *testing.T) {
 		for _, topic := range []string{"$queue/work", "$share/group/work"} {
 			require.Equal(t, byte(0x90), client.publish(topic, "x"), topic)
 		}
+	})
+}
+
+func TestStalledSubscribersLeaveMemoryForAHealthyOne(t *testing.T) {
+	for name, c := range map[string]struct{ subscribers, topics, size, messages int }{
+		"a dozen large ones":      {12, 1, 2000, 2000},
+		"hundreds of small ones":  {200, 1, 2000, 200},
+		"shared payloads of each": {12, 12, 100_000, 600},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				b := startBroker(t, func(cfg *configs.Config) { cfg.Doors.MemoryBytes = 32 << 20 })
+				healthy := b.connect(mqtt.Options{}).subscribe("states", 0)
+				for i := range c.subscribers {
+					b.connect(mqtt.Options{}).subscribe(fmt.Sprint("video/", i%c.topics), 0)
+				}
+
+				camera := b.connect(mqtt.Options{})
+				for i := range c.messages {
+					camera.send(mqtt.Message{Topic: fmt.Sprint("video/", i%c.topics), Payload: strings.Repeat("x", c.size)})
+				}
+				require.Zero(t, camera.publish("done", ""))
+
+				burst := func(messages, size int) {
+					for range messages {
+						camera.send(mqtt.Message{Topic: "states", Payload: strings.Repeat("x", size)})
+					}
+					require.Len(t, healthy.payloads(messages), messages)
+				}
+				burst(180, 500)
+				burst(1, 1<<20)
+				time.Sleep(2 * doors.StallTime)
+				burst(6, 1<<20)
+			})
+		})
+	}
+}
+
+func TestRetainedLimitStopsTheLargestPrefix(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.TotalRetainedBytes = 1 << 20 })
+		d, payload := b.connect(mqtt.Options{}), strings.Repeat("x", 100_000)
+		for i := range 10 {
+			d.retain(fmt.Sprint("shop/", i), payload)
+		}
+
+		d.send(mqtt.Message{Topic: "shop/more", Payload: payload, QoS: 1, Retain: true})
+		refusal := d.expect(mqtt.PubAck)
+		require.Equal(t, byte(0x97), refusal.Code)
+		require.Regexp(t, `prefix "shop/" has .* mq.mqtt.total_retained_bytes`, reasonIn(refusal))
+		require.Contains(t, b.get("/v1/system/attention"), "mq.mqtt.total_retained_bytes")
+		d.retain("shop/0", payload)
+		d.retain("pay/0", payload)
+
+		// QoS 0 still reaches the subscribers.
+		watcher := b.connect(mqtt.Options{}).subscribe("shop/live", 0)
+		d.send(mqtt.Message{Topic: "shop/live", Payload: "now", Retain: true})
+		require.Equal(t, "now", watcher.receive().Payload)
+		require.Zero(t, d.publish("done", ""))
+		require.Contains(t, b.metrics(), `nekoq_mqtt_dropped_total{reason="retained_limit"} 1`)
+
+		// MQTT 3.1.1 waits for the operator.
+		old := b.connect(mqtt.Options{Version: 4})
+		old.send(mqtt.Message{Topic: "shop/patient/a", Payload: "x", QoS: 1, Retain: true})
+		old.expectNothing(10 * time.Second)
+		removed := call(b, &api.DeleteMQTTRetained, &api.DeleteMQTTRetainedRequest{Filter: "shop/+"})
+		require.Equal(t, 10, removed.Deleted)
+		require.False(t, removed.More)
+		old.expect(mqtt.PubAck)
+		require.EqualValues(t, 2, call(b, &api.GetMQTT, &api.MQTTRequest{}).Retained)
+	})
+}
+
+func TestOfflineFleetDoesNotShrinkTheBacklogOfASmallUser(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.TotalBacklogBytes = 1 << 20 })
+		fleet, small := b.addUser("fleet", "admin system/mq/*"), b.addUser("small", "admin system/mq/*")
+		for i := range 100 {
+			b.connect(lasting(fmt.Sprint("device", i), fleet)).subscribe("all", 1).leave()
+		}
+		b.connect(lasting("billing", small)).subscribe("bills", 1).leave()
+
+		sender := b.connect(mqtt.Options{})
+		for range 60 {
+			require.Zero(t, sender.publish("all", strings.Repeat("x", 200)))
+		}
+		time.Sleep(time.Second)
+		for range 30 { // three times an equal share
+			require.Zero(t, sender.publish("bills", strings.Repeat("x", 1000)))
+		}
+
+		billing := call(b, &api.ListMQTTSessions, &api.ListMQTTSessionsRequest{ClientID: "billing"}).Sessions[0]
+		require.EqualValues(t, 30, billing.Backlog.Messages)
+		require.Contains(t, b.get("/v1/system/attention"), "user fleet has")
 	})
 }

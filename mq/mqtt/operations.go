@@ -41,22 +41,33 @@ func (s *Service) Operations() []*operation.Operation {
 	}
 }
 
-// overview returns the totals and the state of the import.
-func (s *Service) overview(ctx context.Context, c replica.Consistency) (totals mqtttable.Totals, progress mqtttable.Progress, err error) {
-	err = s.read(ctx, c, func(view *state.View) error {
-		totals, err = mqtttable.ReadTotals(view)
-		if err == nil {
-			progress, err = mqtttable.ReadProgress(view)
+// overview is the totals and the state of the import.
+type overview struct {
+	totals   mqtttable.Totals
+	retained mqtttable.RetainedUsage
+	progress mqtttable.Progress
+}
+
+func (s *Service) overview(ctx context.Context, c replica.Consistency) (o overview, err error) {
+	err = s.read(ctx, c, func(view *state.View) (err error) {
+		if o.totals, err = mqtttable.ReadTotals(view); err != nil {
+			return err
 		}
+		if o.retained, err = mqtttable.ReadRetainedUsage(view); err != nil {
+			return err
+		}
+		o.progress, err = mqtttable.ReadProgress(view)
 		return err
 	})
-	return totals, progress, err
+	return o, err
 }
 
 func (s *Service) get(ctx context.Context, _ *api.MQTTRequest) (*api.MQTT, error) {
-	t, progress, err := s.overview(ctx, replica.Linearizable)
+	o, err := s.overview(ctx, replica.Linearizable)
+	t := o.totals
 	out := api.MQTT{
-		Import: *describeImport(&progress), Sessions: t.Sessions, Connected: t.Connected, Subscriptions: t.Subscriptions, Retained: t.Retained,
+		Import: *describeImport(&o.progress), Sessions: t.Sessions, Connected: t.Connected, Subscriptions: t.Subscriptions, Retained: t.Retained,
+		RetainedBytes: o.retained.Bytes, MaxRetainedBytes: uint64(s.cfg.TotalRetainedBytes),
 		Backlog: api.MQTTBacklog{Messages: t.Messages, Bytes: t.Bytes, Dropped: t.Dropped},
 	}
 	if l := s.listener.Load(); l != nil {
@@ -227,18 +238,6 @@ func (s *Service) deleteSubscription(ctx context.Context, req *api.DeleteMQTTSub
 	return s.remove(ctx, mqtttable.Remove{What: mqtttable.RemoveSubscription, ClientID: req.ClientID, Name: req.Filter})
 }
 
-func (s *Service) deleteRetained(ctx context.Context, req *api.DeleteMQTTRetainedRequest) (*api.MQTTRemoved, error) {
-	if !mqtttopic.IsName(req.Topic) {
-		return nil, errs.Invalid("topic", req.Topic, "an MQTT topic without wildcards")
-	}
-	if s.isEnforced() {
-		if err := auth.Ask(ctx, s.deps.Auth, []auth.Demand{onTopic(auth.Write, s.topicOf(mqtttopic.Subject(req.Topic)))}); err != nil {
-			return nil, err
-		}
-	}
-	return s.remove(ctx, mqtttable.Remove{What: mqtttable.RemoveRetained, Name: req.Topic})
-}
-
 func (s *Service) remove(ctx context.Context, p mqtttable.Remove) (*api.MQTTRemoved, error) {
 	if p.ClientID == "" && p.What != mqtttable.RemoveRetained {
 		return nil, errs.Invalid("client_id", p.ClientID, "the client ID of a session")
@@ -252,11 +251,13 @@ const droppingNoticeFor = time.Hour
 
 // Rules returns the console's checks for MQTT.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "mqtt_backlog_full", Judge: s.droppingNotices}, {Code: "mqtt_import_failed", Judge: s.importNotices}}
+	rules := []console.Rule{{Code: "mqtt_backlog_full", Judge: s.droppingNotices}, {Code: "mqtt_import_failed", Judge: s.importNotices}}
+	return append(rules, s.limitRules()...)
 }
 
 func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
-	t, _, err := s.overview(ctx, replica.Stale)
+	o, err := s.overview(ctx, replica.Stale)
+	t := o.totals
 	if err != nil || s.deps.Clock.Now().Sub(timeOf(t.DroppedAt)).Abs() > droppingNoticeFor {
 		return nil
 	}
@@ -268,13 +269,13 @@ func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
 }
 
 func (s *Service) importNotices(ctx context.Context) []console.Notice {
-	_, progress, err := s.overview(ctx, replica.Stale)
-	if err != nil || progress.Problem == "" {
+	o, err := s.overview(ctx, replica.Stale)
+	if err != nil || o.progress.Problem == "" {
 		return nil
 	}
 	return []console.Notice{{
 		Code: "mqtt_import_failed", Severity: console.Bad, Subject: "MQTT", Link: "/portal/messages/mqtt",
-		Text:   "MQTT clients cannot connect, because their sessions and retained messages are not imported yet: " + progress.Problem,
+		Text:   "MQTT clients cannot connect, because their sessions and retained messages are not imported yet: " + o.progress.Problem,
 		Remedy: "Start the nodes that have the stream, or skip it",
 	}}
 }

@@ -19,7 +19,11 @@ import (
 
 func (b *broker) get(path string) string {
 	response := httptest.NewRecorder()
-	b.App.Handler().ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
+	request := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
+	if b.token != "" {
+		request.Header.Set("Authorization", "Bearer "+b.token)
+	}
+	b.App.Handler().ServeHTTP(response, request)
 	require.Equal(b.t, http.StatusOK, response.Code, path)
 	body, _ := io.ReadAll(response.Body)
 	return string(body)

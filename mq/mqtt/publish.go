@@ -208,12 +208,15 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 	case mqtttable.Accept:
 		c.accept(r, outcome)
 	case mqtttable.Refuse:
-		c.refuse(p, r.explainRefusal(outcome))
-	case mqtttable.SkipTopic: // the applier could not even do that, or it would have returned Unstored
-		c.refuse(p, r.explainRefusal(outcome))
+		c.refuse(p, c.explainRefusal(r, outcome))
+	case mqtttable.SkipTopic, mqtttable.SkipRetain: // the applier could not even do that, or the outcome would say so
+		c.refuse(p, c.explainRefusal(r, outcome))
 	case mqtttable.Repeat:
 		return false
 	case mqtttable.AwaitRoom:
+		if outcome == mqtttable.RetainedFull {
+			c.listener.service.metrics.noteWait(p.Topic, c.explainRefusal(r, outcome))
+		}
 		return wake.IsClosed(c.done) // the client repeats it after its reconnect [MQTT-4.4.0-1]
 	case mqtttable.CloseRejected:
 		if c.requests.repeats < repeatsBeforeClose {
@@ -253,12 +256,14 @@ func (c *connection) closeRejected(r *request) {
 }
 
 // explainRefusal returns why nobody gets the message of a publish.
-func (r *request) explainRefusal(outcome mqtttable.Outcome) error {
+func (c *connection) explainRefusal(r *request, outcome mqtttable.Outcome) error {
 	switch {
 	case !r.needsCommand():
 		return r.publish.cause
 	case outcome == mqtttable.DiskFull:
 		return errDiskFull
+	case outcome == mqtttable.RetainedFull:
+		return c.listener.service.errRetainedFull(c.listener.ctx)
 	}
 	return errNotTaken(r.op.Publish.Topic, outcome)
 }
@@ -276,7 +281,7 @@ func errNotTaken(topic string, outcome mqtttable.Outcome) error {
 // afterPublish sends the copy for NATS of a message that the log has published, and counts one that has
 // skipped its topic. rejection is the result of address.
 func (s *Service) afterPublish(ctx context.Context, m *message, topic string, outcome mqtttable.Outcome, rejection error) {
-	if outcome != mqtttable.OK && outcome != mqtttable.Unstored {
+	if outcome != mqtttable.OK && outcome != mqtttable.Unstored && outcome != mqtttable.Unretained {
 		return
 	}
 
@@ -285,6 +290,8 @@ func (s *Service) afterPublish(ctx context.Context, m *message, topic string, ou
 		s.metrics.drop(droppedRejected, m.Topic, rejection)
 	case outcome == mqtttable.Unstored:
 		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(topic, outcome))
+	case outcome == mqtttable.Unretained:
+		s.metrics.drop(droppedUnretained, m.Topic, s.errRetainedFull(ctx))
 	}
 
 	if rejection == nil || s.deps.MQ.IsStored(topic) { // any other topic would take the copy

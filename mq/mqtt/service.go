@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/share"
 	"nekoq/mq"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/table/mqtttable"
@@ -51,12 +52,17 @@ type Service struct {
 	bus      *bus
 	metrics  *metrics
 	listener atomic.Pointer[Listener]
+
+	surveyor  *surveyor
+	retainers share.Census
+	hasShares atomic.Bool // the cluster version allows mqtttable.Shares
 }
 
 // New creates the service and registers its leader loop. It must be called before the replica starts.
 func New(d Deps, cfg Config) *Service {
 	s := &Service{deps: d, cfg: cfg.withDefaults()}
 	s.policy, _ = d.Auth.(auth.Policy)
+	s.surveyor = newSurveyor(s)
 	s.metrics = newMetrics(s)
 	s.bus = &bus{metrics: s.metrics, interests: map[string]*interest{}}
 	d.Replica.OnLeader("mqtt", s.lead)
@@ -68,6 +74,7 @@ func (s *Service) UseBroker(b mqttlink.Broker) { s.bus.broker.Store(b) }
 
 // Stop closes the connection to the NATS listener.
 func (s *Service) Stop(context.Context) error {
+	s.surveyor.stop()
 	s.bus.close()
 	return nil
 }

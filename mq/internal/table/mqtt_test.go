@@ -32,6 +32,7 @@ type mqttState struct {
 	machine *state.Machine
 	lease   uint64
 	limits  mqtttable.Limits
+	shares  mqtttable.Shares
 	devices uint64
 }
 
@@ -44,6 +45,8 @@ type mqttDevice struct {
 func newMQTTState(t *testing.T, limits mqtttable.Limits) *mqttState {
 	reg := state.NewRegistry()
 	register(reg)
+	reg.Handle(kindFillSessions, "fill_sessions", clusterversion.MQTT, fillSessions)
+	reg.Unaudited("only for tests", kindFillSessions)
 	machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state"), Registry: reg, Mode: state.Logged})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, machine.Close()) })
@@ -71,7 +74,7 @@ func (s *mqttState) restart() {
 func (s *mqttState) batch(ops ...mqtttable.Op) (all mqtttable.Results) {
 	for len(all) < len(ops) {
 		rest := ops[len(all):]
-		result := s.apply(mqtttable.KindBatch, record.Encode(&mqtttable.Batch{Lease: s.lease, Limits: s.limits, Ops: rest[:min(len(rest), mqtttable.MaxOps)]}))
+		result := s.apply(mqtttable.KindBatch, record.Encode(&mqtttable.Batch{Lease: s.lease, Limits: s.limits, Shares: s.shares, Ops: rest[:min(len(rest), mqtttable.MaxOps)]}))
 		require.NoError(s.t, result.Err)
 		all = append(all, stored.Intact(record.Decode[mqtttable.Results](result.Data))...)
 	}

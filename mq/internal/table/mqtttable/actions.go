@@ -27,8 +27,8 @@ const (
 	DiskFull Outcome = math.MaxUint8     // the log takes no messages
 )
 
-// Action is what is done with a publish that has a certain Outcome. Only with Accept and SkipTopic does
-// anybody get the message.
+// Action is what is done with a publish that has a certain Outcome. Only with Accept, SkipTopic and SkipRetain
+// does anybody get the message.
 type Action uint8
 
 // The actions.
@@ -37,6 +37,8 @@ const (
 	Accept Action = iota
 	// SkipTopic publishes the message without NekoQ's topic: subscribers get it, and it can be retained.
 	SkipTopic
+	// SkipRetain publishes the message without retaining it.
+	SkipRetain
 	// Refuse tells the publisher the reason or, where MQTT cannot, counts the message as dropped.
 	Refuse
 	// Repeat submits the publish again after a pause.
@@ -63,6 +65,9 @@ var actions = [...]actionByMode{
 	Full:     {Strict: Refuse, Final: AwaitRoom, Patient: AwaitRoom, BestEffort: SkipTopic, unknownMode: Refuse},
 	DiskFull: {Strict: Refuse, Final: AwaitRoom, Patient: AwaitRoom, BestEffort: Refuse, unknownMode: Refuse},
 	Rejected: {Strict: Refuse, Final: CloseRejected, Patient: SkipTopic, BestEffort: SkipTopic, unknownMode: SkipTopic},
+
+	RetainedFull: {Strict: Refuse, Final: AwaitRoom, Patient: AwaitRoom, BestEffort: SkipRetain, unknownMode: Refuse},
+	Unretained:   always(Accept), // the applier has done SkipRetain
 }
 
 func always(a Action) (row actionByMode) {

@@ -23,7 +23,8 @@ func (u *update) push(b *backlog, e *Entry) {
 }
 
 // isFull reports whether a backlog must not grow. Above the limit for all, that holds for those with more
-// than an equal share, so that absent devices do not take the room of the others.
+// than an equal share, so that absent devices do not take the room of the others. A large fleet
+// makes that share tiny, so it does not apply to a user who has little.
 func (u *update) isFull(b *backlog, size uint64) bool {
 	if u.limits == (Limits{}) || b.Messages == b.Open {
 		return false
@@ -36,7 +37,7 @@ func (u *update) isFull(b *backlog, size uint64) bool {
 	}
 
 	equalShare := u.limits.TotalBytes / u.totals.Backlogs
-	return b.Bytes+b.Messages*entryOverhead > equalShare
+	return b.Cost() > equalShare && !u.hasSmallOwner(b)
 }
 
 // dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.

@@ -13,6 +13,7 @@ type Batch struct {
 	Lease  uint64 // of the connections; 0 if the batch has only wills
 	Limits Limits
 	Ops    []Op
+	Shares Shares
 }
 
 // Fields defines the stored encoding.
@@ -20,6 +21,7 @@ func (b *Batch) Fields(c *record.Codec) {
 	c.Uint(&b.Lease)
 	b.Limits.Fields(c)
 	record.List(c, &b.Ops, record.Struct[Op])
+	b.Shares.trailingFields(c)
 }
 
 // Op is one request of a connection. One of the fields after Backlog is set.
@@ -52,16 +54,18 @@ func (o *Op) Fields(c *record.Codec) {
 // Outcome says what became of an operation.
 type Outcome uint8
 
-// The outcomes. From Stale on, the operation had no effect.
+// The outcomes. From Stale to RetainedFull, the operation had no effect.
 const (
-	OK        Outcome = iota
-	Existed           // the session, subscription or packet ID existed; for a publish, it is a duplicate
-	Unstored          // the subscribers have the message, but NekoQ's topic has not taken it
-	Stale             // the connection has lost its session
-	Later             // the node must check the operation again, and repeat it
-	Full              // a limit is reached
-	Rejected          // NekoQ's topic never takes such a message
-	Forbidden         // the client ID has another owner
+	OK           Outcome = iota
+	Existed              // the session, subscription or packet ID existed; for a publish, it is a duplicate
+	Unstored             // the subscribers have the message, but NekoQ's topic has not taken it
+	Stale                // the connection has lost its session
+	Later                // the node must check the operation again, and repeat it
+	Full                 // a limit is reached
+	Rejected             // NekoQ's topic never takes such a message
+	Forbidden            // the client ID has another owner
+	RetainedFull         // the retained messages are at their limit
+	Unretained           // the subscribers have the message, but it was not retained
 )
 
 // Result is the result of an Op.
@@ -94,6 +98,7 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 	}
 
 	u := begin(tx, p.Limits)
+	u.shares = p.Shares
 	u.continueFanout()
 	u.rows = 0 // the operations have a budget of their own
 

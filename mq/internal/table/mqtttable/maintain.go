@@ -2,7 +2,9 @@ package mqtttable
 
 import (
 	"math"
+	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
@@ -12,12 +14,13 @@ import (
 
 // The kinds of timer.
 const (
-	timerSession     byte = iota // a session expires, or its owner is forgotten; key: the client ID
-	timerRetained                // key: the topic
-	timerLease                   // take the sessions of an ended lease offline
-	timerClear                   // delete the rest of a backlog
-	timerReview                  // review the timers after the clock went back; key: the timer below which it continues
-	timerReviewWills             // the same for DueWills
+	timerSession       byte = iota // a session expires, or its owner is forgotten; key: the client ID
+	timerRetained                  // key: the topic
+	timerLease                     // take the sessions of an ended lease offline
+	timerClear                     // delete the rest of a backlog
+	timerReview                    // review the timers after the clock went back; key: the timer below which it continues
+	timerReviewWills               // the same for DueWills
+	timerCountRetained             // count the messages that were retained before clusterversion.RetainedLimit
 )
 
 func timerKey(at uint64, kind byte, key []byte) []byte {
@@ -63,8 +66,21 @@ func NextDue(r state.Reader) (maintenance, will uint64) {
 	return first(Timers), first(DueWills)
 }
 
-func applyMaintain(tx *state.Tx, limits Limits) ([]byte, error) {
-	u := begin(tx, limits)
+// Maintain is the payload of KindMaintain.
+type Maintain struct {
+	Limits Limits
+	Shares Shares
+}
+
+// Fields defines the stored encoding.
+func (p *Maintain) Fields(c *record.Codec) {
+	p.Limits.Fields(c)
+	p.Shares.trailingFields(c)
+}
+
+func applyMaintain(tx *state.Tx, p Maintain) ([]byte, error) {
+	u := begin(tx, p.Limits)
+	u.shares = p.Shares
 	u.continueFanout()
 
 	tx.Scan(Timers, nil, numberKey(u.now+1), func(key, _ []byte) bool {
@@ -102,6 +118,8 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 	case timerReviewWills:
 		u.review(DueWills, kind, key, func(timer []byte) { u.reviewWill(timer[8:]) })
 
+	case timerCountRetained:
+		return u.continueCount()
 	case timerClear:
 		return u.clear(numberIn(key))
 	case timerLease:
@@ -156,7 +174,8 @@ func (u *update) reviewWill(key []byte) {
 type Remove struct {
 	What     Removal
 	ClientID string
-	Name     string // the filter or the topic
+	Name     string   // the filter or the topic
+	Topics   []string // if Name is a filter of retained messages, those that it deletes
 }
 
 // Removal is what an operator removes.
@@ -175,17 +194,28 @@ func (p *Remove) Fields(c *record.Codec) {
 	record.Uint(c, &p.What)
 	c.String(&p.ClientID)
 	c.String(&p.Name)
+	if c.Since(clusterversion.RetainedLimit, len(p.Topics) > 0) {
+		record.List(c, &p.Topics, (*record.Codec).String)
+	}
 }
 
 func applyRemove(tx *state.Tx, p Remove) ([]byte, error) {
 	u := begin(tx, Limits{})
 	note := state.Note{Kind: "mqtt_retained", Name: []byte(p.Name), Action: state.Deleted}
-	if p.What != RemoveRetained {
+	switch {
+	case p.What != RemoveRetained:
 		var err error
 		if note, err = u.session(p.ClientID).remove(&p); err != nil {
 			return nil, err
 		}
-	} else if !u.deleteRetained(p.Name) {
+	case len(p.Topics) > MaxRemoved:
+		return nil, errs.Invalid("topics", len(p.Topics), "fewer topics")
+	case len(p.Topics) > 0:
+		for _, topic := range p.Topics {
+			u.deleteRetained(topic)
+		}
+		note.Detail = strconv.Itoa(len(p.Topics)) + " messages"
+	case !u.deleteRetained(p.Name):
 		return nil, errs.New(errs.NotFound, "topic: %q has no retained message", p.Name).With(errs.Detail{Field: "topic", Value: p.Name})
 	}
 

@@ -33,7 +33,7 @@ const (
 	Subscriptions state.TableID = 0x17a // backlog, filter → Subscription
 	Retained      state.TableID = 0x17b // topic → RetainedMessage
 	Feeds         state.TableID = 0x17c // backlog, filter → the next retained topic for that subscription
-	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress
+	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress; see also retained_usage.go
 	Groups        state.TableID = 0x161 // filter of a shared subscription → its backlog
 	Ready         state.TableID = 0x162 // backlog of a group, backlog of a member that may have room → Subscription
 	Fanouts       state.TableID = 0x163 // number → fanout
@@ -59,6 +59,7 @@ const (
 	MaxSessions      = 1_000_000
 	MaxSubscriptions = 10_000 // of one session
 	MaxOps           = 1_000  // of one batch
+	MaxRemoved       = 1_000  // retained messages that one command deletes
 	MaxWindow        = 256    // entries of a session that may have been sent
 	MaxPrefetch      = 64     // messages of shared subscriptions and queues that one client holds
 
@@ -88,12 +89,16 @@ func Register(reg *state.Registry) {
 	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return new(Filters) })
 	reg.Current(IndexFilters)
 	reg.OnClockBack(onClockBack)
+	reg.OnUpgrade(clusterversion.RetainedLimit, onRetainedLimit)
 
 	reg.Handle(KindBatch, "mqtt_batch", clusterversion.MQTT, statetable.Decoded(applyBatch))
 	reg.Handle(KindMaintain, "mqtt_maintain", clusterversion.MQTT, statetable.Decoded(applyMaintain))
 	reg.Handle(KindRemove, "mqtt_remove", clusterversion.MQTT, statetable.Decoded(applyRemove))
 	reg.Handle(KindImport, "mqtt_import", clusterversion.MQTT, statetable.Decoded(applyImport))
 	reg.Handle(KindSkip, "mqtt_skip_import", clusterversion.MQTT, statetable.Decoded(applySkip))
+	state.Payload[Batch](reg, KindBatch)
+	state.Payload[Maintain](reg, KindMaintain)
+	state.Payload[Remove](reg, KindRemove)
 	reg.Feature("managing MQTT", KindBatch, KindMaintain, KindRemove, KindImport, KindSkip)
 
 	reg.Audited(KindRemove, KindSkip)

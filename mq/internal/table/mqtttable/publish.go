@@ -71,6 +71,11 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		return Later
 	}
 
+	exceedsLimit := p.Retain && len(m.Payload) > 0 && !u.mayRetain(m.Topic, len(p.Message))
+	if exceedsLimit && p.Mode.ActionFor(RetainedFull) != SkipRetain {
+		return RetainedFull
+	}
+
 	// NekoQ's topic comes first, because nothing after it can fail.
 	outcome := u.storeInTopic(p, m.Payload)
 	switch p.Mode.ActionFor(outcome) {
@@ -86,6 +91,9 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	case !p.Retain: // the retained message stays [MQTT-3.3.1-8]
 	case len(m.Payload) == 0:
 		u.deleteRetained(m.Topic) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
+	case exceedsLimit: // the previous message must not pass for the current one; [MQTT-3.3.1-7] of 3.1.1
+		u.deleteRetained(m.Topic)
+		outcome = Unretained
 	default:
 		u.retain(m.Topic, content, p.QoS) // [MQTT-3.3.1-5]
 	}

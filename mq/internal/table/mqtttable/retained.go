@@ -8,25 +8,33 @@ import (
 
 // retain replaces the retained message of a topic.
 func (u *update) retain(topic string, content Content, qos uint8) {
-	u.deleteRetained(topic)
+	replaced := u.removeRetained(topic)
 
 	u.tx.Put(Retained, []byte(topic), record.Encode(&RetainedMessage{Content: content, QoS: qos, Time: u.now}))
 	u.bodies.setRetained(&content, true)
 	u.setTimer(content.Expires, timerRetained, []byte(topic))
 	u.totals.Retained++
+	u.countRetained(topic, retainedBytes(topic, content.Size)-replaced)
 }
 
 func (u *update) deleteRetained(topic string) (existed bool) {
+	freed := u.removeRetained(topic)
+	u.countRetained(topic, -freed)
+	return freed > 0
+}
+
+// removeRetained returns the bytes that the caller must count, which are 0 if the topic had no message.
+func (u *update) removeRetained(topic string) (freed int64) {
 	old := stored.Intact(statetable.Get[RetainedMessage](u.tx, Retained, []byte(topic)))
 	if old == nil {
-		return false
+		return 0
 	}
 
 	u.tx.DeleteFound(Retained, []byte(topic))
 	u.bodies.setRetained(&old.Content, false)
 	u.cancelTimer(old.Expires, timerRetained, []byte(topic))
 	u.totals.Retained--
-	return true
+	return retainedBytes(topic, old.Size)
 }
 
 // feed moves retained messages for new subscriptions into the backlog, as far as that has drained. The node

@@ -95,6 +95,9 @@ func (b *Backlog) Fields(c *record.Codec) {
 	c.Bool(&b.Unready)
 }
 
+// Cost returns what the backlog would count towards Totals.Bytes if it shared no body.
+func (b *Backlog) Cost() uint64 { return b.Bytes + b.Messages*entryOverhead }
+
 // Message is what a client has published.
 type Message struct {
 	Topic      string

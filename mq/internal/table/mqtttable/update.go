@@ -34,7 +34,8 @@ type update struct {
 	tx     *state.Tx
 	now    uint64
 	limits Limits // zero for none
-	rows   int    // handled so far
+	shares Shares
+	rows   int // handled so far
 
 	totals   Totals
 	backlogs map[uint64]*backlog

@@ -21,7 +21,7 @@ func (a *app) mqMQTT() *cobra.Command {
   nekoq mq mqtt retained 'sensors/+/status'
   nekoq mq mqtt delete-subscription sensor-7 '$share/workers/jobs/#'`,
 	}
-	cmd.AddCommand(a.mqttSessions(), a.mqttSubscriptions(), a.mqttRetained(), a.mqttDisconnect(), a.mqttSkipImport())
+	cmd.AddCommand(a.mqttSessions(), a.mqttSubscriptions(), a.mqttRetained(), a.mqttDeleteRetained(), a.mqttDisconnect(), a.mqttSkipImport())
 
 	cmd.AddCommand(&cobra.Command{
 		Use: "status", Short: "Show the MQTT totals of all nodes", Args: cobra.NoArgs,
@@ -37,11 +37,6 @@ func (a *app) mqMQTT() *cobra.Command {
 			_, err := client.Call(ctx, c, &mqapi.DeleteMQTTSubscription, &mqapi.DeleteMQTTSubscriptionRequest{ClientID: args[0], Filter: args[1]})
 			return a.PrintDeleted(args[1], err)
 		}),
-	}, &cobra.Command{
-		Use: "delete-retained TOPIC", Short: "Delete the retained message of an MQTT topic", Args: cobra.ExactArgs(1),
-		RunE: invocation.RunDelete(a.State, &mqapi.DeleteMQTTRetained, func(topic string) mqapi.DeleteMQTTRetainedRequest {
-			return mqapi.DeleteMQTTRetainedRequest{Topic: topic}
-		}),
 	})
 	return cmd
 }
@@ -52,6 +47,7 @@ func showMQTT(t *output.Table, m *mqapi.MQTT) {
 	t.Row("connected", m.Connected)
 	t.Row("subscriptions", m.Subscriptions)
 	t.Row("retained messages", m.Retained)
+	t.Row("retained bytes", m.RetainedBytes)
 	t.Row("backlog messages", m.Backlog.Messages)
 	t.Row("backlog bytes", m.Backlog.Bytes)
 	t.Row("dropped messages", m.Backlog.Dropped)
@@ -137,6 +133,42 @@ func (a *app) mqttRetained() *cobra.Command {
 		})
 	})
 	return cmd
+}
+
+func (a *app) mqttDeleteRetained() *cobra.Command {
+	var isFilter bool
+	cmd := &cobra.Command{
+		Use: "delete-retained TOPIC", Short: "Delete the retained message of an MQTT topic, or all that match a filter", Args: cobra.ExactArgs(1),
+		Example: "  nekoq mq mqtt delete-retained --filter 'sensors/#'",
+	}
+	cmd.Flags().BoolVar(&isFilter, "filter", false, "treat TOPIC as a topic filter, and delete all messages that match it")
+
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if !isFilter {
+			_, err := client.Call(ctx, c, &mqapi.DeleteMQTTRetained, &mqapi.DeleteMQTTRetainedRequest{Topic: args[0]})
+			return a.PrintDeleted(args[0], err)
+		}
+
+		total, err := deleteMatchingRetained(ctx, c, args[0])
+		return a.PrintResponse(err, total, func(t *output.Table) { t.Row("deleted messages", total.Deleted) })
+	})
+	return cmd
+}
+
+// deleteMatchingRetained repeats the deletion until no message matches the filter.
+func deleteMatchingRetained(ctx context.Context, c *client.Client, filter string) (total mqapi.MQTTRemoved, err error) {
+	for {
+		part, err := client.Call(ctx, c, &mqapi.DeleteMQTTRetained, &mqapi.DeleteMQTTRetainedRequest{Filter: filter})
+		if err != nil {
+			return total, err
+		}
+
+		total.Deleted += part.Deleted
+		total.Revision = max(total.Revision, part.Revision)
+		if !part.More {
+			return total, nil
+		}
+	}
 }
 
 func (a *app) mqttDisconnect() *cobra.Command {

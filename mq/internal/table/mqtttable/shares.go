@@ -1,0 +1,52 @@
+package mqtttable
+
+import (
+	"slices"
+
+	"nekoq/internal/clusterversion"
+	"nekoq/internal/share"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/record"
+)
+
+// Shares says who is still served at the limits of the whole cluster. An applier cannot afford to count what
+// each user has, so the node that submits a command does. The zero value serves nobody beyond a limit.
+type Shares struct {
+	// RetainedBytes limits the size of all retained messages, or is 0 for no limit.
+	RetainedBytes uint64
+	// LargeBySessions are the users who have a large part of MaxSessions, and LargeByBacklog those who have
+	// a large part of Limits.TotalBytes. All others are small, unless the list is empty.
+	LargeBySessions, LargeByBacklog []string
+}
+
+// trailingFields defines the stored encoding, at the end of a payload.
+func (s *Shares) trailingFields(c *record.Codec) {
+	hasLargeUsers := len(s.LargeBySessions)+len(s.LargeByBacklog) > 0
+	if c.Since(clusterversion.RetainedLimit, s.RetainedBytes != 0 || hasLargeUsers) {
+		c.Uint(&s.RetainedBytes)
+	}
+	if c.Since(clusterversion.LimitShares, hasLargeUsers) {
+		record.List(c, &s.LargeBySessions, (*record.Codec).String)
+		record.List(c, &s.LargeByBacklog, (*record.Codec).String)
+	}
+}
+
+// hasRoomForSession reports whether a user may have another session.
+func (u *update) hasRoomForSession(user string) bool {
+	large := u.shares.LargeBySessions
+	if len(large) == 0 || slices.Contains(large, user) {
+		return u.totals.Sessions < MaxSessions
+	}
+	return int64(u.totals.Sessions) < share.Ceiling(MaxSessions)
+}
+
+// hasSmallOwner reports whether a backlog is that of a session whose user has little of all backlogs.
+func (u *update) hasSmallOwner(b *backlog) bool {
+	large := u.shares.LargeByBacklog
+	if len(large) == 0 {
+		return false
+	}
+
+	session := stored.MustRead[Session](u.tx, Sessions, []byte(b.Name))
+	return session.Backlog == b.number && !slices.Contains(large, session.Owner)
+}

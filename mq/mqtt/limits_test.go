@@ -273,7 +273,7 @@ func TestRetainedLimitStopsTheLargestPrefix(t *testing.T) {
 func TestOfflineFleetDoesNotShrinkTheBacklogOfASmallUser(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.TotalBacklogBytes = 1 << 20 })
-		fleet, small := b.addUser("fleet", "admin system/mq/*"), b.addUser("small", "admin system/mq/*")
+		fleet, small := b.addUser("fleet", "allow admin system/mq/*"), b.addUser("small", "allow admin system/mq/*")
 		for i := range 100 {
 			b.connect(lasting(fmt.Sprint("device", i), fleet)).subscribe("all", 1).leave()
 		}

@@ -332,6 +332,7 @@ func (c *httpConn) reject() error {
 	c.mu.Lock()
 	headerRead, alreadyRejected := c.headerRead, c.rejected
 	c.rejected = true
+	c.memory.Set(0) // the request is dropped, but net/http waits for half a second before it closes the connection
 	c.mu.Unlock()
 
 	if headerRead {

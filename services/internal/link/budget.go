@@ -4,8 +4,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"nekoq/internal/wake"
 )
 
 // Budget is a limited resource that Shares draw from, such as the memory for requests in progress. Each
@@ -17,8 +15,7 @@ type Budget struct {
 	total, reserved int64
 
 	mu         sync.Mutex
-	commonFree int64          // negative while holders have overdrawn the budget
-	freed      wake.Broadcast // notified by Share.Return
+	commonFree int64 // negative while holders have overdrawn the budget
 
 	holders                                map[*Holder]struct{} // those that have memory and an Owner
 	owed                                   int64                // by evicted holders
@@ -59,10 +56,7 @@ func (s *Share) Take(n int64) bool {
 	}
 	s.budget.mu.Lock()
 	defer s.budget.mu.Unlock()
-	return s.takeLocked(n)
-}
 
-func (s *Share) takeLocked(n int64) bool {
 	if n > s.freeLocked() {
 		return false
 	}
@@ -80,21 +74,6 @@ func (s *Share) addLocked(n int64) {
 	fromCommon := max(s.used+n-s.budget.reserved, 0) - max(s.used-s.budget.reserved, 0)
 	s.budget.commonFree -= fromCommon
 	s.used += n
-}
-
-// TakeOrWait acquires n units and returns nil. If they are not available, it returns a channel that is
-// closed when the caller should retry.
-func (s *Share) TakeOrWait(n int64) <-chan struct{} {
-	if s == nil {
-		return nil
-	}
-	b := s.budget
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if s.takeLocked(n) {
-		return nil
-	}
-	return b.freed.Next()
 }
 
 // Used returns the number of units that the share holds.
@@ -116,7 +95,6 @@ func (s *Share) Return(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.addLocked(-n)
-	b.freed.Notify()
 }
 
 // Reservation is the memory that one connection has reserved from a Share. Up to UnreservedBytes are not counted,

@@ -17,11 +17,8 @@ func TestEachShareKeepsItsReservedPart(t *testing.T) {
 	require.True(t, modest.Take(50), "the other has its own")
 	require.False(t, modest.Take(1))
 
-	wait := modest.TakeOrWait(50)
-	require.NotNil(t, wait)
 	greedy.Return(50)
-	<-wait
-	require.Nil(t, modest.TakeOrWait(50))
+	require.True(t, modest.Take(50))
 	require.False(t, greedy.Take(1))
 
 	greedy.Return(taken - 50)

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/sealed"
+	"nekoq/internal/share"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
@@ -40,15 +41,21 @@ type alerter struct {
 	keys     *seal.Keyring
 	clock    clock.Clock
 	log      *slog.Logger
+	areas    *topAreas
+
+	inFlight share.Counter // notices, by top area
 }
 
 // run evaluates alarms and delivers notices, for one term of leadership.
 func (al *alerter) run(ctx context.Context, _ uint64) {
+	notices := al.newNoticeSource()
+	defer notices.outbox.close()
+
 	al.engine.Run(ctx, engine.Source{
 		Evaluate:     al.evaluate,
 		InitialDelay: missingCheckInterval,
 		Interval:     missingCheckInterval,
-		Pending:      al.pendingNotices,
+		Pending:      notices.pending,
 		PendingTopic: table.TopicWork,
 	})
 }
@@ -60,20 +67,47 @@ func (al *alerter) evaluate(ctx context.Context) (idle bool) {
 	return false
 }
 
-// pendingNotices returns the oldest notices, each with a delivery for every alarm that it matches. Each
-// notice is its own queue, so notices are sent concurrently and may arrive out of order.
-func (al *alerter) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.Batch, error) {
-	free := maxNoticesInFlight - len(busy)
-	if free == 0 {
-		return nil, nil
+// noticeSource supplies the engine with notices during one term.
+type noticeSource struct {
+	*alerter
+	outbox *outbox
+	newest uint64 // the last notice that was added to outbox
+}
+
+func (al *alerter) newNoticeSource() *noticeSource {
+	return &noticeSource{alerter: al, outbox: newOutbox(maxNoticesInFlight, &al.inFlight)}
+}
+
+// startNotices returns the notices that may be sent now.
+func (src *noticeSource) startNotices(v *state.View, busy map[uint64]bool) (numbers []uint64, notices []table.Notice, err error) {
+	src.outbox.requeueIdle(busy)
+	err = table.EachNotice(v, src.newest, func(number uint64, n *table.Notice) {
+		src.outbox.add(number, src.areas.of(n.Area))
+		src.newest = number
+	})
+	if err != nil {
+		return nil, nil, err
 	}
 
-	// Notices start in order, so all notices that precede the newest busy one have started.
-	var newest uint64
-	for number := range busy {
-		newest = max(newest, number)
+	for number, ok := src.outbox.start(); ok; number, ok = src.outbox.start() {
+		notice, exists, err := table.ReadNotice(v, number)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !exists {
+			src.outbox.finish(number)
+			continue
+		}
+		numbers = append(numbers, number)
+		notices = append(notices, notice)
 	}
-	numbers, notices, err := table.ReadNotices(v, newest, free)
+	return numbers, notices, nil
+}
+
+// pending returns the next notices, each with a delivery for every alarm that it matches. Each notice is its
+// own queue, so notices are sent concurrently and may arrive out of order.
+func (src *noticeSource) pending(v *state.View, busy map[uint64]bool) ([]engine.Batch, error) {
+	numbers, notices, err := src.startNotices(v, busy)
 	if err != nil || len(notices) == 0 {
 		return nil, err
 	}
@@ -83,14 +117,14 @@ func (al *alerter) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine
 		return nil, err
 	}
 
-	isSilenced, err := al.silences(v, al.clock.Now())
+	isSilenced, err := src.silences(v, src.clock.Now())
 	if err != nil {
 		return nil, err
 	}
 
 	batches := make([]engine.Batch, len(notices))
 	for i, n := range notices {
-		if batches[i], err = al.noticeBatch(v, alarms, numbers[i], &n, isSilenced(n.Area, n.Name)); err != nil {
+		if batches[i], err = src.noticeBatch(v, alarms, numbers[i], &n, isSilenced(n.Area, n.Name)); err != nil {
 			return nil, err
 		}
 	}

@@ -97,7 +97,5 @@ func testMissingJobs(t *testing.T) {
 	view, _, err := r.View(t.Context(), replica.Stale)
 	require.NoError(t, err)
 	defer view.Release()
-	pending, _, err := table.ReadNotices(view, 0, 1)
-	require.NoError(t, err)
-	require.Empty(t, pending)
+	require.NoError(t, table.EachNotice(view, 0, func(number uint64, _ *table.Notice) { t.Errorf("notice %d is pending", number) }))
 }

@@ -19,6 +19,7 @@ import (
 func newTestAlerter(b *benchReplica) *alerter {
 	return &alerter{
 		replica:  b,
+		areas:    &topAreas{},
 		silences: noSilences,
 		keys:     seal.NewKeyring(seal.NewKey()),
 		clock:    clock.System(),
@@ -33,7 +34,9 @@ func subjectsAfter(t *testing.T, al *alerter, wait time.Duration) (subjects []st
 
 	var batches []engine.Batch
 	require.NoError(t, replica.WithView(t.Context(), al.replica, replica.Stale, func(v *state.View) (err error) {
-		batches, err = al.pendingNotices(v, nil)
+		notices := al.newNoticeSource()
+		defer notices.outbox.close()
+		batches, err = notices.pending(v, nil)
 		return err
 	}))
 	for _, batch := range batches {

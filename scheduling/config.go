@@ -10,7 +10,7 @@ import (
 // Config holds the settings of the [scheduling] section.
 type Config struct {
 	Tick        time.Duration `koanf:"tick" doc:"Interval at which the leader checks for jobs that are due. Runs start at most this late; a shorter interval uses more CPU."`
-	Slots       int           `koanf:"slots" doc:"Maximum job requests, messages and commands that this node executes concurrently."`
+	Slots       int           `koanf:"slots" doc:"Maximum job requests, messages and commands that this node executes concurrently. At the limit, a top area with less than a sixteenth of them is still served, up to an eighth beyond it."`
 	NodeLease   time.Duration `koanf:"node_lease" doc:"Time after which the runs of an unresponsive node are reassigned."`
 	WorkerLease time.Duration `koanf:"worker_lease" doc:"Time without a poll after which a worker's runs are lost."`
 	KillGrace   time.Duration `koanf:"kill_grace" doc:"Time that a worker has to stop a cancelled run. After it, the run ends without the worker's confirmation."`

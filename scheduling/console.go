@@ -83,6 +83,12 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "jobs_failing", Judge: s.failingJobNotices},
 		{Code: "no_worker", Judge: s.noWorkerNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
+		console.SharedLimit{
+			Name: "scheduling.slots", Items: "running jobs", Node: s.replica.NodeID(), Usage: s.slotUsage, Link: "/portal/jobs",
+			Remedy: "Pause the jobs that hang and cancel their runs, or raise scheduling.slots",
+		}.Rule(),
+		outboxRule("concurrent job alerts", "job alerts being sent", maxNoticesInFlight, &s.alerts.inFlight),
+		outboxRule("concurrent job emails", "job emails being sent", maxEmailsInFlight, &s.emails),
 	}
 }
 

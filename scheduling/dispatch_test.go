@@ -21,6 +21,7 @@ type dispatchBench struct {
 	replica.Replica
 	*bench
 	t        *testing.T
+	leader   *scheduler
 	proposed table.Dispatch
 }
 
@@ -28,6 +29,7 @@ func newDispatchBench(t *testing.T) *dispatchBench {
 	b := &dispatchBench{bench: newBench(t, t.TempDir()+"/state", time.Unix(1_800_000_000, 0)), t: t}
 	t.Cleanup(func() { require.NoError(t, b.m.Close()) })
 	b.s.replica = b
+	b.leader = &scheduler{Service: b.s}
 	return b
 }
 
@@ -51,10 +53,11 @@ func (b *dispatchBench) define(job string, rules table.Rules) {
 
 func (b *dispatchBench) start(job string) {
 	b.apply(b.t, table.KindStart, &table.Start{Area: "default", Name: job})
+	b.leader.backlog = nil // The bench has no events.
 }
 
 func (b *dispatchBench) dispatchOne() {
-	sc := &scheduler{Service: b.s}
+	sc := b.leader
 	require.False(b.t, sc.reapHolders(b.t.Context()))
 	require.True(b.t, sc.dispatchWaiting(b.t.Context(), b.now))
 	require.Len(b.t, b.proposed.Items, 1)
@@ -105,7 +108,7 @@ func TestDispatchAmongRunsThatWaitForOneWorker(t *testing.T) {
 func TestDrawsFollowTheWeightsOfFreeWorkers(t *testing.T) {
 	view := newDispatchBench(t).m.View()
 	defer view.Release()
-	r := newRouter(view, nil)
+	r := newRouter(view, nil, nil)
 	require.Nil(t, r.drawByWeight("q").Holder)
 	for i, h := range []table.Holder{{}, {Weight: 100, Busy: 1}, {Weight: 6}, {Weight: 3}} {
 		h.Lanes, h.Slots = []string{"q"}, 1

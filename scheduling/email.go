@@ -3,6 +3,7 @@ package scheduling
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"nekoq/services/notify"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/watch"
 )
 
 const (
@@ -49,27 +51,56 @@ func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
 type mailer struct {
 	*Service
 	logReads *semaphore.Weighted
+
+	outbox    *outbox  // of jobs
+	announced []uint32 // jobs with a new email, which are not in outbox yet
+	isScanned bool     // no event has been missed since the table was scanned
 }
 
 // runMailer sends email for one term of leadership.
 func (s *Service) runMailer(ctx context.Context, _ uint64) {
-	m := &mailer{Service: s, logReads: semaphore.NewWeighted(maxEmailLogReads)}
-	s.engine.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails})
+	m := s.newMailer()
+	defer m.outbox.close()
+
+	s.engine.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails, OnPending: m.announce})
 }
 
+func (s *Service) newMailer() *mailer {
+	return &mailer{Service: s, logReads: semaphore.NewWeighted(maxEmailLogReads), outbox: newOutbox(maxEmailsInFlight, &s.emails)}
+}
+
+func (m *mailer) announce(events []watch.Event, missed bool) {
+	m.isScanned = m.isScanned && !missed
+	for _, e := range events {
+		m.announced = append(m.announced, binary.BigEndian.Uint32(e.Key))
+	}
+}
+
+// pending returns the oldest email of each job whose turn it is.
 func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.Batch, err error) {
-	for job := uint32(0); len(busy)+len(batches) < maxEmailsInFlight; {
-		row, found, err := table.NextEmail(v, job)
-		if err != nil || !found {
-			return batches, err
+	if !m.isScanned {
+		m.announced = table.JobsWithEmail(v)
+		m.isScanned = true
+	}
+	for _, job := range m.announced {
+		m.outbox.add(uint64(job), m.areas.of(m.areas.areaOfJob(v, job)))
+	}
+	m.announced = nil
+	m.outbox.requeueIdle(busy)
+
+	for job, ok := m.outbox.start(); ok; job, ok = m.outbox.start() {
+		row, found, err := table.OldestEmail(v, uint32(job))
+		if err != nil {
+			return nil, err
 		}
-		if job = row.Key.Job; busy[uint64(job)] {
+		if !found {
+			m.outbox.finish(job)
 			continue
 		}
 
 		e := &runEmail{mailer: m, Email: row, run: formatRunID(row.Key, false /* isPart */)}
 		batches = append(batches, engine.Batch{
-			Queue:      uint64(job),
+			Queue:      job,
 			Deliveries: []engine.Delivery{{Receiver: e.readReceiver, Compose: e.compose, OnFailure: e.onFailure}},
 			Done:       func(ctx context.Context) error { return submit(ctx, m.replica, table.KindEmailed, &row.Key) },
 		})

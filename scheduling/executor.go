@@ -282,7 +282,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	timeoutCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 
-	texts, release, err := ex.renderer.renderRun(timeoutCtx, a)
+	texts, release, err := ex.renderer.renderRun(timeoutCtx, a, ex.areas.of(a.vars.Area))
 	defer release()
 
 	switch {

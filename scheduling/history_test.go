@@ -22,6 +22,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/state"
+	"nekoq/services/watch"
 )
 
 type anywhere struct{}
@@ -39,9 +40,13 @@ type bench struct {
 }
 
 func newBench(t require.TestingT, dir string, begin time.Time) *bench {
+	return newBenchWithEvents(t, dir, begin, nil)
+}
+
+func newBenchWithEvents(t require.TestingT, dir string, begin time.Time, events watch.Publisher) *bench {
 	reg := state.NewRegistry()
 	Register(reg, anywhere{}, leasetable.Register(reg))
-	m, err := state.Open(state.Options{Path: dir + ".state", Registry: reg, Mode: state.Volatile})
+	m, err := state.Open(state.Options{Path: dir + ".state", Registry: reg, Events: events, Mode: state.Volatile})
 	require.NoError(t, err)
 	s := &Service{log: slog.New(slog.DiscardHandler), clock: clock.System()}
 	s.schedules.maxWeight, s.schedules.weight = 10, func(*schedule.Schedule) int { return 1 }

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
+	"nekoq/internal/share"
+	"nekoq/internal/share/pool"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -18,7 +18,7 @@ import (
 )
 
 // A node has thousands of slots, so the per-run budget alone does not bound its memory. Runs within the
-// small budget are limited only by the slots. Larger runs share largeRunBytes through a semaphore.
+// small budget are limited only by the slots. Larger runs share largeRunBytes by top area.
 const (
 	largeRunBytes = 64 << 20
 	// renderBytes is what a large run reserves until its size is known.
@@ -36,8 +36,8 @@ type renderer struct {
 	keys    *seal.Keyring
 
 	definitions cache[versionKey, *definition]
-	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
-	largeInputs sync.Mutex          // see renderForWorker
+	largeRuns   *pool.Pool // bytes, by top area; see largeRunBytes
+	largeInputs sync.Mutex // see renderForWorker
 }
 
 func newRenderer(viewer replica.Viewer, keys *seal.Keyring) *renderer {
@@ -48,7 +48,7 @@ func newRenderer(viewer replica.Viewer, keys *seal.Keyring) *renderer {
 			maxWeight: definitionCacheBytes,
 			weight:    func(d *definition) int { return d.bytes },
 		},
-		largeRuns: semaphore.NewWeighted(largeRunBytes),
+		largeRuns: pool.New(share.Limit{Max: largeRunBytes, Holders: share.Area, InBytes: true}),
 	}
 }
 
@@ -131,8 +131,8 @@ func (r *renderer) loadAssignment(v *state.View, k table.RunKey, run *table.Run)
 	}, nil
 }
 
-// renderRun renders the texts of a run. The caller calls release when it no longer needs them.
-func (r *renderer) renderRun(ctx context.Context, a *assignment) (texts *rendered, release func(), err error) {
+// renderRun renders the texts of a run in a top area. The caller calls release when it no longer needs them.
+func (r *renderer) renderRun(ctx context.Context, a *assignment, area string) (texts *rendered, release func(), err error) {
 	if a.definition != nil {
 		small := smallBudget()
 		texts, err := a.renderAll(small)
@@ -141,7 +141,7 @@ func (r *renderer) renderRun(ctx context.Context, a *assignment) (texts *rendere
 		}
 	}
 
-	if err := r.largeRuns.Acquire(ctx, renderBytes); err != nil {
+	if err := r.largeRuns.Acquire(ctx, area, renderBytes, nil /* timeout */); err != nil {
 		return nil, func() {}, err
 	}
 	b := runBudget()
@@ -151,8 +151,8 @@ func (r *renderer) renderRun(ctx context.Context, a *assignment) (texts *rendere
 		size = min(a.bytes+2*b.output, renderBytes) // a request has a copy of the texts
 	}
 
-	r.largeRuns.Release(int64(renderBytes - size))
-	return texts, func() { r.largeRuns.Release(int64(size)) }, err
+	r.largeRuns.Release(area, int64(renderBytes-size))
+	return texts, func() { r.largeRuns.Release(area, int64(size)) }, err
 }
 
 // renderForWorker renders a run for a worker, and returns the budget that it used. Any number of workers

@@ -28,9 +28,9 @@ func TestRendererMakesOnlyLargeRunsWaitForMemory(t *testing.T) {
 		largeInput := strings.Repeat("x", smallDefinitionBytes)
 		b.addJob("small", "{{.Job}}")
 		b.addJob("large", largeInput)
-		require.True(t, r.largeRuns.TryAcquire(largeRunBytes))
+		require.True(t, r.largeRuns.TryAcquire("default", largeRunBytes))
 
-		texts, release, err := r.renderRun(t.Context(), assignmentOf(b, r, "small"))
+		texts, release, err := r.renderRun(t.Context(), assignmentOf(b, r, "small"), "default")
 		require.NoError(t, err)
 		require.Equal(t, "small", texts.input)
 		release()
@@ -38,15 +38,20 @@ func TestRendererMakesOnlyLargeRunsWaitForMemory(t *testing.T) {
 		large := assignmentOf(b, r, "large")
 		large.dropLargeDefinition()
 		start := time.Now()
-		time.AfterFunc(time.Second, func() { r.largeRuns.Release(largeRunBytes) })
-		texts, release, err = r.renderRun(t.Context(), large)
+		_, release, err = r.renderRun(t.Context(), large, "other")
+		require.NoError(t, err)
+		require.Zero(t, time.Since(start), "another area need not wait")
+		release()
+
+		time.AfterFunc(time.Second, func() { r.largeRuns.Release("default", largeRunBytes) })
+		texts, release, err = r.renderRun(t.Context(), large, "default")
 		require.NoError(t, err)
 		require.Equal(t, largeInput, texts.input)
 		require.Equal(t, time.Second, time.Since(start))
 
-		require.False(t, r.largeRuns.TryAcquire(largeRunBytes), "the run still has its share")
+		require.NotZero(t, r.largeRuns.Usage().Used, "the run still has its share")
 		release()
-		require.True(t, r.largeRuns.TryAcquire(largeRunBytes))
+		require.Zero(t, r.largeRuns.Usage().Used)
 	})
 }
 

@@ -39,35 +39,36 @@ const (
 
 func workerLane(area, queue string) string { return "worker/" + area + "/" + queue }
 
+func isNodeLane(lane string) bool { return lane == laneNode || lane == laneCommand }
+
 // router picks holders for the runs of one command. It subtracts its picks from the free slots and
 // concurrency limits.
 type router struct {
-	view       *state.View
-	pool       table.Pool
-	mayWork    func(*table.Holder) bool
-	limits     map[string]int64  // remaining capacity of the concurrency limits that were read
-	blocked    map[uint32]bool   // jobs that wait for a concurrency limit or their only holder, and have no parts that could be orphans
-	holders    []uint64          // IDs of the picked holders, for the command's payload
-	picked     map[uint64]uint64 // 1-based index in holders, by ID
-	parts      map[uint32]int    // open parts of the jobs that have a run to split
-	splitBytes int               // bytes of the parts that were picked
+	view    *state.View
+	pool    table.Pool
+	mayWork func(*table.Holder) bool
+	areas   *topAreas
+
+	// What has been read from the view, and adjusted for the picks.
+	limits       map[string]int64      // remaining capacity of concurrency limits
+	parts        map[uint32]int        // open parts of the jobs that have a run to split
+	nodes        map[uint64]*nodeSlots // by holder ID
+	tops         map[string]string     // top areas, by area
+	fingerprints map[string]uint64     // by lane
+
+	holders        []uint64          // IDs of the picked holders, for the command's payload
+	picked         map[uint64]uint64 // 1-based index in holders, by ID
+	reservedLimits map[string]bool   // limits that the picks have filled
+	splitBytes     int               // bytes of the parts that were picked
 }
 
-func newRouter(v *state.View, mayWork func(*table.Holder) bool) *router {
+func newRouter(v *state.View, mayWork func(*table.Holder) bool, areas *topAreas) *router {
 	return &router{
-		view: v, pool: table.PoolOf(v), mayWork: mayWork,
-		blocked: map[uint32]bool{}, limits: map[string]int64{}, picked: map[uint64]uint64{}, parts: map[uint32]int{},
+		view: v, pool: table.PoolOf(v), mayWork: mayWork, areas: areas,
+		limits: map[string]int64{}, parts: map[uint32]int{}, nodes: map[uint64]*nodeSlots{},
+		tops: map[string]string{}, fingerprints: map[string]uint64{},
+		picked: map[uint64]uint64{}, reservedLimits: map[string]bool{},
 	}
-}
-
-// hasOneHolder reports whether all runs of a job go to the same holder.
-func hasOneHolder(rules *table.Rules) bool {
-	return rules.Mode == routeFirst || (rules.Mode == routeHash && rules.HashKey == "")
-}
-
-// hasFreeSlot reports whether any holder of a lane has a free slot.
-func (r *router) hasFreeSlot(lane string) bool {
-	return r.choose(routeFailover, lane, 0, "").Holder != nil
 }
 
 // isFull reports whether a concurrency limit admits no further run.
@@ -88,56 +89,74 @@ const (
 	partBytes     = 256     // size of a part's row without its parameters
 )
 
-// pickRun calls pick for a run or part, unless splitting the run is over the limits above.
-func (r *router) pickRun(rules *table.Rules, k table.RunKey, run *table.Run, key string) []uint64 {
-	unsplit, seq := run.Shards == 0, k.Run+run.Attempt
-	if !rules.Split || !unsplit {
-		return r.pick(rules, unsplit, seq, key, run.Pin)
-	}
-
-	if r.splitBytes >= maxSplitBytes || r.choose(routeFirst, rules.Lane, 0, "").Holder == nil {
-		return nil
-	}
-	if _, counted := r.parts[k.Job]; !counted {
-		r.parts[k.Job] = table.CountRows(r.view, table.Runs, k.Job, maxOpenParts)
-	}
-	if r.parts[k.Job] >= maxOpenParts {
+// pickRun returns the holders for a run or part as 1-based indexes into r.holders, or nil if it must wait.
+// key is for hash routing.
+func (r *router) pickRun(head *table.Head, k table.RunKey, run *table.Run, key string) []uint64 {
+	rules := &head.Rules
+	if slices.ContainsFunc(rules.Limits, r.isFull) {
 		return nil
 	}
 
-	picks := r.pick(rules, unsplit, seq, key, run.Pin)
-	r.parts[k.Job] += len(picks)
+	area := r.topArea(head.Area)
+	seq := k.Run + run.Attempt // rotates the choice among a job's runs
+	if rules.Split && run.Shards == 0 {
+		return r.split(rules, area, k.Job, run, seq)
+	}
+
+	var c table.Candidate
+	if run.Pin != 0 {
+		c = r.findPinned(rules.Lane, run.Pin)
+	} else {
+		c = r.findSlot(rules.Mode, rules.Lane, area, seq, key)
+	}
+	if c.Holder == nil {
+		return nil
+	}
+	return []uint64{r.reserve(rules, area, c)}
+}
+
+// split calls pickParts, unless splitting the run is over the limits above.
+func (r *router) split(rules *table.Rules, area string, job uint32, run *table.Run, seq uint64) []uint64 {
+	if r.splitBytes >= maxSplitBytes || r.choose(routeFirst, rules.Lane, 0, "").Holder == nil || r.hasTooManyParts(job) {
+		return nil
+	}
+
+	picks := r.pickParts(rules, area, seq)
+	r.parts[job] += len(picks)
 	r.splitBytes += len(picks) * (partBytes + len(run.Params))
 	return picks
 }
 
-// pick returns the holders for a run as 1-based indexes into r.holders, or nil if the run must wait. seq
-// rotates the choice among a job's runs, key is for hash routing, and a non-zero pin is the only eligible
-// holder.
-func (r *router) pick(rules *table.Rules, unsplit bool, seq uint64, key string, pin uint64) []uint64 {
-	switch {
-	case slices.ContainsFunc(rules.Limits, r.isFull):
-	case rules.Split && unsplit:
-		return r.pickParts(rules, seq)
-	case pin != 0:
-		if c := r.pool.Next(table.Serving, rules.Lane, pin); c.ID == pin && r.mayWork(c.Holder) {
-			return []uint64{r.reserve(rules, c)}
-		}
-	default:
-		if c := r.choose(rules.Mode, rules.Lane, seq, key); c.Holder != nil && c.Busy < c.Slots {
-			return []uint64{r.reserve(rules, c)}
-		}
+func (r *router) hasTooManyParts(job uint32) bool {
+	if _, counted := r.parts[job]; !counted {
+		r.parts[job] = table.CountRows(r.view, table.Runs, job, maxOpenParts)
 	}
-	return nil
+	return r.parts[job] >= maxOpenParts
 }
 
-// reserve counts a run toward a candidate's slots and the job's limits, and returns the candidate's index.
-func (r *router) reserve(rules *table.Rules, c table.Candidate) uint64 {
+// findPinned returns the holder of a pinned part, if it serves the lane. It need not have a free slot.
+func (r *router) findPinned(lane string, pin uint64) table.Candidate {
+	if c := r.pool.Next(table.Serving, lane, pin); c.ID == pin && r.mayWork(c.Holder) {
+		return c
+	}
+	return table.Candidate{}
+}
+
+// reserve counts a run of a top area toward a candidate's slots and the job's limits, and returns the
+// candidate's index.
+func (r *router) reserve(rules *table.Rules, area string, c table.Candidate) uint64 {
 	busier := *c.Holder
 	busier.Busy++
 	r.pool.Replace(c.ID, c.Holder, &busier)
+	if c.Node != "" {
+		r.slotsOf(c.ID).add(area)
+	}
+
 	for _, name := range rules.Limits {
 		r.limits[name]--
+		if r.limits[name] == 0 {
+			r.reservedLimits[name] = true
+		}
 	}
 
 	if r.picked[c.ID] == 0 {
@@ -149,7 +168,7 @@ func (r *router) reserve(rules *table.Rules, c table.Candidate) uint64 {
 
 // pickParts returns one pick per part. A broadcast has a part for every candidate. Shards go to the least
 // busy candidates; a shard without a free slot gets the pick 0 and waits.
-func (r *router) pickParts(rules *table.Rules, seq uint64) []uint64 {
+func (r *router) pickParts(rules *table.Rules, area string, seq uint64) []uint64 {
 	var all []table.Candidate
 	if rules.Pinned || rules.Shards == 0 {
 		all = slices.DeleteFunc(slices.Collect(r.pool.All(table.Serving, rules.Lane)), func(c table.Candidate) bool { return !r.mayWork(c.Holder) })
@@ -158,9 +177,9 @@ func (r *router) pickParts(rules *table.Rules, seq uint64) []uint64 {
 	picks := make([]uint64, cmp.Or(min(len(all), table.MaxShards), int(rules.Shards)))
 	for i := range picks {
 		if rules.Pinned && i < len(all) {
-			picks[i] = r.reserve(rules, all[i])
-		} else if c := r.choose(routeLeastBusy, rules.Lane, seq+uint64(i), ""); c.Holder != nil {
-			picks[i] = r.reserve(rules, c)
+			picks[i] = r.reserve(rules, area, all[i])
+		} else if c := r.findSlot(routeLeastBusy, rules.Lane, area, seq+uint64(i), ""); c.Holder != nil {
+			picks[i] = r.reserve(rules, area, c)
 		}
 	}
 	return picks

@@ -22,9 +22,9 @@ func TestRouterFillsTheSlotsOfItsLane(t *testing.T) {
 
 	route := func(rules table.Rules, runs uint64) (names string) {
 		rules.Lane = "q"
-		r := newRouter(view, func(h *table.Holder) bool { return h.Name != "denied" })
+		r := newRouter(view, func(h *table.Holder) bool { return h.Name != "denied" }, &topAreas{})
 		for run := range runs {
-			for _, pick := range r.pickRun(&rules, table.RunKey{Run: run}, &table.Run{}, "key") {
+			for _, pick := range r.pickRun(&table.Head{Rules: rules}, table.RunKey{Run: run}, &table.Run{}, "key") {
 				names += table.GetHolder(view, r.holders[pick-1]).Name
 			}
 		}

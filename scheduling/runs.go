@@ -76,7 +76,7 @@ func openRunToAPI(head *table.Head, k table.RunKey, run *table.Run, isPart bool)
 		out.Reason = cmp.Or(out.Reason, "waiting for the previous run")
 	case run.State == table.Ready:
 		out.NotTill = timeOf(run.NotBefore)
-		out.Reason = cmp.Or(out.Reason, "waiting to be dispatched")
+		out.Reason = cmp.Or(out.Reason, reasonUndispatched)
 	case run.Result != nil && isPart:
 		setResult(&out, run.Result)
 	case run.Result != nil: // this part has ended, and others have not
@@ -126,7 +126,12 @@ func (s *Service) GetRun(ctx context.Context, req *api.RunRequest) (*api.Run, er
 		return nil, err
 	}
 	defer view.Release()
-	return findRun(view, req.Run, k, isPart)
+
+	run, err := findRun(view, req.Run, k, isPart)
+	if err == nil {
+		s.newWaitExplainer(view).explain(run)
+	}
+	return run, err
 }
 
 func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, error) {
@@ -476,15 +481,31 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 	}
 	defer view.Release()
 	view.Until(ctx)
+
 	page := &api.RunList{Runs: []api.Run{}}
 	if req.Job == "" {
-		return page, listOpen(ctx, view, req, &wanted, page)
+		err = listOpen(ctx, view, req, &wanted, page)
+	} else {
+		err = listHistory(view, req, &wanted, page)
 	}
-
-	job, head, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
 	if err != nil {
 		return nil, err
 	}
+
+	waits := s.newWaitExplainer(view)
+	for i := range page.Runs {
+		waits.explain(&page.Runs[i])
+	}
+	return page, nil
+}
+
+// listHistory fills page with the runs of one job, newest first.
+func listHistory(view *state.View, req *api.ListRunsRequest, wanted *runFilter, page *api.RunList) error {
+	job, head, _, err := findJob(view, api.AreaOf(req.Area), req.Job)
+	if err != nil {
+		return err
+	}
+
 	last := uint64(0)
 	err = wanted.scanHistory(view, job, head, cursorNumber(req.Cursor()), func(number uint64, out *api.Run) bool {
 		if operation.IsPageFull(&req.Page, page.Runs) {
@@ -496,9 +517,9 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 		return true
 	})
 	if err != nil {
-		return page, err
+		return err
 	}
-	return page, view.Cut()
+	return view.Cut()
 }
 
 // listOpen fills page with unfinished runs, ordered by job ID.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/scheduling/internal/backlog"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -22,12 +23,12 @@ import (
 type scheduler struct {
 	*Service
 	agenda            *agenda
-	agendaStale       bool // the agenda must be reloaded
-	dispatchNeeded    bool // a waiting run may have become dispatchable, or a holder may have died
-	waiting           bool // runs are waiting, so try to dispatch on every tick
+	backlog           *backlog.Backlog // nil if it must be loaded
+	agendaStale       bool             // the agenda must be reloaded
+	dispatchNeeded    bool             // a waiting run may have become dispatchable, or a holder may have died
+	waiting           bool             // runs are waiting, so try to dispatch on every tick
 	lastTimeoutCheck  time.Time
 	timeoutCheckDelay time.Duration // minimum time between calls of enforceTimeouts
-	lastOrphanScan    uint64        // when parts pinned to a dead holder were last searched for
 }
 
 // runScheduler runs the scheduler for one term of leadership.
@@ -39,6 +40,7 @@ func (s *Service) runScheduler(ctx context.Context, _ uint64) {
 		Events:   s.events,
 		Subscriptions: []leader.Subscription{
 			{Topic: table.TopicDue, Handle: sc.updateAgenda, Buffer: watch.DefaultBuffer},
+			{Topic: table.TopicBacklog, Handle: sc.updateBacklog, Buffer: watch.DefaultBuffer},
 			{Topic: table.TopicWork, Handle: func([]watch.Event, bool) { sc.dispatchNeeded = true }},
 		},
 		First: leader.Wait(),
@@ -47,6 +49,9 @@ func (s *Service) runScheduler(ctx context.Context, _ uint64) {
 	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
 		if w.Timer && sc.waiting {
 			sc.dispatchNeeded = true
+		}
+		if w.Timer && sc.backlog != nil {
+			sc.backlog.WakeRandom(gatesPerTick)
 		}
 		if sc.step(ctx) {
 			return leader.Again()
@@ -155,7 +160,7 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 	}
 	payload := table.Fire{Now: now}
 	err := sc.withView(ctx, func(v *state.View) error {
-		route := newRouter(v, sc.workerAccess.mayWork)
+		route := newRouter(v, sc.workerAccess.mayWork, &sc.areas)
 		runs := 0
 		for i, job := range jobs {
 			if runs >= table.MaxFire {
@@ -212,6 +217,10 @@ func (sc *scheduler) decideJob(v *state.View, route *router, job uint32, now uin
 	}
 
 	f.Job = job
+	if sc.hasRivals(&head.Rules) {
+		return f, true, nil // Without picks, its runs wait for their turn.
+	}
+
 	for i := range f.Runs {
 		number := plan.Seq + uint64(i) + 1
 		run := &table.Run{Due: f.Runs[i].Due, Version: f.Runs[i].Version}
@@ -219,7 +228,7 @@ func (sc *scheduler) decideJob(v *state.View, route *router, job uint32, now uin
 		if err != nil {
 			return f, false, err
 		}
-		f.Runs[i].Picks = route.pickRun(&head.Rules, table.RunKey{Job: job, Run: number}, run, key)
+		f.Runs[i].Picks = route.pickRun(head, table.RunKey{Job: job, Run: number}, run, key)
 	}
 	return f, true, nil
 }
@@ -263,6 +272,9 @@ func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 	})
 
 	for _, holder := range gone {
+		if sc.backlog != nil {
+			sc.backlog.ResetPinned(holder.ID) // They are orphans now.
+		}
 		if err = submit(ctx, sc.replica, table.KindLose, &table.Lose{Holder: holder.ID}); err != nil {
 			break
 		}
@@ -273,104 +285,6 @@ func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 		return false
 	}
 	return len(gone) > 0
-}
-
-// dispatchWaiting assigns waiting runs to holders in one command. It also ends orphans, for which it
-// searches even lanes without a free slot once a second.
-func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool) {
-	var payload table.Dispatch
-	var orphans table.Cancel // parts that are pinned to a dead holder
-	scanOrphans := sc.lastOrphanScan+1000 < now || now < sc.lastOrphanScan
-	if scanOrphans {
-		sc.lastOrphanScan = now
-	}
-
-	sc.waiting = false
-	err := sc.withView(ctx, func(v *state.View) (err error) {
-		route := newRouter(v, sc.workerAccess.mayWork)
-
-		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
-			sc.waiting = true
-			if err != nil || (!scanOrphans && !route.hasFreeSlot(lane)) {
-				return nil
-			}
-
-			// Once the lane has no free slot, the scan continues only briefly, to find orphans.
-			scanBudget := 5 * table.MaxGive
-			return func(k table.RunKey) bool {
-				if route.blocked[k.Job] {
-					return true // without a read, and without using up the turn of the jobs behind it
-				}
-
-				var picks []uint64
-				var orphan bool
-				if picks, orphan, err = sc.pickWaiting(v, route, k); err != nil {
-					return false
-				}
-				if orphan {
-					orphans.Items = append(orphans.Items, table.CancelItem{Key: k, Outcome: table.Lost, Reason: "the worker was lost"})
-				}
-				if len(picks) > 0 {
-					payload.Items = append(payload.Items, table.DispatchItem{Key: k, Picks: picks})
-				}
-				scanBudget--
-				if len(picks) == 0 && !route.hasFreeSlot(lane) {
-					scanBudget = min(scanBudget, 100)
-				}
-				return len(payload.Items) < table.MaxGive && scanBudget > 0
-			}
-		})
-
-		payload.Holders = route.holders
-		return err
-	})
-
-	if err == nil && len(orphans.Items) > 0 {
-		err = submit(ctx, sc.replica, table.KindCancel, &orphans)
-	}
-	if err == nil && len(payload.Items) == 0 {
-		return false
-	}
-	if err == nil {
-		err = submit(ctx, sc.replica, table.KindGive, &payload)
-	}
-	if err != nil {
-		sc.waiting = true
-		sc.warnRetry(ctx, "failed to dispatch waiting runs", err)
-		return false
-	}
-	return true
-}
-
-// pickWaiting picks the holders for a waiting run. orphan is true if the run is pinned to a dead holder.
-func (sc *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (picks []uint64, orphan bool, err error) {
-	run, ok, err := table.ReadRun(v, k)
-	if err != nil || !ok {
-		return nil, false, err
-	}
-	head, ok, err := table.ReadHead(v, k.Job)
-	if err != nil || !ok {
-		return nil, false, err
-	}
-	if run.Pin != 0 {
-		if h := table.GetHolder(v, run.Pin); h == nil || h.Gone {
-			return nil, true, nil
-		}
-	}
-	if !head.Rules.Pinned && slices.ContainsFunc(head.Rules.Limits, route.isFull) {
-		route.blocked[k.Job] = true
-		return nil, false, nil
-	}
-
-	key, err := sc.hashKey(v, k.Job, head, k.Run, &run)
-	if err != nil {
-		return nil, false, err
-	}
-	picks = route.pickRun(&head.Rules, k, &run, key)
-	if len(picks) == 0 && run.Pin == 0 && hasOneHolder(&head.Rules) {
-		route.blocked[k.Job] = route.hasFreeSlot(head.Rules.Lane) // otherwise the scan is about to end
-	}
-	return picks, false, nil
 }
 
 // maxTimeoutCheckDelay keeps one slow check from suspending timeouts for long.

@@ -26,6 +26,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/share"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/schedule"
@@ -86,9 +87,11 @@ type Deps struct {
 	Outside Outside
 	// AreaExists lets a dry run check areas; nil accepts all.
 	AreaExists func(r state.Reader, area string) bool
-	Auth       auth.Authorizer // checks permissions that depend on stored data; nil allows all
-	Owners     owner.Checker
-	Keys       *seal.Keyring // encrypts the secrets of jobs and alarms; nil is an empty keyring
+	// Levels returns an area and its ancestors, nearest first, for the shares of areas; nil means that areas do not nest.
+	Levels func(area string) []string
+	Auth   auth.Authorizer // checks permissions that depend on stored data; nil allows all
+	Owners owner.Checker
+	Keys   *seal.Keyring // encrypts the secrets of jobs and alarms; nil is an empty keyring
 	// Outgoing restricts the addresses of outbound requests; nil applies the default rules.
 	Outgoing *outgoing.Guard
 	Email    *email.Client         // nil rejects email
@@ -122,6 +125,8 @@ type Service struct {
 	engine    *engine.Engine // delivers alerts and the email of runs
 	silences  Silences
 
+	areas        topAreas
+	emails       share.Counter // in flight on the leader, by top area
 	alerts       *alerter
 	schedules    cache[versionKey, *schedule.Schedule]
 	renderer     *renderer
@@ -195,6 +200,7 @@ func newService(d Deps, cfg Config) *Service {
 		singleUse: newTransport(d.Outgoing, -1),
 	}
 	s.cfg.Store(&cfg)
+	s.areas.levels = d.Levels
 	s.schedules.maxWeight = 20_000
 	s.schedules.weight = func(*schedule.Schedule) int { return 1 }
 	if s.silences == nil {
@@ -212,6 +218,7 @@ func newService(d Deps, cfg Config) *Service {
 		replica:  s.replica,
 		engine:   s.engine,
 		silences: s.silences,
+		areas:    &s.areas,
 		keys:     s.keys,
 		clock:    s.clock,
 		log:      s.log,

@@ -39,7 +39,8 @@ var schedulingService = service{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Folder: n.dir.Path, Disk: n.disk, Nodes: n.cluster, Members: n.cluster.memberIDs,
 			Outside:    scheduling.Outside{Publish: w.publish, Resolve: w.resolve, Hosts: hostRunner},
 			AreaExists: areas.Exists, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing, Clock: n.clock,
-			Email: n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics, Paused: w.takesNoRuns(),
+			Levels: func(area string) []string { return areas.Present(n.replica).Levels(area) },
+			Email:  n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics, Paused: w.takesNoRuns(),
 		}, n.cfg.Scheduling)
 		if err != nil {
 			return running{}, err

@@ -171,14 +171,17 @@ func applySent(tx *state.Tx, p Sent) ([]byte, error) {
 	return nil, nil
 }
 
-// ReadNotices returns up to limit notices with numbers greater than after, oldest first.
-func ReadNotices(r state.Reader, after uint64, limit int) (numbers []uint64, notices []Notice, err error) {
-	err = statetable.Scan(r, Notices, key64(after+1), nil, func(k []byte, n Notice) bool {
-		numbers = append(numbers, binary.BigEndian.Uint64(k))
-		notices = append(notices, n)
-		return len(notices) < limit
+// EachNotice calls fn for the notices with numbers greater than after, oldest first.
+func EachNotice(r state.Reader, after uint64, fn func(number uint64, n *Notice)) error {
+	return statetable.Scan(r, Notices, key64(after+1), nil, func(k []byte, n Notice) bool {
+		fn(binary.BigEndian.Uint64(k), &n)
+		return true
 	})
-	return numbers, notices, err
+}
+
+// ReadNotice returns a notice that has not been sent.
+func ReadNotice(r state.Reader, number uint64) (Notice, bool, error) {
+	return statetable.Read[Notice](r, Notices, key64(number))
 }
 
 // Missing is the payload of KindMissing: jobs that have not succeeded for too long.

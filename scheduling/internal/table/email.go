@@ -1,6 +1,8 @@
 package table
 
 import (
+	"slices"
+
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -31,9 +33,14 @@ func queueEmail(tx *state.Tx, job uint32, run uint64, result *Result) {
 	tx.Emit(TopicEmails, key32(job), nil)
 }
 
-// NextEmail returns the oldest email of the first job after the given one that has any.
-func NextEmail(r state.Reader, after uint32) (e Email, found bool, err error) {
-	err = statetable.Scan(r, Emails, keyAfter(after), nil, func(_ []byte, first Email) bool {
+// JobsWithEmail returns the jobs that have a pending email.
+func JobsWithEmail(r state.Reader) []uint32 {
+	return slices.Compact(statetable.Keys(r, Emails, nil, nil, decodeKey32))
+}
+
+// OldestEmail returns the oldest pending email of a job.
+func OldestEmail(r state.Reader, job uint32) (e Email, found bool, err error) {
+	err = statetable.Scan(r, Emails, key32(job), keyAfter(job), func(_ []byte, first Email) bool {
 		e = first
 		found = true
 		return false

@@ -290,17 +290,20 @@ func (rt *runTx) startSuccessors(head *Head, plan *Plan, job uint32, outcome uin
 
 // unblockNext starts the oldest blocked run of a job.
 func (rt *runTx) unblockNext(head *Head, plan *Plan, job uint32) error {
-	open, err := openRuns(rt.tx, job, 1<<63)
-	if err != nil {
+	var next *OpenRun
+	err := statetable.Scan(rt.tx, Runs, key32(job), keyAfter(job), func(key []byte, run Run) bool {
+		if run.State == Blocked {
+			next = &OpenRun{readRunKey(key), run}
+		}
+		return next == nil
+	})
+	if err != nil || next == nil {
 		return err
 	}
-	i := slices.IndexFunc(open, func(o OpenRun) bool { return o.Run.State == Blocked })
-	if i < 0 {
-		return nil
-	}
+
 	plan.Blocked--
 	plan.Active++
-	rt.dispatch(head, open[i].Key, &open[i].Run, nil)
+	rt.dispatch(head, next.Key, &next.Run, nil)
 	return nil
 }
 

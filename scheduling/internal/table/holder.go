@@ -154,6 +154,7 @@ func (t *appliers) applyJoin(tx *state.Tx, p Join) ([]byte, error) {
 	p.Holder.Busy = 0
 	p.Holder.Gone = false
 	tx.Put(Holders, key64(lease.ID), record.Encode(&p.Holder))
+	emitFreed(tx, p.Holder.Lanes...)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return record.Encode(&Joined{lease.ID}), nil
 }
@@ -167,6 +168,7 @@ func markGone(tx *state.Tx, id uint64) {
 	gone := *h
 	gone.Gone = true
 	tx.Put(Holders, key64(id), record.Encode(&gone))
+	emitFreed(tx, h.Lanes...)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	tx.Emit(TopicHeld, key64(id), &HolderEvent{}) // wakes the holder's pending polls
 }
@@ -239,6 +241,7 @@ func applyRetire(tx *state.Tx, p Retire) ([]byte, error) {
 		retired := *h
 		retired.Slots = 0
 		tx.Put(Holders, key64(p.Holder), record.Encode(&retired))
+		emitFreed(tx, h.Lanes...)
 	}
 	return nil, nil
 }

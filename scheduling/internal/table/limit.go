@@ -38,10 +38,15 @@ func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) 
 	p.Running = old.Running
 	p.Stamp = stampOf(tx, cmd)
 	row := putNamed(tx, Limits, "limit", p.Name, &p)
+	emitFreed(tx, p.Name)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return row, nil
 }
 
 func applyDeleteLimit(tx *state.Tx, p Named) ([]byte, error) {
-	return deleteNamed(tx, Limits, "limit", p.Name)
+	result, err := deleteNamed(tx, Limits, "limit", p.Name)
+	if err == nil {
+		emitFreed(tx, p.Name)
+	}
+	return result, err
 }

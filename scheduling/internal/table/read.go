@@ -2,7 +2,6 @@ package table
 
 import (
 	"bytes"
-	"encoding/binary"
 
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
@@ -173,36 +172,35 @@ func CountRunning(r state.Reader) map[uint32]int {
 	return counts
 }
 
-// EachLane calls fn for each lane that has waiting runs. fn returns nil to skip the lane, or a visitor.
-// The visitor is called for the lane's runs that can be dispatched at now, until it returns false.
-func EachLane(r state.Reader, now uint64, fn func(lane string) (visit func(k RunKey) bool)) {
-	for start := []byte(nil); ; {
-		var lane []byte
-		r.Scan(Waiting, start, nil, func(k, _ []byte) bool {
-			lane = bytes.Clone(k[:bytes.IndexByte(k, 0)])
-			return false
-		})
-		if lane == nil {
-			return
-		}
-		if visit := fn(string(lane)); visit != nil {
-			end := binary.BigEndian.AppendUint64(append(bytes.Clone(lane), 0), now+1)
-			r.Scan(Waiting, append(bytes.Clone(lane), 0), end, func(k, _ []byte) bool { return visit(readRunKey(k)) })
-		}
-		start = append(lane, 1)
-	}
+// CountHeld returns the number of runs and parts that a holder is executing, by job.
+func CountHeld(r state.Reader, holder uint64) map[uint32]int64 {
+	counts := map[uint32]int64{}
+	r.Scan(Held, key64(holder), key64(holder+1), func(k, _ []byte) bool {
+		counts[readRunKey(k).Job]++
+		return true
+	})
+	return counts
 }
 
 // CountWaiting returns the number of waiting runs in each lane, capped at limit per lane.
 func CountWaiting(r state.Reader, limit int) map[string]int {
 	counts := map[string]int{}
-	EachLane(r, 1<<62, func(lane string) func(RunKey) bool {
-		return func(RunKey) bool {
+	for start := []byte(nil); ; {
+		var lane string
+		r.Scan(Waiting, start, nil, func(k, _ []byte) bool {
+			lane = string(k[:bytes.IndexByte(k, 0)])
+			return false
+		})
+		if lane == "" {
+			return counts
+		}
+
+		r.Scan(Waiting, prefixStart(lane), prefixEnd(lane), func(_, _ []byte) bool {
 			counts[lane]++
 			return counts[lane] < limit
-		}
-	})
-	return counts
+		})
+		start = prefixEnd(lane)
+	}
 }
 
 // Dependents returns the jobs that depend directly on job.

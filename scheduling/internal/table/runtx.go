@@ -35,6 +35,7 @@ type runTx struct {
 	busyDelta  map[uint64]int64
 	limits     map[string]*Limit // cached rows; nil for an undefined limit
 	events     map[uint64]*HolderEvent
+	backlog    BacklogEvent
 	wakeLeader bool // flush must emit TopicWork
 	hasAlarms  *bool
 }
@@ -48,7 +49,11 @@ func nowMillis(tx *state.Tx) uint64 { return uint64(tx.Time() / 1_000_000) }
 // flush writes the accumulated counts, and notifies the holders and the leader.
 func (rt *runTx) flush() {
 	for _, id := range slices.Sorted(maps.Keys(rt.busyDelta)) {
-		if h := holderIndexOf(rt.tx).get(id); h != nil && rt.busyDelta[id] != 0 {
+		h := holderIndexOf(rt.tx).get(id)
+		if h != nil && rt.busyDelta[id] <= 0 {
+			rt.backlog.Freed = append(rt.backlog.Freed, h.Lanes...)
+		}
+		if h != nil && rt.busyDelta[id] != 0 {
 			changed := *h
 			changed.Busy = uint64(max(int64(h.Busy)+rt.busyDelta[id], 0))
 			rt.tx.Put(Holders, key64(id), record.Encode(&changed))
@@ -61,6 +66,9 @@ func (rt *runTx) flush() {
 	}
 	for _, id := range slices.Sorted(maps.Keys(rt.events)) {
 		rt.tx.Emit(TopicHeld, key64(id), rt.events[id])
+	}
+	if !rt.backlog.isEmpty() {
+		rt.tx.Emit(TopicBacklog, []byte{0}, new(rt.backlog))
 	}
 	if rt.wakeLeader {
 		rt.tx.Emit(TopicWork, []byte{0}, nil)
@@ -111,8 +119,7 @@ func (rt *runTx) assignOrQueue(head *Head, k RunKey, run *Run, holder uint64) {
 	if !rt.tryAssign(head, k, run, holder) {
 		run.State = Ready
 		run.NotBefore = max(run.NotBefore, rt.now)
-		rt.tx.Put(Waiting, waitingKey(head.Rules.Lane, run.NotBefore, k), nil)
-		rt.wakeLeader = true
+		rt.putWaiting(head.Rules.Lane, run.NotBefore, k)
 	}
 	rt.tx.Put(Runs, k.bytes(), record.Encode(run))
 }
@@ -182,7 +189,7 @@ func (rt *runTx) loadLimit(name string) *Limit {
 func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 	switch run.State {
 	case Ready:
-		rt.tx.Delete(Waiting, waitingKey(lane, run.NotBefore, k))
+		rt.deleteWaiting(lane, run.NotBefore, k)
 	case Running:
 		rt.tx.Delete(Held, heldKey(run.Holder, k))
 		if !unresponsive {
@@ -192,6 +199,7 @@ func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 			if l := rt.loadLimit(name); l != nil && l.Running > 0 {
 				l.Running--
 				l.dirty = true
+				rt.backlog.Freed = append(rt.backlog.Freed, name)
 			}
 		}
 		run.HeldLimits = nil

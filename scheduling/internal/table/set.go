@@ -376,6 +376,9 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	if err := rt.moveLane(job, old.Rules.Lane, head.Rules.Lane); err != nil {
 		return SetJobResult{}, err
 	}
+	if plan.Active > 0 {
+		rt.backlog.Jobs = append(rt.backlog.Jobs, job)
+	}
 
 	tx.Put(Heads, key32(job), record.Encode(&head))
 	tx.Put(Versions, pairKey(job, uint32(head.Version)),
@@ -452,9 +455,8 @@ func (rt *runTx) moveLane(job uint32, from, to string) error {
 			return err
 		}
 		if run.State == Ready {
-			rt.tx.Delete(Waiting, waitingKey(from, run.NotBefore, k))
-			rt.tx.Put(Waiting, waitingKey(to, run.NotBefore, k), nil)
-			rt.wakeLeader = true
+			rt.deleteWaiting(from, run.NotBefore, k)
+			rt.putWaiting(to, run.NotBefore, k)
 		}
 	}
 	return nil

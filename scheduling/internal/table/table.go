@@ -100,6 +100,8 @@ const (
 	TopicRuns watch.Topic = watch.Topic(Runs)    // key: area/name; a run of the job has ended
 
 	TopicEmails watch.Topic = watch.Topic(Emails) // key: job; it has a new Email
+
+	TopicBacklog watch.Topic = watch.Topic(Limits) // data: *BacklogEvent
 )
 
 // These limits affect the results of commands, so they are the same on every node and not configurable.

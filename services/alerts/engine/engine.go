@@ -47,6 +47,9 @@ type Source struct {
 	// of PendingTopic, and whenever a batch has finished.
 	Pending      func(view *state.View, busy map[uint64]bool) ([]Batch, error)
 	PendingTopic watch.Topic
+
+	// OnPending, if set, receives the events of PendingTopic before Pending is called, in the same goroutine.
+	OnPending func(events []watch.Event, missed bool)
 }
 
 // Run evaluates the rules of src and delivers its notifications until ctx ends with the leadership.
@@ -83,9 +86,15 @@ func (e *Engine) dispatch(ctx context.Context, src Source) {
 	var mu clock.Mutex
 	busy := map[uint64]bool{} // by queue
 
+	changes := leader.Subscription{Topic: src.PendingTopic}
+	if src.OnPending != nil {
+		changes.Handle = src.OnPending
+		changes.Buffer = watch.DefaultBuffer
+	}
+
 	loop := leader.Loop{
 		Clock: e.Clock, Signal: leader.NewSignal(),
-		Events: e.Events, Subscriptions: []leader.Subscription{{Topic: src.PendingTopic}},
+		Events: e.Events, Subscriptions: []leader.Subscription{changes},
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		// The lock is taken before the view. Otherwise a batch could finish in between, and would be

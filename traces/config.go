@@ -15,8 +15,8 @@ import (
 // Config is the section [traces].
 type Config struct {
 	MaxDiskBytes        int64  `koanf:"max_disk_bytes" doc:"Disk budget of this node for spans, logs and span metrics. The oldest data of the largest services is dropped first."`
-	MaxRecordsPerSecond int64  `koanf:"max_records_per_second" doc:"Spans and log records that this node accepts per second. Further requests get status 429."`
-	MaxConcurrent       int64  `koanf:"max_concurrent_requests" doc:"OTLP requests that this node decodes and stores at once. Further requests wait up to 5 s, and then get status 429."`
+	MaxRecordsPerSecond int64  `koanf:"max_records_per_second" doc:"Spans and log records that this node accepts per second. Further requests get status 429, except that a user who sends less than a sixteenth of it is still served, up to an eighth beyond it."`
+	MaxConcurrent       int64  `koanf:"max_concurrent_requests" doc:"OTLP requests that this node decodes and stores at once. Further requests wait up to 5 s, and then get status 429. The user with the fewest requests goes first."`
 	GRPCListen          string `koanf:"grpc_listen" doc:"Address (host:port) of the listener for OTLP over gRPC, such as 127.0.0.1:4317. Empty disables it. Its TLS mode is tls.grpc."`
 
 	ForwardEndpoint   string `koanf:"forward_endpoint" doc:"Base URL of an OTLP/HTTP endpoint that receives a copy of all spans and logs, such as https://collector:4318. Empty disables forwarding."`

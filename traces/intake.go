@@ -26,7 +26,7 @@ func (s *Service) Admit(ctx context.Context) error {
 	if err := s.Authorize(ctx); err != nil {
 		return err
 	}
-	return s.counters.rejectedRequest(s.throttle.checkRate())
+	return s.counters.rejectedRequest(s.throttle.checkRate(auth.FromContext(ctx).Name))
 }
 
 // Authorize rejects a sender that may write no service.
@@ -68,7 +68,7 @@ func (s *Service) Export(ctx context.Context, r *api.ExportRequest) (*api.Export
 		rate, err := s.Rate(ctx, r.Service)
 		return &api.Exported{Rate: rate}, err
 	}
-	if err := s.counters.rejectedRequest(s.throttle.checkRate()); err != nil {
+	if err := s.counters.rejectedRequest(s.throttle.checkRate(auth.FromContext(ctx).Name)); err != nil {
 		return nil, err
 	}
 
@@ -109,10 +109,12 @@ func (s *Service) receive(
 	if via, err = s.nextVia(via); err != nil {
 		return nil, err
 	}
-	if err := s.throttle.enter(ctx); err != nil {
+
+	user := auth.FromContext(ctx).Name
+	if err := s.throttle.enter(ctx, user); err != nil {
 		return nil, err
 	}
-	defer s.throttle.leave()
+	defer s.throttle.leave(user)
 
 	batches, err := s.decode(ctx, filter, read)
 	if err != nil {
@@ -134,7 +136,7 @@ func (s *Service) receive(
 	}
 
 	for _, b := range batches {
-		if err := s.keep(b, via); err != nil {
+		if err := s.keep(user, b, via); err != nil {
 			return nil, err
 		}
 	}
@@ -168,7 +170,7 @@ func (s *Service) decode(ctx context.Context, filter *otlp.Filter, read func() (
 		if err != nil {
 			return nil, err
 		}
-		s.throttle.charge(b.Len())
+		s.throttle.charge(auth.FromContext(ctx).Name, b.Len())
 
 		invalid, forbidden := filter.Invalid, filter.Forbidden
 		b.Clean(filter)
@@ -181,11 +183,11 @@ func (s *Service) decode(ctx context.Context, filter *otlp.Filter, read func() (
 	return batches, nil
 }
 
-// keep stores, forwards and counts a batch. With an error it has done none of these.
-func (s *Service) keep(b otlp.Batch, via string) (err error) {
+// keep stores, forwards and counts a user's batch. With an error it has done none of these.
+func (s *Service) keep(user string, b otlp.Batch, via string) (err error) {
 	if s.cfg.ForwardOnly {
-		err = s.forwarder.Add(b, via)
-	} else if err = s.addToStore(b); err == nil && s.forwarder != nil && s.forwarder.Add(b, via) != nil {
+		err = s.forwarder.Add(user, b, via)
+	} else if err = s.addToStore(b); err == nil && s.forwarder != nil && s.forwarder.Add(user, b, via) != nil {
 		s.forwarder.Drop(b)
 	}
 	if err != nil {
@@ -193,7 +195,7 @@ func (s *Service) keep(b otlp.Batch, via string) (err error) {
 	}
 
 	if spans, ok := b.(otlp.SpanBatch); ok {
-		s.stats.Add(spans.Traces())
+		s.stats.Add(user, spans.Traces())
 	}
 	s.counters.add(b.Signal(), outcomeAccepted, b.Len())
 	return nil

@@ -7,9 +7,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/share"
 	"nekoq/services/clock"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/traces/internal/table"
 	"nekoq/traces/otlp"
 )
 
@@ -86,7 +90,43 @@ func (s *Service) Rules() []console.Rule {
 				}
 				return s.forwarder.LastFailure()
 			}),
+		s.limitRule("traces.max_records_per_second", "spans and log records in a second",
+			"Lower the sampling rates, or raise the limit", s.throttle.usage),
+		s.limitRule("traced services", "services with span metrics",
+			"Keep IDs out of service names; an unused name is freed after 15 minutes", s.stats.ServiceUsage),
+		s.limitRule("traced operations", "operations with span metrics",
+			"Keep IDs out of span names; an unused name is freed after 15 minutes", s.stats.OperationUsage),
+		s.limitRule("log followers", "requests that follow logs", "End the commands that follow logs", s.query.FollowerUsage),
+		s.limitRule("traces.forward_queue_bytes", "spans and logs that wait to be forwarded",
+			"Check the endpoint, or lower the sampling rates", s.forwardUsage),
+		console.SharedLimit{
+			Name: "sampling rates", Items: "sampling rates of services", Usage: s.samplingUsage,
+			Remedy: "Delete the rates that are not needed, or set the default rate", Link: "/portal/traces",
+		}.Rule(),
 	}
+}
+
+// limitRule warns of a limit that the users of this node share.
+func (s *Service) limitRule(name, items, remedy string, usage func() share.Usage) console.Rule {
+	return console.SharedLimit{
+		Name: name, Items: items, Node: s.deps.Nodes.Self(), Remedy: remedy, Link: "/portal/traces",
+		Usage: func(context.Context) share.Usage { return usage() },
+	}.Rule()
+}
+
+func (s *Service) forwardUsage() share.Usage {
+	if s.forwarder == nil {
+		return share.Usage{}
+	}
+	return s.forwarder.Usage()
+}
+
+func (s *Service) samplingUsage(ctx context.Context) (usage share.Usage) {
+	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
+		usage, err = table.Usage(view)
+		return err
+	})
+	return usage
 }
 
 func (s *Service) rule(code, text, remedy string, last func() (at time.Time, reason string)) console.Rule {

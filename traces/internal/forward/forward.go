@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/share"
 	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -71,15 +72,18 @@ type Forwarder struct {
 	stop    context.CancelFunc
 	sending sync.WaitGroup
 
+	// What each user has queued or being sent.
+	bytes, requests share.Counter
+
 	mu       sync.Mutex
 	queue    chan *request
-	bytes    int64 // queued or being sent
 	closed   bool
 	failedAt time.Time
 	failure  string
 }
 
 type request struct {
+	user     string
 	signal   otlp.Signal
 	body     []byte // compressed
 	via      string
@@ -90,7 +94,7 @@ type request struct {
 // Start starts the senders.
 func Start(cfg Config) *Forwarder {
 	f := &Forwarder{
-		cfg: cfg, queue: make(chan *request, maxQueued),
+		cfg: cfg, queue: make(chan *request, share.Ceiling(maxQueued)),
 		client: &http.Client{
 			Transport: cfg.Outgoing.Transport(&http.Transport{
 				ForceAttemptHTTP2: true, MaxIdleConnsPerHost: senders, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxResponseBytes,
@@ -120,10 +124,11 @@ func Start(cfg Config) *Forwarder {
 	return f
 }
 
-func (f *Forwarder) queuedBytes() float64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return float64(f.bytes)
+func (f *Forwarder) queuedBytes() float64 { return float64(f.bytes.Used()) }
+
+// Usage returns the bytes that each user has in the queue.
+func (f *Forwarder) Usage() share.Usage {
+	return f.bytes.Usage(share.Limit{Max: f.cfg.QueueBytes, Holders: share.User, InBytes: true})
 }
 
 var compressors = sync.Pool{New: func() any {
@@ -142,23 +147,40 @@ func compress(b []byte) []byte {
 	return bytes.Clone(out.Bytes())
 }
 
-// Add queues a batch, with the value of its header otlp.ViaHeader. If the queue is full it fails with
+// Add queues a user's batch, with the value of its header otlp.ViaHeader. If the queue is full it fails with
 // too_many_requests, and the caller either has the sender retry or calls Drop.
-func (f *Forwarder) Add(b otlp.Batch, via string) error {
+func (f *Forwarder) Add(user string, b otlp.Batch, via string) error {
 	body, err := b.MarshalProto()
 	if err != nil {
 		return err
 	}
-	r := &request{signal: b.Signal(), body: compress(body), via: via, records: b.Len(), deadline: f.cfg.Clock.Now().Add(maxAge)}
+	r := &request{user: user, signal: b.Signal(), body: compress(body), via: via, records: b.Len(), deadline: f.cfg.Clock.Now().Add(maxAge)}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.closed || len(f.queue) == cap(f.queue) || f.bytes+int64(len(r.body)) > f.cfg.QueueBytes {
-		return errs.New(errs.TooManyRequests, "the forwarding queue is full (traces.forward_queue_bytes = %d); retry later", f.cfg.QueueBytes)
+	if f.closed || !f.reserve(r) {
+		return errs.New(errs.TooManyRequests,
+			"the forwarding queue is full (traces.forward_queue_bytes = %d): %s; retry later", f.cfg.QueueBytes, f.Usage())
 	}
-	f.bytes += int64(len(r.body))
 	f.queue <- r
 	return nil
+}
+
+// reserve takes room in the queue, which release returns.
+func (f *Forwarder) reserve(r *request) bool {
+	if !f.requests.Acquire(maxQueued, r.user, 1) {
+		return false
+	}
+	if !f.bytes.Acquire(f.cfg.QueueBytes, r.user, int64(len(r.body))) {
+		f.requests.Release(r.user, 1)
+		return false
+	}
+	return true
+}
+
+func (f *Forwarder) release(r *request) {
+	f.requests.Release(r.user, 1)
+	f.bytes.Release(r.user, int64(len(r.body)))
 }
 
 // Drop counts a batch that did not fit into the queue.
@@ -196,11 +218,7 @@ func (f *Forwarder) LastFailure() (at time.Time, reason string) {
 
 // deliver sends a request until it succeeds, fails permanently or expires.
 func (f *Forwarder) deliver(ctx context.Context, r *request) {
-	defer func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.bytes -= int64(len(r.body))
-	}()
+	defer f.release(r)
 
 	retry := backoff.Backoff{Min: minBackoff, Max: maxBackoff}
 	for ctx.Err() == nil {

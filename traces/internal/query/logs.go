@@ -105,13 +105,13 @@ func (s *Service) pollLogs(ctx context.Context, r api.LogsRequest, c cursor) (*a
 	if err != nil {
 		return nil, err
 	}
-	first := func(share share[logs]) (t time.Time) {
+	first := func(share nodeResponse[logs]) (t time.Time) {
 		if len(share.response.Records) > 0 {
 			t = share.response.Records[0].Time
 		}
 		return t
 	}
-	slices.SortStableFunc(shares, func(a, b share[logs]) int { return first(a).Compare(first(b)) })
+	slices.SortStableFunc(shares, func(a, b nodeResponse[logs]) int { return first(a).Compare(first(b)) })
 
 	list := &api.LogList{Records: []api.LogRecord{}, Coverage: coverage}
 	for _, share := range shares {

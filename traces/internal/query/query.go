@@ -16,7 +16,6 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/clock"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/traces/api"
 	"nekoq/traces/internal/stats"
@@ -69,10 +68,10 @@ func New(d Deps) *Service {
 		serving:   serving,
 		drain:     drain,
 		Deps:      d,
-		queries:   limiter{"queries", make(chan struct{}, maxQueries), maxQueueTime},
-		scans:     limiter{"searches", make(chan struct{}, maxScans), maxQueueTime},
-		followers: limiter{"log followers", make(chan struct{}, maxFollowers), 0},
-		waiters:   limiter{"waits for logs", make(chan struct{}, maxWaiters), 0},
+		queries:   newLimiter("queries", maxQueries, maxQueueTime),
+		scans:     newLimiter("searches", maxScans, maxQueueTime),
+		followers: newLimiter("log followers", maxFollowers, 0),
+		waiters:   newLimiter("waits for logs", maxWaiters, 0),
 	}
 }
 
@@ -100,40 +99,6 @@ func (s *Service) Operations() []*operation.Operation {
 
 type handler[Q, A any] = func(context.Context, *Q) (*A, error)
 
-// limiter bounds the number of concurrent calls.
-type limiter struct {
-	what      string
-	slots     chan struct{}
-	queueTime time.Duration
-}
-
-func (l limiter) acquire(ctx context.Context) error {
-	select {
-	case l.slots <- struct{}{}:
-		return nil
-	default:
-	}
-
-	select {
-	case l.slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(l.queueTime):
-		return errs.New(errs.TooManyRequests, "this node is at its limit of %d concurrent %s; try again later", cap(l.slots), l.what)
-	}
-}
-
-func limited[Q, A any](l limiter, handle handler[Q, A]) handler[Q, A] {
-	return func(ctx context.Context, q *Q) (*A, error) {
-		if err := l.acquire(ctx); err != nil {
-			return nil, err
-		}
-		defer func() { <-l.slots }()
-		return handle(ctx, q)
-	}
-}
-
 // members returns all nodes, this one first.
 func (s *Service) members() []string { return append([]string{s.Nodes.Self()}, s.Nodes.Others()...) }
 
@@ -145,8 +110,8 @@ func ask[Q, A any](ctx context.Context, s *Service, node string, call *operation
 	return operation.CallNode(ctx, s.Nodes, node, call, q)
 }
 
-// share is the response of one node.
-type share[A any] struct {
+// nodeResponse is the response of one node.
+type nodeResponse[A any] struct {
 	node     string
 	response *A
 }
@@ -155,7 +120,7 @@ type share[A any] struct {
 // A failure of this node fails the query.
 func gather[Q, A any](
 	ctx context.Context, s *Service, call *operation.Call[Q, A], local handler[Q, A], request func(node string) *Q,
-) ([]share[A], api.Coverage, error) {
+) ([]nodeResponse[A], api.Coverage, error) {
 	timeout := s.NodeTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)*3/4) // leaves time to respond
@@ -183,14 +148,14 @@ func gather[Q, A any](
 		return nil, api.Coverage{}, err
 	}
 
-	var shares []share[A]
+	var shares []nodeResponse[A]
 	var coverage api.Coverage
 	for i, node := range nodes {
 		if failures[i] != nil {
 			s.Logger.Debug("a node is missing from a query", "node", node, "operation", call.Name, "error", failures[i])
 			coverage.MissingNodes = append(coverage.MissingNodes, node)
 		} else {
-			shares = append(shares, share[A]{node, responses[i]})
+			shares = append(shares, nodeResponse[A]{node, responses[i]})
 		}
 	}
 	slices.Sort(coverage.MissingNodes)

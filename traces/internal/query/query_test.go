@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	alertsapi "nekoq/services/alerts/api"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -106,7 +107,7 @@ func (n *node) spans(first, count int, duration time.Duration, failed bool) {
 		}
 	}
 	require.NoError(n.t, n.Store.AddSpans(traces))
-	n.Stats.Add(traces)
+	n.Stats.Add("ann", traces)
 }
 
 // log adds count records, and returns their bodies.
@@ -187,7 +188,7 @@ func TestFollowWaitsForAnyNode(t *testing.T) {
 			list, _ := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Query: "wanted", Wait: operation.Duration(time.Minute)})
 			done <- list
 		}()
-		wait.For(t, "the follower waits", func() bool { return len(b.waiters.slots) > 0 })
+		wait.For(t, "the follower waits", func() bool { return b.waiters.slots.Usage().Used > 0 })
 		a.log("other", 3)
 		want := b.log("wanted", 1)
 		require.Equal(t, want[0], (<-done).Records[0].Body)
@@ -203,7 +204,7 @@ func TestDrainEndsFollowers(t *testing.T) {
 			_, err := a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor, Wait: operation.Duration(time.Minute)})
 			done <- err
 		}()
-		wait.For(t, "the follower waits", func() bool { return len(a.waiters.slots) > 0 })
+		wait.For(t, "the follower waits", func() bool { return a.waiters.slots.Usage().Used > 0 })
 
 		a.Drain()
 		require.Equal(t, errs.ShuttingDown, errs.CodeOf(<-done))
@@ -360,18 +361,21 @@ func TestInvalidRequests(t *testing.T) {
 func TestConcurrentQueriesAreBounded(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		a, _, _ := startCluster(t)
+		user := auth.FromContext(t.Context()).Name
 		a.queries.queueTime = time.Millisecond
 		_, list := a.logs(api.LogsRequest{})
 		for range maxQueries {
-			require.NoError(t, a.queries.acquire(t.Context()))
+			require.NoError(t, a.queries.acquire(t.Context(), user))
 		}
 		_, err := a.findLogs(t.Context(), &api.LogsRequest{})
 		require.True(t, errs.Has(err, errs.TooManyRequests), err)
+		require.ErrorContains(t, err, "has 16 of 16")
+		require.NoError(t, a.queries.acquire(t.Context(), "other"))
 
 		// Followers have a limit of their own.
 		a.logs(api.LogsRequest{After: list.Cursor})
 		for range maxFollowers {
-			require.NoError(t, a.followers.acquire(t.Context()))
+			require.NoError(t, a.followers.acquire(t.Context(), user))
 		}
 		_, err = a.findLogs(t.Context(), &api.LogsRequest{After: list.Cursor})
 		require.True(t, errs.Has(err, errs.TooManyRequests), err)

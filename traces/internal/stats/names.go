@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/traces/api"
 )
 
@@ -26,42 +27,54 @@ type series struct {
 // limits bound the number of names. The name api.Other is always available and does not count.
 type limits struct{ services, operationsPerService, operations int }
 
-var storedLimits = limits{services: api.MaxServices, operationsPerService: api.MaxOperations, operations: 10_000}
+var admittedLimits = limits{services: api.MaxServices, operationsPerService: api.MaxOperations, operations: 10_000}
 
-// names admits service and operation names up to its limits.
+// storedLimits include the names that small users get beyond admittedLimits.
+var storedLimits = limits{
+	services:             int(share.Ceiling(int64(admittedLimits.services))),
+	operationsPerService: admittedLimits.operationsPerService,
+	operations:           int(share.Ceiling(int64(admittedLimits.operations))),
+}
+
+// names admits service and operation names up to its limits, which are shared by user.
 type names struct {
 	limits
 	byService map[string]*serviceNames
-	admitted  int // operations of all services
+
+	servicesByUser, operationsByUser share.Counter
 }
 
 type serviceNames struct {
+	user       string // its first sender, for whom its operations count too
 	lastUse    time.Time
 	operations map[string]*time.Time // last use
 }
 
 func newNames(l limits) *names { return &names{limits: l, byService: map[string]*serviceNames{}} }
 
-// admit returns the series under which spans count: their own, or one with api.Other.
-func (n *names) admit(s series, now time.Time) series {
+// admit is admitFor where the senders are no longer known.
+func (n *names) admit(s series, now time.Time) series { return n.admitFor("", s, now) }
+
+// admitFor returns the series under which a user's spans count: their own, or one with api.Other.
+func (n *names) admitFor(user string, s series, now time.Time) series {
 	service := n.byService[s.service]
 	if service == nil {
-		if s.service == api.Other || len(n.byService) >= n.services {
+		if s.service == api.Other || !n.servicesByUser.Acquire(int64(n.services), user, 1) {
 			return series{api.Other, api.Other, s.request}
 		}
-		service = &serviceNames{operations: map[string]*time.Time{}}
+		service = &serviceNames{user: user, operations: map[string]*time.Time{}}
 		n.byService[s.service] = service
 	}
 	service.lastUse = now
 
 	lastUse := service.operations[s.operation]
 	if lastUse == nil {
-		if s.operation == api.Other || len(service.operations) >= n.operationsPerService || n.admitted >= n.operations {
+		fitsService := s.operation != api.Other && len(service.operations) < n.operationsPerService
+		if !fitsService || !n.operationsByUser.Acquire(int64(n.operations), service.user, 1) {
 			return series{s.service, api.Other, s.request}
 		}
 		lastUse = new(time.Time)
 		service.operations[s.operation] = lastUse
-		n.admitted++
 	}
 	*lastUse = now
 	return s
@@ -76,14 +89,25 @@ func (n *names) has(s series) bool {
 // expire frees the places of idle names.
 func (n *names) expire(now time.Time) {
 	for name, service := range n.byService {
-		n.admitted -= len(service.operations)
+		before := len(service.operations)
 		maps.DeleteFunc(service.operations, func(_ string, lastUse *time.Time) bool { return now.Sub(*lastUse) > idleTime })
-		n.admitted += len(service.operations)
+		n.operationsByUser.Release(service.user, int64(before-len(service.operations)))
 
 		if now.Sub(service.lastUse) > idleTime {
 			delete(n.byService, name)
+			n.servicesByUser.Release(service.user, 1)
 		}
 	}
+}
+
+// ServiceUsage returns how many service names each user has.
+func (s *Stats) ServiceUsage() share.Usage {
+	return s.names.servicesByUser.Usage(share.Limit{Max: int64(s.names.services), Holders: share.User})
+}
+
+// OperationUsage returns how many operation names each user has.
+func (s *Stats) OperationUsage() share.Usage {
+	return s.names.operationsByUser.Usage(share.Limit{Max: int64(s.names.operations), Holders: share.User})
 }
 
 // trim keeps the most frequent series that fit the limits, and merges the rest into api.Other. It consumes all.

@@ -77,7 +77,7 @@ func Open(dir string, cfg Config) (*Stats, error) {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Stats{cfg: cfg, stop: stop, files: files, names: newNames(storedLimits), pending: Summaries[cell]{}}
+	s := &Stats{cfg: cfg, stop: stop, files: files, names: newNames(admittedLimits), pending: Summaries[cell]{}}
 	s.exported, s.journal = newExported(s.flush), newJournal()
 	cfg.Disk.Register(writerName, s)
 	s.flushing.Go(func() { leader.Every(ctx, cfg.Clock, flushInterval, s.flush) })
@@ -117,10 +117,10 @@ func (s *Stats) Shrink() (freed int64, ok bool) {
 // Collector returns the metrics for /metrics.
 func (s *Stats) Collector() prometheus.Collector { return s.exported }
 
-// Add counts spans in the minute in which they ended. A span from the future, or one that is older
+// Add counts a user's spans in the minute in which they ended. A span from the future, or one that is older
 // than the oldest minute, has a wrong clock and counts in the current minute.
 // When Add returns, the counts survive a crash of the process.
-func (s *Stats) Add(traces ptrace.Traces) {
+func (s *Stats) Add(user string, traces ptrace.Traces) {
 	now := s.cfg.Clock.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +134,7 @@ func (s *Stats) Add(traces ptrace.Traces) {
 
 		for _, scope := range resource.ScopeSpans().All() {
 			for _, span := range scope.Spans().All() {
-				s.addSpan(batch, service, span, now)
+				s.addSpan(batch, user, service, span, now)
 				if len(s.pending)+len(batch) >= maxPending {
 					s.commit(batch)
 				}
@@ -164,7 +164,7 @@ func (s *Stats) commit(batch Summaries[cell]) {
 	}
 }
 
-func (s *Stats) addSpan(batch Summaries[cell], service string, span ptrace.Span, now time.Time) {
+func (s *Stats) addSpan(batch Summaries[cell], user, service string, span ptrace.Span, now time.Time) {
 	start, end := span.StartTimestamp(), span.EndTimestamp()
 	duration := min(float64(end-min(start, end)), float64(maxDuration))
 
@@ -173,7 +173,7 @@ func (s *Stats) addSpan(batch Summaries[cell], service string, span ptrace.Span,
 		ended = now.Unix()
 	}
 
-	key := cell{s.names.admit(series{service, cleanName(span.Name()), isRequest(span)}, now), Minute.floor(ended)}
+	key := cell{s.names.admitFor(user, series{service, cleanName(span.Name()), isRequest(span)}, now), Minute.floor(ended)}
 	batch.At(key).add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
 }
 

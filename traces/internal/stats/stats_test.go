@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func (f *fixture) batch(service string, n int, edit func(int, ptrace.Span)) ptra
 }
 
 func (f *fixture) add(service string, n int, edit func(int, ptrace.Span)) {
-	f.Add(f.batch(service, n, edit))
+	f.Add("ann", f.batch(service, n, edit))
 }
 
 func setTimes(span ptrace.Span, end time.Time, duration time.Duration) {
@@ -193,7 +194,7 @@ func TestIDsInNamesAreBounded(t *testing.T) {
 		f.flush()
 		f.add("shop", 5, nil)
 		f.add("shop", 700, func(i int, span ptrace.Span) { span.SetName(fmt.Sprint("GET /orders/", round, "/", i)) })
-		require.Equal(t, api.MaxOperations, f.names.admitted)
+		require.Equal(t, api.MaxOperations, int(f.names.operationsByUser.Used()))
 	}
 
 	for _, step := range Steps {
@@ -218,7 +219,7 @@ func TestServicesAndAllSeriesAreBounded(t *testing.T) {
 	for i := range services {
 		f.add(fmt.Sprint("s", i), each, func(i int, span ptrace.Span) { span.SetName(fmt.Sprint(i, strings.Repeat("é", 300))) })
 	}
-	require.Equal(t, storedLimits.operations, f.names.admitted)
+	require.Equal(t, admittedLimits.operations, int(f.names.operationsByUser.Used()))
 
 	totals := f.totals(Query{From: noon, To: noon, Step: Minute})
 	require.Len(t, totals, api.MaxServices+1)
@@ -336,7 +337,23 @@ func BenchmarkAdd(b *testing.B) {
 		}
 	})
 	for b.Loop() {
-		f.Add(batch)
+		f.Add("ann", batch)
 	}
 	b.ReportMetric(float64(b.Elapsed())/float64(b.N*512), "ns/span")
+}
+
+func TestNamesAreSharedByUser(t *testing.T) {
+	n := newNames(limits{services: 16, operationsPerService: 5, operations: 32})
+	for i := range 100 {
+		n.admitFor("shop", series{service: strconv.Itoa(i / 5), operation: strconv.Itoa(i)}, noon)
+	}
+	require.Equal(t, api.Other, n.admitFor("shop", series{service: "more"}, noon).service)
+	require.Equal(t, api.Other, n.admitFor("shop", series{service: "15", operation: "more"}, noon).operation)
+
+	pay := series{service: "pay", operation: "charge"}
+	require.Equal(t, pay, n.admitFor("pay", pay, noon))
+
+	n.expire(noon.Add(2 * idleTime))
+	require.Zero(t, n.servicesByUser.Used())
+	require.Zero(t, n.operationsByUser.Used())
 }

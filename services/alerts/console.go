@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/auth"
@@ -96,7 +97,27 @@ func (s *Service) Rules() []console.Rule {
 		{Code: codeDeliveryFailing, Judge: s.deliveryNotices},
 		{Code: codeRuleFailing, Judge: s.evaluationNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
+		s.limitRule("alert rules", "Delete rules, or watch all targets with one rule", table.CountRules),
+		s.limitRule("alert destinations", "Fix the endpoints of changed and deleted rules, or wait for alerts.retry_for", table.CountReceivers),
+		s.limitRule("silences", "Delete silences, or match more with *", func(r state.Reader) (*table.Holdings, error) {
+			return table.CountSilences(r, s.deps.Clock.Now())
+		}),
 	}
+}
+
+// limitRule warns of a limit that users share.
+func (s *Service) limitRule(items, remedy string, count func(state.Reader) (*table.Holdings, error)) console.Rule {
+	measure := func(ctx context.Context) (usage share.Usage) {
+		_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
+			holdings, err := count(view)
+			if err == nil {
+				usage = holdings.Usage()
+			}
+			return err
+		})
+		return usage
+	}
+	return console.SharedLimit{Name: "limit of " + items, Items: items, Remedy: remedy, Link: page, Usage: measure}.Rule()
 }
 
 func ruleLink(rule string) string { return page + "/rules?filter=" + url.QueryEscape("name:"+rule) }

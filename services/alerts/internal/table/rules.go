@@ -1,10 +1,7 @@
 package table
 
 import (
-	"strconv"
-
 	"nekoq/internal/clusterversion"
-	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -42,22 +39,28 @@ func applySetRule(tx *state.Tx, p SetRule) ([]byte, error) {
 	sameReceiver := old != nil && receiver.URL == p.Destination.URL && receiver.Topic == p.Destination.Topic &&
 		receiver.Email == p.Destination.Email
 	sameRule := sameReceiver && old.Definition == p.Definition
-	switch {
-	case sameRule && receiver.Destination == p.Destination:
+	if sameRule && receiver.Destination == p.Destination {
 		if receiver.Owner.TakeOver(tx, p.Owner, "alert", name) {
 			receiver.Watched = p.Definition
 			tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
 			tx.Emit(Topic, []byte(name), false /* deleted */)
 		}
 		return nil, nil
-	case old == nil && statetable.Count(tx, Rules, nil, nil) >= api.MaxRules:
-		return nil, errs.New(errs.Exhausted,
-			"name: the limit of %d alert rules is reached; delete one, or watch all targets with one rule", api.MaxRules).
-			With(errs.Detail{Field: "name", Value: name, Limit: strconv.Itoa(api.MaxRules)})
-	case !sameReceiver && statetable.Count(tx, Receivers, nil, nil) >= maxReceivers:
-		return nil, errs.New(errs.Exhausted,
-			"the limit of %d destinations is reached, because changed or deleted rules have pending notifications; "+
-				"fix their endpoints, or wait for alerts.retry_for", maxReceivers).With(errs.Detail{Limit: strconv.Itoa(maxReceivers)})
+	}
+
+	if old == nil {
+		if err := checkRuleRoom(tx, name, p.Owner.User); err != nil {
+			return nil, err
+		}
+	}
+	if !sameReceiver {
+		err := checkReceiverRoom(tx, p.Owner.User)
+		switch {
+		case errs.Has(err, errs.Exhausted) && old != nil && tx.AtLeastVersion(clusterversion.LimitShares):
+			sameReceiver = true // A change is never refused. The pending notifications go to the new destination.
+		case err != nil:
+			return nil, err
+		}
 	}
 
 	if old != nil && !sameRule {

@@ -3,7 +3,6 @@ package table
 import (
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -114,9 +113,10 @@ func applySetSilence(tx *state.Tx, cmd *command.Command, p Silence) ([]byte, err
 		cutoff = time.Unix(0, state.RetentionTime(tx, tx.Time())).Add(-silenceRetention)
 	}
 	expired := slices.DeleteFunc(all, func(s Silence) bool { return s.Ends.After(cutoff) })
-	if full && len(expired) == 0 {
-		return nil, errs.New(errs.Exhausted, "name: the limit of %d silences is reached; delete one, or match more with *", api.MaxSilences).
-			With(errs.Detail{Field: "name", Value: p.Name, Limit: strconv.Itoa(api.MaxSilences)})
+	if full {
+		if err := checkSilenceRoom(tx, p.Name, cmd.Actor, len(expired)); err != nil {
+			return nil, err
+		}
 	}
 
 	for i := range expired {

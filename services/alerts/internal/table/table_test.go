@@ -21,6 +21,7 @@ import (
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
+	"nekoq/services/testkit/meter"
 	"nekoq/services/testkit/replay"
 )
 
@@ -181,7 +182,52 @@ func TestLimitsOfRules(t *testing.T) {
 	for i := range api.MaxRules {
 		s.set(strconv.Itoa(i), "other", 0)
 	}
-	rejects("0", "400 destinations")
+
+	s.do(KindDeleteRule, &DeleteRule{Name: "1"})
+	s.fire(s.set("1", "dead", 0), targets(1))
+	s.do(KindDeleteRule, &DeleteRule{Name: "1"})
+	rejects("1", "400 destinations is reached (user anonymous has 400 of 400)")
+
+	// A change is served, and takes no further row.
+	s.fire(s.set("0", "other", 0), targets(1))
+	require.NotEmpty(t, s.pending(s.set("0", "new", 0)))
+	require.Equal(t, maxReceivers, statetable.Count(s.view(), Receivers, nil, nil))
+}
+
+func TestLimitsLeaveRoomForASmallUser(t *testing.T) {
+	for _, version := range []uint32{clusterversion.LimitShares - 1, clusterversion.LimitShares} {
+		m := meter.Open(t, Register, Rules)
+		upgrade := state.SetClusterVersion(version)
+		m.Apply(upgrade.Kind, upgrade.Payload)
+		apply := func(user string, kind command.Kind, payload record.Fields) error {
+			applied, _ := m.Applied()
+			cmd := command.Command{Kind: kind, Actor: "http:" + user, Payload: record.Encode(payload)}
+			results, err := m.ApplyEntry(applied+1, 1, command.AppendBatch(nil, []command.Command{cmd}))
+			require.NoError(t, err)
+			return results[0].Err
+		}
+
+		for limit, set := range map[int]func(user, name string) error{
+			api.MaxRules: func(user, name string) error {
+				return apply(user, KindSetRule, &SetRule{Definition: Definition{Name: name}, Owner: owner.Owner{User: user}})
+			},
+			api.MaxSilences: func(user, name string) error {
+				return apply(user, KindSetSilence, &Silence{Name: name, Ends: time.UnixMilli(int64(m.Now)).Add(time.Hour)})
+			},
+		} {
+			for i := range limit {
+				require.NoError(t, set("shop", strconv.Itoa(i)))
+			}
+			require.NoError(t, set("shop", "0"))
+
+			if version < clusterversion.LimitShares {
+				require.ErrorContains(t, set("pay", "pay"), "is reached; delete one")
+			} else {
+				require.ErrorContains(t, set("shop", "more"), "user shop has "+strconv.Itoa(limit))
+				require.NoError(t, set("pay", "pay"))
+			}
+		}
+	}
 }
 
 func TestExpiredSilencesMakeRoom(t *testing.T) {

@@ -140,13 +140,22 @@ func withCallersTurn(ctx context.Context) context.Context {
 	return sandbox.WithOwner(ctx, "user "+auth.FromContext(ctx).Name)
 }
 
+// checkRoom rejects a new pipeline of the caller as the applier would.
+func (s *Service) checkRoom(ctx context.Context, view *state.View) error {
+	caller, err := s.deps.Owners.Caller(ctx)
+	if err != nil {
+		return err
+	}
+	return table.CheckRoom(view, caller.User)
+}
+
 // prepare validates a change and completes its command.
 func (s *Service) prepare(ctx context.Context, view *state.View, c *change) error {
 	var sealed *api.Spec
 	old, err := table.Get(view, c.Name)
 	switch {
 	case errs.Has(err, errs.NotFound):
-		err = table.CheckRoom(view)
+		err = s.checkRoom(ctx, view)
 	case err == nil:
 		c.Base = old.Revision
 		if sealed, err = storedSpec(&old.Pipeline); err == nil {

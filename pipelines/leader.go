@@ -14,6 +14,7 @@ import (
 	"nekoq/internal/heartbeat"
 	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
+	"nekoq/internal/share"
 	"nekoq/internal/wake"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
@@ -38,6 +39,7 @@ type coordinator struct {
 	leases    *heartbeat.Tracker[table.Holder] // has the same keys as runtimes
 	builtIn   map[string]string                // the instance of each node's built-in runtime that polled last
 	probes    []*probe
+	fullest   share.Usage // of the runtime that has the least room
 	losses    map[lossKey]losses
 	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
 	redactors map[string]*outgoing.Redactor // of the published tasks, by pipeline

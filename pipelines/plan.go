@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/share"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
@@ -19,7 +20,8 @@ import (
 	"nekoq/services/state"
 )
 
-// The capacity of a runtime, so that its polls and assignments fit into a message.
+// The capacity of a runtime, so that its polls and assignments fit into a message. It is shared by the
+// owners of pipelines.
 const (
 	maxRuntimeTasks = 1024
 	maxRuntimeBytes = 8 << 20 // of definitions
@@ -110,19 +112,45 @@ type candidate struct {
 	api.Runtime
 	presence presence
 	tasks    []api.Task
-	bytes    int
+	bytes    int64
 	version  uint64
+
+	tasksByOwner, bytesByOwner share.Counter
 }
 
-func (c *candidate) accepts(d *definition) bool {
-	return c.presence == connected && d.needs.metBy(&c.Runtime) && len(c.tasks) < maxRuntimeTasks && c.bytes+d.bytes <= maxRuntimeBytes
+func (c *candidate) isSuitable(d *definition) bool {
+	return c.presence == connected && d.needs.metBy(&c.Runtime)
+}
+
+// accepts reports whether the runtime takes another task of a user's pipeline.
+func (c *candidate) accepts(d *definition, user string) bool {
+	return c.isSuitable(d) &&
+		share.Allows(maxRuntimeTasks, int64(len(c.tasks)), c.tasksByOwner.Held(user), 1) &&
+		share.Allows(maxRuntimeBytes, c.bytes, c.bytesByOwner.Held(user), int64(d.bytes))
+}
+
+// keeps is accepts for a task that the runtime holds. It must not give way to those that small owners have added.
+func (c *candidate) keeps(d *definition) bool {
+	return c.isSuitable(d) &&
+		share.Fits(share.Ceiling(maxRuntimeTasks), int64(len(c.tasks)), 1) &&
+		share.Fits(share.Ceiling(maxRuntimeBytes), c.bytes, int64(d.bytes))
+}
+
+// usage returns the usage of the limit of which the runtime has less left.
+func (c *candidate) usage() share.Usage {
+	if c.bytes*maxRuntimeTasks > int64(len(c.tasks))*maxRuntimeBytes {
+		return c.bytesByOwner.Usage(share.Limit{Max: maxRuntimeBytes, Holders: share.User, InBytes: true})
+	}
+	return c.tasksByOwner.Usage(share.Limit{Max: maxRuntimeTasks, Holders: share.User})
 }
 
 func (c *candidate) add(p *table.Pipeline, d *definition, index int, token uint64) {
 	t := d.task(p)
 	t.Index, t.Token, t.Stopped = index, token, p.Stopped
 	c.tasks = append(c.tasks, t)
-	c.bytes += d.bytes
+	c.bytes += int64(d.bytes)
+	c.tasksByOwner.Add(p.User(), 1)
+	c.bytesByOwner.Add(p.User(), int64(d.bytes))
 
 	hash := fnv.New64a()
 	fmt.Fprintln(hash, c.version, p.Name, p.Revision, p.Stopped, index, token)
@@ -296,7 +324,7 @@ func (p *plan) keep(e *table.Entry, index int, d *definition) bool {
 		return false
 	case holder.presence == inherited:
 		return true
-	case d.problem != nil || t.Secrets != d.fingerprint || !holder.accepts(d):
+	case d.problem != nil || t.Secrets != d.fingerprint || !holder.keeps(d):
 		return false
 	}
 	holder.add(&e.Pipeline, d, index, t.Token)
@@ -308,7 +336,7 @@ func (p *plan) place(e *table.Entry, index int, d *definition) {
 	t := &e.Tasks[index]
 	move := table.Move{Pipeline: e.Name, Index: uint8(index), Revision: e.Revision, Token: t.Token, Secrets: t.Secrets}
 
-	if to, reason := p.choose(t.Holder, d); to != nil {
+	if to, reason := p.choose(t.Holder, d, e.User()); to != nil {
 		to.add(&e.Pipeline, d, index, 0) // the plan is made again after its moves
 		move.To, move.Secrets = table.Holder{Runtime: to.Name, Instance: to.Instance}, d.fingerprint
 	} else {
@@ -321,31 +349,48 @@ func (p *plan) place(e *table.Entry, index int, d *definition) {
 }
 
 // choose prefers the current holder, which only needs a new token for changed secrets.
-func (p *plan) choose(current table.Holder, d *definition) (best *candidate, reason error) {
+func (p *plan) choose(current table.Holder, d *definition, user string) (best *candidate, reason error) {
 	if d.problem != nil {
 		return nil, d.problem
 	}
-	if c := p.candidates[current]; c != nil && c.accepts(d) {
+	if c := p.candidates[current]; c != nil && c.keeps(d) {
 		return c, nil
 	}
 
-	suitable, outdated := false, false
+	var suitable *candidate // the first by name, so that the reason stays the same
+	outdated := false
 	for _, c := range p.candidates {
-		suitable = suitable || (c.presence == connected && d.needs.metBy(&c.Runtime))
+		if c.isSuitable(d) && (suitable == nil || c.Name < suitable.Name) {
+			suitable = c
+		}
 		outdated = outdated || (c.presence == connected && c.Protocol == 0)
-		if c.accepts(d) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
+		if c.accepts(d, user) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
 			best = c
 		}
 	}
 	switch {
 	case best != nil:
 		return best, nil
-	case suitable:
+	case suitable != nil:
 		return nil, errs.New(errs.Exhausted,
-			"each suitable runtime has reached its limit of %d tasks or %d MiB of definitions; start another one",
-			maxRuntimeTasks, maxRuntimeBytes>>20)
+			"each suitable runtime has reached its limit of %d tasks or %d MiB of definitions (on %s, %s); start another one",
+			maxRuntimeTasks, maxRuntimeBytes>>20, suitable.Name, suitable.usage())
 	}
 	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn, outdated))
+}
+
+func fillOf(u share.Usage) float64 { return float64(u.Used) / float64(max(u.Limit.Max, 1)) }
+
+// runtimeUsage returns the usage of the fullest runtime, which only the leader knows.
+func (s *Service) runtimeUsage(context.Context) share.Usage {
+	l := s.leader.Load()
+	if l == nil {
+		return share.Usage{}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.fullest
 }
 
 // publish hands a plan without moves to the polls.
@@ -353,9 +398,13 @@ func (l *coordinator) publish(p *plan, definitions map[string]*definition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	l.fullest = share.Usage{}
 	for holder, c := range p.candidates {
 		r := l.runtimes[holder]
 		r.planned, r.tasks, r.version = c.presence, c.tasks, c.version
+		if usage := c.usage(); fillOf(usage) > fillOf(l.fullest) {
+			l.fullest = usage
+		}
 	}
 
 	blocked := make(map[string]blockage, len(p.blocked))

@@ -5,13 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
 )
 
 func TestUnmetNeedsNameTheSettingsOfTheBuiltInRuntime(t *testing.T) {
 	reason := func(n needs, builtIn bool) string {
-		_, reason := (&plan{builtIn: builtIn}).choose(table.Holder{}, &definition{needs: n})
+		_, reason := (&plan{builtIn: builtIn}).choose(table.Holder{}, &definition{needs: n}, "ann")
 		return errs.From(reason).Message
 	}
 
@@ -24,6 +25,29 @@ func TestUnmetNeedsNameTheSettingsOfTheBuiltInRuntime(t *testing.T) {
 }
 
 func TestUnmetNeedsBlameNoVersionWithoutARuntime(t *testing.T) {
-	_, reason := (&plan{}).choose(table.Holder{}, &definition{needs: needs{feature: schemaFeature}})
+	_, reason := (&plan{}).choose(table.Holder{}, &definition{needs: needs{feature: schemaFeature}}, "ann")
 	require.ErrorContains(t, reason, "no runtime is connected")
+}
+
+func TestAFullRuntimeTakesTheTaskOfASmallOwner(t *testing.T) {
+	holder := table.Holder{Runtime: "r1"}
+	full := &candidate{Runtime: api.Runtime{Name: "r1"}, presence: connected, tasks: make([]api.Task, maxRuntimeTasks)}
+	full.tasksByOwner.Add("shop", maxRuntimeTasks)
+	p := &plan{candidates: map[table.Holder]*candidate{holder: full}}
+
+	_, reason := p.choose(table.Holder{}, &definition{}, "shop")
+	require.ErrorContains(t, reason, "on r1, user shop has 1,024 of 1,024")
+
+	chosen, _ := p.choose(table.Holder{}, &definition{}, "pay")
+	require.Same(t, full, chosen)
+	require.True(t, full.keeps(&definition{}), "the small owner's task displaces none")
+}
+
+func TestProbesAreSharedByUser(t *testing.T) {
+	l := &coordinator{}
+	for range maxProbes {
+		require.NoError(t, l.addProbe(&probe{user: "shop", bytes: maxProbeBytes / maxProbes}))
+	}
+	require.ErrorContains(t, l.addProbe(&probe{user: "shop"}), "user shop has 64 of 64")
+	require.NoError(t, l.addProbe(&probe{user: "pay", bytes: 1000}))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -15,9 +16,15 @@ const (
 	maxProbeBytes = 6 << 20 // of all probes, which may go to one runtime beside its tasks
 )
 
+var (
+	probeLimit     = share.Limit{Max: maxProbes, Holders: share.User}
+	probeByteLimit = share.Limit{Max: maxProbeBytes, Holders: share.User, InBytes: true}
+)
+
 // probe is a request that waits for a runtime. It ends with the request or the leader's term.
 type probe struct {
 	api.Probe
+	user    string
 	needs   needs
 	bytes   int
 	runtime *runtime // nil until one is chosen; belongs to coordinator.mu
@@ -33,11 +40,12 @@ func (p *probe) finish(result *api.ProbeResult) {
 
 type probeRequest struct {
 	Probe api.Probe     `json:"probe"`
-	Wait  time.Duration `json:"wait"` // for a suitable runtime
+	Wait  time.Duration `json:"wait"`           // for a suitable runtime
+	User  string        `json:"user,omitempty"` // since clusterversion.LimitShares
 }
 
 func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.ProbeResult, error) {
-	p := &probe{Probe: q.Probe, bytes: sizeOf(q.Probe), result: make(chan *api.ProbeResult, 1)}
+	p := &probe{Probe: q.Probe, user: q.User, bytes: sizeOf(q.Probe), result: make(chan *api.ProbeResult, 1)}
 	if p.Task != nil {
 		p.needs = needsOf(&p.Task.Spec)
 	}
@@ -86,16 +94,49 @@ func (l *coordinator) addProbe(p *probe) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	bytes := p.bytes
-	for _, other := range l.probes {
-		bytes += other.bytes
+	counts, bytes := l.measureProbes()
+	if !allowsProbe(probeLimit, counts, p.user, 1) {
+		return errTooManyProbes(share.Measure(probeLimit, counts))
 	}
-	if len(l.probes) >= maxProbes || bytes > maxProbeBytes {
-		return errs.New(errs.TooManyRequests, "the requests that wait for runtimes have reached their limit of %d, or %d MiB; try again later",
-			maxProbes, maxProbeBytes>>20)
+	if !allowsProbe(probeByteLimit, bytes, p.user, int64(p.bytes)) {
+		return errTooManyProbes(share.Measure(probeByteLimit, bytes))
 	}
+
 	l.probes = append(l.probes, p)
 	return nil
+}
+
+// measureProbes returns the number and the bytes of each user's probes. The caller holds mu.
+func (l *coordinator) measureProbes() (counts, bytes map[string]int64) {
+	counts = map[string]int64{}
+	bytes = map[string]int64{}
+	for _, p := range l.probes {
+		counts[p.user]++
+		bytes[p.user] += int64(p.bytes)
+	}
+	return counts, bytes
+}
+
+func allowsProbe(limit share.Limit, holdings map[string]int64, user string, amount int64) bool {
+	return share.Allows(limit.Max, share.Measure(limit, holdings).Used, holdings[user], amount)
+}
+
+func errTooManyProbes(usage share.Usage) error {
+	return errs.New(errs.TooManyRequests, "the requests that wait for runtimes have reached their limit of %d, or %d MiB: %s; try again later",
+		maxProbes, maxProbeBytes>>20, usage)
+}
+
+// probeUsage returns the usage of the limit of probes, which only the leader knows.
+func (s *Service) probeUsage(context.Context) share.Usage {
+	l := s.leader.Load()
+	if l == nil {
+		return share.Usage{}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	counts, _ := l.measureProbes()
+	return share.Measure(probeLimit, counts)
 }
 
 func (l *coordinator) removeProbe(p *probe) {

@@ -81,7 +81,7 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 	case e == nil && a.Base != 0, e != nil && a.Base != e.Revision:
 		return nil, changedMeanwhile(a.Name)
 	case e == nil:
-		if err := CheckRoom(tx); err != nil {
+		if err := CheckRoom(tx, a.Approval.Owner.User); err != nil {
 			return nil, err
 		}
 		e = &Entry{Pipeline: Pipeline{Name: a.Name, ID: a.ID, Epoch: 1}}

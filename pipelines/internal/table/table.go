@@ -3,9 +3,13 @@
 package table
 
 import (
+	"cmp"
+
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/share"
 	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
+	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -231,10 +235,41 @@ func Count(r state.Reader) int {
 	return statetable.Count(state.ReadHeads(r, true), Pipelines, nil, nil)
 }
 
-// CheckRoom rejects one pipeline more than the limit.
-func CheckRoom(r state.Reader) error {
-	if Count(r) >= api.MaxPipelines {
-		return errs.New(errs.Exhausted, "the cluster has reached its limit of %d pipelines; delete one first", api.MaxPipelines)
+var limit = share.Limit{Max: api.MaxPipelines, Holders: share.User}
+
+// CheckRoom rejects one pipeline more than the limit, unless its owner has only a few.
+func CheckRoom(r state.Reader, user string) error {
+	count := int64(Count(r))
+	if count < limit.Max {
+		return nil
 	}
-	return nil
+
+	holder := ""
+	if r.ClusterVersion() >= clusterversion.LimitShares {
+		holdings, err := countByOwner(r)
+		if err != nil || share.Allows(limit.Max, count, holdings[cmp.Or(user, auth.Anonymous)], 1) {
+			return err
+		}
+		holder = " (" + share.Measure(limit, holdings).String() + ")"
+	}
+	return errs.New(errs.Exhausted, "the cluster has reached its limit of %d pipelines%s; delete one first", api.MaxPipelines, holder)
+}
+
+// Usage returns the usage of the limit of pipelines. It names owners only if the limit is nearly reached.
+func Usage(r state.Reader) (share.Usage, error) {
+	if count := int64(Count(r)); !share.NearlyReached(limit.Max, count) {
+		return share.Usage{Limit: limit, Used: count}, nil
+	}
+
+	holdings, err := countByOwner(r)
+	return share.Measure(limit, holdings), err
+}
+
+// User returns the user for whose shares the pipeline counts.
+func (p *Pipeline) User() string { return cmp.Or(p.Approval.Owner.User, auth.Anonymous) }
+
+func countByOwner(r state.Reader) (map[string]int64, error) {
+	holdings := map[string]int64{}
+	err := statetable.Each(r, Pipelines, nil, nil, func(p *Pipeline) { holdings[p.User()]++ })
+	return holdings, err
 }

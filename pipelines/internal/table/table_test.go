@@ -2,6 +2,7 @@ package table
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
+	"nekoq/services/testkit/meter"
 	"nekoq/services/testkit/replay"
 )
 
@@ -108,4 +110,24 @@ func TestReplay(t *testing.T) {
 	for i, c := range all {
 		require.Equal(t, c.Refused, outcome.Results[i].Err != nil, "sample %d: %v", i, outcome.Results[i].Err)
 	}
+}
+
+func TestPipelinesAreSharedByOwner(t *testing.T) {
+	m := meter.Open(t, Register, Pipelines)
+	upgrade := state.SetClusterVersion(clusterversion.LimitShares - 1)
+	m.Apply(upgrade.Kind, upgrade.Payload)
+	create := func(user, name string) error {
+		approval := Approval{Recorded: true, Owner: owner.Owner{User: user}}
+		result, _ := m.Try(KindApply, record.Encode(&Apply{Name: name, Definition: Definition{Parallel: 1}, Approval: approval}))
+		return result.Err
+	}
+
+	for i := range api.MaxPipelines {
+		require.NoError(t, create("shop", strconv.Itoa(i)))
+	}
+	require.ErrorContains(t, create("pay", "pay"), "limit of 1000 pipelines; delete one first")
+
+	m.Upgrade()
+	require.ErrorContains(t, create("shop", "more"), "user shop has 1,000 of 1,000")
+	require.NoError(t, create("pay", "pay"))
 }

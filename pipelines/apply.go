@@ -17,6 +17,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/sandbox"
 	"nekoq/services/state"
@@ -141,8 +142,8 @@ func withCallersTurn(ctx context.Context) context.Context {
 }
 
 // checkRoom rejects a new pipeline of the caller as the applier would.
-func (s *Service) checkRoom(ctx context.Context, view *state.View) error {
-	caller, err := s.deps.Owners.Caller(ctx)
+func checkRoom(ctx context.Context, view *state.View, owners owner.Checker) error {
+	caller, err := owners.Caller(ctx)
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	old, err := table.Get(view, c.Name)
 	switch {
 	case errs.Has(err, errs.NotFound):
-		err = s.checkRoom(ctx, view)
+		err = checkRoom(ctx, view, s.deps.Owners)
 	case err == nil:
 		c.Base = old.Revision
 		if sealed, err = storedSpec(&old.Pipeline); err == nil {

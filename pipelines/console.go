@@ -8,7 +8,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/internal/share"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/auth"
@@ -79,34 +78,15 @@ func (s *Service) overview(ctx context.Context) (all []*described) {
 
 // Rules returns the alerts about pipelines.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{
+	rules := []console.Rule{
 		s.rule("pipeline_failed", console.Bad, judgeFailure),
 		s.rule("pipeline_pending", console.Warn, s.judgePending),
 		s.rule("pipeline_loses_runtimes", console.Bad, s.describeLosses),
 		s.rule("pipeline_exceeds_limits", console.Warn, describeOverruns),
 		s.rule("pipeline_retains_log", console.Warn, s.judgeRetainedLog),
 		{Code: owner.Code, Judge: s.ownerNotices},
-		console.SharedLimit{
-			Name: "limit of pipelines", Items: "pipelines", Usage: s.pipelineUsage,
-			Remedy: "Delete the pipelines that are not needed", Link: "/portal/pipelines",
-		}.Rule(),
-		console.SharedLimit{
-			Name: "capacity of a runtime", Items: "tasks of the fullest runtime", Usage: s.runtimeUsage,
-			Remedy: "Start another runtime, or lower parallel in the largest pipelines", Link: "/portal/pipelines",
-		}.Rule(),
-		console.SharedLimit{
-			Name: "limit of pipeline probes", Items: "checks, trials and verifications of pipelines", Usage: s.probeUsage,
-			Remedy: "End the commands that wait, or start the runtime that they wait for", Link: "/portal/pipelines",
-		}.Rule(),
 	}
-}
-
-func (s *Service) pipelineUsage(ctx context.Context) (usage share.Usage) {
-	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
-		usage, err = table.Usage(view)
-		return err
-	})
-	return usage
+	return append(rules, limitRules(s)...)
 }
 
 // rule checks each pipeline with judge, whose text continues a sentence that begins with the pipeline's name.

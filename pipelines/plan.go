@@ -381,18 +381,6 @@ func (p *plan) choose(current table.Holder, d *definition, user string) (best *c
 
 func fillOf(u share.Usage) float64 { return float64(u.Used) / float64(max(u.Limit.Max, 1)) }
 
-// runtimeUsage returns the usage of the fullest runtime, which only the leader knows.
-func (s *Service) runtimeUsage(context.Context) share.Usage {
-	l := s.leader.Load()
-	if l == nil {
-		return share.Usage{}
-	}
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.fullest
-}
-
 // publish hands a plan without moves to the polls.
 func (l *coordinator) publish(p *plan, definitions map[string]*definition) {
 	l.mu.Lock()

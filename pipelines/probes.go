@@ -126,15 +126,8 @@ func errTooManyProbes(usage share.Usage) error {
 		maxProbes, maxProbeBytes>>20, usage)
 }
 
-// probeUsage returns the usage of the limit of probes, which only the leader knows.
-func (s *Service) probeUsage(context.Context) share.Usage {
-	l := s.leader.Load()
-	if l == nil {
-		return share.Usage{}
-	}
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// probeUsage returns the usage of the limit of probes. The caller holds mu.
+func (l *coordinator) probeUsage() share.Usage {
 	counts, _ := l.measureProbes()
 	return share.Measure(probeLimit, counts)
 }

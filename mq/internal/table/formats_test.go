@@ -102,7 +102,23 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
-	}, mqttShareSamples()))
+	}, mqttShareSamples(), hostLimitSamples()))
+}
+
+// hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
+func hostLimitSamples() []formats.Command {
+	const prefix = "amq.vhost/limited/"
+	limits := topology.HostLimits{MaxBytes: new(int64(9000)), MaxQueues: new(int64(2)), MaxConnections: new(int64(0))}
+	timers := formats.Command{Kind: queuetable.KindCome, Payload: record.Encode(&queuetable.FireTimers{Now: 1})}
+	retried := expiringAtLeastOnce("missing")
+	retried.MessageTTL = nil
+	retried.MaxLength = new(uint64)
+	return []formats.Command{
+		{Kind: amqptable.KindSetVirtualHost, Payload: record.Encode(&amqptable.SetVirtualHost{Name: "limited", Limits: limits})},
+		{Kind: amqptable.KindDeclareQueue, Payload: record.Encode(declarationOf(topology.Client{}, prefix+"q", retried))},
+		{Kind: queuetable.KindTransfer, Payload: record.Encode(&queuetable.Transfer{Messages: plainBodies(prefix, "q", "a")})},
+		timers,
+	}
 }
 
 func acknowledgeSamples() []formats.Command {

@@ -71,6 +71,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 			references[string(stored.BodyKey(letter.Body, id))]++
 		}
 		c.Dead++
+		c.RetriedBytes += letter.RetriedBytes
 		if _, listed := view.Get(queuetable.DeadOrder, id.Append(binary.BigEndian.AppendUint64(stored.GroupPrefix(stored.ReadGroup(k)), letter.Time))); listed {
 			letter, _, err = queuetable.GetDead(view, stored.ReadGroup(k), id)
 			require.NoError(t, err)

@@ -194,7 +194,7 @@ func (q *QueueImport) IsAppliedTo(queue *topology.Queue) bool {
 func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 	queue, exists := topology.Of(tx).GetQueue(q.Name)
 	switch {
-	case !exists && (topology.Of(tx).FreeQueues() == 0 || topology.CheckNewName(tx, q.Name) != nil):
+	case !exists && (topology.CheckMaxQueues(tx, q.Name) != nil || topology.CheckNewQueue(tx, q.Name) != nil):
 		return
 	case !exists:
 		queue.DropDead = true

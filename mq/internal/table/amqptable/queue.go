@@ -2,7 +2,6 @@ package amqptable
 
 import (
 	"nekoq/internal/clusterversion"
-	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -98,14 +97,14 @@ func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]by
 }
 
 func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	if err := topology.CheckNewName(tx, d.Name); err != nil {
+	if err := topology.CheckNewQueue(tx, d.Name); err != nil {
 		return nil, err
 	}
 	if err := checkPolicyRevision(tx, d.Name, d.PolicyRevision); err != nil {
 		return nil, err
 	}
-	if topology.Of(tx).FreeQueues() == 0 {
-		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", vhost.Local(d.Name), topology.MaxQueues)
+	if err := topology.CheckMaxQueues(tx, d.Name); err != nil {
+		return nil, err
 	}
 
 	spec := topology.QueueSpec{MaxBytes: unlimitedBytes, HeldFor: topology.DefaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}

@@ -23,6 +23,7 @@ const (
 func registerVirtualHosts(reg *state.Registry) {
 	reg.Handle(KindSetVirtualHost, "mq_set_vhost", clusterversion.AMQPManagement, statetable.WithCommand(applySetVirtualHost))
 	reg.Handle(KindDeleteVirtualHost, "mq_delete_vhost", clusterversion.AMQPManagement, statetable.WithCommand(applyDeleteVirtualHost))
+	state.Payload[SetVirtualHost](reg, KindSetVirtualHost)
 	reg.Feature("virtual hosts", KindSetVirtualHost, KindDeleteVirtualHost)
 	reg.Audited(KindSetVirtualHost, KindDeleteVirtualHost)
 }
@@ -32,6 +33,8 @@ type SetVirtualHost struct {
 	Name       string
 	Spec       topology.VirtualHostSpec
 	IfRevision *uint64 // needed to change an existing host
+
+	Limits topology.HostLimits // a change, so that a sender who knows no limits keeps them; see HostLimits.With
 }
 
 // Fields defines the stored encoding.
@@ -39,11 +42,18 @@ func (p *SetVirtualHost) Fields(c *record.Codec) {
 	c.String(&p.Name)
 	p.Spec.Fields(c)
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
+	if c.Since(clusterversion.VirtualHostLimits, !p.Limits.IsZero()) {
+		p.Limits.Fields(c)
+	}
 }
 
 func applySetVirtualHost(tx *state.Tx, cmd *command.Command, p SetVirtualHost) ([]byte, error) {
 	host, exists := topology.Of(tx).GetVirtualHost(p.Name)
-	equal := bytes.Equal(record.Encode(&host.VirtualHostSpec), record.Encode(&p.Spec))
+	limits := host.Limits.With(p.Limits)
+	hasEqualSpec := bytes.Equal(record.Encode(&host.VirtualHostSpec), record.Encode(&p.Spec))
+	hasEqualLimits := bytes.Equal(record.Encode(&host.Limits), record.Encode(&limits))
+	equal := hasEqualSpec && hasEqualLimits
+
 	switch {
 	case host.Deleting:
 		return nil, errs.New(errs.Conflict, "virtual host %q is being deleted; create it again afterwards", p.Name)
@@ -56,9 +66,13 @@ func applySetVirtualHost(tx *state.Tx, cmd *command.Command, p SetVirtualHost) (
 
 	if !exists || !equal {
 		host.VirtualHostSpec = p.Spec
+		host.Limits = limits
 		host.Touch(tx, cmd)
 		tx.Put(topology.VirtualHosts, []byte(p.Name), record.Encode(&host))
 		topology.Emit(tx, "vhost", p.Name, state.SetAction(exists))
+	}
+	if !hasEqualLimits {
+		queuetable.CountHostBytes(tx, p.Name, limits.MaxBytes != nil)
 	}
 	declareBuiltinExchanges(tx, cmd, p.Name)
 	return record.Encode(&host), nil
@@ -97,6 +111,7 @@ func clearVirtualHost(tx *state.Tx, host string) (done bool) {
 	}
 
 	deletePolicies(tx, host)
+	queuetable.CountHostBytes(tx, host, false /* isLimited */)
 	tx.Delete(topology.VirtualHosts, []byte(host))
 	tx.Emit(topology.TopicVirtualHosts, []byte(host), nil)
 	return true

@@ -79,6 +79,7 @@ func (s *settleOp) settleExhausted(r Receipt) error {
 	s.tx.DeleteFound(Dead, key)
 	letter.release(s.tx, r.ID)
 	count.Dead--
+	count.RetriedBytes -= letter.RetriedBytes
 	count.Acked++
 	return nil
 }

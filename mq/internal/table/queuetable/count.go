@@ -22,6 +22,8 @@ type Count struct {
 	CountV2
 	DataBytes uint64 // sum of Entry.DataBytes
 	Forwarded uint64 // dead letters that an exchange has passed on; cumulative
+
+	RetriedBytes uint64 // sum of DeadLetter.RetriedBytes
 }
 
 // Unconsumed returns how many messages have left the group without an acknowledgement.
@@ -48,6 +50,9 @@ func (c *Count) decode(row []byte) error {
 	}
 	if r.Len() > 0 {
 		c.Forwarded = r.Uint()
+	}
+	if r.Len() > 0 {
+		c.RetriedBytes = r.Uint()
 	}
 	return r.Err("the counters of a consumer group")
 }
@@ -103,16 +108,26 @@ func StoredCount(r state.Reader, group uint64) (c Count) {
 }
 
 func (c *Count) write(tx *state.Tx, group uint64) {
+	c.chargeHost(tx, group)
+
+	// The row ends with its last part that is not zero.
+	hasRetriedBytes := c.RetriedBytes != 0
+	hasForwarded := c.Forwarded != 0 || hasRetriedBytes
+	hasDataBytes := c.DataBytes != 0 || hasForwarded
+
 	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held,
 		c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
-	if c.CountV2 != (CountV2{}) || c.DataBytes != 0 || c.Forwarded != 0 {
+	if c.CountV2 != (CountV2{}) || hasDataBytes {
 		row = record.AppendUints(row, c.Prepared, c.PreparedBytes, c.DelayedListed, c.DeadListed, c.DeadBytes, c.DeadDropped, c.DeadDue)
 	}
-	if c.DataBytes != 0 || c.Forwarded != 0 {
+	if hasDataBytes {
 		row = record.AppendUints(row, c.DataBytes)
 	}
-	if c.Forwarded != 0 {
+	if hasForwarded {
 		row = record.AppendUints(row, c.Forwarded)
+	}
+	if hasRetriedBytes {
+		row = record.AppendUints(row, c.RetriedBytes)
 	}
 	tx.Put(Counts, stored.GroupPrefix(group), row)
 }

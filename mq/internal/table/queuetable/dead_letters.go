@@ -31,6 +31,8 @@ type DeadLetter struct {
 
 	Cause string   // the reason in x-death, if forwarding is retried
 	Owed  []uint64 // see republish
+
+	RetriedBytes uint64 // its size, if it has a Cause and was stored in cluster version 5 or later
 }
 
 // Fields defines the stored encoding.
@@ -53,6 +55,9 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	if c.More(d.Cause != "") {
 		c.String(&d.Cause)
 		record.List(c, &d.Owed, (*record.Codec).Uint)
+	}
+	if c.More(d.RetriedBytes != 0) {
+		c.Uint(&d.RetriedBytes)
 	}
 }
 
@@ -159,10 +164,12 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	if replaces {
 		prev.release(tx, id)
 		unindexDead(tx, group, count, id, prev.Time)
+		count.RetriedBytes -= prev.RetriedBytes
 	} else {
 		count.Dead++
 	}
 
+	letter.countIfRetried(tx, count, entry.Bytes)
 	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
 	if replaces && tx.AtLeastVersion(clusterversion.BalancedCounters) {
 		count.Dropped++
@@ -269,6 +276,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 		tx.DeleteFound(Dead, deadKey(group.Number, id))
 		tx.Spend(len(letter.Message))
 		count.Dead--
+		count.RetriedBytes -= letter.RetriedBytes
 		if p.Message != nil || p.Drop {
 			letter.release(tx, id)
 			letter.Body = 0
@@ -310,6 +318,11 @@ func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id stored
 	message := letter.Message
 	if p.Message != nil {
 		message = p.Message
+	}
+	if growth := remaining(uint64(len(message)), uint64(len(letter.Message))); growth > 0 {
+		if err := count.checkHostRoom(tx, to.group, growth); err != nil {
+			return err
+		}
 	}
 	if to.queue.LimitsLength() {
 		// checkLength charges the budget, so it runs for a damaged message too, as in every release.

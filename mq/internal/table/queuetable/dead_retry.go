@@ -20,6 +20,15 @@ func retriesDead(tx *state.Tx, queue *topology.Queue) bool {
 		queue.EffectiveArguments().GetString("x-dead-letter-strategy") == "at-least-once"
 }
 
+// countIfRetried adds the size of a new dead letter with a Cause to its group, since DeadBytes omits it. The
+// letter records that, because older ones were not counted.
+func (d *DeadLetter) countIfRetried(tx *state.Tx, count *Count, size uint64) {
+	if d.Cause != "" && tx.AtLeastVersion(clusterversion.VirtualHostLimits) {
+		d.RetriedBytes = size
+		count.RetriedBytes += size
+	}
+}
+
 // scheduleRetry sets a timer. Its key has the time of death, so that it does not outlast a redrive.
 func (d *DeadLetter) scheduleRetry(tx *state.Tx, group uint64, id stored.ID, now uint64) {
 	key := binary.BigEndian.AppendUint64(deadKey(group, id), d.Time)
@@ -54,6 +63,7 @@ func (t *transferOp) retryDead(timer []byte) error {
 		letter.release(t.tx, id)
 		count := t.counts.get(t.tx, group)
 		count.Dead--
+		count.RetriedBytes -= letter.RetriedBytes
 		count.Forwarded++
 		return nil
 	}

@@ -110,6 +110,7 @@ type publishBatch struct {
 	counts     countCache
 	lengths    map[uint64]*queueLength // by group, for the queues that reject publishes; allocated on first use
 	settled    map[uint64]uint64       // group → deliveries that the same command settles
+	hostBytes  uint64                  // what admitToHost has admitted; a client's command stays within one virtual host
 	wakeLeader bool                    // a timer is due soon
 
 	routing      stored.Message // a copy of the message being routed, which would otherwise escape to the heap
@@ -212,6 +213,9 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 			return nil, errs.New(errs.TooLarge,
 				"messages: they are routed to more than %d consumer groups in total; publish fewer per request", MaxTargets).
 				With(errs.Detail{Field: "messages", Limit: strconv.Itoa(MaxTargets)})
+		}
+		if err := plan.admitToHost(&m); err != nil {
+			return nil, err
 		}
 		if err := plan.admitToStream(&m); err != nil {
 			return nil, err

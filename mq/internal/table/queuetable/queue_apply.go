@@ -30,7 +30,7 @@ func applySetQueue(tx *state.Tx, cmd *command.Command, p topology.SetQueue) ([]b
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
 		return nil, topology.NotFound("queue", p.Name)
-	} else if err := topology.CheckNewName(tx, p.Name); err != nil {
+	} else if err := topology.CheckNewQueue(tx, p.Name); err != nil {
 		return nil, err
 	}
 
@@ -95,6 +95,7 @@ func UnusedDefaultGroup(tx *state.Tx, queue string) (number uint64, unused bool)
 // DropGroup deletes a group that has no AMQP consumers left. The leader's loop deletes its messages later,
 // because there may be millions.
 func DropGroup(tx *state.Tx, queue, name string, number uint64) {
+	ReleaseBytes(tx, number)
 	tx.Delete(topology.Groups, topology.GroupKey(queue, name))
 	tx.Delete(topology.Webhooks, topology.GroupKey(queue, name))
 	tx.Delete(Rotations, stored.GroupPrefix(number))

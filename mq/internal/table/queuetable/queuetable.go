@@ -27,7 +27,8 @@
 // # Limits
 //
 // Ready, unacknowledged, delayed and prepared messages count toward the limits of their queue
-// (limits.go). Dead letters have limits of their own (dead_letters.go).
+// (limits.go). Dead letters have limits of their own (dead_letters.go). All of these, and the messages
+// that topics retain, count toward the limit of their virtual host (host_bytes.go).
 //
 // # Order
 //
@@ -158,6 +159,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(Forwards, "mq_forwards")
 	reg.Table(ForwardTotals, "mq_forward_totals")
 	reg.Table(Restores, "mq_restores")
+	reg.Table(HostBytes, "mq_vhost_bytes")
 	reg.AddIndex(IndexWork, []state.TableID{Messages, Held}, newWorkIndex)
 	reg.OnClockBack(onClockBack)
 

@@ -45,7 +45,7 @@ func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]by
 	if _, exists := topology.Of(tx).GetQueue(p.Name); exists {
 		return nil, errs.New(errs.AlreadyExists, "queue %q already exists", p.Name)
 	}
-	if err := topology.CheckNewName(tx, p.Name); err != nil {
+	if err := topology.CheckNewQueue(tx, p.Name); err != nil {
 		return nil, err
 	}
 
@@ -380,8 +380,11 @@ type restorer struct {
 	count Count // the caller writes it
 }
 
-// put stores a message of a list, unless that would exceed a limit of the queue.
+// put stores a message of a list, unless that would exceed a limit of the queue or of its virtual host.
 func (r *restorer) put(list string, past *PastMessage) (fits bool) {
+	if r.count.checkHostRoom(r.tx, r.to.group, uint64(len(past.Message))) != nil {
+		return false
+	}
 	if list == ListDead {
 		return r.putDead(past)
 	}
@@ -478,6 +481,7 @@ func (r *restorer) putDead(past *PastMessage) (fits bool) {
 // the retention of dead letters apply to it.
 func (r *restorer) putRetried(past *PastMessage, reason string, now uint64) {
 	past.Cause = causeOfDeath(reason, &Hold{})
+	past.countIfRetried(r.tx, &r.count, uint64(len(past.Message)))
 	past.scheduleRetry(r.tx, r.to.group, past.ID, now)
 	r.tx.Put(Dead, deadKey(r.to.group, past.ID), record.Encode(&past.DeadLetter))
 	r.count.Dead++

@@ -33,6 +33,19 @@ func ReadLog(r state.Reader, topic uint64) (Log, error) {
 	return l, err
 }
 
+// write stores the summary of a topic that retains messages.
+func (l *Log) write(tx *state.Tx, topic uint64) {
+	l.chargeHost(tx, topic)
+	tx.Put(Logs, stored.TopicKey(topic), record.Encode(l))
+}
+
+// deleteLog deletes the existing summary of a topic that retains no more messages.
+func deleteLog(tx *state.Tx, topic uint64) {
+	var empty Log
+	empty.chargeHost(tx, topic)
+	tx.DeleteFound(Logs, stored.TopicKey(topic))
+}
+
 // NewestKept returns the ID of a topic's newest message in Bodies. The topic must retain at least one message.
 func NewestKept(r state.Reader, topic uint64) (id stored.ID) {
 	prefix := stored.TopicKey(topic)
@@ -52,7 +65,7 @@ func (p *publishPlan) appendToLog(m *routedMessage) {
 	}
 	l.Messages++
 	l.Bytes += uint64(len(m.bytes))
-	p.tx.Put(Logs, stored.TopicKey(p.topic.Number), record.Encode(&l))
+	l.write(p.tx, p.topic.Number)
 	if age := p.topic.KeepAge; age > 0 {
 		p.tx.Put(Due, DueKey(nextMinute(p.wall+age), dueLog, stored.TopicKey(p.topic.Number)), nil)
 	}
@@ -119,10 +132,10 @@ func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop 
 
 	l.First = next
 	if l.Messages == 0 {
-		tx.DeleteFound(Logs, stored.TopicKey(topic))
+		deleteLog(tx, topic)
 		return true
 	}
-	tx.Put(Logs, stored.TopicKey(topic), record.Encode(&l))
+	l.write(tx, topic)
 	return stays
 }
 
@@ -278,6 +291,9 @@ func (s *seekOp) replay(id stored.ID, ref Ref) error {
 		err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body)))
 		if err == nil && s.to.queue.RejectsPublishes() {
 			err = checkLength(s.tx, s.to, &s.count, &m)
+		}
+		if err == nil {
+			err = s.count.checkHostRoom(s.tx, s.to.group, uint64(len(body)))
 		}
 		if err != nil {
 			if s.result.More = s.result.Count > 0; s.result.More {

@@ -160,7 +160,7 @@ func (s *StreamTx) add(now uint64, arrivals ...arrival) {
 
 	s.countSubject(subject, pending)
 	if l.Messages > before {
-		s.tx.Put(Logs, s.key, record.Encode(&l))
+		l.write(s.tx, s.topic.Number)
 	}
 }
 
@@ -227,13 +227,13 @@ func (s *StreamTx) release(id stored.ID, m *stored.Message) {
 // storeLog writes a stream's Log after messages were removed, and advances First if firstRemoved is set.
 func (s *StreamTx) storeLog(l Log, firstRemoved bool) {
 	if l.Messages == 0 {
-		s.tx.DeleteFound(Logs, s.key)
+		deleteLog(s.tx, s.topic.Number)
 		return
 	}
 	if firstRemoved {
 		l.First, _ = s.Next(l.First)
 	}
-	s.tx.Put(Logs, s.key, record.Encode(&l))
+	l.write(s.tx, s.topic.Number)
 }
 
 // Next returns the ID of the first retained message at or after from.

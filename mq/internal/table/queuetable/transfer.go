@@ -62,6 +62,7 @@ const (
 	OutcomeOverflow           // a queue rejected the message, as its x-overflow asks
 	OutcomeFull               // a queue rejected the message at its max_messages or max_bytes
 	OutcomePartlyFull         // like OutcomeFull, but another queue took the message
+	OutcomeHostFull           // no queue took the message, because the virtual host is at its max_bytes
 )
 
 func applyTransfer(tx *state.Tx, cmd *command.Command, p Transfer) ([]byte, error) {
@@ -173,6 +174,13 @@ func (t *transferOp) publish(encoded []byte) (_ Outcome, err error) {
 	}
 	if err := plan.checkNotInternal(); err != nil {
 		return 0, err
+	}
+
+	switch err := plan.admitToHost(&m); {
+	case err != nil && t.atomic:
+		return 0, err
+	case err != nil:
+		return OutcomeHostFull, nil // an error would reject the command's acknowledgements too
 	}
 	return t.admit(plan, &m)
 }
@@ -338,7 +346,7 @@ func AppendRouted(tx *state.Tx, queue string, messages [][]byte, wall uint64) er
 	return nil
 }
 
-// Room is what fits into every group of a queue. Unacknowledged messages count, because they may return.
+// Room is what fits into every group of a queue, and into its virtual host. Unacknowledged messages count, because they may return.
 type Room struct{ Messages, Bytes, DataBytes uint64 }
 
 // RoomOf returns the room in a declared queue.
@@ -360,6 +368,11 @@ func RoomOf(r state.Reader, t *topology.Topology, name string) Room {
 		if limit := queue.AMQP.MaxLengthBytes; limit != nil {
 			room.DataBytes = min(room.DataBytes, remaining(*limit, count.DataBytes))
 		}
+	}
+
+	if limit, isLimited := t.ByteLimitOf(name); isLimited {
+		copies := uint64(max(len(t.GroupsOf(name)), 1))
+		room.Bytes = min(room.Bytes, remaining(limit.Max, ReadHostBytes(r, t, limit.Host))/copies)
 	}
 	return room
 }

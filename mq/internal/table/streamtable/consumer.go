@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -69,6 +70,12 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte
 	}
 	if err := op.checkAgainstOthers(); err != nil {
 		return nil, err
+	}
+
+	if !op.queueExists {
+		if err := topology.Of(tx).CheckHostQueues(vhost.Of(p.Queue), 1); err != nil {
+			return nil, err
+		}
 	}
 
 	// These depend on the old groups and bindings.

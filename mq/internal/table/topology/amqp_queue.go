@@ -175,7 +175,7 @@ func (q *Queue) HasDefaultLimit() bool {
 // definitions in memory.
 const MaxQueues = 100_000
 
-// FreeQueues returns how many more queues can be declared.
+// FreeQueues returns how many more queues can be declared in any virtual host. Small ones get more; see CheckMaxQueues.
 func (t *Topology) FreeQueues() int { return max(MaxQueues-treesOf(t).queues.Len(), 0) }
 
 // CountsDeliveries reports whether the redeliveries of a queue carry the header x-delivery-count.

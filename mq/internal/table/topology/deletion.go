@@ -137,8 +137,13 @@ func SweepBindings(tx *state.Tx) {
 	}
 }
 
+// DeletionHook is called with the number of a topic that a command is about to delete.
+type DeletionHook func(tx *state.Tx, topic uint64)
+
 func (d *deletion) deleteTopic(name string, number uint64, cascade bool) {
 	tx := d.tx
+	tx.Index(Index).(*topologyIndex).beforeTopicDeletion(tx, number)
+
 	queues := d.unbind(endSource+name, tombstone{Revision: tx.Next()})
 	d.unbind(endTopic+name, tombstone{Revision: tx.Next(), Cascade: cascade})
 

@@ -41,6 +41,9 @@ type trees struct {
 	alternates *btree.Map[string, string]    // alternate, 0, topic → topic; without exchanges, whose alternate may be missing
 	tombstones *btree.Map[string, tombstone] // every tree of bindings includes those that these hide; see live
 
+	queueCounts *btree.Map[string, int64]     // vhost.Prefix → number of queues, unless that is 0
+	byteLimits  *btree.Map[string, ByteLimit] // by vhost.Prefix
+
 	policies    *btree.Map[string, *Policy]
 	policyScans *btree.Map[string, PolicyScan]
 }
@@ -219,6 +222,8 @@ type topologyIndex struct {
 	Topology // refers to trees
 	trees
 	unshared *boundTopic // copied since the last Freeze, so its bindings can change in place
+
+	beforeTopicDeletion DeletionHook
 }
 
 func newTopology() state.Index {
@@ -241,6 +246,7 @@ func (x *topologyIndex) clear() {
 		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
 		byToTopic: newTopologyTree[string, *Binding](), hosts: newTopologyTree[string, VirtualHost](), tombstones: newTopologyTree[string, tombstone](),
 		policies: newTopologyTree[string, *Policy](), policyScans: newTopologyTree[string, PolicyScan](),
+		queueCounts: newTopologyTree[string, int64](), byteLimits: newTopologyTree[string, ByteLimit](),
 	}
 	x.hosts.Set(vhost.Default, VirtualHost{})
 }
@@ -260,7 +266,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	case Topics:
 		x.changeTopic(name, value)
 	case Queues:
-		indexRow(x.queues, name, slices.Clone(value))
+		x.changeQueue(name, slices.Clone(value))
 
 	case Groups:
 		if group, err := record.Decode[Group](value); value != nil && err == nil {
@@ -281,7 +287,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	case PolicyScans:
 		indexRow(x.policyScans, name, value)
 	case VirtualHosts:
-		indexRow(x.hosts, name, value)
+		x.changeHost(name, value)
 	}
 }
 
@@ -430,6 +436,7 @@ func (x *topologyIndex) Freeze() any {
 		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(), tombstones: x.tombstones.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(), policies: x.policies.Copy(), policyScans: x.policyScans.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
+		queueCounts: x.queueCounts.Copy(), byteLimits: x.byteLimits.Copy(),
 	}}
 }
 

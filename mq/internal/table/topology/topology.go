@@ -56,7 +56,7 @@ const TopicTopology = watch.Topic(Topics)
 const DefaultAckTimeout = 5_000
 
 // Register declares the tables, the index and the appliers.
-func Register(reg *state.Registry, onStreamChange StreamHook) {
+func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletion DeletionHook) {
 	reg.Table(Topics, "mq_topics")
 	reg.Table(Queues, "mq_queues")
 	reg.Table(Groups, "mq_groups")
@@ -71,7 +71,11 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Table(VirtualHosts, "mq_vhosts")
 	reg.Table(Policies, "mq_policies")
 	reg.Table(PolicyScans, "mq_policy_scans")
-	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, Tombstones, VirtualHosts, Policies, PolicyScans}, newTopology)
+	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, Tombstones, VirtualHosts, Policies, PolicyScans}, func() state.Index {
+		x := &topologyIndex{beforeTopicDeletion: beforeTopicDeletion}
+		x.clear()
+		return x
+	})
 	reg.Current(Index) // requests read it without a view
 
 	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {

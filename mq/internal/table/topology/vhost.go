@@ -42,6 +42,7 @@ type VirtualHost struct {
 	Stamp
 	VirtualHostSpec
 	Deleting bool // it takes no connections and no new objects
+	Limits   HostLimits
 }
 
 // Fields defines the stored encoding.
@@ -49,6 +50,9 @@ func (h *VirtualHost) Fields(c *record.Codec) {
 	h.Stamp.fields(c)
 	h.VirtualHostSpec.Fields(c)
 	c.Bool(&h.Deleting)
+	if c.More(!h.Limits.IsZero()) {
+		h.Limits.Fields(c)
+	}
 }
 
 // GetVirtualHost returns a virtual host, also while it is being deleted.

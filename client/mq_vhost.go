@@ -12,6 +12,8 @@ type (
 	VirtualHost = api.VirtualHost
 	// VirtualHostSpec is the definition of a virtual host.
 	VirtualHostSpec = api.VirtualHostSpec
+	// VirtualHostUsage is what a virtual host uses of its limits.
+	VirtualHostUsage = api.VirtualHostUsage
 )
 
 // InVirtualHost returns the name by which the methods of MQ refer to a topic or queue of a virtual host. It also
@@ -26,7 +28,15 @@ func (m MQ) CreateVirtualHost(ctx context.Context, name string, spec VirtualHost
 // VirtualHosts returns the virtual hosts that the caller may open or administer. If there are others, it
 // needs [Config.OnPartialList].
 func (m MQ) VirtualHosts(ctx context.Context) ([]VirtualHost, error) {
-	var r api.ListVirtualHostsRequest
+	return m.listVirtualHosts(ctx, api.ListVirtualHostsRequest{})
+}
+
+// VirtualHostsWithUsage is like VirtualHosts, but also returns the bytes, queues and connections of each.
+func (m MQ) VirtualHostsWithUsage(ctx context.Context) ([]VirtualHost, error) {
+	return m.listVirtualHosts(ctx, api.ListVirtualHostsRequest{Usage: true})
+}
+
+func (m MQ) listVirtualHosts(ctx context.Context, r api.ListVirtualHostsRequest) ([]VirtualHost, error) {
 	return appendPages(ctx, m.c, nil, &api.ListVirtualHosts, &r, &r.Page, func(l *api.VirtualHostList) ([]VirtualHost, string) {
 		return l.VirtualHosts, l.NextPageToken
 	})

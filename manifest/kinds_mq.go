@@ -58,9 +58,15 @@ var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
 		})
 	},
 	put: func(p *plan, h *api.VirtualHostItem, old *object) error {
+		spec := h.VirtualHostSpec
+		if current, exists := old.item.(*api.VirtualHostItem); exists {
+			spec.MaxBytes = declaredLimit(spec.MaxBytes, current.MaxBytes)
+			spec.MaxQueues = declaredLimit(spec.MaxQueues, current.MaxQueues)
+			spec.MaxConnections = declaredLimit(spec.MaxConnections, current.MaxConnections)
+		}
 		return run(p, &mq.SetVirtualHost, &mq.SetVirtualHostRequest{
 			VirtualHost:     h.Name,
-			VirtualHostSpec: h.VirtualHostSpec,
+			VirtualHostSpec: spec,
 			IfRevision:      &old.revision,
 		})
 	},
@@ -72,6 +78,15 @@ var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
 		return inUse
 	},
 })
+
+// declaredLimit returns what a request needs to give a virtual host the limit of its item. An item is the whole
+// definition, whereas a request keeps a limit that it omits.
+func declaredLimit(declared, current *int64) *int64 {
+	if declared == nil && current != nil {
+		return new(int64(mq.NoLimit))
+	}
+	return declared
+}
 
 var topicKind = define(kindOf[*api.TopicItem]{
 	list:   "topics",

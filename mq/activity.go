@@ -21,6 +21,7 @@ type consumerCounts struct {
 
 // ServePeers registers the service's calls between nodes.
 func (s *Service) ServePeers(mux *wire.Mux) {
+	s.hosts.servePeers(mux)
 	mux.Unary(methodCountConsumers, "mq.count_consumers", func(ctx context.Context, req, dst []byte) ([]byte, error) {
 		var queues []string
 		if err := operation.Decode(req, &queues); err != nil {

@@ -12,6 +12,7 @@ import (
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -114,7 +115,12 @@ func (s *Service) MaxPublishBytes() int { return s.limiter.maxPublishBytes() }
 // Pace charges one message to the publish rate limits. Where Publish would reject it, Pace keeps calling
 // wait, and fails only if that does.
 func (s *Service) Pace(size int, wait func(time.Duration) error) error {
-	return s.limiter.pace(size, wait)
+	return s.PaceUser(auth.Anonymous, size, wait)
+}
+
+// PaceUser is Pace for the message of a user, who is not held back by larger ones.
+func (s *Service) PaceUser(user string, size int, wait func(time.Duration) error) error {
+	return s.limiter.pace(user, size, wait)
 }
 
 // ForwardCloudEvent passes a published AMQP message on to MQTT clients, if it is a CloudEvent.

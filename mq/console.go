@@ -127,10 +127,13 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 // nearlyFullRatio is the fraction of a queue's limit at which the console warns.
 const nearlyFullRatio = 0.8
 
-// Rules returns the console's checks for queues and webhooks that need attention.
+// Rules returns the console's checks for queues, limits and webhooks that need attention.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		{Code: "queue_nearly_full", Judge: s.fullQueueNotices},
+		{Code: "limit_nearly_reached", Judge: s.hosts.notices},
+		s.hosts.maxQueuesRule(),
+		{Code: "limit_nearly_reached", Judge: s.limiter.notices},
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
 		{Code: "definitions_failed", Judge: s.startup.notices},

@@ -51,6 +51,13 @@ func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefi
 		return nil, err
 	}
 
+	switch err := s.requireVersion(ctx, clusterversion.VirtualHostLimits, "limits"); {
+	case errs.Has(err, errs.VersionTooOld):
+		plan.OmitLimits()
+	case err != nil:
+		return nil, err
+	}
+
 	for host := range plan.Hosts {
 		if err := s.requireAdministrator(ctx, host); err != nil {
 			return nil, err

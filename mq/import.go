@@ -116,7 +116,28 @@ func (r *rabbitMQMigration) planImport(ctx context.Context, req *api.ImportDefin
 			object.AddTo(p)
 		}
 	}
-	return p, nil
+
+	if req.Remove {
+		return p, nil
+	}
+	return p, checkHostQueues(topology.Read(view), p.Queues)
+}
+
+// checkHostQueues rejects an import whose new queues exceed the limit of a virtual host. The applier would skip those.
+func checkHostQueues(topo *topology.Topology, queues []amqptable.QueueImport) error {
+	added := map[string]int64{}
+	for _, q := range queues {
+		if _, exists := topo.GetQueue(q.Name); !exists {
+			added[vhost.Of(q.Name)]++
+		}
+	}
+
+	for host, count := range added {
+		if err := topo.CheckHostQueues(host, count); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *rabbitMQMigration) importMessages(ctx context.Context, req *api.ImportMessagesRequest) (*api.Imported, error) {

@@ -5,7 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/share"
+	"nekoq/mq/internal/fairrate"
 	"nekoq/services/auth"
+	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/limits"
 )
@@ -16,8 +19,8 @@ type publishLimiter struct {
 	node
 	cfg *atomic.Pointer[Config]
 
-	messageRate limits.Rate // enforces Config.PublishRate
-	byteRate    limits.Rate // enforces Config.PublishBytes
+	messageRate fairrate.Rate // enforces Config.PublishRate
+	byteRate    fairrate.Rate // enforces Config.PublishBytes
 }
 
 // maxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
@@ -43,16 +46,21 @@ func (l *publishLimiter) allowance(ctx context.Context, topic string) int {
 
 // rateLimit is a rate limit with the amount that a publish takes from it.
 type rateLimit struct {
-	rate         *limits.Rate
+	rate         *fairrate.Rate
 	n, perSecond int64
 	setting      string
+	inBytes      bool
+}
+
+func (l rateLimit) usage() share.Usage {
+	return l.rate.Usage(share.Limit{Max: l.perSecond, Holders: share.User, InBytes: l.inBytes})
 }
 
 func (l *publishLimiter) rateLimits(messages, size int) [2]rateLimit {
 	cfg := l.cfg.Load()
 	return [...]rateLimit{
-		{&l.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate"},
-		{&l.byteRate, int64(size), cfg.PublishBytes, "mq.publish_bytes_rate"},
+		{&l.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate", false},
+		{&l.byteRate, int64(size), cfg.PublishBytes, "mq.publish_bytes_rate", true},
 	}
 }
 
@@ -64,10 +72,10 @@ func (l *publishLimiter) throttle(ctx context.Context, messages, bytes int) erro
 			continue
 		}
 
-		wait, ok := limit.rate.Take(limit.n, limit.perSecond)
+		wait, ok := limit.rate.Take(auth.FromContext(ctx).Name, limit.n, limit.perSecond)
 		if !ok {
-			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s",
-				limit.setting, limit.perSecond, wait.Round(time.Millisecond)).
+			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d: %s; try again in %s",
+				limit.setting, limit.perSecond, limit.usage(), wait.Round(time.Millisecond)).
 				With(errs.Detail{Field: limit.setting, Limit: itoa(limit.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
 		}
 
@@ -81,15 +89,30 @@ func (l *publishLimiter) throttle(ctx context.Context, messages, bytes int) erro
 	return nil
 }
 
+// notices names the users who take most of a rate that is nearly used up.
+func (l *publishLimiter) notices(ctx context.Context) (notices []console.Notice) {
+	for _, limit := range l.rateLimits(0, 0) {
+		shared := console.SharedLimit{
+			Name:   limit.setting,
+			Items:  "publishes per second",
+			Node:   l.replica.NodeID(),
+			Remedy: "Slow down or refuse the largest publisher, or raise the setting",
+			Usage:  func(context.Context) share.Usage { return limit.usage() },
+		}
+		notices = append(notices, shared.Rule().Judge(ctx)...)
+	}
+	return notices
+}
+
 // pace charges one message to the rate limits. It calls wait for each delay, and fails only if that does.
-func (l *publishLimiter) pace(size int, wait func(time.Duration) error) error {
+func (l *publishLimiter) pace(user string, size int, wait func(time.Duration) error) error {
 	for _, limit := range l.rateLimits(1, size) {
 		if limit.perSecond == 0 {
 			continue
 		}
 
 		for {
-			delay, charged := limit.rate.Take(limit.n, limit.perSecond)
+			delay, charged := limit.rate.Take(user, limit.n, limit.perSecond)
 			if delay > 0 {
 				if err := wait(delay); err != nil {
 					return err

@@ -112,6 +112,7 @@ type Service struct {
 	sessions  sessionRegistry
 	consumers consumerDirectory
 	rates     rateHistory
+	hosts     hostUsage
 
 	// These bring in definitions and messages from elsewhere.
 	startup      startupImport
@@ -146,6 +147,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s.cfg.Store(&cfg)
 	s.limiter = publishLimiter{node: n, cfg: &s.cfg}
+	s.hosts = hostUsage{node: n, peers: d.Peers, connections: map[string]*hostConnections{}}
 	s.timers = timerLoop{node: n, cfg: &s.cfg}
 	s.logs = eventLogs{node: n, nats: &s.nats, submitTopic: s.submitTopic}
 
@@ -172,7 +174,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)
 	if d.Metrics != nil {
-		d.Metrics.MustRegister(collector{s})
+		d.Metrics.MustRegister(collector{s}, &s.hosts)
 	}
 
 	s.replica.OnLeader("messages", s.timers.lead)

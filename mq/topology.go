@@ -401,6 +401,7 @@ func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
 			Waiting: count.Messages - count.Held, Held: count.Held, Bytes: count.Bytes, Delayed: count.Delayed, Dead: count.Dead,
 			Published: count.Published, Delivered: count.Taken, Acked: count.Acked, Expired: count.Expired, Dropped: count.Dropped,
 			Prepared: count.Prepared, PreparedBytes: count.PreparedBytes, DeadBytes: count.DeadBytes, DeadDropped: count.DeadDropped, Forwarded: count.Forwarded,
+			RetriedBytes: count.RetriedBytes,
 		},
 	}
 	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {

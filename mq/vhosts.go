@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/longpoll"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/definitions"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/access/rabbitmq"
@@ -29,7 +30,16 @@ func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostReq
 		return nil, err
 	}
 
-	set := &amqptable.SetVirtualHost{Name: req.VirtualHost, Spec: topology.VirtualHostSpec(req.VirtualHostSpec), IfRevision: req.IfRevision}
+	set := &amqptable.SetVirtualHost{
+		Name:       req.VirtualHost,
+		Spec:       topology.VirtualHostSpec{Description: req.Description, Tags: req.Tags, DefaultQueueType: req.DefaultQueueType},
+		Limits:     topology.HostLimits{MaxBytes: req.MaxBytes, MaxQueues: req.MaxQueues, MaxConnections: req.MaxConnections},
+		IfRevision: req.IfRevision,
+	}
+	if req.MaxBytes != nil && *req.MaxBytes == 0 {
+		set.Limits.MaxBytes = new(int64(api.NoLimit))
+	}
+
 	host, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.GrantToCreator, amqptable.KindSetVirtualHost, set)
 	if err != nil {
 		return nil, err
@@ -56,7 +66,19 @@ func (s *Service) changeVirtualHost(
 }
 
 func toAPIVirtualHost(name string, h *topology.VirtualHost) *api.VirtualHost {
-	return &api.VirtualHost{Name: name, VirtualHostSpec: api.VirtualHostSpec(h.VirtualHostSpec), Deleting: h.Deleting, Changed: toAPIChanged(&h.Stamp)}
+	spec := definitions.SpecOf(h)
+	spec.MaxBytes = cloneLimit(h.Limits.MaxBytes)
+	spec.MaxQueues = cloneLimit(h.Limits.MaxQueues)
+	spec.MaxConnections = cloneLimit(h.Limits.MaxConnections)
+	return &api.VirtualHost{Name: name, VirtualHostSpec: spec, Deleting: h.Deleting, Changed: toAPIChanged(&h.Stamp)}
+}
+
+// cloneLimit keeps a caller in this process from changing the index, which appliers read.
+func cloneLimit(limit *int64) *int64 {
+	if limit == nil {
+		return nil
+	}
+	return new(*limit)
 }
 
 // GetVirtualHost returns a virtual host.
@@ -97,6 +119,12 @@ func (s *Service) ListVirtualHosts(ctx context.Context, req *api.ListVirtualHost
 			break
 		}
 		list.VirtualHosts = append(list.VirtualHosts, *toAPIVirtualHost(name, &host))
+	}
+
+	if req.Usage {
+		if err := s.hosts.addTo(ctx, list.VirtualHosts); err != nil {
+			return nil, err
+		}
 	}
 	return list, nil
 }

@@ -41,6 +41,8 @@ type connection struct {
 	in       input
 	out      output
 
+	leaveHost func() // gives up its place in the virtual host; nil until it has one
+
 	// reading ends with the reason to close the connection.
 	reading     context.Context
 	stopReading context.CancelCauseFunc
@@ -114,6 +116,9 @@ func (c *connection) serve() {
 	c.fail(err)
 	c.unfollow()
 	c.cancel()
+	if c.leaveHost != nil { // before the client sees the close, and connects again
+		c.leaveHost()
+	}
 	c.close(context.Cause(c.reading), err == errClientClosed)
 }
 

@@ -144,6 +144,9 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
 				topology.Describe("queue", result.FullQueue))
 		}
+		if outcome == queuetable.OutcomeHostFull && ch.publishing.mode != modeConfirm {
+			err = ch.conn.hostFull()
+		}
 	}
 	return n, err
 }

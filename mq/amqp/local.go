@@ -85,7 +85,7 @@ func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	err = c.listener.deps.Service.Pace(size, func(d time.Duration) error {
+	err = c.listener.deps.Service.PaceUser(c.caller.Load().Name, size, func(d time.Duration) error {
 		sleep.For(c.ctx, d)
 		return c.ctx.Err()
 	})
@@ -98,6 +98,9 @@ func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
 	}
 
 	for _, outcome := range result.Outcomes { // a direct reply has none
+		if outcome == queuetable.OutcomeHostFull {
+			return false, c.hostFull()
+		}
 		if routed = outcome == queuetable.OutcomeRouted; !routed && outcome != queuetable.OutcomeUnrouted {
 			return false, errs.New(errs.FailedPrecond, "a full queue rejected the message, which other queues may have taken; consume from it, or raise its limit")
 		}

@@ -65,7 +65,7 @@ func (ch *channel) basicPublish(m *frame.BasicPublish) error {
 		return err
 	}
 	if !pub.replyOnly {
-		if err := ch.conn.listener.deps.Service.Pace(size, ch.pause); err != nil {
+		if err := ch.conn.listener.deps.Service.PaceUser(ch.conn.caller.Load().Name, size, ch.pause); err != nil {
 			return err
 		}
 	}

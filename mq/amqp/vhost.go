@@ -44,7 +44,16 @@ func (c *connection) openHost(name string) error {
 	if err != nil {
 		return err
 	}
+
+	if c.leaveHost, err = c.listener.deps.Service.AdmitConnection(host.name, c.caller.Load().Name, false /* replaces */); err != nil {
+		return frame.NotAllowed.Errorf("access to vhost '%s' refused for user '%s': %s", host.name, c.user, errs.From(err).Message)
+	}
 	return c.checkHost() // the listener may have seen a deletion just before the Store
+}
+
+// hostFull returns the exception for a publisher that cannot get a nack.
+func (c *connection) hostFull() error {
+	return frame.PreconditionFailed.Errorf("vhost '%s' is full and rejected a message; consume or purge messages, or raise its max_bytes", c.host.Load().name)
 }
 
 // toStayOpen returns the permissions without which the connection closes.

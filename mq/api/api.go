@@ -217,6 +217,7 @@ type Counts struct {
 	DeadBytes     uint64 `json:"dead_bytes,omitempty" doc:"Size of the dead letters that count towards dead_max_bytes."`
 	DeadDropped   uint64 `json:"dead_dropped,omitempty" doc:"Dead letters dropped because of a limit or their retention period. Included in dropped."`
 	Forwarded     uint64 `json:"forwarded,omitempty" doc:"Total dead letters that a dead-letter exchange has passed on."`
+	RetriedBytes  uint64 `json:"retried_bytes,omitempty" doc:"Size of the dead letters whose forwarding is being retried. Not included in dead_bytes."`
 }
 
 // SetQueueRequest creates or updates a queue.

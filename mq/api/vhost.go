@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -71,6 +72,24 @@ type VirtualHostSpec struct {
 	Description      string   `json:"description,omitempty" maxBytes:"256" doc:"Description for people."`
 	Tags             []string `json:"tags,omitempty" maxCount:"16" maxBytes:"64" doc:"Labels for people."`
 	DefaultQueueType string   `json:"default_queue_type,omitempty" enum:"classic,quorum" doc:"Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."`
+
+	MaxBytes       *int64 `json:"max_bytes,omitempty" doc:"Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."`
+	MaxQueues      *int64 `json:"max_queues,omitempty" doc:"Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
+	MaxConnections *int64 `json:"max_connections,omitempty" doc:"Maximum number of its AMQP and MQTT connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
+}
+
+// NoLimit removes a limit of a virtual host.
+const NoLimit = -1
+
+// maxLimit is the largest limit of a virtual host. JavaScript reads such a number exactly.
+const maxLimit = 1<<53 - 1
+
+// VirtualHostUsage is what a virtual host uses of its limits.
+type VirtualHostUsage struct {
+	Bytes       int64 `json:"bytes" doc:"Size of its ready, unacknowledged, delayed, prepared and retained messages and its dead letters, in bytes."`
+	Queues      int64 `json:"queues" doc:"Number of its queues."`
+	Connections int64 `json:"connections" doc:"Number of its connections on the node that has the most."`
+	Incomplete  bool  `json:"incomplete,omitempty" doc:"Whether a node did not report its connections."`
 }
 
 // VirtualHost is a namespace of topics and queues.
@@ -79,6 +98,8 @@ type VirtualHost struct {
 	VirtualHostSpec
 	Deleting bool `json:"deleting,omitempty" doc:"Whether it is being deleted."`
 	Changed
+
+	Usage *VirtualHostUsage `json:"usage,omitempty" doc:"What it uses of its limits, if the request asked for usage."`
 }
 
 // SetVirtualHostRequest creates or updates a virtual host.
@@ -98,7 +119,27 @@ func (r *SetVirtualHostRequest) Check() error {
 	case len(r.Description) > 256 || !utf8.ValidString(r.Description):
 		return errs.Invalid("description", r.Description, "at most 256 bytes of UTF-8")
 	}
+
+	if err := checkLimit("max_bytes", r.MaxBytes); err != nil {
+		return err
+	}
+	if err := checkLimit("max_queues", r.MaxQueues); err != nil {
+		return err
+	}
+	if err := checkLimit("max_connections", r.MaxConnections); err != nil {
+		return err
+	}
 	return CheckVirtualHostName(r.VirtualHost)
+}
+
+func checkLimit(field string, limit *int64) error {
+	if limit == nil {
+		return nil
+	}
+	if *limit < NoLimit || *limit > maxLimit {
+		return errs.Invalid(field, *limit, "0 to "+strconv.FormatInt(maxLimit, 10)+", or -1 for no limit")
+	}
+	return nil
 }
 
 // GetVirtualHostRequest names a virtual host.
@@ -110,6 +151,7 @@ type GetVirtualHostRequest struct {
 type ListVirtualHostsRequest struct {
 	operation.Page
 	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+	Usage bool `json:"usage,omitempty" doc:"Also return the bytes, queues and connections of each virtual host."`
 }
 
 // VirtualHostList is a page of virtual hosts.

@@ -56,6 +56,7 @@ type connection struct {
 	session     *session.Session
 	backlog     uint64
 	freePlace   func() // among mq.mqtt.max_connections; nil if it has none
+	leaveHost   func() // gives up its place in the default virtual host; nil until it has one
 
 	// Only the reader uses these fields.
 	accepted      bool // CONNACK was sent
@@ -105,6 +106,9 @@ func (c *connection) serve() {
 	}
 
 	c.fail(err)
+	if c.leaveHost != nil {
+		c.leaveHost()
+	}
 	c.close(context.Cause(c.ctx))
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/statetable"
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
@@ -205,6 +206,9 @@ func (c *connection) takeSession(ctx context.Context, op *mqtttable.Connect, old
 		sleep.Unless(previous.done, closeTimeout) // its last acknowledgements count, and its DISCONNECT discards its will
 	}
 
+	if c.leaveHost, err = l.service.deps.MQ.AdmitConnection(vhost.Default, c.caller.Name, previous != nil); err != nil {
+		return result, err
+	}
 	if c.session, err = l.sessions.Join(ctx); err != nil {
 		return result, err
 	}

@@ -150,7 +150,7 @@ func (c *connection) prepare(r *request) error {
 	}
 	s.addressRequest(r)
 
-	return s.deps.MQ.Pace(len(op.Message), func(d time.Duration) error {
+	return s.deps.MQ.PaceUser(c.caller.Name, len(op.Message), func(d time.Duration) error {
 		sleep.For(c.ctx, d)
 		return context.Cause(c.ctx)
 	})

@@ -19,8 +19,6 @@ var overviewRoutes = []route{
 	// NekoQ has none of these, and tools take a 404 for an error.
 	{pattern: "GET federation-links", tag: monitoring, handle: emptyList},
 	{pattern: "GET federation-links/{vhost}", tag: monitoring, handle: emptyList},
-	{pattern: "GET vhost-limits", tag: management, handle: emptyList},
-	{pattern: "GET vhost-limits/{vhost}", tag: management, handle: emptyList},
 }
 
 func emptyList(*request) (any, error) { return []entry{}, nil }

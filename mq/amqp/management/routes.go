@@ -25,7 +25,7 @@ type route struct {
 }
 
 var routes = slices.Concat(
-	virtualHostRoutes, userRoutes, policyRoutes, definitionRoutes,
+	virtualHostRoutes, limitRoutes, userRoutes, policyRoutes, definitionRoutes,
 	queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
 )
 

@@ -27,14 +27,23 @@ func NewFile(accounts *rabbitmq.Definitions) *File {
 	return &File{Definitions: accounts, Policies: []policy{}, Parameters: []parameter{}, Exchanges: []exchange{}, Queues: []queue{}, Bindings: []binding{}}
 }
 
-// AddHost adds a virtual host with its policies and objects, and reserves the memory to encode those.
+// AddHost adds a virtual host with its limits, policies and objects, and reserves the memory to encode those.
 func (f *File) AddHost(t *topology.Topology, host string, reserve func(bytes int) error) error {
+	row, _ := t.GetVirtualHost(host)
+
 	var in string
 	if f.Definitions != nil {
-		row, _ := t.GetVirtualHost(host)
 		m := metadata{row.Description, row.Tags, row.DefaultQueueType}
 		in = host
 		f.VirtualHosts = append(f.VirtualHosts, virtualHost{Name: host, metadata: m, Metadata: m})
+	}
+
+	if limits := LimitsOf(row.Limits); len(limits) > 0 {
+		value, _ := json.Marshal(limits) // integers always encode
+		f.Parameters = append(f.Parameters, parameter{named{limitsParameter, in}, limitsComponent, value})
+	}
+	if row.Limits.MaxBytes != nil {
+		f.Omitted++
 	}
 
 	for p := range t.PoliciesIn(host) {

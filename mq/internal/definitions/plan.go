@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"nekoq/internal/share"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
@@ -127,7 +129,7 @@ func (p *Plan) useHost(name string) *api.SetVirtualHostRequest {
 		row, _ := p.topo.GetVirtualHost(name)
 		p.Hosts[name] = &api.SetVirtualHostRequest{
 			VirtualHost:     name,
-			VirtualHostSpec: api.VirtualHostSpec(row.VirtualHostSpec),
+			VirtualHostSpec: SpecOf(&row),
 			IfRevision:      &row.Revision,
 		}
 		p.Policies[name] = policySet{}
@@ -148,14 +150,10 @@ func (p *Plan) addHost(h virtualHost) error {
 		}
 	}
 
-	if h.Limits != nil {
-		p.warnOfLimits(h.Name)
+	if err := p.addLimits(h.Name, h.Limits); err != nil {
+		return err
 	}
 	return set.Check()
-}
-
-func (p *Plan) warnOfLimits(host string) {
-	p.Warnings.Addf("the limits on the connections and queues of virtual host %.255q do not apply in NekoQ", host)
 }
 
 // hostOf returns the virtual host for an item's field vhost.
@@ -216,11 +214,8 @@ func (p *Plan) addParameter(item parameter) error {
 			return errors.New("value: " + describeMismatch(err))
 		}
 		return p.addPolicy(policy{item.named, value}, true /* operator */)
-	case "vhost-limits":
-		if len(item.Value) > len("{}") { // RabbitMQ keeps the record of a lifted limit
-			p.warnOfLimits(cmp.Or(p.into, item.VHost))
-		}
-		return nil
+	case limitsComponent:
+		return p.addLimitsParameter(item)
 	}
 	return fmt.Errorf("the component %q is not supported; remove it from the file. A pipeline can replace a shovel between two queues", item.Component)
 }
@@ -392,7 +387,7 @@ func (p *Plan) checkRoom() error {
 	if err := checkFits("virtual hosts", len(p.NewHosts()), p.topo.FreeVirtualHosts()); err != nil {
 		return err
 	}
-	if err := checkFits("queues", p.countNewQueues(), p.topo.FreeQueues()); err != nil {
+	if err := p.checkQueueCounts(); err != nil {
 		return err
 	}
 	if err := p.checkPolicyCounts(); err != nil {
@@ -408,13 +403,33 @@ func checkFits(what string, added, free int) error {
 	return nil
 }
 
-func (p *Plan) countNewQueues() (n int) {
+// checkQueueCounts checks the new queues of each virtual host against its limit after the import, and against its
+// share of the cluster's.
+func (p *Plan) checkQueueCounts() error {
+	added := map[string]int64{}
+	var total int64
 	for _, d := range p.Objects {
 		if _, exists := p.topo.GetQueue(d.Name); !exists && d.Kind == api.QueueDefinition {
-			n++
+			added[vhost.Of(d.Name)]++
+			total++
 		}
 	}
-	return n
+
+	usage := p.topo.QueueUsage()
+	for _, host := range slices.Sorted(maps.Keys(added)) {
+		row, _ := p.topo.GetVirtualHost(host)
+		limits := row.Limits.With(topology.HostLimits{MaxQueues: p.useHost(host).MaxQueues})
+		count := p.topo.CountQueues(host)
+		if err := limits.CheckQueues(host, count, added[host]); err != nil {
+			return err
+		}
+
+		// The host's last queue may be the last one of the file.
+		if !share.Allows(topology.MaxQueues, usage.Used+total-1, count+added[host]-1, 1) {
+			return errs.New(errs.QuotaExceeded, "the file adds %d queues, and only %d more fit: %s; delete unused ones", total, p.topo.FreeQueues(), usage)
+		}
+	}
+	return nil
 }
 
 func (p *Plan) countNewPolicies(host string) (n int) {

@@ -1,0 +1,99 @@
+package definitions
+
+import (
+	"encoding/json"
+	"errors"
+
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+)
+
+// RabbitMQ's names for the limits of a virtual host, and for the parameter that holds them.
+const (
+	limitsComponent = "vhost-limits"
+	limitsParameter = "limits"
+	maxConnections  = "max-connections"
+	maxQueues       = "max-queues"
+)
+
+// Limits are those of a virtual host in RabbitMQ's format. 0 allows none, and any negative value means no limit.
+type Limits map[string]int64
+
+// LimitsOf returns the limits that RabbitMQ knows.
+func LimitsOf(stored topology.HostLimits) Limits {
+	limits := Limits{}
+	if stored.MaxConnections != nil {
+		limits[maxConnections] = *stored.MaxConnections
+	}
+	if stored.MaxQueues != nil {
+		limits[maxQueues] = *stored.MaxQueues
+	}
+	return limits
+}
+
+// SetOn sets the limits in a request. It leaves the others as they are.
+func (l Limits) SetOn(spec *api.VirtualHostSpec) error {
+	for name, value := range l {
+		value = max(value, api.NoLimit)
+		switch name {
+		case maxConnections:
+			spec.MaxConnections = &value
+		case maxQueues:
+			spec.MaxQueues = &value
+		default:
+			return errs.Invalid("name", name, "max-connections or max-queues")
+		}
+	}
+	return nil
+}
+
+// SpecOf returns the definition that keeps a virtual host as it is. It omits the limits, which keeps them too.
+func SpecOf(host *topology.VirtualHost) api.VirtualHostSpec {
+	return api.VirtualHostSpec{Description: host.Description, Tags: host.Tags, DefaultQueueType: host.DefaultQueueType}
+}
+
+func (p *Plan) addLimitsParameter(item parameter) error {
+	var value object
+	if err := json.Unmarshal(item.Value, &value); err != nil {
+		return errors.New("value is missing")
+	}
+	if value == nil { // RabbitMQ keeps the record of a lifted limit
+		return nil
+	}
+
+	host, err := p.hostOf(item.VHost)
+	if err != nil {
+		return err
+	}
+	return p.addLimits(host, value)
+}
+
+// addLimits sets the limits in a JSON object on a virtual host of the plan.
+func (p *Plan) addLimits(host string, text object) error {
+	if text == nil {
+		return nil
+	}
+
+	var limits Limits
+	if err := json.Unmarshal(text, &limits); err != nil {
+		return errors.New("the limits must be an object with the integers max-connections and max-queues")
+	}
+
+	set := p.useHost(host)
+	if err := limits.SetOn(&set.VirtualHostSpec); err != nil {
+		return err
+	}
+	return set.Check()
+}
+
+// OmitLimits replaces the limits by warnings, for a cluster that cannot store them yet.
+func (p *Plan) OmitLimits() {
+	for name, set := range p.Hosts {
+		if set.MaxConnections != nil || set.MaxQueues != nil {
+			p.Warnings.Addf("skipped the limits of virtual host %.255q; import the file again when all nodes are upgraded", name)
+		}
+		set.MaxConnections = nil
+		set.MaxQueues = nil
+	}
+}

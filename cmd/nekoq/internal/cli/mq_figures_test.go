@@ -25,7 +25,7 @@ func TestMessagingFiguresMatchAKnownState(t *testing.T) {
 	s.mq("", "topics", "create", "orders")
 	s.mq("", "queues", "create", "mail", "--ack-wait", "1h")
 	s.mq("", "bind", "orders", "mail")
-	require.Contains(t, words("queues"), "CONSUMERS IN/S DELIVER/S ACK/S mail - 0 0 0 0 0 - 0 - - -", "rates are unknown at first")
+	require.Contains(t, words("queues"), "CONSUMERS IN/S DELIVER/S ACK/S BYTES mail - 0 0 0 0 0 - 0 - - - 0 bytes", "rates are unknown at first")
 
 	s.mq(strings.Repeat("x\n", 9), "pub", "orders", "--lines")
 	s.mq("", "pub", "orders", "later", "--delay", "1h")

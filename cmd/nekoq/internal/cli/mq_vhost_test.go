@@ -35,3 +35,22 @@ func TestCommandsStayInTheirVirtualHost(t *testing.T) {
 	s.mq("", "vhosts", "delete", "a/b")
 	require.Equal(t, "live\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
 }
+
+func TestVirtualHostLimits(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "vhosts", "create", "shop", "--max-queues", "1")
+	s.mq("", "vhosts", "update", "shop", "--max-bytes", "1KiB", "--max-connections", "500")
+	s.mq("", "queues", "create", "mail", "--vhost", "shop")
+	s.mq("", "pub", "--queue", "mail", strings.Repeat("x", 900), "--vhost", "shop")
+
+	list := s.mq("", "vhosts", "list")
+	require.Regexp(t, `^NAME +BYTES +QUEUES +CONNECTIONS `, list)
+	require.Regexp(t, `\nshop +0.9/1 KiB +1/1 +0/500 `, list)
+	require.Regexp(t, `BYTES\nmail .* 9\d\d bytes\n`, s.mq("", "queues", "list", "--vhost", "shop"))
+	require.Contains(t, s.run("", "mq", "pub", "--queue", "mail", strings.Repeat("x", 900), "--vhost", "shop").errOut, `virtual host "shop" is full`)
+	require.Contains(t, s.run("", "mq", "queues", "create", "second", "--vhost", "shop").errOut, "raise its max_queues")
+	require.Regexp(t, `max_bytes of virtual host shop\): queue mail has 9\d\d bytes`, s.run("", "cluster", "attention").out)
+
+	s.mq("", "vhosts", "update", "shop", "--max-bytes", "0", "--max-queues", "off", "--max-connections", "deny")
+	require.Regexp(t, `\nshop +9\d\d bytes +1 +0/0 `, s.mq("", "vhosts", "list"))
+}

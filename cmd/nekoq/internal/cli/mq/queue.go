@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 )
@@ -62,17 +63,20 @@ func (a *app) mqQueues() *cobra.Command {
 func (a *app) listQueues(ctx context.Context, c *client.Client, args []string) error {
 	queues, err := queuesWithActivity(ctx, c, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) {
-		t.Row(withActivityHeaders("NAME", "GROUPS", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "DESCRIPTION")...)
+		headers := withActivityHeaders("NAME", "GROUPS", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "DESCRIPTION")
+		t.Row(append(headers, "BYTES")...) // last, because scripts count columns
 		for i := range queues {
 			var sum client.QueueGroup
 			var groups []string
 			for _, g := range queues[i].Groups {
 				sum.Waiting, sum.Held, sum.Delayed, sum.Dead = sum.Waiting+g.Waiting, sum.Held+g.Held, sum.Delayed+g.Delayed, sum.Dead+g.Dead
 				sum.Prepared += g.Prepared
+				sum.Bytes += g.Bytes + g.PreparedBytes + g.DeadBytes + g.RetriedBytes
 				groups = append(groups, g.Name)
 			}
-			t.Row(withActivity(queues[i].Groups,
-				vhost.Local(queues[i].Name), strings.Join(groups, " "), sum.Waiting, sum.Held, sum.Delayed, sum.Prepared, sum.Dead, queues[i].Description)...)
+			cells := withActivity(queues[i].Groups,
+				vhost.Local(queues[i].Name), strings.Join(groups, " "), sum.Waiting, sum.Held, sum.Delayed, sum.Prepared, sum.Dead, queues[i].Description)
+			t.Row(append(cells, bytesize.Format(int64(sum.Bytes)))...)
 		}
 	})
 }

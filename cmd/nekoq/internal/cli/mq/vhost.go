@@ -3,6 +3,7 @@ package mq
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -53,16 +55,22 @@ func addVirtualHostFlags(f *pflag.FlagSet, s *client.VirtualHostSpec) {
 	f.StringVar(&s.Description, "description", s.Description, "description of the virtual host")
 	f.Var((*syntax.NameList)(&s.Tags), "tags", "comma-separated labels")
 	f.StringVar(&s.DefaultQueueType, "default-queue-type", s.DefaultQueueType, "type of durable AMQP queues that name none: classic (default) or quorum")
+	f.Var(limitFlag{limit: &s.MaxBytes, inBytes: true}, "max-bytes", "maximum size of its messages and dead letters, such as 20GiB; off or 0 for no limit")
+	f.Var(limitFlag{limit: &s.MaxQueues}, "max-queues", "maximum number of its queues; off or 0 for no limit, deny to allow none")
+	f.Var(limitFlag{limit: &s.MaxConnections}, "max-connections", "maximum number of its connections on each node; off or 0 for no limit, deny to allow none")
 }
 
 func (a *app) mqVirtualHosts() *cobra.Command {
 	list := a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		hosts, err := c.MQ().VirtualHosts(ctx)
-		return a.PrintResponse(err, map[string]any{"vhosts": append([]client.VirtualHost{}, hosts...)}, func(t *output.Table) { showVirtualHosts(t, hosts...) })
+		hosts, err := c.MQ().VirtualHostsWithUsage(ctx)
+		if errs.Has(err, errs.UnknownField) { // an older server
+			hosts, err = c.MQ().VirtualHosts(ctx)
+		}
+		return a.PrintResponse(err, map[string]any{"vhosts": append([]client.VirtualHost{}, hosts...)}, func(t *output.Table) { showVirtualHosts(t, hosts) })
 	})
 	cmd := &cobra.Command{
 		Use: "vhosts", Aliases: []string{"vhost"}, Short: "List or manage virtual hosts", Args: cobra.NoArgs, RunE: list,
-		Example: "  nekoq mq vhosts create staging\n  nekoq mq queues create mail --vhost staging",
+		Example: "  nekoq mq vhosts create staging\n  nekoq mq queues create mail --vhost staging\n  nekoq mq vhosts update staging --max-bytes 20GiB --max-queues 1000",
 	}
 
 	var spec client.VirtualHostSpec
@@ -76,7 +84,7 @@ func (a *app) mqVirtualHosts() *cobra.Command {
 	addVirtualHostFlags(create.Flags(), &spec)
 
 	cmd.AddCommand(create, a.virtualHostUpdate(), &cobra.Command{
-		Use: "list", Short: "List virtual hosts", Args: cobra.NoArgs, RunE: list,
+		Use: "list", Short: "List virtual hosts with their usage and limits", Args: cobra.NoArgs, RunE: list,
 	}, &cobra.Command{
 		Use: "delete NAME", Short: "Delete a virtual host with its topics, queues and messages", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
@@ -99,17 +107,25 @@ func (a *app) virtualHostUpdate() *cobra.Command {
 		}
 		host, err = client.Call(ctx, c, &mqapi.SetVirtualHost,
 			&mqapi.SetVirtualHostRequest{VirtualHost: args[0], VirtualHostSpec: host.VirtualHostSpec, IfRevision: &host.Revision})
-		return a.PrintResponse(err, host, func(t *output.Table) { showVirtualHosts(t, *host) })
+		return a.PrintResponse(err, host, func(t *output.Table) { showVirtualHost(t, host) })
 	})
 	return cmd
 }
 
-func showVirtualHosts(t *output.Table, hosts ...client.VirtualHost) {
-	t.Row("NAME", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION")
+func showVirtualHost(t *output.Table, h *client.VirtualHost) {
+	count := func(n int64) string { return strconv.FormatInt(n, 10) }
+	t.Row("NAME", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION", "MAX BYTES", "MAX QUEUES", "MAX CONNECTIONS")
+	t.Row(h.Name, cmp.Or(h.DefaultQueueType, "classic"), strings.Join(h.Tags, " "), h.Description,
+		limitCell(h.MaxBytes, bytesize.Format), limitCell(h.MaxQueues, count), limitCell(h.MaxConnections, count))
+}
+
+func showVirtualHosts(t *output.Table, hosts []client.VirtualHost) {
+	t.Row("NAME", "BYTES", "QUEUES", "CONNECTIONS", "DEFAULT QUEUE TYPE", "TAGS", "DESCRIPTION")
 	for _, h := range hosts {
 		if h.Deleting {
 			h.Name += " (being deleted)"
 		}
-		t.Row(h.Name, cmp.Or(h.DefaultQueueType, "classic"), strings.Join(h.Tags, " "), h.Description)
+		bytes, queues, connections := usageCells(&h)
+		t.Row(h.Name, bytes, queues, connections, cmp.Or(h.DefaultQueueType, "classic"), strings.Join(h.Tags, " "), h.Description)
 	}
 }

@@ -190,8 +190,7 @@ func (s scope) reportSurroundings(report *migrate.Report, all *export) {
 	}
 
 	for _, p := range all.Parameters {
-		isCleared := p.Component == hostLimits && len(p.Value) <= len("{}") // RabbitMQ keeps the record of a lifted limit
-		if s.includes(p.VHost) && p.Component != operatorPolicy && !isCleared {
+		if s.includes(p.VHost) && p.Component != operatorPolicy && p.Component != hostLimits {
 			report.Leave(p.Component, p.Name, "NekoQ has no equivalent")
 		}
 	}

@@ -139,6 +139,9 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err
 	}
+	if err := copyLimits(ctx, run, snap); err != nil {
+		return nil, err
+	}
 	if err := s.syncTopology(ctx, run, snap, p); err != nil {
 		return nil, err
 	}

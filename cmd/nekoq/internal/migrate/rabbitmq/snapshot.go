@@ -100,6 +100,7 @@ type snapshot struct {
 	scope
 	hosts       map[string]api.VirtualHostSpec // by NekoQ's name
 	policies    map[string][]api.Policy        // likewise
+	limits      map[string]limits              // likewise
 	definitions []api.Definition               // bindings come last
 	queues      []*queue
 	accounts    accounts.RabbitMQ
@@ -108,13 +109,13 @@ type snapshot struct {
 // read returns the broker as it would be without a freeze, and reports what is changed or left.
 func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) {
 	var all export
-	snap := &snapshot{scope: s.scope, hosts: map[string]api.VirtualHostSpec{}, policies: map[string][]api.Policy{}}
+	snap := &snapshot{scope: s.scope, hosts: map[string]api.VirtualHostSpec{}, policies: map[string][]api.Policy{}, limits: map[string]limits{}}
 	snap.accounts.Hosts = map[string]string{}
 	if err := s.get(ctx, "/definitions", &all, &snap.accounts); err != nil {
 		return nil, err
 	}
 	s.undoFreeze(run, &snap.accounts)
-	if isFrozen(run) { // a lockout sets one, and the others were reported before
+	if isFrozen(run) { // a lockout sets one, and the others were copied before
 		all.Parameters = slices.DeleteFunc(all.Parameters, func(p parameter) bool { return p.Component == hostLimits })
 	}
 	s.reportSurroundings(run.Report, &all)
@@ -232,6 +233,7 @@ func (s *snapshot) addHost(report *migrate.Report, all *export, host *virtualHos
 		return nil
 	}
 	s.hosts[target] = host.spec()
+	s.limits[target] = all.limitsOf(report, host.Name, countIn(host.Name, queues))
 
 	policies := newPolicies(report, all, host.Name)
 	s.policies[target] = policies.translate(target)

@@ -41,4 +41,11 @@ func TestVirtualHosts(t *testing.T) {
 	page.Click("Delete")
 	page.WaitGone("shop/test")
 	require.NotContains(t, server.Do("GET", "/v1/mq/vhosts", ""), "shop/test")
+
+	page.Click("Limits …")
+	page.Fill("Maximum size in MiB", "1.5")
+	page.Fill("Maximum queues", "20")
+	page.Click("Save")
+	page.WaitText("1 / 20")
+	require.Contains(t, server.Do("GET", "/v1/mq/vhosts/%2F", ""), `"max_bytes":1572864`)
 }

@@ -32,7 +32,7 @@ func TestVirtualHostLimitsConnectionsAndQueues(t *testing.T) {
 
 		user, secret := b.login()
 		_, err = b.tryOpenHost("shop", user, secret)
-		require.ErrorIs(t, err, amqp091.ErrVhost)
+		requireException(t, err, amqp091.NotAllowed, "connection limit (1) is reached")
 		declareQueue(t, b.channel(), "two", nil)
 
 		hosts := call(b, &api.ListVirtualHosts, &api.ListVirtualHostsRequest{Usage: true}).VirtualHosts

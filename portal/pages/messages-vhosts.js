@@ -95,7 +95,7 @@ function HostLimits({host, close}) {
 	const [size, setSize] = useState(host.max_bytes === undefined ? '' : String(host.max_bytes / MiB));
 	const [queues, setQueues] = useState(String(host.max_queues ?? ''));
 	const [connections, setConnections] = useState(String(host.max_connections ?? ''));
-	const save = () => call('PUT', `/v1/mq/vhosts/${segmentOf(host.name)}?if_revision=${host.revision}`, {
+	const save = () => call('PUT', `/v1/mq/vhosts/${segmentOf(host.name)}?if_revision=${host.revision ?? 0}`, {
 		description: host.description, tags: host.tags, default_queue_type: host.default_queue_type,
 		max_bytes: limitOf(size, MiB), max_queues: limitOf(queues), max_connections: limitOf(connections),
 	});

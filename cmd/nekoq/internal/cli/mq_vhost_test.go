@@ -54,3 +54,17 @@ func TestVirtualHostLimits(t *testing.T) {
 	s.mq("", "vhosts", "update", "shop", "--max-bytes", "0", "--max-queues", "off", "--max-connections", "deny")
 	require.Regexp(t, `\nshop +9\d\d bytes +1 +0/0 `, s.mq("", "vhosts", "list"))
 }
+
+func TestManifestDeclaresVirtualHostLimits(t *testing.T) {
+	s := mqTerminal(t)
+	apply := func(fields string) {
+		result := s.run(`{"virtual_hosts": [{"name": "shop"`+fields+`}]}`, "apply", "-f", "-", "--set", "shop")
+		require.Zero(t, result.code, result.errOut)
+	}
+
+	apply(`, "max_bytes": 1024, "max_queues": 0`)
+	require.Regexp(t, `max_bytes: 1024\s+max_queues: 0\n`, s.run("", "export").out)
+
+	apply(`, "max_queues": 5`)
+	require.Regexp(t, `\nshop +0 bytes +0/5 +0 `, s.mq("", "vhosts", "list"))
+}

@@ -14,7 +14,7 @@ func TestLimitsLeaveRoomForAllQueues(t *testing.T) {
 		{VHost: "lifted", Component: hostLimits, Value: []byte(`{"max-connections": -1}`)},
 		{VHost: "cleared", Component: hostLimits, Value: []byte(`[]`)},
 	}}
-	report := &migrate.Report{}
+	report := migrate.NewReport()
 
 	require.Equal(t, limits{MaxConnections: new(int64(0)), MaxQueues: new(int64(2))}, all.limitsOf(report, "shop", 1))
 	require.Equal(t, limits{MaxConnections: new(int64(0)), MaxQueues: new(int64(5))}, all.limitsOf(report, "shop", 5))

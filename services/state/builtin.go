@@ -43,6 +43,10 @@ func registerBuiltins(r *Registry) {
 	r.OnClockBack(rewindRetries)
 	r.Handle(KindAbsent, "absent", clusterversion.CreateOnly, applyAbsent)
 	Payload[Absent](r, KindAbsent)
+
+	// A client needs its session and its idempotency keys for a deletion too.
+	r.Essential(KindOpenSession, KindExpireSessions, KindCloseSession, KindKeepResponse, KindExpireResponses)
+	r.Essential(KindClusterVersion, KindCheckContent, KindAbsent, KindClockTick, KindClockBack, KindSetSite)
 	r.Unaudited("it changes nothing", KindAbsent)
 }
 

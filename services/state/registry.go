@@ -76,7 +76,10 @@ type kind struct {
 	// fieldsSince returns the cluster version that the fields of a payload need. Payload sets it.
 	fieldsSince func(payload []byte) (uint32, error)
 
-	periodic, afterHandover bool // set by the Registry's methods of these names
+	// classify is set by Classify.
+	classify Classifier
+
+	periodic, afterHandover, essential bool // set by the Registry's methods of these names
 }
 
 type indexDef struct {

@@ -90,9 +90,36 @@ func Free(dir string) (int64, error) {
 	return free, err
 }
 
+// Allocated returns the bytes that a file takes on its disk, or 0 if that is unknown.
+func Allocated(path string) int64 {
+	const blockSize = 512
+	var st syscall.Stat_t
+	if syscall.Stat(path, &st) != nil {
+		return 0
+	}
+	return st.Blocks * blockSize
+}
+
+// OnDifferentFileSystems reports whether two files are known to be on different file systems.
+func OnDifferentFileSystems(a, b string) bool {
+	var first, second syscall.Stat_t
+	return syscall.Stat(a, &first) == nil && syscall.Stat(b, &second) == nil && first.Dev != second.Dev
+}
+
+// Headroom returns the free space above a reserve at which bulk data stops.
+func Headroom(reserve int64) int64 { return min(max(reserve/2, minHeadroom), maxHeadroom) }
+
+// Reserve returns Options.Reserve.
+func (a *Account) Reserve() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.opts.Reserve
+}
+
 // minFree returns the bytes that a writer of class c must leave free.
 func (a *Account) minFree(c Class) int64 {
-	return a.opts.Reserve + min(max(a.opts.Reserve/2, minHeadroom), maxHeadroom)*int64(c)/100
+	return a.opts.Reserve + Headroom(a.opts.Reserve)*int64(c)/100
 }
 
 // measure adds claim to the claimed bytes, and returns the unclaimed free space. It queries the file
@@ -174,8 +201,7 @@ func (a *Account) fullError(writer string, c Class, bytes, available int64) erro
 
 // Writer returns a writer that claims each write to f, unless f is on another file system.
 func (a *Account) Writer(writer string, c Class, f *os.File) io.Writer {
-	var dir, file syscall.Stat_t
-	if a == nil || (syscall.Stat(a.opts.Dir, &dir) == nil && syscall.Stat(f.Name(), &file) == nil && dir.Dev != file.Dev) {
+	if a == nil || OnDifferentFileSystems(a.opts.Dir, f.Name()) {
 		return f
 	}
 	return &claimingWriter{a, writer, c, f}

@@ -62,8 +62,9 @@ type Proposer interface {
 
 type essentialKey struct{}
 
-// Essential returns a context for commands that the cluster needs in order to recover, such as the
-// removal of a member. They may use the disk reserve while other commands are rejected with storage_full.
+// Essential returns a context whose commands may use the disk reserve, and pass through a follower that has stopped
+// for lack of space, as the removal of a member must. For the reserve alone, declare the command's kind with
+// state.Registry.Essential instead.
 func Essential(ctx context.Context) context.Context {
 	return context.WithValue(ctx, essentialKey{}, true)
 }

@@ -16,13 +16,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/internal/group"
 	"nekoq/services/replica/internal/onleader"
+	"nekoq/services/replica/internal/space"
 	"nekoq/services/state"
 )
 
@@ -56,6 +59,11 @@ type Options struct {
 	Config  Config
 	// ManualUpgrade leaves existing data at its cluster version, until a command raises that.
 	ManualUpgrade bool
+
+	// Disk is the account of DataDir, whose free space is measured at each DiskCheckInterval. It may be nil.
+	Disk              *disk.Account
+	DataDir           string
+	DiskCheckInterval time.Duration
 }
 
 // Replica is the only replica of its state.
@@ -65,6 +73,7 @@ type Replica struct {
 	clock    clock.Clock
 	log      *slog.Logger
 	queue    *group.Queue
+	space    *space.Guard
 	loops    onleader.Set
 	metrics  *metrics
 	started  atomic.Bool
@@ -86,15 +95,30 @@ func New(opts Options) (*Replica, error) {
 		return nil, err
 	}
 	applied, _ := opts.Machine.Applied()
-	return &Replica{
+	r := &Replica{
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
 		queue: group.New(group.Options{
 			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1, Service: opts.Machine.ServiceOf,
 		}),
 		metrics: m, keepsVersion: opts.ManualUpgrade && applied > 0,
 		stopped: make(chan struct{}), failed: make(chan struct{}),
-	}, nil
+	}
+
+	r.space = space.New(space.Options{
+		Node: r.id, Machine: r.machine, Logger: r.log, Dir: opts.DataDir, Reserve: opts.Disk.Reserve(),
+		Free: disk.Free, Expendable: opts.Disk.ExpendableBytes, Queued: r.queue.Bytes,
+	})
+	r.space.Measure()
+	if opts.Disk != nil {
+		r.loops.Add("disk space", func(ctx context.Context, _ uint64) {
+			leader.Every(ctx, clock.System(), opts.DiskCheckInterval, r.space.Measure)
+		})
+	}
+	return r, nil
 }
+
+// DiskAlarm says which writes are rejected for lack of space.
+func (r *Replica) DiskAlarm() disk.Alarm { return r.space.Alarm() }
 
 // Start starts the writer and the leader loops.
 func (r *Replica) Start() {
@@ -180,6 +204,7 @@ func (r *Replica) runWriter() {
 			continue
 		}
 
+		r.space.Wrote(len(batch.Data))
 		r.metrics.commands.Observe(float64(batch.Len()))
 		r.metrics.commit.Observe(time.Since(start).Seconds())
 
@@ -253,6 +278,9 @@ func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Res
 		if err := r.machine.CheckVersion(&cmd); err != nil {
 			return replica.Result{}, err
 		}
+	}
+	if err := r.space.Admit(&cmd); err != nil && !replica.IsEssential(ctx) {
+		return replica.Result{}, err
 	}
 	return r.queue.Do(ctx, &cmd)
 }

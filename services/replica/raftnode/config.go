@@ -24,7 +24,7 @@ type Config struct {
 	SegmentBytes       int64         `koanf:"wal_segment_bytes" doc:"Size of each preallocated segment file of the wal log store, in bytes."`
 	SnapshotLogBytes   int64         `koanf:"snapshot_log_bytes" doc:"Bytes of Raft log after which a snapshot is taken and the log is compacted."`
 	TrailingLogBytes   int64         `koanf:"trailing_log_bytes" doc:"Bytes of Raft log kept after compaction, so that a lagging follower can catch up without a full snapshot."`
-	DiskReserveBytes   int64         `koanf:"disk_reserve_bytes" doc:"Minimum free space on the data directory's disk, in bytes. Below it, a cluster node rejects writes with storage_full; 0 disables that check. In both modes, streams, packages, backups and telemetry leave it free, plus a headroom of half as much (8 MiB to 1 GiB)."`
+	DiskReserveBytes   int64         `koanf:"disk_reserve_bytes" doc:"Minimum free space on the data directory's disk, in bytes. Below it, a cluster node rejects writes with storage_full, except those that free space. Free pages of the state file count for up to half of it. In both modes, queued messages, streams, packages, backups and telemetry stop earlier, at a headroom of half as much (8 MiB to 1 GiB). 0 disables the checks of writes and queued messages."`
 	DiskCheckInterval  time.Duration `koanf:"disk_check_interval" doc:"How often free disk space is checked."`
 	TransportTimeout   time.Duration `koanf:"transport_timeout" doc:"Timeout for one Raft message between nodes. A snapshot is allowed this much time per 256 KiB."`
 	ShutdownTransfer   bool          `koanf:"transfer_on_shutdown" doc:"Transfer leadership to another voter before a leader shuts down."`

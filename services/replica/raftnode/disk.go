@@ -8,20 +8,20 @@ import (
 
 	"nekoq/services/disk"
 	"nekoq/services/errs"
+	"nekoq/services/replica/internal/space"
 )
 
 // diskGuard monitors the free space of the data directory, so that writes are rejected before the disk is
 // really full. Neither raft nor the log stores cope well with a partly failed write.
 //
-// Proposals are rejected below the reserve. The log store itself rejects commands only below a quarter of
-// the reserve, so that elections and membership changes still work.
+// Node.space rejects proposals long before that. The log store itself rejects commands only below a quarter of
+// the reserve, so that essential commands and elections still work.
 type diskGuard struct {
 	dir      string
 	reserve  int64
 	log      *slog.Logger
 	free     func(dir string) (int64, error) // replaced in tests
 	reclaim  func() bool                     // see Options.Reclaim
-	low      atomic.Bool                     // below the reserve
 	critical atomic.Bool                     // below a quarter of the reserve
 	lastFree atomic.Int64                    // free bytes at the last measurement
 }
@@ -30,8 +30,8 @@ func newDiskGuard(dir string, reserve int64, log *slog.Logger) *diskGuard {
 	return &diskGuard{dir: dir, reserve: reserve, log: log, free: disk.Free, reclaim: func() bool { return false }}
 }
 
-// measure reads the free space, reclaims space if it is below the reserve, and updates the flags. If the
-// free space cannot be read, the flags are unchanged.
+// measure reads the free space, reclaims space if it is below the reserve, and updates the flag. If the
+// free space cannot be read, the flag is unchanged.
 func (d *diskGuard) measure() {
 	free, err := d.free(d.dir)
 	if err == nil && free < d.reserve && d.reclaim() {
@@ -43,17 +43,38 @@ func (d *diskGuard) measure() {
 	}
 
 	d.lastFree.Store(free)
-	low := free < d.reserve
-	if d.low.Swap(low) != low {
-		if low {
-			d.log.Error("disk almost full: writes are rejected until space is freed", "dir", d.dir, "free_bytes", free, "reserve_bytes", d.reserve)
-		} else {
-			d.log.Info("disk space is available again: writes resume", "dir", d.dir, "free_bytes", free)
-		}
-	}
-
 	d.critical.Store(free < d.reserve/4)
 }
+
+// guardDisk creates the parts that watch the free space.
+func guardDisk(n *Node, opts *Options) {
+	n.disk = newDiskGuard(n.dir, opts.Config.DiskReserveBytes, opts.Logger)
+	if opts.Reclaim != nil {
+		n.disk.reclaim = opts.Reclaim
+	}
+	if opts.FreeBytes != nil {
+		n.disk.free = opts.FreeBytes
+	}
+
+	n.alarms = &alarmReporter{node: n, due: make(chan struct{}, 1)}
+	n.space = space.New(space.Options{
+		Node: n.id, Machine: n.machine, Logger: n.log, Dir: opts.DataDir, Reserve: n.cfg.DiskReserveBytes,
+		LogDir: n.dir, SegmentBytes: n.cfg.SegmentBytes,
+		Free: n.disk.free, Expendable: opts.Disk.ExpendableBytes, Queued: n.queue.Bytes, OnChange: n.alarms.notify,
+	})
+}
+
+// measureDisk runs at each Config.DiskCheckInterval.
+func (n *Node) measureDisk() {
+	n.disk.measure()
+	n.space.Measure()
+	if n.space.Alarm().Level != disk.LevelNormal {
+		n.alarms.notify()
+	}
+}
+
+// DiskAlarm says which writes are rejected for lack of space on this node.
+func (n *Node) DiskAlarm() disk.Alarm { return n.space.Alarm() }
 
 // Storage returns the reason why this node currently cannot write its log or state, or nil. The code is
 // storage_full if the disk is full. A follower in this condition falls behind.

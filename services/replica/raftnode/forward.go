@@ -129,17 +129,17 @@ func (n *Node) forwardEssential(ctx context.Context, cmd *command.Command) (repl
 
 // serveForward handles MethodForward on the leader. It never forwards commands again.
 func (n *Node) serveForward(ctx context.Context, req, dst []byte) ([]byte, error) {
-	return n.serveCommands(ctx, req, dst, n.checkWritable)
+	return n.serveCommands(ctx, req, dst, n.space.Admit)
 }
 
 // serveForwardEssential handles MethodForwardEssential on the leader.
 func (n *Node) serveForwardEssential(ctx context.Context, req, dst []byte) ([]byte, error) {
-	return n.serveCommands(ctx, req, dst, n.machine.Storage)
+	return n.serveCommands(ctx, req, dst, func(*command.Command) error { return nil })
 }
 
-// serveCommands proposes a forwarded batch and appends the outcomes to dst. If checkSpace returns an
-// error, every command fails with it.
-func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace func() error) ([]byte, error) {
+// serveCommands proposes a forwarded batch and appends the outcomes to dst. A command for which admit
+// returns an error fails with it, and the others go on.
+func (n *Node) serveCommands(ctx context.Context, req, dst []byte, admit func(*command.Command) error) ([]byte, error) {
 	if err := n.checkRunning(); err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace fu
 	if n.leader.current() != n.id {
 		return nil, errs.New(errs.NoLeader, "node %s is not the leader", n.id)
 	}
-	if err := checkSpace(); err != nil {
+	if err := n.machine.Storage(); err != nil {
 		for range cmds {
 			dst = appendOutcome(dst, replica.Result{}, err)
 		}
@@ -169,8 +169,15 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace fu
 		defer p.forwarded.Add(-1)
 	}
 
+	check := func(cmd *command.Command) error {
+		if err := n.checkVersion(ctx, cmd); err != nil {
+			return err
+		}
+		return admit(cmd)
+	}
+
 	start := len(dst)
-	n.proposeForwarded(ctx, cmds, func(res replica.Result, err error) {
+	proposeForwarded(ctx, n.queue, cmds, check, func(res replica.Result, err error) {
 		dst = appendOutcome(dst, res, err)
 	})
 
@@ -181,6 +188,21 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, checkSpace fu
 		return nil, group.Unknown(fmt.Errorf("the responses are too large: %d bytes in total", size))
 	}
 	return n.responses.put(bytes.Clone(dst[start:]), dst[:start]), nil
+}
+
+// proposeForwarded proposes the commands that pass check, and reports the outcomes of all in order.
+func proposeForwarded(
+	ctx context.Context, queue *group.Queue, cmds []command.Command, check func(*command.Command) error, report func(replica.Result, error),
+) {
+	first := 0
+	for i := range cmds {
+		if err := check(&cmds[i]); err != nil {
+			queue.DoAll(ctx, cmds[first:i], report)
+			report(replica.Result{}, err)
+			first = i + 1
+		}
+	}
+	queue.DoAll(ctx, cmds[first:], report)
 }
 
 func appendOutcome(dst []byte, res replica.Result, err error) []byte {

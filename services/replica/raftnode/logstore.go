@@ -29,6 +29,7 @@ import (
 // Only raft's main loop appends. Any goroutine may read.
 type logStore struct {
 	beforeWrite  func()                      // test hook that runs before each write
+	afterWrite   func(bytes int)             // gets the size of the stored entries; may be nil
 	onFirstEntry func() error                // called after a write to an empty log, before it is acknowledged
 	onWrite      func([]*raft.Log)           // optional; called when a write has passed all checks and is about to start
 	snapshot     func() (index, term uint64) // returns the newest snapshot's position, or zeros
@@ -252,9 +253,14 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 
 	s.last.Store(logs[len(logs)-1].Index)
 	s.lastPlaceholder.Store(0)
+	bytes := 0
 	for _, l := range logs {
 		s.cache.put(l)
 		s.countEntry(l)
+		bytes += len(l.Data)
+	}
+	if s.afterWrite != nil {
+		s.afterWrite(bytes)
 	}
 
 	if s.written.Load()-s.writtenAtSnapshot.Load() >= s.snapshotThreshold {

@@ -51,22 +51,18 @@ func TestLowDiskStopsTheLogBeforeItWrites(t *testing.T) {
 	free := int64(1 << 30)
 	d := newDiskGuard(t.TempDir(), 1000, quiet())
 	d.free = func(string) (int64, error) { return free, nil }
-	look := func(v int64) (low, out bool) {
+	isCriticalAt := func(v int64) bool {
 		free = v
 		d.measure()
-		return d.low.Load(), d.critical.Load()
+		return d.critical.Load()
 	}
-	low, out := look(999)
-	require.True(t, low)
-	require.False(t, out)
-	low, out = look(249)
-	require.True(t, low && out)
+	require.False(t, isCriticalAt(250))
+	require.True(t, isCriticalAt(249))
 	s := mustOpen(t, t.TempDir(), DefaultConfig())
 	s.disk = d
 	err := s.StoreLogs(entries(1, 1, 1))
 	require.Equal(t, errs.StorageFull, errs.CodeOf(entryError(err)), "nothing was written: %v", err)
-	low, out = look(1000)
-	require.False(t, low || out)
+	require.False(t, isCriticalAt(1000))
 	require.NoError(t, s.StoreLogs(entries(1, 1, 1)))
 	require.NoError(t, s.Close())
 }

@@ -96,7 +96,7 @@ func (n *Node) register(reg prometheus.Registerer) error {
 		gauge("pending_commands", "Commands waiting for a log entry.", func() float64 { return float64(n.queue.Len()) }),
 		gauge("disk_free_bytes", "Free space on the disk of the Raft log.", func() float64 { return float64(n.disk.lastFree.Load()) }),
 		gauge("disk_low", "1 while writes are rejected because the disk is almost full.", func() float64 {
-			if n.disk.low.Load() {
+			if n.space.CheckWritable() != nil {
 				return 1
 			}
 			return 0

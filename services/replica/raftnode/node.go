@@ -18,10 +18,12 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/internal/group"
 	"nekoq/services/replica/internal/onleader"
+	"nekoq/services/replica/internal/space"
 	"nekoq/services/state"
 	"nekoq/services/wire"
 )
@@ -43,6 +45,8 @@ type Options struct {
 	// Reclaim deletes expendable data before writes are rejected for lack of space, and reports
 	// whether any space is free. It may be nil.
 	Reclaim func() bool
+	// Disk has the expendable data, which counts as free space. It may be nil.
+	Disk *disk.Account
 	// FreeBytes, if set, replaces the measurement of free space. It is for tests.
 	FreeBytes func(dir string) (int64, error)
 	// BeforeLog, if set, runs before each write to the log. Tests use it to simulate a slow disk.
@@ -74,6 +78,8 @@ type Node struct {
 	unregister func()
 
 	disk   *diskGuard
+	space  *space.Guard
+	alarms *alarmReporter
 	stable *stableStore
 	logs   *logStore
 	snaps  *snapshotStore
@@ -149,14 +155,7 @@ func New(opts Options) (*Node, error) {
 	n.recentReadsAsFollower = readBatcher{fetch: n.fetchRecentIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
 	n.readsAsFollower = readBatcher{fetch: n.fetchLinearizableIndex, observeSize: func(int) {}, wake: make(chan struct{}, 1)}
 
-	n.disk = newDiskGuard(dir, opts.Config.DiskReserveBytes, opts.Logger)
-	if opts.Reclaim != nil {
-		n.disk.reclaim = opts.Reclaim
-	}
-	if opts.FreeBytes != nil {
-		n.disk.free = opts.FreeBytes
-	}
-
+	guardDisk(n, &opts)
 	if err := n.openFiles(); err != nil {
 		n.closeFiles()
 		n.cancel()
@@ -164,6 +163,7 @@ func New(opts Options) (*Node, error) {
 	}
 
 	n.logs.beforeWrite = opts.BeforeLog
+	n.logs.afterWrite = n.space.Wrote
 	if err := n.register(opts.Metrics); err != nil {
 		n.closeFiles()
 		n.cancel()
@@ -192,6 +192,7 @@ func (n *Node) Register(mux *wire.Mux) {
 	mux.Unary(MethodReadIndex, "raft.read_index", n.serveReadIndex)
 	mux.Unary(MethodConfirmTerm, "raft.confirm_term", n.serveConfirmTerm)
 	mux.Unary(MethodProgress, "raft.progress", n.serveProgress)
+	mux.Unary(MethodDiskAlarm, "raft.disk_alarm", n.alarms.serve)
 }
 
 // HasState reports whether this node has ever been part of a cluster.
@@ -284,7 +285,7 @@ func (n *Node) Start() error {
 		return errs.New(errs.Internal, "the node was already started")
 	}
 
-	n.disk.measure()
+	n.measureDisk()
 	trans := n.setUpTransport()
 	notify := make(chan bool, 64)
 	r, err := raft.NewRaft(n.raftConfig(notify), n.fsm, n.logs, n.stable, n.snaps, trans)
@@ -320,7 +321,8 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.runLeaderObserver(r, observations) })
 	n.helpers.Go(func() { n.runSnapshots(r) })
 	n.helpers.Go(func() { n.logs.runTrim(n.ctx.Done()) })
-	n.helpers.Go(func() { leader.Every(n.ctx, clock.System(), n.cfg.DiskCheckInterval, n.disk.measure) })
+	n.helpers.Go(func() { leader.Every(n.ctx, clock.System(), n.cfg.DiskCheckInterval, n.measureDisk) })
+	n.helpers.Go(n.alarms.run)
 	n.helpers.Go(n.watchMachine)
 
 	if trans.inbox != nil {

@@ -34,6 +34,7 @@ const (
 	MethodProgress         wire.Method = 0x0f03 // returns the node's Progress
 	MethodForwardRest      wire.Method = 0x0f04 // fetches a chunk of a large response to forwarded commands
 	MethodForwardEssential wire.Method = 0x0f05 // like MethodForward, but may use the disk reserve
+	MethodDiskAlarm        wire.Method = 0x0f06 // tells the leader that a follower's disk is nearly full
 )
 
 // Server is one member of the Raft configuration.

@@ -117,7 +117,7 @@ func (h *byHand) send(term, prev, prevTerm uint64, logs []*raft.Log, commit uint
 
 func (h *byHand) disk(free int64) {
 	h.free.Store(free)
-	h.node.disk.measure()
+	h.node.measureDisk()
 }
 
 func (h *byHand) requireTerms(index uint64, want string) {

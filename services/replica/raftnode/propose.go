@@ -13,6 +13,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/internal/group"
+	"nekoq/services/state"
 )
 
 // errNotAccepted means that a request had no effect and can be retried: there was no leader, or the node
@@ -209,31 +210,40 @@ func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.R
 			"node %s is out of disk space and lags behind the others; nothing was written: try another node", n.id).Wrap(storageErr)
 	}
 
+	// The leader may not know yet that this node's disk is nearly full, or may be an older release.
+	marked := replica.IsEssential(ctx)
+	if err := n.space.AdmitMessages(cmd); err != nil && !marked {
+		return replica.Result{}, err
+	}
+
 	res, err := n.forward.Do(ctx, cmd)
-	if errs.Has(err, errs.StorageFull) && replica.IsEssential(ctx) { // the rejected attempt wrote nothing
+	switch {
+	case !errs.Has(err, errs.StorageFull):
+	case marked: // the rejected attempt wrote nothing
 		return n.forwardEssential(ctx, cmd)
+	case n.machine.SpaceUse(cmd).Class == state.ClassEssential: // an older leader does not know the classes
+		if res, err = n.forwardEssential(ctx, cmd); err == nil {
+			err = n.awaitLocalApply(res.Index)
+		}
 	}
 	return res, err
 }
 
 // proposeAsLeader queues cmd for the next log entry and waits for its outcome.
 func (n *Node) proposeAsLeader(ctx context.Context, cmd *command.Command) (replica.Result, error) {
-	checkSpace := n.checkWritable
-	if n.disk.low.Load() && replica.IsEssential(ctx) {
-		checkSpace = n.machine.Storage // essential commands may use the reserve
-	}
-
-	if err := checkSpace(); err != nil {
+	if err := n.space.Admit(cmd); err != nil && !replica.IsEssential(ctx) {
 		return replica.Result{}, err
 	}
-
+	if err := n.machine.Storage(); err != nil {
+		return replica.Result{}, err
+	}
 	return n.queue.Do(ctx, cmd)
 }
 
-// checkWritable returns an error if free space is below the reserve or the state cannot be written.
+// checkWritable returns an error if this node has no room for ordinary writes, or the state cannot be written.
 func (n *Node) checkWritable() error {
-	if n.disk.low.Load() {
-		return errStorageFull(nil)
+	if err := n.space.CheckWritable(); err != nil {
+		return err
 	}
 	return n.machine.Storage()
 }

@@ -32,16 +32,3 @@ func (n *Node) checkVersion(ctx context.Context, cmd *command.Command) error {
 	}
 	return n.machine.CheckVersion(cmd)
 }
-
-// proposeForwarded proposes the commands that pass checkVersion, and reports the outcomes of all in order.
-func (n *Node) proposeForwarded(ctx context.Context, cmds []command.Command, report func(replica.Result, error)) {
-	first := 0
-	for i := range cmds {
-		if err := n.checkVersion(ctx, &cmds[i]); err != nil {
-			n.queue.DoAll(ctx, cmds[first:i], report)
-			report(replica.Result{}, err)
-			first = i + 1
-		}
-	}
-	n.queue.DoAll(ctx, cmds[first:], report)
-}

@@ -103,6 +103,13 @@ func (q *Queue) Len() int {
 	return q.count
 }
 
+// Bytes returns the size of the waiting commands.
+func (q *Queue) Bytes() int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.bytes
+}
+
 // Check rejects a command that cannot be encoded or stored.
 func Check(cmd *command.Command) error {
 	switch {

@@ -88,9 +88,6 @@ func (r *rabbitMQMigration) importDefinitions(ctx context.Context, req *api.Impo
 		return nil, err
 	}
 
-	if req.Remove { // a migration must be able to end on a full disk
-		ctx = replica.Essential(ctx)
-	}
 	return r.submit(ctx, amqptable.KindImportDefinitions, p.Fence, p)
 }
 

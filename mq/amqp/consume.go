@@ -24,7 +24,6 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
-	"nekoq/services/replica"
 )
 
 const maxConsumersPerConnection = 10_000
@@ -45,7 +44,7 @@ type channelConsuming struct {
 	checkScheduled bool                        // checkDeadlines will run
 }
 
-// submitToConsume applies a command if the client may consume from the queue. It works on a full disk too.
+// submitToConsume applies a command if the client may consume from the queue.
 func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kind, payload record.Fields, queue string) (result R, err error) {
 	err = c.guarded(func(ctx context.Context) (err error) {
 		if err = c.authorize(permission.ToConsume(queue)...); err != nil {
@@ -55,7 +54,7 @@ func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kin
 			return frame.PreconditionFailed.Errorf("%s is bound to the at_most_once topic '%s', whose messages AMQP does not deliver",
 				topology.Describe("queue", queue), b.Topic)
 		}
-		result, err = session.SubmitFor[R, P](replica.Essential(ctx), c.session, kind, payload)
+		result, err = session.SubmitFor[R, P](ctx, c.session, kind, payload)
 		return err
 	})
 
@@ -255,7 +254,7 @@ func (s *channelConsuming) stop(c *consumer) {
 func (c *connection) unregister(numbers ...uint64) {
 	remove := amqptable.RemoveConsumers{Client: c.session.Client(), Numbers: numbers}
 	for more := len(numbers) > 0; more; {
-		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindRemoveConsumers, &remove)
+		result, err := session.SubmitFor[queuetable.BatchResult](c.ctx, c.session, amqptable.KindRemoveConsumers, &remove)
 		more = result.More || (err != nil && sleep.For(c.session.Context(), commandRetryDelay))
 	}
 }

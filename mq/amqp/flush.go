@@ -10,7 +10,6 @@ import (
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
 )
 
 // maxBatchBytes limits the messages that share a command outside a transaction, so that a flood does not
@@ -105,8 +104,8 @@ func (ch *channel) transfer(pubs []publication, settles []queuetable.Settle) (re
 	}
 	err = c.awaitResources(func() error {
 		switch {
-		case len(t.Messages) == 0: // settlements free space, so they may use the reserve
-			return submit(replica.Essential(c.ctx))
+		case len(t.Messages) == 0: // settlements free memory
+			return submit(c.ctx)
 		case c.listener.heap.isFull():
 			return errLowMemory
 		}

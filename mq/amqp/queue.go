@@ -27,7 +27,7 @@ import (
 func (c *connection) closeQueues() {
 	client, lease := c.session.Client(), c.session.Context()
 	for more := c.ownsQueues.Load(); more; {
-		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindCloseClient, &client)
+		result, err := session.SubmitFor[queuetable.BatchResult](c.ctx, c.session, amqptable.KindCloseClient, &client)
 		more = result.More
 		if err != nil && lease.Err() == nil { // otherwise they end with the lease
 			c.listener.deps.Logger.Error("amqp: failed to release the queues of a closed connection", "error", err)

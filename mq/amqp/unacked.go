@@ -181,8 +181,8 @@ func (l *Listener) endHolds(s *session.Session, action queuetable.Action, receip
 	}
 }
 
-// asNode returns the context for takes and settlements. They work on a full disk too, since they free space.
-func (l *Listener) asNode() context.Context { return replica.Essential(replica.AsNode(l.ctx, Name)) }
+// asNode returns the context for takes and settlements.
+func (l *Listener) asNode() context.Context { return replica.AsNode(l.ctx, Name) }
 
 // deadlineCheckInterval is RabbitMQ's.
 const deadlineCheckInterval = time.Minute

@@ -14,7 +14,6 @@ import (
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
 )
 
 const (
@@ -288,7 +287,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	ctx := auth.NewContext(context.Background(), caller)
 	results, err := session.SubmitFor[mqtttable.Results](ctx, lease, mqtttable.KindBatch, &batch)
 	if errors.Is(err, session.ErrStorageFull) {
-		results, err = submitWithoutPublishes(ctx, lease, batch)
+		results, err = submitWhatFits(ctx, s.deps.Replica, lease, batch)
 	}
 	if err == nil {
 		return results, nil
@@ -298,30 +297,6 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 		return nil, nil
 	}
 	sleep.For(lease.Context(), failurePause)
-	return results, err
-}
-
-// submitWithoutPublishes lets clients connect and drain their backlogs while the disk is full.
-func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch mqtttable.Batch) (results mqtttable.Results, err error) {
-	all := batch.Ops
-	batch.Ops = slices.DeleteFunc(slices.Clone(all), func(op mqtttable.Op) bool { return op.Publish != nil })
-	var others mqtttable.Results
-	if len(batch.Ops) > 0 {
-		others, err = session.SubmitFor[mqtttable.Results](replica.Essential(ctx), lease, mqtttable.KindBatch, &batch)
-	}
-
-	// Each publish gets its result in its place among the others.
-	for _, op := range all {
-		switch {
-		case op.Publish != nil:
-			results = append(results, mqtttable.Result{Outcome: mqtttable.DiskFull})
-		case len(others) == 0: // the command has stopped here
-			return results, err
-		default:
-			results = append(results, others[0])
-			others = others[1:]
-		}
-	}
 	return results, err
 }
 

@@ -166,7 +166,7 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 		}
 
 		if l.service.bus.link() == nil { // so there are no streams; a failure is repeated
-			_, _ = replica.Submit(asNode(ctx), l.service.deps.Replica, mqtttable.KindImport, record.Encode(&mqtttable.Import{Open: true}))
+			_, _ = replica.Submit(replica.AsNode(ctx, Name), l.service.deps.Replica, mqtttable.KindImport, record.Encode(&mqtttable.Import{Open: true}))
 		}
 		if progress.Problem != "" || !sleep.For(ctx, importPoll) {
 			return old, errs.New(errs.Unavailable, "the sessions and retained messages of MQTT are being imported after an upgrade; try again")
@@ -236,6 +236,8 @@ func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
 		return packet.ServerBusy.Errorf("a later connection has taken the client ID; try again")
 	case mqtttable.Full:
 		return packet.QuotaExceeded.Errorf("too many MQTT sessions: %s; delete unused ones", c.listener.service.surveyor.current().sessions)
+	case mqtttable.DiskFull:
+		return packet.QuotaExceeded.Errorf("the disk of a node is nearly full; connect without a new persistent session or a large will")
 	case mqtttable.Forbidden:
 		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user", c.caller.Name, c.clientID)
 		auth.Note(c.listener.service.deps.Auth, c.caller, onOtherSubjects, err)

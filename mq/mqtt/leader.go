@@ -61,12 +61,9 @@ func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
 		return leader.Again(), err
 	}
 	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
-	_, err = replica.Submit(asNode(ctx), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
+	_, err = replica.Submit(replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
 	return leader.Again(), err
 }
-
-// asNode returns the context of commands that free space or need little, and so also work on a full disk.
-func asNode(ctx context.Context) context.Context { return replica.Essential(replica.AsNode(ctx, Name)) }
 
 // publishWills publishes those of the wills that their owners still may, and discards the others. The command
 // removes each will, so that it is published once however many nodes try. Some may be left for the next call.
@@ -95,7 +92,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		batch.Ops = append(batch.Ops, op)
 	}
 
-	results, _, err := replica.SubmitFor[mqtttable.Results](asNode(ctx), s.deps.Replica, mqtttable.KindBatch, &batch)
+	results, _, err := replica.SubmitFor[mqtttable.Results](replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindBatch, &batch)
 	for i, result := range results {
 		if p := batch.Ops[i].Publish; p != nil {
 			s.afterPublish(ctx, messages[i], p.Topic, result.Outcome, rejections[i])

@@ -242,7 +242,7 @@ func (s *Service) remove(ctx context.Context, p mqtttable.Remove) (*api.MQTTRemo
 	if p.ClientID == "" && p.What != mqtttable.RemoveRetained {
 		return nil, errs.Invalid("client_id", p.ClientID, "the client ID of a session")
 	}
-	result, err := replica.Submit(replica.Essential(ctx), s.deps.Replica, mqtttable.KindRemove, record.Encode(&p))
+	result, err := replica.Submit(ctx, s.deps.Replica, mqtttable.KindRemove, record.Encode(&p))
 	return &api.MQTTRemoved{Revision: result.Revision}, err
 }
 

@@ -20,8 +20,6 @@ import (
 // repeatsBeforeClose gives a client about a second to complete its earlier messages of QoS 2, or it would send them again.
 const repeatsBeforeClose = 8
 
-var errDiskFull = errs.New(errs.StorageFull, "the disk of the node or of the leader is full; free some space")
-
 // publish is a client's PUBLISH that waits in its lane.
 type publish struct {
 	*message

@@ -22,7 +22,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/replica"
 )
 
 // A subscription to $queue/NAME is an ordinary consumer of the queue's default group. Its messages share the
@@ -297,7 +296,7 @@ func (c *connection) keepHolds() {
 
 // settle tries until the node has lost its lease, after which the holds expire.
 func (c *connection) settle(s settlement, receipts []string) {
-	ctx := replica.Essential(c.asConsumer(c.session.Context(), nil /* permit */))
+	ctx := c.asConsumer(c.session.Context(), nil /* permit */)
 	for part := range slices.Chunk(receipts, queuetable.MaxSettle) {
 		req := &api.SettleRequest{Queue: s.queue, Action: s.action, Reason: s.reason, Receipts: part}
 		if s.action == api.Extend {

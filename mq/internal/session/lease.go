@@ -51,8 +51,8 @@ type lease struct {
 	lastLeft     time.Time
 }
 
-// asNode returns the context for the commands that manage the lease. They work on a full disk too, so
-// that consumers can connect and free space.
+// asNode returns the context for the commands that manage the lease. They pass through a follower with a
+// full disk too, so that its clients can connect and learn why they are blocked.
 func (d *Deps) asNode(ctx context.Context) context.Context {
 	return replica.Essential(replica.AsNode(ctx, d.protocol()))
 }

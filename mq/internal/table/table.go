@@ -38,6 +38,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(topology.KindDeleteQueue, topology.KindDeleteGroup)
 	reg.Handle(KindRequireEmpty, "mq_require_empty", clusterversion.Batches, statetable.Decoded(applyRequireEmpty))
 	reg.Unaudited("it changes nothing", KindRequireEmpty)
+	reg.Essential(topology.KindDeleteQueue, topology.KindDeleteGroup, KindRequireEmpty)
 }
 
 func applyDeleteQueue(tx *state.Tx, p topology.Named) ([]byte, error) {

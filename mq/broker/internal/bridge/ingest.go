@@ -69,9 +69,10 @@ const maxCommandBytes = 1 << 20
 // batch is rejected, it retries each half, so that one bad message does not fail the others.
 func (p *publisher) publishBatch(req *api.PublishRequest, sources []inbound) {
 	published, err := p.submitPublish(req, sources)
-	if err != nil && len(sources) > 1 && IsRejection(err) {
+	isFull := errs.Has(err, errs.QuotaExceeded) || errs.Has(err, errs.StorageFull)
+	if len(sources) > 1 && (isFull || IsRejection(err)) {
 		size := (len(sources) + 1) / 2
-		if errs.Has(err, errs.QuotaExceeded) { // a full queue would reject most halves too
+		if isFull { // a full queue would reject most halves too
 			size = 1
 		}
 		for i := 0; i < len(sources); i += size {

@@ -51,6 +51,7 @@ func (p *Changes) Fields(c *record.Codec) {
 func Register(reg *state.Registry) {
 	reg.Table(Inventory, "mq.stream_inventory")
 	reg.Handle(KindRecord, "mq_record_streams", clusterversion.StreamRecords, statetable.Decoded(applyRecord))
+	reg.Essential(KindRecord) // it also records the deletion of a stream
 	reg.Unaudited("it records what the supervisor observed", KindRecord)
 	reg.Quiet(KindRecord)
 }

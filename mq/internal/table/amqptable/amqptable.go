@@ -70,4 +70,6 @@ func Register(reg *state.Registry) {
 	reg.Feature("migrating from RabbitMQ", KindImportDefinitions, KindImportMessages)
 	reg.Audited(KindImportDefinitions)
 	reg.Unaudited("operations on individual messages are data traffic", KindDeliver, KindImportMessages)
+
+	declareSpaceUse(reg)
 }

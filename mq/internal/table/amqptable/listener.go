@@ -25,6 +25,7 @@ import (
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners, onEnded ...func(tx *state.Tx, lease uint64)) {
 	leases.OnRevoke(leasetable.OwnerMQ, func(tx *state.Tx, ends []leasetable.End) error { return onLeasesEnded(tx, ends, onEnded) })
 	reg.Handle(KindOpenListener, "mq_open_listener", clusterversion.AMQP, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
+		reg.Essential(KindOpenListener)
 		return applyOpenListener(tx, cmd, &p, leases)
 	}))
 	state.Payload[OpenListener](reg, KindOpenListener)

@@ -24,7 +24,7 @@ const (
 // The outcomes that a node gives to a publish that it does not submit. They are never stored.
 const (
 	Denied   Outcome = math.MaxUint8 - 1 // it has failed a check of the node, such as that of its permission
-	DiskFull Outcome = math.MaxUint8     // the log takes no messages
+	DiskFull Outcome = math.MaxUint8     // the disk has no room for it
 )
 
 // Action is what is done with a publish that has a certain Outcome. Only with Accept, SkipTopic and SkipRetain

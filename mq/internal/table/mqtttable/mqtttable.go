@@ -104,6 +104,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(KindRemove, KindSkip)
 	reg.Unaudited("sessions and messages are data traffic", KindBatch, KindMaintain, KindImport)
 	reg.Quiet(KindImport)
+	declareSpaceUse(reg)
 }
 
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(make([]byte, 0, 16), n) }

@@ -198,4 +198,6 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindSweep, "mq_sweep", 1, statetable.WithCommand(applySweep))
 	reg.Handle(KindTrim, "mq_trim", 1, statetable.Decoded(applyTrim))
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)
+
+	declareSpaceUse(reg)
 }

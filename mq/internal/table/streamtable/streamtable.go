@@ -30,6 +30,12 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindPurgeStream, "mq_purge_stream", clusterversion.StreamSettings, statetable.Decoded(applyPurgeStream))
 	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
+
+	reg.Essential(KindPurgeStream)
+	state.EssentialIf(reg, KindSetStream, func(_ *state.View, p *SetStream) bool { return p.IfRevision != 0 }) // a lower limit frees space
+	state.ClassifyDecoded(reg, KindSetConsumer, func(v *state.View, p *SetConsumer) state.SpaceUse {
+		return queuetable.DeclarationSpaceUse(v, p.Queue)
+	})
 }
 
 // SetStream is the payload of KindSetStream.

@@ -97,4 +97,11 @@ func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletio
 	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhook, KindDeleteWebhook, KindSetWebhookWithOptions)
 	reg.Unaudited("the sender records the endpoint's status", KindSetWebhookStatus)
+
+	reg.Essential(KindDeleteTopic, KindUnbind, KindUnbindByID, KindDeleteWebhook, KindSetWebhookStatus)
+	state.EssentialIf(reg, KindBind, func(v *state.View, b *Binding) bool { return Read(v).HasBinding(b) })
+	state.EssentialIf(reg, KindSetTopic, func(v *state.View, p *SetTopic) bool { // a shorter retention frees space
+		_, exists := Read(v).GetTopic(p.Name)
+		return exists
+	})
 }

@@ -87,6 +87,7 @@ type node struct {
 
 	dir         datadir.Dir       // compData
 	disk        *disk.Account     // compData
+	diskAlarm   func() disk.Alarm // compReplica
 	keys        *seal.Keyring     // compSecrets
 	hub         *watch.Hub        // compState
 	machine     *state.Machine    // compState

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"nekoq/internal/clustertime"
 	"nekoq/services/access"
 	"nekoq/services/command"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
@@ -51,13 +54,14 @@ func (r *replication) create(ctx context.Context) error {
 func (r *replication) createLocal() error {
 	l, err := local.New(local.Options{
 		NodeID: r.cfg.Node.ID, Machine: r.machine, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Config: r.cfg.LocalSwitch,
-		ManualUpgrade: !r.cfg.Cluster.Peer.AutoUpgrade,
+		ManualUpgrade: !r.cfg.Cluster.Peer.AutoUpgrade, Disk: r.disk, DataDir: r.dir.Path, DiskCheckInterval: r.cfg.Cluster.Raft.DiskCheckInterval,
 	})
 	if err != nil {
 		return err
 	}
 
 	r.local, r.replica = l, siteWiring{r.node}.guard(l)
+	r.useDiskAlarm(l.DiskAlarm)
 	r.access.Attach(l)
 	return nil
 }
@@ -80,7 +84,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 
 	raft, err := raftnode.New(raftnode.Options{
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
-		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim,
+		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Disk: r.disk,
 		Everywhere: changesAccess, IsReplica: p.IsReplica, ClockKnown: r.clock.(*clustertime.Clock).Known,
 	})
 	if err != nil {
@@ -90,11 +94,21 @@ func (r *replication) createRaft(ctx context.Context) error {
 	raft.Register(p.Mux())
 	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
 	r.peers, r.raft, r.replica = p, raft, siteWiring{r.node}.guard(raft)
+	r.useDiskAlarm(raft.DiskAlarm)
 	r.access.UseLag(p.IsBehind)
 	r.access.Attach(raft)
 	r.background.run(func(ctx context.Context) { <-ctx.Done(); _ = p.Stop(ctx) }) // for a start that fails before the consensus runs
 	p.LearnTime(ctx)
 	return nil
+}
+
+// useDiskAlarm shows the replica's alarm in the notices and the metrics.
+func (r *replication) useDiskAlarm(alarm func() disk.Alarm) {
+	r.diskAlarm = alarm
+	r.metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "nekoq_disk_level",
+		Help: "What this node's lack of space rejects: 0 nothing, 1 publishes to backlogs, 2 all publishes, 3 all writes that free no space.",
+	}, func() float64 { return float64(alarm().Level) }))
 }
 
 // joinSettings passes automatic compaction on to new nodes, because the settings of whichever node leads apply.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/mq"
 	"nekoq/server/internal/datadir"
 	"nekoq/server/internal/heap"
 	"nekoq/services/console"
@@ -144,6 +145,14 @@ func (n *node) diskSpace() (free, reserve int64, err error) {
 	}
 	free, err = disk.Free(n.dir.Path)
 	return free, reserve, err
+}
+
+// diskUsers returns the queues and topics that the disk warning may name.
+func (n *node) diskUsers(ctx context.Context) []console.DiskUser {
+	if service := instance[*mq.Service](n); service != nil {
+		return service.DiskUsers(ctx)
+	}
+	return nil
 }
 
 // defragNode counts expendable data as free space, and reclaims it before each step of a defragmentation.

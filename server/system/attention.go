@@ -24,6 +24,7 @@ const peerTimeout = 2 * time.Second
 // req names a node, it returns only this node's local notices.
 func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Attention, error) {
 	local, filtered := s.readableNotices(ctx, s.localNotices(ctx))
+	s.nameDiskUsers(ctx, local)
 	if req.Node != "" {
 		return &api.Attention{Notices: local, Filtered: filtered}, nil
 	}

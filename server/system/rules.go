@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/bytesize"
 	"nekoq/internal/share"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
@@ -23,11 +22,10 @@ const (
 
 // Thresholds for notices.
 const (
-	minFreeDiskBytes = 512 << 20 // or twice the disk reserve, if that is more
-	maxFileUsage     = 0.8       // fraction of the file descriptor limit
-	maxSyncSeconds   = 0.1       // 99th percentile, sustained for a minute
-	maxLagEntries    = 5000      // Raft log entries
-	maxClockSkew     = time.Second
+	maxFileUsage   = 0.8  // fraction of the file descriptor limit
+	maxSyncSeconds = 0.1  // 99th percentile, sustained for a minute
+	maxLagEntries  = 5000 // Raft log entries
+	maxClockSkew   = time.Second
 )
 
 // nodeRules check the local node. Each returns a notice or nil, and localNotices makes the node its default subject.
@@ -55,22 +53,6 @@ func checkReadiness(s *Service, ctx context.Context) *api.Notice {
 		Code: "not_ready", Severity: api.Bad, Text: "Node " + s.NodeID + " is not fully ready. " + upperFirst(strings.Join(reasons, "; ")),
 		Remedy: "Follow the advice in the message, and check the node's log for details", Link: linkNode + s.NodeID + "/log",
 	}
-}
-
-func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
-	free, reserve, err := s.Disk()
-	if err != nil || free >= max(minFreeDiskBytes, 2*reserve) {
-		return nil
-	}
-	n := &api.Notice{
-		Code: "disk_nearly_full", Severity: api.Warn, Text: "The data disk of node " + s.NodeID + " has only " + bytesize.Format(free) + " left",
-		Remedy: "Free space on that disk, or enlarge it", Link: linkCluster,
-	}
-	if free < reserve {
-		n.Code, n.Severity = "disk_full", api.Bad
-		n.Text += "; below " + bytesize.Format(reserve) + " the node rejects writes"
-	}
-	return n
 }
 
 // checkFileDescriptors warns when the process nears its limit, or the listeners their part of it.

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
+	"nekoq/services/disk"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
@@ -74,6 +75,10 @@ type Deps struct {
 	Auth  auth.Authorizer // filters the notices
 	// Disk returns the free bytes on the disk of the data directory, and the size of the reserve.
 	Disk func() (free, reserve int64, err error)
+	// DiskAlarm says which writes this node rejects for lack of space.
+	DiskAlarm func() disk.Alarm
+	// DiskUsers returns the queues and topics that hold messages. It may be nil.
+	DiskUsers func(context.Context) []console.DiskUser
 	// Doors returns the listeners that keep client connections. Rates is the rate limiter that all listeners share.
 	Doors func() []Connections
 	Rates *limits.Limiter

@@ -56,7 +56,7 @@ func keepTime(ctx context.Context, n *node) {
 			return leader.Wait()
 		}
 
-		if _, err := replica.Submit(replica.Essential(replica.AsNode(ctx, "clock")), n.replica, cmd.Kind, cmd.Payload); err != nil && ctx.Err() == nil {
+		if _, err := replica.Submit(replica.AsNode(ctx, "clock"), n.replica, cmd.Kind, cmd.Payload); err != nil && ctx.Err() == nil {
 			n.log.Debug("failed to record the time; will retry", "error", err)
 		}
 		return leader.Wait()

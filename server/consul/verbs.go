@@ -17,6 +17,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
+	"nekoq/services/replica"
 	keys "nekoq/warehouse/api"
 )
 
@@ -80,7 +81,7 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			return results, nil, a.revision, nil
 		}
 
-		committed, revision, err := a.commit(ctx)
+		committed, revision, err := a.commit(allowUnlocks(ctx, ops))
 		if err != nil {
 			return nil, nil, 0, err
 		}
@@ -99,6 +100,15 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 		}
 	}
 	return nil, nil, 0, errs.New(errs.Unavailable, "the same keys were modified concurrently %d times in a row; try again", maxTxnAttempts)
+}
+
+// allowUnlocks lets a transaction that only releases locks use the disk reserve. Its command does not show that,
+// because a release also writes the key.
+func allowUnlocks(ctx context.Context, ops []keyOp) context.Context {
+	if slices.ContainsFunc(ops, func(op keyOp) bool { return op.Verb != "unlock" }) {
+		return ctx
+	}
+	return replica.Essential(ctx)
 }
 
 // writeDemands returns the permissions that ops need if their conditions hold. A caller without them must

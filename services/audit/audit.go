@@ -93,7 +93,7 @@ func (s *Service) maintain(ctx context.Context) error {
 		if err != nil || keep == 0 {
 			return err
 		}
-		trimmed, _, err := replica.SubmitFor[table.Trimmed](replica.Essential(ctx), s.deps.Replica, table.KindTrim, &table.Trim{Keep: keep})
+		trimmed, _, err := replica.SubmitFor[table.Trimmed](ctx, s.deps.Replica, table.KindTrim, &table.Trim{Keep: keep})
 		if err != nil || trimmed.Blocks == 0 {
 			return err
 		}

@@ -66,8 +66,7 @@ func (s *Service) begin(ctx context.Context, r *api.BeginRequest) (*api.Migratio
 		return nil, errs.Invalid("source", r.Source, "the identity of the source")
 	}
 
-	// Taking over is the first step of an abort, which must work on a full disk.
-	m, _, err := replica.SubmitFor[migrationtable.Record](replica.Essential(ctx), s.replica, migrationtable.KindBegin, (*migrationtable.Begin)(r))
+	m, _, err := replica.SubmitFor[migrationtable.Record](ctx, s.replica, migrationtable.KindBegin, (*migrationtable.Begin)(r))
 	if err != nil {
 		return nil, err
 	}
@@ -76,18 +75,13 @@ func (s *Service) begin(ctx context.Context, r *api.BeginRequest) (*api.Migratio
 
 func (s *Service) update(ctx context.Context, r *api.UpdateRequest) (*operation.Empty, error) {
 	update := migrationtable.Update{Fence: migrationtable.Fence(r.Fence), Phase: r.Phase}
-	grows := false
 	for _, o := range r.Objects {
 		if o.Type == "" || strings.ContainsRune(o.Type, 0) {
 			return nil, errs.Invalid("objects.type", o.Type, "a name without zero bytes")
 		}
 		update.Objects = append(update.Objects, migrationtable.Object(o))
-		grows = grows || !o.Deleted
 	}
 
-	if !grows {
-		ctx = replica.Essential(ctx)
-	}
 	_, err := replica.Submit(ctx, s.replica, migrationtable.KindUpdate, record.Encode(&update))
 	return &operation.Empty{}, err
 }
@@ -96,7 +90,7 @@ func (s *Service) delete(ctx context.Context, r *api.DeleteRequest) (*operation.
 	if err := checkSystem(r.System); err != nil {
 		return nil, err
 	}
-	_, err := replica.Submit(replica.Essential(ctx), s.replica, migrationtable.KindDelete, record.Encode((*migrationtable.Delete)(r)))
+	_, err := replica.Submit(ctx, s.replica, migrationtable.KindDelete, record.Encode((*migrationtable.Delete)(r)))
 	return &operation.Empty{}, err
 }
 

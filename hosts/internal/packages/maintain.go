@@ -85,7 +85,7 @@ func (s *Service) collectRows(cutoff time.Time) error {
 	if err != nil || len(unused) == 0 {
 		return err
 	}
-	return s.Submit(replica.Essential(s.ctx), table.KindCollectPackages, &table.CollectPackages{Before: cutoff})
+	return s.Submit(s.ctx, table.KindCollectPackages, &table.CollectPackages{Before: cutoff})
 }
 
 // removeOrphans removes the files without a row. A recent one may be waiting for its row.

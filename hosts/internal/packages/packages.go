@@ -166,6 +166,6 @@ func (s *Service) delete(ctx context.Context, q *api.PackageRef) (*operation.Emp
 	}
 
 	// Deleting is how an operator frees a full disk.
-	return &operation.Empty{}, s.Submit(replica.Essential(ctx), table.KindDeletePackage,
+	return &operation.Empty{}, s.Submit(ctx, table.KindDeletePackage,
 		&table.DeletePackage{Hash: q.Hash, App: q.AppRef.String()})
 }

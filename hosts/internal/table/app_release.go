@@ -61,6 +61,7 @@ func registerApps(reg *state.Registry, areas Areas) {
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)
+	reg.Essential(KindAppStop, KindAppDelete, KindAppRevoke)
 	reg.Unaudited("only the outcome of a rollout matters later, and the applier records it explicitly", KindAppAdvance, KindAppAdvanceV3)
 	reg.Unaudited("the release keeps the outcome, and the applier records the start explicitly", KindAppHook)
 	reg.Unaudited("hosts report the state of processes", KindAppReport)

@@ -99,6 +99,7 @@ func registerCommands(reg *state.Registry) {
 	state.Payload[Dispatch](reg, KindDispatch)
 	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)
+	reg.Essential(KindExpire, KindCancel, KindPrune)
 	reg.Unaudited("the results of a command are its record", KindResult, KindExpire, KindPrune)
 	reg.OnRestored(endUnfinished)
 	reg.OnClockBack(rewindDeadlines)

@@ -164,6 +164,7 @@ func registerHosts(reg *state.Registry, areas Areas) {
 	reg.Handle(KindPresence, "host_presence", clusterversion.Hosts, statetable.Decoded(applyPresence))
 	reg.Handle(KindFacts, "host_facts", clusterversion.Hosts, statetable.Decoded(applyFacts))
 	reg.Audited(KindHostUpdate, KindMaintenance, KindHostRemove)
+	reg.Essential(KindHostRemove)
 	reg.Unaudited("a host reports on itself, and its history keeps the changes", KindPresence, KindFacts)
 
 	areas.AddUser("hosts", func(r state.Reader, area string) (used bool) {

@@ -75,6 +75,7 @@ func registerInvites(reg *state.Registry, areas Areas) {
 		return applyEnrol(tx, p, areas)
 	}))
 	reg.Audited(KindInviteCreate, KindInviteDelete, KindEnrol)
+	reg.Essential(KindInviteDelete)
 	state.Payload[Invite](reg, KindInviteCreate, KindInviteDelete)
 	statetable.OnClockStep(reg, Invites, func(i *Invite, from, now int64) { i.Expires += int64(i.Rewound.Follow(from, now)) })
 }

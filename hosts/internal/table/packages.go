@@ -89,6 +89,7 @@ func registerPackages(reg *state.Registry, areas Areas) {
 	reg.Handle(KindDeletePackage, "package_delete", clusterversion.Hosts, statetable.Decoded(applyDeletePackage))
 	reg.Handle(KindCollectPackages, "package_collect", clusterversion.Hosts, statetable.Decoded(applyCollectPackages))
 	reg.Audited(KindPutPackage, KindDeletePackage, KindCollectPackages)
+	reg.Essential(KindDeletePackage, KindCollectPackages)
 }
 
 // GetPackage returns a package if it was uploaded for this app. Knowing the hash of another app's package

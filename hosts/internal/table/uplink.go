@@ -88,6 +88,7 @@ func registerUplink(reg *state.Registry) {
 	reg.Handle(KindUpdateUplink, "hosts_update_uplink", clusterversion.Hosts, statetable.Decoded(applyUpdateUplink))
 
 	reg.Audited(KindAttach, KindDetach)
+	reg.Essential(KindDetach)
 	reg.Unaudited("the uplink maintains this state automatically", KindSetTreeID, KindUpdateUplink)
 	reg.OnRestored(leaveTree)
 }

@@ -44,7 +44,7 @@ func (t *term) stopIfReplaced(ctx context.Context) error {
 // SetMode changes the cluster's mode, even if its disks are full.
 func SetMode(ctx context.Context, p replica.Proposer, from, to state.SiteMode) error {
 	cmd := state.SetSite(from, to)
-	_, err := replica.Submit(replica.Essential(ctx), p, cmd.Kind, cmd.Payload)
+	_, err := replica.Submit(ctx, p, cmd.Kind, cmd.Payload)
 	return err
 }
 

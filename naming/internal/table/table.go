@@ -55,6 +55,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindChangeGroup, "naming_change_group", clusterversion.ChangeServiceGroup, statetable.WithCommand(applyChangeGroup))
 	state.Payload[RegisterAll](reg, KindRegister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
+	reg.Essential(KindDeleteService, KindDeleteEdit, KindNoteEdits, KindDeregister)
+	state.EssentialIf(reg, KindChangeGroup, func(_ *state.View, c *ChangeGroup) bool { return len(c.Register) == 0 })
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
 	statetable.OnClockBack(reg, Edits, func(e *Edit, _, now int64) { e.Unmatched = min(e.Unmatched, now) })
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })

@@ -77,6 +77,7 @@ func Register(reg *state.Registry) {
 	state.Payload[Create](reg, KindCreate)
 
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
+	reg.Essential(KindDelete, KindExtendWorker, KindReleaseWorker, KindReturnSegment)
 	reg.Unaudited("allocating IDs and leasing worker numbers is routine traffic",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 

@@ -58,6 +58,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSkip, "pipeline_skip", clusterversion.RuntimeProtocol, statetable.Decoded(applySkip))
 	state.Payload[Apply](reg, KindApply)
 	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete, KindRecopy, KindSkip)
+	reg.Essential(KindStop, KindDelete)
 
 	reg.Handle(KindAssign, "pipeline_assign", clusterversion.Pipelines, statetable.Decoded(applyAssign))
 	reg.Handle(KindCommit, "pipeline_commit", clusterversion.Pipelines, statetable.Decoded(applyCommit))
@@ -66,6 +67,7 @@ func Register(reg *state.Registry) {
 	state.Payload[Commit](reg, KindCommit)
 	state.Payload[Fail](reg, KindFail)
 	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt, KindFail)
+	reg.Essential(KindAssign, KindCommit, KindAdopt, KindFail) // a pipeline may be the consumer that empties a queue
 
 	reg.OnRestored(releaseAll)
 }

@@ -194,6 +194,9 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
+	reg.Essential(KindPause, KindEnd, KindCancel, KindLose, KindRetire, KindSent, KindEmailed, KindRewind)
+	reg.Essential(KindDeleteCalendar, KindDeleteLimit, KindDeleteAlarm)
+	state.EssentialIf(reg, KindSet, func(_ *state.View, s *Set) bool { return len(s.Jobs) == 0 })
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
 	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)

@@ -58,14 +58,14 @@ func RaiseRevision(tx *state.Tx) error {
 	return err
 }
 
-func getUser(tx *state.Tx, name string) (u User, ok bool, err error) {
+func getUser(tx state.Reader, name string) (u User, ok bool, err error) {
 	if name == "" {
 		return u, false, nil
 	}
 	return statetable.Read[User](tx, Users, []byte(name))
 }
 
-func getRole(tx *state.Tx, name string) (r Role, ok bool, err error) {
+func getRole(tx state.Reader, name string) (r Role, ok bool, err error) {
 	if name == "" {
 		return r, false, nil
 	}

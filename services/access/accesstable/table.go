@@ -313,6 +313,7 @@ func Register(reg *state.Registry) {
 		KindGroupSet, KindGroupDelete,
 	)
 	reg.Audited(KindImport, KindTokenRevoke, KindRabbitChange)
+	declareEssential(reg)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	registerClockBack(reg)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })

@@ -75,6 +75,7 @@ func Register(reg *state.Registry) *Owners {
 	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited",
 		KindStep, KindExpire, KindGrant, KindRenew, KindRevoke, KindRevokeUnchanged)
 	reg.Periodic(KindStep, KindRenew)
+	reg.Essential(KindStep, KindExpire, KindRenew, KindRevoke, KindRevokeUnchanged) // held locks must survive a full disk
 	reg.OnRestored(renewAll)
 	return o
 }

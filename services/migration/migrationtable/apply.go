@@ -1,6 +1,8 @@
 package migrationtable
 
 import (
+	"slices"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
@@ -26,6 +28,12 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindUpdate, "migration_update", clusterversion.Migrations, statetable.Decoded(applyUpdate))
 	reg.Handle(KindDelete, "migration_delete", clusterversion.Migrations, statetable.Decoded(applyDelete))
 	reg.Audited(KindBegin, KindUpdate, KindDelete)
+
+	// An abort must work on a full disk, and begins by taking over.
+	reg.Essential(KindBegin, KindDelete)
+	state.EssentialIf(reg, KindUpdate, func(_ *state.View, u *Update) bool {
+		return !slices.ContainsFunc(u.Objects, func(o Object) bool { return !o.Deleted })
+	})
 }
 
 // Begin starts a migration, or takes over the one from the same source.

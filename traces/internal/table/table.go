@@ -30,6 +30,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSet, "sampling_set", clusterversion.Traces, statetable.WithCommand(applySet))
 	reg.Handle(KindDelete, "sampling_delete", clusterversion.Traces, statetable.Decoded(applyDelete))
 	reg.Audited(KindSet, KindDelete)
+	reg.Essential(KindDelete)
 }
 
 // Rate is the sampling rate of a service.

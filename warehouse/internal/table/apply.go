@@ -12,6 +12,7 @@ import (
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/state"
 	"nekoq/services/watch"
+	"nekoq/warehouse/api"
 )
 
 // Change is the event of watch.TopicKV. Row is the encoded record, or nil if it is larger than
@@ -60,6 +61,9 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Audited(KindPut, KindDelete, KindTxn, KindRevert, KindCopy, KindCompact, KindQuota, KindLimit, KindImport)
 	reg.Unaudited("a sweep only carries out an earlier compaction", KindSweep)
 	reg.OnRestored(skipRevisions)
+
+	reg.Essential(KindDelete, KindCompact, KindSweep, KindQuota, KindLimit)
+	state.EssentialIf(reg, KindTxn, func(_ *state.View, t *Txn) bool { return !mayPut((*api.Txn)(t)) })
 }
 
 // writer changes keys within one write transaction: all changes share one key

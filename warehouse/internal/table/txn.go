@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strconv"
 
 	"nekoq/services/command"
@@ -71,6 +72,12 @@ func ChooseBranch(r state.Reader, t *api.Txn) (*Branch, error) {
 		}
 	}
 	return b, nil
+}
+
+// mayPut reports whether a branch of t that can run has a put. The release of a lock has none.
+func mayPut(t *api.Txn) bool {
+	puts := func(op api.Op) bool { return op.Put != nil || (op.Txn != nil && mayPut(op.Txn)) }
+	return slices.ContainsFunc(t.Then, puts) || (len(t.If) > 0 && slices.ContainsFunc(t.Else, puts))
 }
 
 // evalCondition reports whether c holds for every key in its span. An empty span is treated as a missing

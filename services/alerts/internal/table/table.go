@@ -68,6 +68,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetSilence, "alert_silence_set", clusterversion.AlertDelivery, statetable.WithCommand(applySetSilence))
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", clusterversion.AlertDelivery, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
+	reg.Essential(KindDeleteRule, KindDeleteSilence)
+	reg.Essential(KindTransition, KindDelivery, KindRemind) // an alert must be able to report a full disk
 	state.Payload[Silence](reg, KindSetSilence)
 	statetable.OnClockStep(reg, Silences, (*Silence).followClock)
 }

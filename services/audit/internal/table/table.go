@@ -49,4 +49,5 @@ func Register(reg *state.Registry) {
 	reg.Quiet(KindSettings, KindTrim, KindSeen)
 	reg.Periodic(KindTrim)
 	reg.AfterHandover(KindSeen)
+	reg.Essential(KindTrim, KindSettings)
 }

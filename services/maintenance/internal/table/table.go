@@ -55,6 +55,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Nodes, "maintenance")
 	reg.Handle(KindSet, "maintenance_set", 1, statetable.WithCommand(applySet))
 	reg.Audited(KindSet)
+	reg.Essential(KindSet)
 	reg.OnRestored(clearNodes)
 }
 

@@ -64,6 +64,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetTrust, "cluster.trust", 1, statetable.Decoded(applySetTrust))
 	reg.Handle(KindInvite, "member.invite", 1, statetable.WithCommand(applyInvite))
 	reg.Handle(KindAdmit, "member.admit", 1, statetable.Decoded(applyAdmit))
+	reg.Essential(KindInit, KindJoin, KindJoinReplica, KindObserve, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 
 	reg.AuditedAs(describe, KindInit, KindJoin, KindJoinReplica, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 	reg.Unaudited("it stores what nodes report about themselves", KindObserve)

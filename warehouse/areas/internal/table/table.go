@@ -140,6 +140,7 @@ func Register(reg *state.Registry) *Hooks {
 	reg.Handle(KindUpdate, "area_update", 1, statetable.WithCommand(hooks.applyUpdate))
 	reg.Handle(KindDelete, "area_delete", 1, statetable.WithCommand(hooks.applyDelete))
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
+	reg.Essential(KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 	return hooks

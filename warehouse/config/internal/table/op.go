@@ -69,6 +69,17 @@ func (b Batch) Encode() []byte {
 	return record.Append(make([]byte, 0, size), &b)
 }
 
+func (b Batch) onlyDeletes() bool {
+	for i := range b {
+		switch b[i].Verb {
+		case DoDelete, DoDiscard, DoUnschedule, DoGrayDrop:
+		default:
+			return false
+		}
+	}
+	return true
+}
+
 // Size returns the total size of the op's contents and schema in bytes.
 func (o *Op) Size() int {
 	n := len(o.Bytes) + len(o.SchemaBytes)

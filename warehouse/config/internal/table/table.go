@@ -88,6 +88,8 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Handle(KindForget, "conf_forget", 1, statetable.Decoded(applyDeleteReports))
 
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
+	reg.Essential(KindPrune, KindGroupDelete, KindScopeDelete, KindForget)
+	state.EssentialIf(reg, KindWrite, func(_ *state.View, b *Batch) bool { return b.onlyDeletes() })
 	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
 
 	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })

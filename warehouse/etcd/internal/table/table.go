@@ -62,6 +62,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindMemberForget, "etcd_member_forget", 1, memberApplier((*AddedMember).alwaysValid, applyMemberForget))
 
 	reg.Audited(KindMemberAdd, KindMemberUpdate, KindMemberForget)
+	reg.Essential(KindMemberForget)
 	reg.Unaudited("nodes report their own URLs and startup", KindMember, KindMemberStart)
 	reg.HandleGuard(KindLeaseGuard, "etcd_lease_guarded", 1, checkLeaseGuard)
 	reg.AddIndex(IndexName, []state.TableID{Members, Announced}, func() state.Index { return &index{} })

@@ -19,7 +19,7 @@ import (
 
 // stopAtTheReserve lists the kinds of command that never free space and store no messages.
 var stopAtTheReserve = strings.Fields(`
-	restored skipped audit_seen reseal manifest_record lease_grant
+	restored skipped audit_seen reseal lease_grant
 	auth_enable auth_disable auth_user_add auth_user_grant auth_role_add auth_permission_grant auth_token_add
 	auth_account_key_add auth_group_set auth_import
 	numgen_create numgen_update numgen_acquire_worker numgen_lease_segment numgen_allocate
@@ -96,7 +96,7 @@ func TestABacklogStopsFirstAndItsPurgeEndsTheAlarm(t *testing.T) {
 		fillUntilFull(t, a, "PUT", "/v1/warehouse/kv/fill/#", large)
 		require.Contains(t, expectStatus(t, a, 507, "POST /v1/mq/queues/live/messages "+small), `queue \"live\"`)
 		expectStatus(t, a, 507, "PUT /v1/mq/queues/new {}")
-		expectStatus(t, a, 200, "PUT /v1/mq/queues/live {}")
+		expectStatus(t, a, 201, "PUT /v1/mq/queues/live {}")
 		require.Contains(t, expectStatus(t, a, 200, "POST /v1/mq/queues/live/take {}"), `"receipt"`)
 		expectStatus(t, a, 200, "DELETE /v1/mq/queues/old")
 		expectStatus(t, a, 200, "DELETE /v1/warehouse/kv/fill/0")

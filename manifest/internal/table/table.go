@@ -28,6 +28,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Meta, "manifest_meta")
 	reg.Handle(KindRecord, "manifest_record", clusterversion.Batches, statetable.Decoded(applyRecord))
 	reg.Audited(KindRecord)
+	reg.Essential(KindRecord) // the other steps of its batch decide
 }
 
 // Item is what is known about an item that a manifest has applied.

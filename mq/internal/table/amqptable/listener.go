@@ -25,12 +25,12 @@ import (
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners, onEnded ...func(tx *state.Tx, lease uint64)) {
 	leases.OnRevoke(leasetable.OwnerMQ, func(tx *state.Tx, ends []leasetable.End) error { return onLeasesEnded(tx, ends, onEnded) })
 	reg.Handle(KindOpenListener, "mq_open_listener", clusterversion.AMQP, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
-		reg.Essential(KindOpenListener)
 		return applyOpenListener(tx, cmd, &p, leases)
 	}))
 	state.Payload[OpenListener](reg, KindOpenListener)
 	reg.Feature("AMQP", KindOpenListener)
 	reg.Unaudited("a node manages its own lease", KindOpenListener)
+	reg.Essential(KindOpenListener)
 }
 
 // OpenListener is the payload of KindOpenListener. The result is a Client without a Connection.

@@ -2,6 +2,7 @@ package amqptable
 
 import (
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
 )
 
@@ -10,6 +11,10 @@ func declareSpaceUse(reg *state.Registry) {
 	reg.Essential(KindDeleteExchange, KindDeleteQueueIf, KindDeleteVirtualHost, KindDeletePolicy)
 	reg.Essential(KindApplyPolicies, KindConfigureQueue) // they change the limits of existing queues
 	state.EssentialIf(reg, KindChangeBinding, func(_ *state.View, p *ChangeBinding) bool { return p.Remove })
+	state.EssentialIf(reg, KindSetVirtualHost, func(v *state.View, p *SetVirtualHost) bool { // a limit stops the host that fills the disk
+		_, exists := topology.Read(v).GetVirtualHost(p.Name)
+		return exists
+	})
 
 	state.ClassifyDecoded(reg, KindDeclareQueue, func(v *state.View, p *DeclareQueue) state.SpaceUse {
 		return queuetable.DeclarationSpaceUse(v, p.Name)

@@ -14,6 +14,7 @@ import (
 
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/doors"
 	"nekoq/services/errs"
 )
 
@@ -29,7 +30,7 @@ func newPendingPublish(t *testing.T, mode mqtttable.Mode) pendingPublish {
 
 	socket, _ := net.Pipe()
 	t.Cleanup(func() { _ = socket.Close() })
-	c := newConnection(&Listener{service: s, batcher: &batcher{}, ctx: t.Context()}, socket)
+	c := newConnection(&Listener{deps: ListenerDeps{Door: (*doors.Guard)(nil).Door(Name)}, service: s, batcher: &batcher{}, ctx: t.Context()}, socket)
 	c.out.writing = true // no writer starts, so the responses stay in the buffer
 	c.peer.Version = packet.V5
 

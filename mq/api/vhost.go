@@ -75,7 +75,7 @@ type VirtualHostSpec struct {
 
 	MaxBytes       *int64 `json:"max_bytes,omitempty" doc:"Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."`
 	MaxQueues      *int64 `json:"max_queues,omitempty" doc:"Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
-	MaxConnections *int64 `json:"max_connections,omitempty" doc:"Maximum number of its AMQP and MQTT connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
+	MaxConnections *int64 `json:"max_connections,omitempty" doc:"Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
 }
 
 // NoLimit removes a limit of a virtual host.

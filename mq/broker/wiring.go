@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
@@ -112,6 +113,9 @@ func (p *parts) newListener(ctx context.Context, throttled prometheus.Counter) *
 		IsStopped:       p.isStopped,
 		CatchUp:         p.access.CatchUp,
 		IsStreamInbox:   inbox.NewStreamCache(p.running, p.access.PolicyVersion).IsStreamInbox,
+		EnterHost: func(user string) (func(), error) {
+			return p.deps.Service.AdmitConnection(vhost.Default, user, false /* replaces */)
+		},
 		NewHandoff: func(client *embedded.LocalClient, proxied bool) filter.Handoff {
 			return bridge.NewHandoff(p.running, client, proxied)
 		},

@@ -60,6 +60,8 @@ type Deps struct {
 	Throttled    prometheus.Counter // seconds for which clients have waited
 	Log          *slog.Logger
 
+	// EnterHost counts a user's connection in the default virtual host, until leave is called.
+	EnterHost func(user string) (leave func(), err error)
 	// IsStopped reports whether clients must get no response, as after a handover.
 	IsStopped func() bool
 	// CatchUp returns when the grants of all filters reflect the present policy.

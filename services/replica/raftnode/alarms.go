@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/internal/wake"
@@ -14,7 +15,7 @@ import (
 const minAlarmTTL = 5 * time.Second
 
 // alarmReporter tells the leader when this follower's disk is nearly full. Every node stores every message, so the
-// smallest disk must decide. A node with enough space sends nothing.
+// smallest disk of a voter must decide. A node with enough space sends nothing.
 type alarmReporter struct {
 	node   *Node
 	due    chan struct{} // capacity 1
@@ -51,6 +52,10 @@ func (r *alarmReporter) serve(ctx context.Context, req, dst []byte) ([]byte, err
 	}
 
 	alarm := disk.Alarm{Level: disk.Level(req[0]), Node: string(callingNode(ctx)), FileLimit: req[1] == 1}
+	if voters, _ := r.node.voters(); !slices.Contains(voters, alarm.Node) {
+		return dst, nil // no write depends on a read replica
+	}
+
 	r.node.space.Report(alarm, max(minAlarmTTL, 3*r.node.cfg.DiskCheckInterval))
 	return dst, nil
 }

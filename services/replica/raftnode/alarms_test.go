@@ -136,6 +136,22 @@ func TestAFollowersDiskStopsOnlyMessages(t *testing.T) {
 	})
 }
 
+func TestAReadReplicasDiskStopsNoOtherNode(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startOnSimulatedDisks(t)
+		leader := d.WaitLeader()
+		readReplica := d.Add("n4")
+		require.NoError(t, leader.Replica.AddNonvoter(wait.Context(t), "n4", "n4"))
+		d.setFree(readReplica, noMessagesBytes)
+
+		publish := command.Command{Kind: kindOfClass, Payload: []byte{byte(state.ClassBacklog)}}
+		_, err := leader.Replica.Propose(t.Context(), publish)
+		require.NoError(t, err)
+		_, err = readReplica.Replica.Propose(t.Context(), publish)
+		require.Equal(t, errs.StorageFull, errs.CodeOf(err))
+	})
+}
+
 func TestANewLeaderLearnsOfAFullDisk(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := startOnSimulatedDisks(t)

@@ -248,6 +248,8 @@ func ownRequests() map[string]any {
 		hosts.ApplyApp.Name:     hosts.ApplyAppRequest{AppRef: hosts.AppRef{Name: "a"}, AppSpec: hosts.AppSpec{Command: []string{"/bin/a"}}},
 		hosts.Dispatch.Name:     hosts.DispatchRequest{Selector: hosts.Selector{Hosts: []string{"a"}}, Message: hosts.Message{Command: "a"}},
 		numgen.Update.Name:      numgen.UpdateRequest{Name: "a"},
+
+		mq.DeleteMQTTRetained.Name: mq.DeleteMQTTRetainedRequest{Topic: "a"},
 	}
 }
 

@@ -47,10 +47,10 @@ func showMQTT(t *output.Table, m *mqapi.MQTT) {
 	t.Row("connected", m.Connected)
 	t.Row("subscriptions", m.Subscriptions)
 	t.Row("retained messages", m.Retained)
-	t.Row("retained bytes", m.RetainedBytes)
 	t.Row("backlog messages", m.Backlog.Messages)
 	t.Row("backlog bytes", m.Backlog.Bytes)
 	t.Row("dropped messages", m.Backlog.Dropped)
+	t.Row("retained bytes", m.RetainedBytes)
 
 	if !m.Import.Done {
 		t.Row("import", cmp.Or(m.Import.Problem, "not complete"))

@@ -1320,9 +1320,11 @@ export interface ClaimList {
 }
 
 export interface Client {
-  /** Client address. */
+  /** Client address, without a port for an HTTP client. */
   address: string;
-  /** Listener of the connection: native, etcd, grpc, nats or amqp. */
+  /** Open connections of an HTTP client. Absent for an entry that is one connection. */
+  connections?: number;
+  /** Listener of the connection: native, http, etcd, consul, grpc, nats, amqp or amqp-management. */
   door: string;
   /** User name, or anonymous. */
   name: string;
@@ -1330,10 +1332,12 @@ export interface Client {
   node: string;
   /** When the client connected. */
   since: string;
+  /** Long polls, event streams and blocking queries of an HTTP client. */
+  waiting?: number;
 }
 
 export interface ClientList {
-  /** Client connections, up to 1,000 per node and listener. */
+  /** Clients, up to 1,000 per node and listener. */
   clients: Client[];
   /** Temporarily blocked clients. */
   refused: RefusedClient[];
@@ -3842,8 +3846,12 @@ export interface MQTT {
   connected: number;
   /** Import of the state that nats-server kept below cluster version 4. */
   import: MQTTImport;
+  /** Value of mq.mqtt.total_retained_bytes. */
+  max_retained_bytes: number;
   /** Number of retained messages. */
   retained: number;
+  /** Their size in bytes, as the limit counts it. It is 0 below cluster version 5. */
+  retained_bytes: number;
   /** Number of sessions. */
   sessions: number;
   /** Number of subscriptions. */
@@ -3874,7 +3882,11 @@ export interface MQTTImport {
 }
 
 export interface MQTTRemoved {
-  /** Store revision of the change. */
+  /** Number of retained messages that a filter has deleted. */
+  deleted?: number;
+  /** Whether more messages match the filter. Repeat the request to delete them. */
+  more?: boolean;
+  /** Store revision of the change, or 0 if a filter has matched nothing. */
   revision: number;
 }
 
@@ -4341,6 +4353,8 @@ export interface MqGroup {
   published: number;
   /** Name of the queue. */
   queue?: string;
+  /** Size of the dead letters whose forwarding is being retried. Not included in dead_bytes. */
+  retried_bytes?: number;
   /** Store revision of the last change. */
   revision?: number;
   /** Time of the last change. */
@@ -4545,6 +4559,12 @@ export interface MqVhostSetBody {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  max_bytes?: number;
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_connections?: number;
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_queues?: number;
   /** Labels for people. */
   tags?: string[];
 }
@@ -5659,6 +5679,8 @@ export interface QuotaList {
 export interface QuotaUse {
   /** Size of the keys and their current values, in bytes. */
   bytes: number;
+  /** Size of the history that the keys have written since the quota was set, in bytes. It counts towards the store's size limit, not towards max_bytes, and compaction frees it. */
+  history_bytes: number;
   /** Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit. */
   if_limits?: number[];
   /** Number of keys with the prefix. */
@@ -7698,6 +7720,12 @@ export interface VirtualHost {
   deleting?: boolean;
   /** Description for people. */
   description?: string;
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  max_bytes?: number;
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_connections?: number;
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_queues?: number;
   /** Name of the virtual host. */
   name: string;
   /** Store revision of the last change. */
@@ -7706,6 +7734,8 @@ export interface VirtualHost {
   tags?: string[];
   /** Time of the last change. */
   updated?: string;
+  /** What it uses of its limits, if the request asked for usage. */
+  usage?: VirtualHostUsage;
 }
 
 export interface VirtualHostItem {
@@ -7713,6 +7743,12 @@ export interface VirtualHostItem {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  max_bytes?: number;
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_connections?: number;
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_queues?: number;
   /** Name of the virtual host. */
   name: string;
   /** Labels for people. */
@@ -7726,6 +7762,17 @@ export interface VirtualHostList {
   next_page_token?: string;
   /** Virtual hosts, sorted by name. */
   vhosts: VirtualHost[];
+}
+
+export interface VirtualHostUsage {
+  /** Size of its ready, unacknowledged, delayed, prepared and retained messages and its dead letters, in bytes. */
+  bytes: number;
+  /** Number of its connections on the node that has the most. */
+  connections: number;
+  /** Whether a node did not report its connections. */
+  incomplete?: boolean;
+  /** Number of its queues. */
+  queues: number;
 }
 
 export interface WarehouseCreateRequest {
@@ -10089,10 +10136,12 @@ export interface MqMqttImportSkipInput {
 
 export type MqMqttImportSkipOutput = MQTTImport;
 
-/** Delete a retained MQTT message. */
+/** Delete retained MQTT messages. */
 export interface MqMqttRetainedDeleteInput {
-  /** MQTT topic, without wildcards. */
-  topic: string;
+  /** MQTT topic, without wildcards. Required unless filter is set. */
+  topic?: string;
+  /** Topic filter, such as sensors/#, in place of topic. */
+  filter?: string;
 }
 
 export type MqMqttRetainedDeleteOutput = MQTTRemoved;
@@ -10729,6 +10778,8 @@ export interface MqVhostListInput {
   page_token?: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Also return the bytes, queues and connections of each virtual host. */
+  usage?: boolean;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -10745,6 +10796,12 @@ export interface MqVhostSetInput {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  max_bytes?: number;
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_connections?: number;
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  max_queues?: number;
   /** Labels for people. */
   tags?: string[];
 }
@@ -13561,7 +13618,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-mqtt-disconnect": { method: "POST", path: "/v1/mq/mqtt/disconnect", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-mqtt-get": { method: "GET", path: "/v1/mq/mqtt", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "mq-mqtt-import-skip": { method: "POST", path: "/v1/mq/mqtt/import/skip", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "mq-mqtt-retained-delete": { method: "DELETE", path: "/v1/mq/mqtt/retained", pathParams: [], queryParams: ["topic"], body: null, idempotencyKey: true, streams: false },
+  "mq-mqtt-retained-delete": { method: "DELETE", path: "/v1/mq/mqtt/retained", pathParams: [], queryParams: ["topic", "filter"], body: null, idempotencyKey: true, streams: false },
   "mq-mqtt-retained-list": { method: "GET", path: "/v1/mq/mqtt/retained", pathParams: [], queryParams: ["filter", "search", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
   "mq-mqtt-session-delete": { method: "DELETE", path: "/v1/mq/mqtt/sessions", pathParams: [], queryParams: ["client_id"], body: null, idempotencyKey: true, streams: false },
   "mq-mqtt-session-list": { method: "GET", path: "/v1/mq/mqtt/sessions", pathParams: [], queryParams: ["client_id", "search", "state", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
@@ -13600,7 +13657,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"], body: null, idempotencyKey: true, streams: false },
   "mq-vhost-delete": { method: "DELETE", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: ["if_revision"], body: null, idempotencyKey: true, streams: false },
   "mq-vhost-get": { method: "GET", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "mq-vhost-list": { method: "GET", path: "/v1/mq/vhosts", pathParams: [], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-vhost-list": { method: "GET", path: "/v1/mq/vhosts", pathParams: [], queryParams: ["limit", "page_token", "stale", "usage", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-vhost-set": { method: "PUT", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue", "vhost"], body: null, idempotencyKey: false, streams: false },
@@ -13956,7 +14013,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-mqtt-disconnect": { "client_id": "" },
   "mq-mqtt-get": {  },
   "mq-mqtt-import-skip": { "stream": "" },
-  "mq-mqtt-retained-delete": { "topic": "" },
+  "mq-mqtt-retained-delete": { "topic": "", "filter": "" },
   "mq-mqtt-retained-list": { "filter": "", "search": "", "limit": "", "page_token": "" },
   "mq-mqtt-session-delete": { "client_id": "" },
   "mq-mqtt-session-list": { "client_id": "", "search": "", "state": "", "limit": "", "page_token": "" },
@@ -13997,8 +14054,8 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-unbind": { "topic": "", "queue": "", "key": "", "match": "", "revision": "", "updated": "", "actor": "", "id": "", "destination": "" },
   "mq-vhost-delete": { "vhost": "", "if_revision": "" },
   "mq-vhost-get": { "vhost": "" },
-  "mq-vhost-list": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
-  "mq-vhost-set": { "vhost": "", "if_revision": "", "default_queue_type": "", "description": "", "tags": "" },
+  "mq-vhost-list": { "limit": "", "page_token": "", "stale": "", "usage": "", "consistency": "" },
+  "mq-vhost-set": { "vhost": "", "if_revision": "", "default_queue_type": "", "description": "", "max_bytes": "", "max_connections": "", "max_queues": "", "tags": "" },
   "mq-webhook-delete": { "queue": "", "group": "" },
   "mq-webhook-list": { "queue": "", "vhost": "" },
   "mq-webhook-set": { "queue": "", "new": "", "if_revision": "", "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
@@ -14143,7 +14200,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "ServiceItem": { "area": "", "balance": "", "check": "Check", "description": "", "name": "", "owner": "", "protect": "" },
   "TopicItem": { "alternate": "", "dedupe_window": "", "description": "", "keep_age": "", "keep_bytes": "", "keep_messages": "", "kind": "", "level": "", "max_message_bytes": "", "name": "", "order_by": "", "producers": "" },
   "UserItem": { "description": "", "disabled": "", "name": "", "networks": "", "password": "", "roles": "" },
-  "VirtualHostItem": { "default_queue_type": "", "description": "", "name": "", "tags": "" },
+  "VirtualHostItem": { "default_queue_type": "", "description": "", "max_bytes": "", "max_connections": "", "max_queues": "", "name": "", "tags": "" },
   "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
   "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "roles": "RoleItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },

@@ -1262,20 +1262,24 @@ class ClaimList(TypedDict):
 
 class Client(TypedDict):
     address: str
-    """Client address."""
+    """Client address, without a port for an HTTP client."""
+    connections: NotRequired[int]
+    """Open connections of an HTTP client. Absent for an entry that is one connection."""
     door: str
-    """Listener of the connection: native, etcd, grpc, nats or amqp."""
+    """Listener of the connection: native, http, etcd, consul, grpc, nats, amqp or amqp-management."""
     name: str
     """User name, or anonymous."""
     node: str
     """Node to which the client is connected."""
     since: str
     """When the client connected."""
+    waiting: NotRequired[int]
+    """Long polls, event streams and blocking queries of an HTTP client."""
 
 
 class ClientList(TypedDict):
     clients: list[Client]
-    """Client connections, up to 1,000 per node and listener."""
+    """Clients, up to 1,000 per node and listener."""
     refused: list[RefusedClient]
     """Temporarily blocked clients."""
 
@@ -3733,7 +3737,9 @@ MQTT = TypedDict("MQTT", {  # noqa: RUF100, UP013
     "backlog": "MQTTBacklog",
     "connected": "int",
     "import": "MQTTImport",
+    "max_retained_bytes": "int",
     "retained": "int",
+    "retained_bytes": "int",
     "sessions": "int",
     "subscriptions": "int",
 })
@@ -3761,8 +3767,12 @@ class MQTTImport(TypedDict):
 
 
 class MQTTRemoved(TypedDict):
+    deleted: NotRequired[int]
+    """Number of retained messages that a filter has deleted."""
+    more: NotRequired[bool]
+    """Whether more messages match the filter. Repeat the request to delete them."""
     revision: int
-    """Store revision of the change."""
+    """Store revision of the change, or 0 if a filter has matched nothing."""
 
 
 class MQTTRetained(TypedDict):
@@ -4208,6 +4218,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "prepared_bytes": "NotRequired[int]",
     "published": "int",
     "queue": "NotRequired[str]",
+    "retried_bytes": "NotRequired[int]",
     "revision": "NotRequired[int]",
     "updated": "NotRequired[str]",
     "waiting": "int",
@@ -4410,6 +4421,12 @@ class MqVhostSetBody(TypedDict):
     """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
     description: NotRequired[str]
     """Description for people."""
+    max_bytes: NotRequired[int]
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    max_connections: NotRequired[int]
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    max_queues: NotRequired[int]
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 
@@ -5503,6 +5520,7 @@ class QuotaList(TypedDict):
 
 QuotaUse = TypedDict("QuotaUse", {  # noqa: RUF100, UP013
     "bytes": "int",
+    "history_bytes": "int",
     "if_limits": "NotRequired[list[int]]",
     "keys": "int",
     "max_bytes": "NotRequired[int]",
@@ -7490,6 +7508,12 @@ class VirtualHost(TypedDict):
     """Whether it is being deleted."""
     description: NotRequired[str]
     """Description for people."""
+    max_bytes: NotRequired[int]
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    max_connections: NotRequired[int]
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    max_queues: NotRequired[int]
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
     name: str
     """Name of the virtual host."""
     revision: NotRequired[int]
@@ -7498,6 +7522,8 @@ class VirtualHost(TypedDict):
     """Labels for people."""
     updated: NotRequired[str]
     """Time of the last change."""
+    usage: NotRequired[VirtualHostUsage]
+    """What it uses of its limits, if the request asked for usage."""
 
 
 class VirtualHostItem(TypedDict):
@@ -7505,6 +7531,12 @@ class VirtualHostItem(TypedDict):
     """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
     description: NotRequired[str]
     """Description for people."""
+    max_bytes: NotRequired[int]
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    max_connections: NotRequired[int]
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    max_queues: NotRequired[int]
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
     name: str
     """Name of the virtual host."""
     tags: NotRequired[list[str]]
@@ -7518,6 +7550,14 @@ class VirtualHostList(TypedDict):
     """Token for the next page. Absent on the last page."""
     vhosts: list[VirtualHost]
     """Virtual hosts, sorted by name."""
+
+
+VirtualHostUsage = TypedDict("VirtualHostUsage", {  # noqa: RUF100, UP013
+    "bytes": "int",
+    "connections": "int",
+    "incomplete": "NotRequired[bool]",
+    "queues": "int",
+})
 
 
 class WarehouseCreateRequest(TypedDict):
@@ -9971,9 +10011,11 @@ MqMqttImportSkipOutput: TypeAlias = MQTTImport
 
 
 class MqMqttRetainedDeleteInput(TypedDict):
-    """Delete a retained MQTT message."""
-    topic: str
-    """MQTT topic, without wildcards."""
+    """Delete retained MQTT messages."""
+    topic: NotRequired[str]
+    """MQTT topic, without wildcards. Required unless filter is set."""
+    filter: NotRequired[str]
+    """Topic filter, such as sensors/#, in place of topic."""
 
 
 MqMqttRetainedDeleteOutput: TypeAlias = MQTTRemoved
@@ -10640,6 +10682,8 @@ class MqVhostListInput(TypedDict):
     """The next_page_token from the previous page of the same query."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    usage: NotRequired[bool]
+    """Also return the bytes, queues and connections of each virtual host."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -10657,6 +10701,12 @@ class MqVhostSetInput(TypedDict):
     """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
     description: NotRequired[str]
     """Description for people."""
+    max_bytes: NotRequired[int]
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    max_connections: NotRequired[int]
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    max_queues: NotRequired[int]
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 
@@ -13224,7 +13274,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-mqtt-disconnect": OperationInfo("POST", "/v1/mq/mqtt/disconnect", (), (), "json", True, False),
     "mq-mqtt-get": OperationInfo("GET", "/v1/mq/mqtt", (), (), None, False, False),
     "mq-mqtt-import-skip": OperationInfo("POST", "/v1/mq/mqtt/import/skip", (), (), "json", True, False),
-    "mq-mqtt-retained-delete": OperationInfo("DELETE", "/v1/mq/mqtt/retained", (), ("topic",), None, True, False),
+    "mq-mqtt-retained-delete": OperationInfo("DELETE", "/v1/mq/mqtt/retained", (), ("topic", "filter"), None, True, False),
     "mq-mqtt-retained-list": OperationInfo("GET", "/v1/mq/mqtt/retained", (), ("filter", "search", "limit", "page_token"), None, False, False),
     "mq-mqtt-session-delete": OperationInfo("DELETE", "/v1/mq/mqtt/sessions", (), ("client_id",), None, True, False),
     "mq-mqtt-session-list": OperationInfo("GET", "/v1/mq/mqtt/sessions", (), ("client_id", "search", "state", "limit", "page_token"), None, False, False),
@@ -13263,7 +13313,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"), None, True, False),
     "mq-vhost-delete": OperationInfo("DELETE", "/v1/mq/vhosts/{vhost}", ("vhost",), ("if_revision",), None, True, False),
     "mq-vhost-get": OperationInfo("GET", "/v1/mq/vhosts/{vhost}", ("vhost",), (), None, False, False),
-    "mq-vhost-list": OperationInfo("GET", "/v1/mq/vhosts", (), ("limit", "page_token", "stale", "consistency"), None, False, False),
+    "mq-vhost-list": OperationInfo("GET", "/v1/mq/vhosts", (), ("limit", "page_token", "stale", "usage", "consistency"), None, False, False),
     "mq-vhost-set": OperationInfo("PUT", "/v1/mq/vhosts/{vhost}", ("vhost",), ("if_revision",), "json", True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue", "vhost"), None, False, False),

@@ -21,7 +21,6 @@ type ConnLimit struct {
 	limit   int64
 
 	mu     sync.Mutex
-	used   int64
 	ledger ledger
 }
 
@@ -58,7 +57,7 @@ func (l *ConnLimit) Setting() string { return l.setting }
 func (l *ConnLimit) Usage() share.Usage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ledger.usage(l.limit, l.used)
+	return usageOf(l.limit, l.ledger.total, &l.ledger)
 }
 
 // Admit counts an authenticated connection, and identifies it as Identify does. The caller must call release when
@@ -99,7 +98,7 @@ func (l *ConnLimit) AdmitReplacement(conn net.Conn, p *auth.Principal) (release 
 }
 
 func (l *ConnLimit) allows(id *identity) bool {
-	return share.Allows(l.limit, l.used, l.ledger.held(id.holder), 1)
+	return share.Allows(l.limit, l.ledger.total, l.ledger.held(id.holder), 1)
 }
 
 // addAndUnlock counts a connection, and closes one of payer unless that is nil. The caller holds l.mu.
@@ -107,7 +106,7 @@ func (l *ConnLimit) addAndUnlock(conn net.Conn, id *identity, payer *holder) (re
 	var victim *entry
 	if payer != nil {
 		victim = payer.longestIdle()
-		l.remove(victim)
+		l.ledger.remove(victim)
 	}
 
 	e := &entry{conn: inProcessConn{conn, link.Nano()}, amount: 1}
@@ -116,7 +115,6 @@ func (l *ConnLimit) addAndUnlock(conn net.Conn, id *identity, payer *holder) (re
 		e.conn = accepted
 	}
 	l.ledger.add(e, id.holder)
-	l.used++
 	l.mu.Unlock()
 
 	if victim != nil {
@@ -129,20 +127,14 @@ func (l *ConnLimit) addAndUnlock(conn net.Conn, id *identity, payer *holder) (re
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.remove(e)
-	}
-}
-
-func (l *ConnLimit) remove(e *entry) {
-	if l.ledger.remove(e) {
-		l.used--
+		l.ledger.remove(e)
 	}
 }
 
 func (l *ConnLimit) reached() error {
 	const help = "close connections, raise the limit, or use another node"
 	return errs.New(errs.TooManyRequests, "the server has reached its limit of %d connections (%s): %s; %s",
-		l.limit, l.setting, l.ledger.usage(l.limit, l.used), help).
+		l.limit, l.setting, usageOf(l.limit, l.ledger.total, &l.ledger), help).
 		With(errs.Detail{Field: l.setting, Limit: strconv.FormatInt(l.limit, 10), Help: help})
 }
 

@@ -21,17 +21,19 @@ const (
 // descriptors shares the file descriptors of all listeners among their users.
 //
 // The user of a connection is not known when it is accepted, so a sixteenth is kept for these newcomers. One that
-// authenticates while that part is in use takes the place of another connection, and is settled from then on.
+// authenticates while the rest is in use takes the place of another connection, and is settled from then on.
+// Connections that never authenticate take no more than that sixteenth from those that have.
 type descriptors struct {
 	limit int64
 	log   *slog.Logger
 
-	mu          sync.Mutex
-	used        int64 // includes reservations and the connections of other nodes, which are not in the ledger
-	ledger      ledger
-	newcomers   list.List // of *limitedConn, the oldest first
-	freed       wake.Broadcast
-	lastWarning time.Time
+	mu           sync.Mutex
+	used         int64     // includes reservations and the connections of other nodes, which are in no ledger
+	ledger       ledger    // by user
+	unidentified ledger    // by address
+	newcomers    list.List // of *limitedConn, the oldest first
+	freed        wake.Broadcast
+	lastWarning  time.Time
 }
 
 // charge is what one connection has of the descriptors. Their mutex guards it.
@@ -52,7 +54,7 @@ func (d *descriptors) take(c *limitedConn, done <-chan struct{}) bool {
 			d.used += c.charge.amount
 			c.charge.taken = c.charge.amount
 			c.charge.newcomer = d.newcomers.PushBack(c)
-			d.ledger.add(&c.charge.entry, name)
+			d.unidentified.add(&c.charge.entry, name)
 			d.mu.Unlock()
 			return true
 		}
@@ -77,7 +79,7 @@ func (d *descriptors) take(c *limitedConn, done <-chan struct{}) bool {
 // assign moves a connection to the holder that it has authenticated as, and settles it if there is a place.
 func (d *descriptors) assign(c *limitedConn, id *identity) {
 	d.mu.Lock()
-	if !d.ledger.remove(&c.charge.entry) { // it is closed
+	if !d.removeFromLedger(c) { // it is closed
 		d.mu.Unlock()
 		return
 	}
@@ -100,7 +102,7 @@ func (d *descriptors) assign(c *limitedConn, id *identity) {
 // if any. If all holders are small and none is larger, it remains a newcomer: it is served until the descriptors
 // run out.
 func (d *descriptors) findPlace(c *limitedConn, id *identity) (victim *limitedConn) {
-	if d.used <= d.limit-d.limit/newcomerDivisor {
+	if d.used-d.unidentified.total <= d.limit-d.limit/newcomerDivisor {
 		d.settle(c)
 		return nil
 	}
@@ -133,6 +135,9 @@ func (d *descriptors) payerFor(name string, amount int64) *holder {
 // victimForAnyone returns the connection to close whoever needs its place, or nil. It is never a settled
 // connection of a small holder.
 func (d *descriptors) victimForAnyone() *limitedConn {
+	if h := d.unidentified.largest(); h != nil && d.unidentified.total >= d.limit/newcomerDivisor {
+		return h.longestIdle().conn.(*limitedConn)
+	}
 	if h := d.ledger.largest(); h != nil && !share.IsSmall(d.limit, h.amount) {
 		return h.longestIdle().conn.(*limitedConn)
 	}
@@ -140,6 +145,15 @@ func (d *descriptors) victimForAnyone() *limitedConn {
 		return oldest.Value.(*limitedConn)
 	}
 	return nil
+}
+
+// removeFromLedger reports whether the connection was in one of the ledgers.
+func (d *descriptors) removeFromLedger(c *limitedConn) bool {
+	return d.ledger.remove(&c.charge.entry) || d.unidentified.remove(&c.charge.entry)
+}
+
+func (d *descriptors) usage() share.Usage {
+	return usageOf(d.limit, d.used, &d.ledger, &d.unidentified)
 }
 
 func (d *descriptors) settle(c *limitedConn) {
@@ -155,7 +169,7 @@ func (d *descriptors) displace(victim *limitedConn) {
 	if now := time.Now(); now.Sub(d.lastWarning) > warningInterval {
 		d.lastWarning = now
 		d.log.Warn("the listeners are out of file descriptors, and close idle connections of the user who has the most",
-			"holders", d.ledger.usage(d.limit, d.used).ListLargest(),
+			"holders", d.usage().ListLargest(),
 			"help", "stop a leak with nekoq clients refuse; if the load is legitimate, raise the process limit (ulimit -n, LimitNOFILE)")
 	}
 	if victim != nil {
@@ -181,7 +195,7 @@ func (d *descriptors) releaseSocket(c *limitedConn) {
 
 func (d *descriptors) uncharge(c *limitedConn, amount int64) {
 	d.settle(c)
-	d.ledger.remove(&c.charge.entry)
+	d.removeFromLedger(c)
 
 	c.charge.taken -= amount
 	d.used -= amount
@@ -213,5 +227,5 @@ func (g *Guard) Descriptors() share.Usage {
 	d := g.files
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.ledger.usage(d.limit, d.used)
+	return d.usage()
 }

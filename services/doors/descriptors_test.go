@@ -91,6 +91,16 @@ func TestLeakClosesOnlyItsOwnConnections(t *testing.T) {
 	}
 }
 
+func TestSilentConnectionsCloseNoneOfAUser(t *testing.T) {
+	port := openPort(t, newSmallGuard(), "http")
+	fleet := port.connect("fleet", 50)
+
+	port.connect("", 2*testDescriptors)
+	fleet = append(fleet, port.connect("fleet", 10)...)
+	port.connect("", testDescriptors)
+	require.Equal(t, 60, countOpen(fleet))
+}
+
 func TestLongestIdleConnectionGivesWay(t *testing.T) {
 	g := newSmallGuard()
 	port := openPort(t, g, "http")

@@ -13,6 +13,7 @@ import (
 type ledger struct {
 	byName  map[string]*holder
 	holders ranking[*holder] // the largest first
+	total   int64
 }
 
 // holder is a user or an address, with its connections.
@@ -55,6 +56,7 @@ func (l *ledger) add(e *entry, name string) {
 	e.idleSince = e.conn.lastRead()
 	heap.Push(&h.entries, e)
 
+	l.total += e.amount
 	h.amount += e.amount
 	heap.Fix(&l.holders, h.index)
 }
@@ -62,12 +64,13 @@ func (l *ledger) add(e *entry, name string) {
 // remove reports whether the entry was in the ledger.
 func (l *ledger) remove(e *entry) bool {
 	h := e.holder
-	if h == nil {
+	if h == nil || l.byName[h.name] != h {
 		return false
 	}
 	e.holder = nil
 	heap.Remove(&h.entries, e.index)
 
+	l.total -= e.amount
 	h.amount -= e.amount
 	if len(h.entries) > 0 {
 		heap.Fix(&l.holders, h.index)
@@ -102,13 +105,15 @@ func (l *ledger) largerThan(name string, amount int64) *holder {
 	return nil
 }
 
-// usage names the three largest holders. They are in the first three levels of the heap.
-func (l *ledger) usage(limit, used int64) share.Usage {
+// usageOf names the three largest holders of some ledgers. They are in the first three levels of each heap.
+func usageOf(limit, used int64, ledgers ...*ledger) share.Usage {
 	const firstThreeLevels = 1 + 2 + 4
 
 	holdings := map[string]int64{}
-	for _, h := range l.holders[:min(len(l.holders), firstThreeLevels)] {
-		holdings[h.name] = h.amount
+	for _, l := range ledgers {
+		for _, h := range l.holders[:min(len(l.holders), firstThreeLevels)] {
+			holdings[h.name] = h.amount
+		}
 	}
 
 	usage := share.Measure(share.Limit{Max: limit, Holders: share.User}, holdings)

@@ -114,6 +114,9 @@ func (im *definitionsImport) apply(ctx context.Context) error {
 	if err := inBatches(ctx, inUse, im.setPolicies); err != nil {
 		return err
 	}
+	if err := im.setLateQueueLimits(ctx); err != nil {
+		return err
+	}
 
 	result, err := im.accounts.Set(ctx, &im.plan.Accounts)
 	if err == nil {
@@ -171,6 +174,18 @@ func (im *definitionsImport) setHost(ctx context.Context, req *api.SetVirtualHos
 		}
 		return 1, nil
 	})
+}
+
+func (im *definitionsImport) setLateQueueLimits(ctx context.Context) error {
+	for host, limit := range im.plan.LateQueueLimits {
+		row, _ := im.topology().GetVirtualHost(host)
+		set := &api.SetVirtualHostRequest{VirtualHost: host, VirtualHostSpec: definitions.SpecOf(&row), IfRevision: &row.Revision}
+		set.MaxQueues = &limit
+		if err := im.setHost(ctx, set); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // setPolicies sets those of a host atomically, so that none trims a queue for which another has priority.

@@ -116,6 +116,13 @@ func TestDefinitionsSetVirtualHostLimits(t *testing.T) {
 		const queues = `"queues": [{"vhost": "shop", "name": "a"}, {"vhost": "shop", "name": "b"}]`
 		require.ErrorContains(t, load(`{`+queues+`}`), "queue limit in vhost 'shop' (1)")
 		require.Empty(t, call(b, &api.ListQueues, &api.ListQueuesRequest{VirtualHost: "shop"}).Queues)
-		require.NoError(t, load(`{"vhosts": [{"name": "shop", "limits": {"max-queues": 2}}], `+queues+`}`))
+
+		// A file can have more queues than its own limit allows, and its parameter replaces all limits.
+		require.NoError(t, load(`{`+queues+`,
+			"parameters": [{"vhost": "shop", "component": "vhost-limits", "name": "limits", "value": {"max-queues": 1}}]}`))
+		require.Len(t, call(b, &api.ListQueues, &api.ListQueuesRequest{VirtualHost: "shop"}).Queues, 2)
+		host = call(b, &api.GetVirtualHost, &api.GetVirtualHostRequest{VirtualHost: "shop"})
+		require.Equal(t, api.VirtualHostSpec{MaxQueues: new(int64(1))}, host.VirtualHostSpec)
+		b.wantHTTP(400, `PUT queues/shop/c {}`)
 	})
 }

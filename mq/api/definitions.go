@@ -19,7 +19,7 @@ var (
 		Needs: asAdministrator[ImportDefinitionsFileRequest],
 	}
 	ExportDefinitionsFile = operation.Call[ExportDefinitionsFileRequest, DefinitionsFile]{
-		Name: "mq.definitions_export", Method: 0x0595, Long: true, Noted: "exported",
+		Name: "mq.definitions_export", Method: 0x0595, Long: true, Noted: "export",
 		Route: "GET " + route + "/definitions", Summary: "Export a definitions.json of RabbitMQ",
 		Text:  "It has no messages, no passwords, and no objects of other protocols.",
 		Needs: asAdministrator[ExportDefinitionsFileRequest],

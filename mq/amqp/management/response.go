@@ -82,6 +82,9 @@ func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error
 	case code == http.StatusBadRequest, code == http.StatusConflict, code == http.StatusPreconditionFailed, code == http.StatusUnprocessableEntity:
 		code = http.StatusBadRequest
 		name = "bad_request"
+	case e.Code == errs.QuotaExceeded && len(e.Details) > 0 && e.Details[0].Field == "max_queues":
+		code = http.StatusBadRequest
+		name = "bad_request"
 	case code == http.StatusTooManyRequests:
 		w.Header().Set("Retry-After", "1")
 	case e.Code == errs.Internal:

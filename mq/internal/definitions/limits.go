@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 
@@ -66,7 +67,15 @@ func (p *Plan) addLimitsParameter(item parameter) error {
 	if err != nil {
 		return err
 	}
-	return p.addLimits(host, value)
+	if err := p.addLimits(host, value); err != nil {
+		return err
+	}
+
+	// As in RabbitMQ, the parameter replaces all limits.
+	set := p.useHost(host)
+	set.MaxConnections = cmp.Or(set.MaxConnections, new(int64(api.NoLimit)))
+	set.MaxQueues = cmp.Or(set.MaxQueues, new(int64(api.NoLimit)))
+	return nil
 }
 
 // addLimits sets the limits in a JSON object on a virtual host of the plan.
@@ -87,8 +96,22 @@ func (p *Plan) addLimits(host string, text object) error {
 	return set.Check()
 }
 
+// postponeQueueLimit makes room for the queues of a file that gives their virtual host a lower limit. Such a file
+// is an export from after the limit was lowered.
+func (p *Plan) postponeQueueLimit(host string, queues int64) {
+	set := p.useHost(host)
+	if set.MaxQueues == nil || *set.MaxQueues == api.NoLimit || *set.MaxQueues >= queues {
+		return
+	}
+
+	p.Warnings.Addf("virtual host %.255q has %d queues, which is more than its max-queues of %d", host, queues, *set.MaxQueues)
+	p.LateQueueLimits[host] = *set.MaxQueues
+	set.MaxQueues = &queues
+}
+
 // OmitLimits replaces the limits by warnings, for a cluster that cannot store them yet.
 func (p *Plan) OmitLimits() {
+	clear(p.LateQueueLimits)
 	for name, set := range p.Hosts {
 		if set.MaxConnections != nil || set.MaxQueues != nil {
 			p.Warnings.Addf("skipped the limits of virtual host %.255q; import the file again when all nodes are upgraded", name)

@@ -29,6 +29,9 @@ type Plan struct {
 	Accounts rabbitmq.Definitions
 	Warnings Warnings
 
+	// LateQueueLimits holds the max-queues that are set after the file's queues, which exceed them.
+	LateQueueLimits map[string]int64
+
 	topo     *topology.Topology
 	into     string                       // the virtual host that replaces the file's only one, or ""
 	from     string                       // the first virtual host that an item of the file names
@@ -53,6 +56,8 @@ func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 		topo:     t,
 		into:     into,
 		declared: map[objectID]*api.Definition{},
+
+		LateQueueLimits: map[string]int64{},
 	}
 
 	if into == "" {
@@ -418,8 +423,10 @@ func (p *Plan) checkQueueCounts() error {
 	usage := p.topo.QueueUsage()
 	for _, host := range slices.Sorted(maps.Keys(added)) {
 		row, _ := p.topo.GetVirtualHost(host)
-		limits := row.Limits.With(topology.HostLimits{MaxQueues: p.useHost(host).MaxQueues})
 		count := p.topo.CountQueues(host)
+		p.postponeQueueLimit(host, count+added[host])
+
+		limits := row.Limits.With(topology.HostLimits{MaxQueues: p.useHost(host).MaxQueues})
 		if err := limits.CheckQueues(host, count, added[host]); err != nil {
 			return err
 		}

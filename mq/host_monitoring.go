@@ -23,7 +23,7 @@ func (u *hostUsage) maxQueuesRule() console.Rule {
 	return console.SharedLimit{
 		Name:   "the limit of AMQP declarations",
 		Items:  "queues",
-		Remedy: "Delete unused queues, and limit the largest virtual host with nekoq mq vhosts update --max-queues",
+		Remedy: "Delete unused queues, and limit the queues of the largest virtual host",
 		Link:   virtualHostsLink,
 		Usage:  func(context.Context) share.Usage { return u.topology().QueueUsage() },
 	}.Rule()
@@ -54,7 +54,7 @@ func (u *hostUsage) limitsOf(view *state.View, host string, limits topology.Host
 		all = append(all, console.SharedLimit{
 			Name:   "max_bytes of virtual host " + host,
 			Items:  "messages",
-			Remedy: "Consume or purge the largest queues, delete their dead letters, or raise the limit with nekoq mq vhosts update --max-bytes",
+			Remedy: "Consume or purge the largest queues of virtual host " + host + ", delete their dead letters, or raise the limit",
 			Link:   virtualHostsLink,
 			Usage:  func(context.Context) share.Usage { return byteUsage(view, host, *limits.MaxBytes) },
 		})
@@ -64,7 +64,7 @@ func (u *hostUsage) limitsOf(view *state.View, host string, limits topology.Host
 		all = append(all, console.SharedLimit{
 			Name:   "max_queues of virtual host " + host,
 			Items:  "queues",
-			Remedy: "Delete unused queues, or raise the limit with nekoq mq vhosts update --max-queues",
+			Remedy: "Delete unused queues, or raise the limit",
 			Link:   virtualHostsLink,
 			Usage:  func(context.Context) share.Usage { return queueUsage(topology.Read(view), host, *limits.MaxQueues) },
 		})
@@ -76,7 +76,7 @@ func (u *hostUsage) limitsOf(view *state.View, host string, limits topology.Host
 			Name:   "max_connections of virtual host " + host,
 			Items:  "connections",
 			Node:   u.replica.NodeID(),
-			Remedy: "Fix the client that leaks connections, or raise the limit with nekoq mq vhosts update --max-connections",
+			Remedy: "Fix the client that leaks connections, or raise the limit",
 			Link:   virtualHostsLink,
 			Usage:  func(context.Context) share.Usage { return share.Measure(limit, u.connectionsByUser(host)) },
 		})

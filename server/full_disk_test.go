@@ -26,7 +26,7 @@ var stopAtTheReserve = strings.Fields(`
 	warehouse_put warehouse_revert warehouse_copy warehouse_import area_create area_update
 	conf_group_put conf_scope_put conf_report etcd_member etcd_member_add etcd_member_update etcd_member_start
 	naming_set_service naming_set_edit naming_register
-	mq_set_webhook mq_set_webhook_with_options mq_declare_exchange mq_set_policy mq_definitions_loaded
+	mq_set_webhook mq_set_webhook_with_options mq_declare_exchange mq_definitions_loaded
 	jobs_fire jobs_start jobs_start_traced jobs_give jobs_join jobs_set_calendar jobs_set_limit jobs_set_alarm jobs_missing jobs_remind
 	host_update host_maintenance host_presence host_facts host_invite_create host_enrol host_dispatch host_result
 	hosts_set_tree_id hosts_attach hosts_update_uplink package_put

@@ -269,7 +269,7 @@ func (c *connection) explainRefusal(r *request, outcome mqtttable.Outcome) error
 func errNotTaken(topic string, outcome mqtttable.Outcome) error {
 	switch outcome {
 	case mqtttable.Full:
-		return errs.New(errs.QuotaExceeded, "topic %q or one of its queues is full; consume messages, or raise the limit", topic)
+		return errs.New(errs.QuotaExceeded, "topic %q or one of its queues is full; consume messages, or raise the limit of the queue or of the virtual host", topic)
 	case mqtttable.Rejected:
 		return errs.New(errs.InvalidArgument, "topic %q has rejected the message; check its producers and its max_msg_size", topic)
 	}

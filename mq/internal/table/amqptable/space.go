@@ -9,7 +9,7 @@ import (
 func declareSpaceUse(reg *state.Registry) {
 	reg.Essential(KindAddConsumer, KindRemoveConsumers, KindCloseClient, KindDeliver)
 	reg.Essential(KindDeleteExchange, KindDeleteQueueIf, KindDeleteVirtualHost, KindDeletePolicy)
-	reg.Essential(KindApplyPolicies, KindConfigureQueue) // they change the limits of existing queues
+	reg.Essential(KindSetPolicy, KindApplyPolicies, KindConfigureQueue) // they change the limits of existing queues
 	state.EssentialIf(reg, KindChangeBinding, func(_ *state.View, p *ChangeBinding) bool { return p.Remove })
 	state.EssentialIf(reg, KindSetVirtualHost, func(v *state.View, p *SetVirtualHost) bool { // a limit stops the host that fills the disk
 		_, exists := topology.Read(v).GetVirtualHost(p.Name)

@@ -73,6 +73,7 @@ func applySetVirtualHost(tx *state.Tx, cmd *command.Command, p SetVirtualHost) (
 	}
 	if !hasEqualLimits {
 		queuetable.CountHostBytes(tx, p.Name, limits.MaxBytes != nil)
+		tx.Note(state.Note{Kind: "vhost", Name: []byte(p.Name), Action: "limit", Detail: limits.Describe()})
 	}
 	declareBuiltinExchanges(tx, cmd, p.Name)
 	return record.Encode(&host), nil

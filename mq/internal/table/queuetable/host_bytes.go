@@ -153,7 +153,7 @@ func (p *publishPlan) admitToHost(m *routedMessage) error {
 }
 
 // countCopies returns how often a message adds its size to its host. A copy adds nothing to a queue or topic that
-// is at its own limit on bytes, and drops older messages for it.
+// is at its own limit on bytes, and discards older messages for it. A dead-letter exchange keeps those in the host.
 func (p *publishPlan) countCopies(m *routedMessage, size uint64) (copies uint64) {
 	if p.phase.prepare {
 		return uint64(max(len(m.targets), 1))
@@ -161,7 +161,8 @@ func (p *publishPlan) countCopies(m *routedMessage, size uint64) (copies uint64)
 
 	for _, to := range m.targets {
 		isAtLimit := to.queue.MaxBytes > 0 && StoredCount(p.tx, to.group).Bytes+size > to.queue.MaxBytes
-		if !isAtLimit || !to.queue.DropOldest {
+		discardsOldest := to.queue.DropOldest && !to.queue.Forwards()
+		if !isAtLimit || !discardsOldest {
 			copies++
 		}
 	}

@@ -126,6 +126,17 @@ func (l HostLimits) CheckQueues(host string, count, added int64) error {
 		With(errs.Detail{Field: "max_queues", Value: host, Limit: strconv.FormatInt(*l.MaxQueues, 10)})
 }
 
+// Describe lists the limits for the audit log. Appliers store its result.
+func (l HostLimits) Describe() string {
+	format := func(limit *int64) string {
+		if limit == nil {
+			return "off"
+		}
+		return strconv.FormatInt(*limit, 10)
+	}
+	return "bytes " + format(l.MaxBytes) + ", queues " + format(l.MaxQueues) + ", connections " + format(l.MaxConnections)
+}
+
 // CheckNewQueue rejects a new queue unless it lies in an open virtual host that has room for it.
 func CheckNewQueue(tx *state.Tx, name string) error {
 	if err := CheckNewName(tx, name); err != nil {

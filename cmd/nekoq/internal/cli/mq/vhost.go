@@ -3,6 +3,7 @@ package mq
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -98,7 +99,7 @@ func (a *app) virtualHostUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update NAME", Short: "Update the given settings of a virtual host", Args: cobra.ExactArgs(1)}
 	addVirtualHostFlags(cmd.Flags(), new(client.VirtualHostSpec))
 	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
-		host, err := client.Call(ctx, c, &mqapi.GetVirtualHost, &mqapi.GetVirtualHostRequest{VirtualHost: args[0]})
+		host, err := readVirtualHost(ctx, c, args[0])
 		if err != nil {
 			return err
 		}
@@ -110,6 +111,29 @@ func (a *app) virtualHostUpdate() *cobra.Command {
 		return a.PrintResponse(err, host, func(t *output.Table) { showVirtualHost(t, host) })
 	})
 	return cmd
+}
+
+// readVirtualHost also serves a user who may administer the virtual host but not open it, and so finds it only in the list.
+func readVirtualHost(ctx context.Context, c *client.Client, name string) (*client.VirtualHost, error) {
+	host, err := client.Call(ctx, c, &mqapi.GetVirtualHost, &mqapi.GetVirtualHostRequest{VirtualHost: name})
+	if !errs.Has(err, errs.Forbidden) {
+		return host, err
+	}
+
+	var page mqapi.ListVirtualHostsRequest
+	for {
+		list, listErr := client.Call(ctx, c, &mqapi.ListVirtualHosts, &page)
+		if listErr != nil {
+			return nil, listErr
+		}
+		if i := slices.IndexFunc(list.VirtualHosts, func(h client.VirtualHost) bool { return h.Name == name }); i >= 0 {
+			return &list.VirtualHosts[i], nil
+		}
+		if list.NextPageToken == "" {
+			return nil, err
+		}
+		page.PageToken = list.NextPageToken
+	}
 }
 
 func showVirtualHost(t *output.Table, h *client.VirtualHost) {

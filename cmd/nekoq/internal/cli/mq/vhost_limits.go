@@ -59,6 +59,9 @@ func (f limitFlag) parse(text string) (int64, error) {
 	}
 	if f.inBytes {
 		size, err := hostsapi.ParseSize(text)
+		if err == nil && size == 0 && strings.ContainsAny(text, "123456789") {
+			return 0, errors.New("expected at least one byte, or off for no limit")
+		}
 		return cmp.Or(size, mqapi.NoLimit), err
 	}
 	if text == limitDeny {

@@ -87,6 +87,18 @@ func TestMQTTRetainedLimit(t *testing.T) {
 	require.Empty(t, s.retainedByPrefix(), "the outdated message of shop/b was discarded")
 }
 
+func TestMQTTFreshPrefixesLeaveRoomForExistingOnes(t *testing.T) {
+	s := newMQTTState(t, mqtttable.Limits{})
+	s.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.RetainedLimit).Payload)
+	s.shares.RetainedBytes = 16_000
+	s.batch(retainOp("pay/a", 1, mqtttable.Strict))
+
+	for device := 0; s.batch(retainOp(fmt.Sprint("device-", device, "/state"), 1, mqtttable.Strict))[0].Outcome == mqtttable.OK; device++ {
+		require.Less(t, device, 100)
+	}
+	require.Equal(t, mqtttable.OK, s.batch(retainOp("pay/b", 1, mqtttable.Strict))[0].Outcome)
+}
+
 func TestMQTTSessionLimitLeavesRoomForSmallUsers(t *testing.T) {
 	s := newMQTTState(t, mqtttable.Limits{})
 	s.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.LimitShares).Payload)

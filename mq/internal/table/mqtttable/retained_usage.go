@@ -72,6 +72,12 @@ func (u *update) mayRetain(topic string, size int) bool {
 		added -= retainedBytes(topic, old.Size)
 	}
 	held := stored.MustRead[byteCount](u.tx, Meta, prefixKey(topic))
+
+	// One client can invent any number of prefixes, so new ones get only half of the room beyond the limit.
+	isHalfUsed := used > limit+(share.Ceiling(limit)-limit)/2
+	if held.bytes == 0 && isHalfUsed && added > 0 {
+		return false
+	}
 	return share.Allows(limit, used, int64(held.bytes), added)
 }
 

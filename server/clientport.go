@@ -20,7 +20,7 @@ func newClientPort(n *node) *clientport.Listener {
 		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
 		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
 		After: m.After, Logger: n.log,
-	}, door)
+	}, door, func() bool { return auth.AllowsAll(n.auth) })
 	m.Connections(s.Conns)
 
 	// Clients that connected while authentication was disabled must present their credentials once it is enabled.

@@ -220,7 +220,7 @@ func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	if delay := s.deps.Door.Rates.Early(&caller); delay > 0 {
 		s.deps.Door.Rates.CloseIfRefused(w, &caller)
 		w.Header().Set("Retry-After", "1")
-		s.writeError(w, hr, limits.Refused)
+		s.writeError(w, hr, s.deps.Door.Rates.Rejection(&caller))
 		limits.HoldBack(w, hr, delay)
 		return
 	}

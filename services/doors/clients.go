@@ -96,7 +96,7 @@ func (g *Guard) HTTPClients() []*HTTPClient {
 func (g *Guard) Disconnect(ctx context.Context, match func(name, addr string) bool) {
 	for _, w := range g.waiting.list() {
 		if match(w.name, w.addr) {
-			w.cancel(limits.Refused)
+			w.cancel(limits.Banned)
 		}
 	}
 

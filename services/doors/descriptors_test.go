@@ -259,6 +259,6 @@ func TestHTTPClientsAreListedAndDisconnected(t *testing.T) {
 	wait.For(t, "both users are listed", func() bool { return slices.Equal(listed(), []HTTPClient{shop, pay}) })
 
 	g.Disconnect(t.Context(), func(name, _ string) bool { return name == "shop" })
-	require.Same(t, limits.Refused, <-causes)
+	require.Same(t, limits.Banned, <-causes)
 	wait.For(t, "only the other user is left", func() bool { return slices.Equal(listed(), []HTTPClient{pay}) })
 }

@@ -115,7 +115,7 @@ func (l *Listener) Begin(ctx context.Context) (context.Context, error) {
 		limits.Pause(ctx, pause)
 	}
 	if !allowed {
-		return nil, limits.Refused
+		return nil, l.deps.Door.Rates.Rejection(&caller)
 	}
 	if err != nil {
 		return nil, err

@@ -181,7 +181,7 @@ func (c *conn) openStream(id uint32, now int64) {
 
 	switch {
 	case !allowed:
-		c.reject(s, errRateLimited)
+		c.reject(s, rateLimited(c.caller))
 	case s.m.stream != nil:
 		c.startHandler(s)
 	case s.clientEnded:
@@ -221,7 +221,9 @@ func (c *conn) throttle() bool {
 
 const healthService = "/grpc.health.v1."
 
-var errRateLimited = status.New(codes.ResourceExhausted, limits.Refused.Message)
+func rateLimited(caller *limits.Caller) *status.Status {
+	return status.New(codes.ResourceExhausted, caller.Rejection().Message)
+}
 
 // validate returns a gRPC status if the request must be rejected, or an HTTP status code if it is not a gRPC request.
 func (h *requestHeader) validate(srv *Server, m *method) (*status.Status, int) {

@@ -92,7 +92,7 @@ func (x *standardServer) throttle(ctx context.Context, path string) error {
 		limits.Pause(ctx, pause)
 	}
 	if !allowed {
-		return errRateLimited.Err()
+		return rateLimited(caller).Err()
 	}
 	return nil
 }

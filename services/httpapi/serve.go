@@ -69,7 +69,7 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 		holder := doors.IdentifyRequest(c.Request, &r.principal)
 		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.Path) {
 			s.connLimits.Rates.CloseIfRefused(c.Writer, &r.principal)
-			Fail(c, limits.Refused)
+			Fail(c, s.connLimits.Rates.Rejection(&r.principal))
 			c.Writer.Flush()
 			return
 		}

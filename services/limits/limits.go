@@ -46,6 +46,7 @@ type Refusal struct {
 // state is one version of the rules, with its callers' buckets. Changing the rules resets all buckets to full.
 type state struct {
 	rules []rule
+	bans  int // the first rules stand for bans
 
 	mu        sync.Mutex
 	buckets   map[bucketKey]*bucket
@@ -113,7 +114,7 @@ func (l *Limiter) Refusals() []Refusal {
 // rebuildLocked publishes a new state. Bans become rules with the rate 0, ahead of the configured rules.
 // l.mu must be held.
 func (l *Limiter) rebuildLocked() {
-	s := &state{buckets: map[bucketKey]*bucket{}}
+	s := &state{bans: len(l.bans), buckets: map[bucketKey]*bucket{}}
 	for _, ban := range l.bans {
 		var r rule
 		if ban.Name != "" {
@@ -143,6 +144,28 @@ func (l *Limiter) Refuses(p *auth.Principal) bool {
 	}
 	s := l.state.Load()
 	return s != nil && s.resolve(p, l.now()).blocked
+}
+
+// IsBanned reports whether a ban, rather than a rule, applies to the caller.
+func (l *Limiter) IsBanned(p *auth.Principal) bool {
+	if l == nil {
+		return false
+	}
+	s := l.state.Load()
+	if s == nil {
+		return false
+	}
+
+	from := addressOf(p.Addr)
+	return slices.ContainsFunc(s.rules[:s.bans], func(ban rule) bool { return ban.matches(p.Name, from, p.Door) })
+}
+
+// Rejection returns the error for a request that was not admitted: Banned or Refused.
+func (l *Limiter) Rejection(p *auth.Principal) *errs.Error {
+	if l.IsBanned(p) {
+		return Banned
+	}
+	return Refused
 }
 
 // CloseIfRefused ends the connection of a caller that Refuses reports, after the response. It must precede the response.
@@ -178,9 +201,15 @@ func (l *Limiter) Of(p auth.Principal) *Caller {
 // Principal returns the principal that was given to Of.
 func (c *Caller) Principal() auth.Principal { return c.principal }
 
+// IsBanned is Limiter.IsBanned for this caller.
+func (c *Caller) IsBanned() bool { return c != nil && c.limiter.IsBanned(&c.principal) }
+
+// Rejection is Limiter.Rejection for this caller, which must not be nil.
+func (c *Caller) Rejection() *errs.Error { return c.limiter.Rejection(&c.principal) }
+
 // Early is for listeners, such as HTTP, that reject excess requests instead of delaying them. It counts a
 // request within the rate and returns 0. Otherwise it returns a pause, and the listener must respond with
-// Refused and then call HoldBack.
+// its Rejection and then call HoldBack.
 func (l *Limiter) Early(p *auth.Principal) time.Duration {
 	if l == nil || l.state.Load() == nil {
 		return 0
@@ -318,3 +347,6 @@ func (s *state) bucketOf(key bucketKey, r *rule, now time.Duration) *bucket {
 // Refused is the error for a request that exceeds its rate limit.
 var Refused = errs.New(errs.TooManyRequests, "rate limit exceeded (limits.rules); send fewer requests, or try again in a second").
 	With(errs.Detail{Field: "limits.rules", Help: "send fewer requests"})
+
+// Banned is the error for a request of a client that an operator has blocked.
+var Banned = errs.New(errs.TooManyRequests, "an operator has blocked this client for a time (nekoq clients refuse); ask for the block to be lifted, or try again later")

@@ -336,8 +336,10 @@ func (sc *serverConn) handleRequest(fr frame, now int64) error {
 		return nil
 	}
 
-	if head.method != MethodPing && !sc.throttle() {
-		sc.sendError(fr.id, limits.Refused)
+	// An operator who has blocked their own address must be able to lift that block.
+	mayLiftBlock := head.method == MethodClientsRefuse && sc.rateLimit.IsBanned()
+	if head.method != MethodPing && !mayLiftBlock && !sc.throttle() {
+		sc.sendError(fr.id, sc.rateLimit.Rejection())
 		return nil
 	}
 

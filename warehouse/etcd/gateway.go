@@ -155,7 +155,7 @@ func (g *gateway) serveRateLimited(next http.Handler, caller *auth.Principal, w 
 
 	g.guard.Rates.CloseIfRefused(w, caller)
 	w.Header().Set("Retry-After", "1")
-	writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, limits.Refused.Message))
+	writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, g.guard.Rates.Rejection(caller).Message))
 	limits.HoldBack(w, r, delay)
 }
 

@@ -129,7 +129,7 @@ func (l *Listener) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 		if delay := l.deps.Door.Rates.Early(&caller); delay > 0 {
 			l.deps.Door.Rates.CloseIfRefused(w, &caller)
 			defer limits.HoldBack(w, hr, delay)
-			err = limits.Refused
+			err = l.deps.Door.Rates.Rejection(&caller)
 		} else {
 			err = l.serve(auth.NewContext(hr.Context(), caller), w, hr)
 		}

@@ -18,10 +18,11 @@ import (
 // Listener serves a wire.Server on a TCP port, on in-process connections, or both. It is safe for concurrent use.
 type Listener struct {
 	*wire.Server
-	door   *doors.Door
-	limit  *doors.ConnLimit
-	failed chan error
-	http   atomic.Pointer[handoff.Listener] // nil before Listen
+	door      *doors.Door
+	limit     *doors.ConnLimit
+	isAuthOff func() bool
+	failed    chan error
+	http      atomic.Pointer[handoff.Listener] // nil before Listen
 
 	mu      sync.Mutex // orders Dial before Drain
 	stopped bool
@@ -29,8 +30,8 @@ type Listener struct {
 }
 
 // New returns a listener that accepts only in-process connections until Listen is called.
-func New(mux *wire.Mux, opts wire.ServerOptions, door *doors.Door) *Listener {
-	l := &Listener{door: door, failed: make(chan error, 1)}
+func New(mux *wire.Mux, opts wire.ServerOptions, door *doors.Door, isAuthOff func() bool) *Listener {
+	l := &Listener{door: door, isAuthOff: isAuthOff, failed: make(chan error, 1)}
 	l.limit = door.NewConnLimit("native.max_connections", opts.Limits.MaxConns)
 	opts.Divert = l.divert
 	opts.Admit = l.admit
@@ -42,13 +43,16 @@ func New(mux *wire.Mux, opts wire.ServerOptions, door *doors.Door) *Listener {
 const cliAgent = "nekoq-cli"
 
 // admit applies native.max_connections. Root's CLI passes that limit, rate limits and blocks, because it is the
-// means to end an incident, and to lift a block.
+// means to end an incident, and to lift a block. Without authentication, every CLI passes the limit of connections.
 func (l *Listener) admit(conn net.Conn, p *auth.Principal, agent string) (wire.Admission, error) {
 	if _, isInternal := conn.(InternalConn); isInternal {
 		return wire.Admission{}, nil
 	}
 	if p.Name == accesstable.Root && agent == cliAgent {
 		return wire.Admission{Release: l.limit.AdmitOperator(conn, p), IgnoresRates: true}, nil
+	}
+	if agent == cliAgent && l.isAuthOff() {
+		return wire.Admission{Release: l.limit.AdmitOperator(conn, p)}, nil
 	}
 
 	release, err := l.limit.Admit(conn, p)

@@ -18,17 +18,20 @@ import (
 
 func TestRootsCLIPassesLimitsAndBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const method wire.Method = 0x7f01
+		method := wire.Method(0x7f01)
+		respond := func(_ context.Context, _, out []byte) ([]byte, error) { return out, nil }
 		mux := wire.NewMux()
-		mux.Unary(method, "test", func(_ context.Context, _, out []byte) ([]byte, error) { return out, nil })
+		mux.Unary(method, "test", respond)
+		mux.Unary(wire.MethodClientsRefuse, "refuse", respond)
 
+		isAuthOff := false
 		rates := limits.New(limits.DefaultConfig())
 		l := New(mux, wire.ServerOptions{
 			Limits: wire.Limits{MaxConns: 1}, Rates: rates,
 			Authenticate: func(_ context.Context, _ net.Conn, token []byte) (auth.Principal, error) {
 				return auth.Principal{Name: string(token)}, nil
 			},
-		}, (*doors.Guard)(nil).Door("native"))
+		}, (*doors.Guard)(nil).Door("native"), func() bool { return isAuthOff })
 		defer func() { require.NoError(t, l.Drain(t.Context())) }()
 
 		call := func(user, agent string) error {
@@ -50,5 +53,13 @@ func TestRootsCLIPassesLimitsAndBlocks(t *testing.T) {
 
 		rates.Refuse(limits.Refusal{Name: "root", Until: time.Now().Add(time.Hour)})
 		require.NoError(t, call("root", cliAgent))
+
+		// Without authentication, the CLI passes the limit, and a block of itself only to lift it.
+		isAuthOff = true
+		require.NoError(t, call(auth.Anonymous, cliAgent))
+		rates.Refuse(limits.Refusal{Name: auth.Anonymous, Until: time.Now().Add(time.Hour)})
+		require.ErrorContains(t, call(auth.Anonymous, cliAgent), "an operator has blocked this client")
+		method = wire.MethodClientsRefuse
+		require.NoError(t, call(auth.Anonymous, cliAgent))
 	})
 }

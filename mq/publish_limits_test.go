@@ -37,7 +37,7 @@ func TestLimiterRejectsOrPacesAboveTheRate(t *testing.T) {
 	require.ErrorContains(t, err, "mq.publish_bytes_rate")
 
 	waits := 0
-	err = l.pace(1000, func(time.Duration) error {
+	err = l.pace("shop", 1000, func(time.Duration) error {
 		waits++
 		if waits == 3 {
 			return context.Canceled

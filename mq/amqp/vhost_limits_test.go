@@ -113,6 +113,8 @@ func TestDefinitionsSetVirtualHostLimits(t *testing.T) {
 		host := call(b, &api.GetVirtualHost, &api.GetVirtualHostRequest{VirtualHost: "shop"})
 		require.Equal(t, api.VirtualHostSpec{MaxQueues: new(int64(1)), MaxConnections: new(int64(7))}, host.VirtualHostSpec)
 
+		require.ErrorContains(t, load(`{"vhosts": [{"name": "shop", "limits": {"max-queues": null}}]}`), "integers")
+
 		const queues = `"queues": [{"vhost": "shop", "name": "a"}, {"vhost": "shop", "name": "b"}]`
 		require.ErrorContains(t, load(`{`+queues+`}`), "queue limit in vhost 'shop' (1)")
 		require.Empty(t, call(b, &api.ListQueues, &api.ListQueuesRequest{VirtualHost: "shop"}).Queues)

@@ -84,9 +84,18 @@ func (p *Plan) addLimits(host string, text object) error {
 		return nil
 	}
 
-	var limits Limits
-	if err := json.Unmarshal(text, &limits); err != nil {
-		return errors.New("the limits must be an object with the integers max-connections and max-queues")
+	errMalformed := errors.New("the limits must be an object with the integers max-connections and max-queues")
+	var values map[string]*int64
+	if err := json.Unmarshal(text, &values); err != nil {
+		return errMalformed
+	}
+
+	limits := Limits{}
+	for name, value := range values {
+		if value == nil { // as 0, it would allow nothing
+			return errMalformed
+		}
+		limits[name] = *value
 	}
 
 	set := p.useHost(host)

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -88,17 +89,30 @@ func (l *timerLoop) leadOnce(ctx context.Context) (more bool, next time.Duration
 		l.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
 			"due", fromUnixMillis(due))
 	}
-	if cleanup != nil {
-		l.proposeAsNode(ctx, cleanupKind, cleanup)
+
+	hasCleaned := cleanup != nil && l.succeeded(ctx, l.proposeAsNode(ctx, cleanupKind, cleanup))
+	if payload == nil {
+		return hasCleaned, duration(left)
 	}
-	return payload != nil && l.proposeAsNode(ctx, kind, payload), duration(left)
+
+	// Without room for messages, the timers fire and dead letters wait. Each tick tries to forward those again.
+	err = l.proposeAsNode(ctx, kind, payload)
+	if timers, ok := payload.(*queuetable.FireTimers); ok && errs.Has(err, errs.StorageFull) {
+		if !hasDue || due > now {
+			return hasCleaned, duration(left)
+		}
+		timers.HoldsForwards = true
+		err = l.proposeAsNode(ctx, kind, timers)
+	}
+	return l.succeeded(ctx, err), duration(left)
 }
 
 // nextLeaderCommand returns the command that the leader should propose at now, in Unix milliseconds. The
 // payload is nil if there is none. Every command must make progress, or the loop would spin. Cleanup
 // therefore comes before sweeps, because a sweep of a deleted group does nothing.
 func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
-	if due, hasDue := queuetable.NextDue(view); hasDue && due <= now {
+	due, hasDue := queuetable.NextDue(view)
+	if isDue := hasDue && due <= now; isDue || queuetable.IsForwarding(view) {
 		if kind, payload := queuetable.NextDueCommand(view, now); payload != nil {
 			return kind, payload
 		}
@@ -116,10 +130,15 @@ func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fiel
 	return 0, nil
 }
 
-func (l *timerLoop) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
+func (l *timerLoop) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	_, _, err := replica.SubmitFor[queuetable.BatchResult](replica.AsNode(ctx, "mq"), l.replica, kind, payload)
+	return err
+}
+
+// succeeded reports whether err is nil, and logs it otherwise.
+func (l *timerLoop) succeeded(ctx context.Context, err error) bool {
 	if err != nil && ctx.Err() == nil {
 		l.log.Warn("mq: failed to process delayed and expired messages; will retry", "error", err)
 	}

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -12,7 +13,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
 	"nekoq/configs"
+	mqapi "nekoq/mq/api"
 	"nekoq/server"
 	"nekoq/services/testkit/virtual"
 )
@@ -72,6 +75,45 @@ func fillUntilFull(t *testing.T, a *server.App, method, path, body string) strin
 		}
 		time.Sleep(10 * time.Second)
 	}
+}
+
+func TestForwardedDeadLettersStopWithOtherMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const queues, messages = 30, 10
+		a := startInProcess(t, server.Deps{Log: testLog{t}}, func(cfg *configs.Config) { cfg.State.MaxFileBytes = 128 << 20 })
+		expectStatus(t, a, 201, "PUT /v1/mq/topics/all {}")
+		expectStatus(t, a, 201, "PUT /v1/mq/queues/dead {}")
+
+		var declared []string
+		for n := range queues {
+			declared = append(declared, fmt.Sprintf(`{"vhost":"/","name":"q%d","durable":true,"arguments":`+
+				`{"x-message-ttl":60000,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`, n))
+		}
+		file := &mqapi.ImportDefinitionsFileRequest{File: []byte(`{"queues":[` + strings.Join(declared, ",") + `]}`)}
+		_, err := client.Call(t.Context(), connectInProcess(t, a), &mqapi.ImportDefinitionsFile, file)
+		require.NoError(t, err)
+		for n := range queues {
+			expectStatus(t, a, 201, fmt.Sprintf(`POST /v1/mq/bindings {"topic":"all","queue":"q%d"}`, n))
+		}
+
+		// The queues share 5 MiB, and their dead letters would take 150.
+		for range messages {
+			expectStatus(t, a, 201, `POST /v1/mq/topics/all/messages {"messages":[{"text":"`+strings.Repeat("x", 512<<10)+`"}]}`)
+		}
+		time.Sleep(2 * time.Minute)
+		expectStatus(t, a, 507, `POST /v1/mq/queues/q0/messages {"messages":[{"text":"x"}]}`)
+		expectStatus(t, a, 200, "PUT /v1/warehouse/kv/key 1")
+
+		// Each purge lets more of them through, and none is lost.
+		purged := 0
+		for range 10 {
+			var result mqapi.Purged
+			require.NoError(t, json.Unmarshal([]byte(expectStatus(t, a, 200, "POST /v1/mq/queues/dead/purge {}")), &result))
+			purged += int(result.Messages)
+			time.Sleep(30 * time.Second)
+		}
+		require.Equal(t, queues*messages, purged)
+	})
 }
 
 // The limit of the state file has the same levels as a disk, and needs no mount.

@@ -109,6 +109,7 @@ const (
 	LimitShares = 5 // at a limit that an applier checks, a small holder is still served; see package share
 
 	// Messaging.
+	HeldForwards      = 5 // dead letters wait for their exchange while the disk has no room for messages
 	RetainedLimit     = 5 // MQTT's retained messages have a total limit
 	VirtualHostLimits = 5 // a virtual host has limits for bytes, queues and connections
 

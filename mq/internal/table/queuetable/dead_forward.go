@@ -86,7 +86,7 @@ func readForwardTotals(tx *state.Tx) forwardTotals {
 	return stored.MustRead[forwardTotals](tx, ForwardTotals, []byte(forwardTotalsKey))
 }
 
-// write stores the totals. While the list is not empty, it has a timer that is always due.
+// write stores the totals. A list that is not empty gets a timer that is due at once.
 func (t *forwardTotals) write(tx *state.Tx) {
 	timer := DueKey(0, dueForward, nil)
 	if t.messages == 0 {
@@ -136,17 +136,18 @@ func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *D
 
 // forwardDeadLetters publishes the messages of the given timers, and a batch from the head of the list. It has
 // a budget of its own, so that other timers and dead letters cannot starve each other.
-func forwardDeadLetters(tx *state.Tx, now uint64, timers [][]byte) error {
+func forwardDeadLetters(tx *state.Tx, p *FireTimers, timers [][]byte) error {
 	totals := readForwardTotals(tx)
-	if totals.messages == 0 && len(timers) == 0 {
+	forwards := totals.messages > 0 && !p.HoldsForwards
+	if !forwards && len(timers) == 0 {
 		return nil
 	}
 
-	t := beginTransfer(tx, now)
+	t := beginTransfer(tx, p.Now)
 	if err := t.publishTimers(timers); err != nil {
 		return err
 	}
-	for totals.messages > 0 && !t.overBudget() {
+	for forwards && totals.messages > 0 && !t.overBudget() {
 		key := forwardKey(totals.next - totals.messages)
 		f := stored.MustRead[forward](tx, Forwards, key)
 		if topic, _ := t.topo.GetTopic(f.exchange); !canNumber(&topic, t.next) {

@@ -78,10 +78,20 @@ func NextDue(r state.Reader) (at uint64, ok bool) {
 
 // FireTimers is the payload of KindCome, which fires the timers that are due at Now, the leader's
 // time in Unix milliseconds.
-type FireTimers struct{ Now uint64 }
+type FireTimers struct {
+	Now uint64
+	// HoldsForwards leaves dead letters where they are. Queues share the body of a message, but each of their
+	// forwarded dead letters is a copy, so forwarding can fill a disk.
+	HoldsForwards bool
+}
 
 // Fields defines the stored encoding.
-func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
+func (c *FireTimers) Fields(codec *record.Codec) {
+	codec.Uint(&c.Now)
+	if codec.Since(clusterversion.HeldForwards, c.HoldsForwards) {
+		codec.Bool(&c.HoldsForwards)
+	}
+}
 
 // TimerHook fires a timer of a kind whose applier is built on this package. If done is false, the timer stays.
 type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
@@ -90,7 +100,7 @@ func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerH
 	if _, recorded := state.LastClockStep(tx); recorded {
 		p.Now = min(p.Now, stored.WallOf(tx)) // the clock may have gone back since the leader read it
 	}
-	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
+	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP, holdsForwards: p.HoldsForwards}
 	rows, more := stored.FirstKeys(tx, Due, nil, DueKey(p.Now+1, 0, nil), MaxRowsPerCommand)
 	moved := BatchResult{More: more}
 	for _, row := range rows {
@@ -119,7 +129,7 @@ func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerH
 		}
 	}
 
-	if err := forwardDeadLetters(tx, p.Now, due.publishes); err != nil {
+	if err := forwardDeadLetters(tx, p, due.publishes); err != nil {
 		return nil, err
 	}
 	moved.More = moved.More || IsForwarding(tx) || len(due.publishes) > 0
@@ -133,6 +143,8 @@ type dueRunner struct {
 	now      uint64
 	counts   countCache
 	fireAMQP TimerHook
+	// holdsForwards is FireTimers.HoldsForwards.
+	holdsForwards bool
 	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
 	evictGroups []uint64
 	publishes   [][]byte // the fired timers that are left to publishTimers
@@ -162,6 +174,10 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 	case dueDelivery:
 		return true, r.deliverDelayed(at, stored.ReadID(key))
 	case dueRetry:
+		if r.holdsForwards {
+			r.tx.Put(Due, DueKey(r.now+heldRetryDelay, kind, key), nil)
+			return true, nil
+		}
 		r.publishes = append(r.publishes, DueKey(at, kind, key))
 		return true, nil
 	case dueCheckBack:

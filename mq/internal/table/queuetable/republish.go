@@ -19,6 +19,9 @@ const (
 	maxRetryDelay = 180_000
 )
 
+// heldRetryDelay is the time by which FireTimers.HoldsForwards postpones a retry, in milliseconds.
+const heldRetryDelay = 10_000
+
 // nextRetry backs off exponentially, without a counter that each retry would have to write.
 func nextRetry(since, now uint64) uint64 {
 	waited := remaining(now, since)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"nekoq/internal/bytesize"
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
@@ -13,9 +14,10 @@ import (
 const BacklogBytes = 1 << 20
 
 func declareSpaceUse(reg *state.Registry) {
-	reg.Essential(KindTake, KindSettle, KindAcknowledge, KindCancel, KindPurge, KindCome, KindSweep, KindTrim)
+	reg.Essential(KindTake, KindSettle, KindAcknowledge, KindCancel, KindPurge, KindSweep, KindTrim)
 	reg.Essential(KindFinish) // a prepared message has its space already
 
+	state.ClassifyDecoded(reg, KindCome, classifyTimers)
 	reg.Classify(KindPublish, classifyPublish)
 	reg.Classify(KindPrepare, classifyPublish)
 	state.ClassifyDecoded(reg, KindTransfer, classifyTransfer)
@@ -83,6 +85,14 @@ func addingTo(kind, name string, held uint64) state.SpaceUse {
 	}
 	refusal := fmt.Sprintf("%s %q, which holds %s, takes no messages", kind, name, bytesize.Format(int64(held)))
 	return state.SpaceUse{Class: state.ClassBacklog, Refusal: refusal}
+}
+
+// classifyTimers rejects the forwarding of dead letters with other messages. The leader then repeats the command without it.
+func classifyTimers(v *state.View, p *FireTimers) state.SpaceUse {
+	if p.HoldsForwards || v.ClusterVersion() < clusterversion.HeldForwards {
+		return state.SpaceUse{Class: state.ClassEssential}
+	}
+	return state.SpaceUse{Class: state.ClassMessages, Refusal: "dead letters are not forwarded"}
 }
 
 func classifyPublish(v *state.View, payload []byte) state.SpaceUse {

@@ -184,10 +184,15 @@ func (c *connection) change(ctx context.Context, changes []mqtttable.Change) ([]
 		return nil, nil
 	}
 	result, err := c.call(ctx, mqtttable.Op{Backlog: c.backlog, Changes: changes})
-	if err == nil && result.Outcome == mqtttable.Stale {
-		err = errTakenOver
+	switch {
+	case err != nil:
+		return nil, err
+	case result.Outcome == mqtttable.Stale:
+		return nil, errTakenOver
+	case result.Outcome == mqtttable.DiskFull:
+		return nil, errDiskFull
 	}
-	return result.Changes, err
+	return result.Changes, nil
 }
 
 func (c *connection) unsubscribe(p *packet.Subscribe) error {

@@ -99,6 +99,23 @@ func TestMQTTFreshPrefixesLeaveRoomForExistingOnes(t *testing.T) {
 	require.Equal(t, mqtttable.OK, s.batch(retainOp("pay/b", 1, mqtttable.Strict))[0].Outcome)
 }
 
+func TestMQTTOnlyFewShortSubscriptionsMayUseTheDiskReserve(t *testing.T) {
+	view := newMQTTState(t, mqtttable.Limits{}).View()
+	defer view.Release()
+	classOf := func(count, filterBytes int, s *mqtttable.Subscription) state.SpaceClass {
+		var op mqtttable.Op
+		for n := range count {
+			op.Changes = append(op.Changes, mqtttable.Change{Filter: fmt.Sprintf("%0*d", filterBytes, n), Subscription: s})
+		}
+		return op.SpaceUse(view).Class
+	}
+
+	require.Equal(t, state.ClassEssential, classOf(64, 256, &mqtttable.Subscription{}))
+	require.Equal(t, state.ClassMessages, classOf(65, 10, &mqtttable.Subscription{}))
+	require.Equal(t, state.ClassMessages, classOf(1, 257, &mqtttable.Subscription{}))
+	require.Equal(t, state.ClassEssential, classOf(100, 1000, nil), "they are deletions")
+}
+
 func TestMQTTSessionLimitLeavesRoomForSmallUsers(t *testing.T) {
 	s := newMQTTState(t, mqtttable.Limits{})
 	s.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.LimitShares).Payload)

@@ -14,6 +14,12 @@ import (
 // its space already, so its publication is essential.
 const maxSmallWillBytes = 4 << 10
 
+// The subscriptions that a session may still make on a full disk.
+const (
+	maxFewSubscriptions = 64
+	maxShortFilterBytes = 256
+)
+
 func declareSpaceUse(reg *state.Registry) {
 	reg.Essential(KindMaintain, KindRemove, KindSkip)
 
@@ -42,8 +48,30 @@ func (o *Op) SpaceUse(v *state.View) state.SpaceUse {
 		return o.Connect.spaceUse(v)
 	case o.Publish != nil && o.Publish.Will == nil:
 		return o.Publish.spaceUse(v, o.Backlog)
+	case o.addsLargeSubscriptions(v):
+		return state.SpaceUse{Class: state.ClassMessages, Refusal: "an MQTT session can add only a few short subscriptions"}
 	}
 	return state.SpaceUse{Class: state.ClassEssential}
+}
+
+// addsLargeSubscriptions reports whether the new subscriptions are more than an ordinary client needs in order to receive.
+func (o *Op) addsLargeSubscriptions(v *state.View) bool {
+	if len(o.Changes) == 0 {
+		return false
+	}
+
+	b, _ := ReadBacklog(v, o.Backlog) // the applier reports a damaged row
+	count := b.Subscriptions
+	for _, change := range o.Changes {
+		if _, exists := v.Get(Subscriptions, namedKey(o.Backlog, change.Filter)); exists || change.Subscription == nil {
+			continue
+		}
+		count++
+		if count > maxFewSubscriptions || len(change.Filter) > maxShortFilterBytes {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Connect) spaceUse(v *state.View) state.SpaceUse {

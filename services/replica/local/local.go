@@ -279,7 +279,10 @@ func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Res
 			return replica.Result{}, err
 		}
 	}
-	if err := r.space.Admit(&cmd); err != nil && !replica.IsEssential(ctx) {
+
+	release, err := r.space.Reserve(&cmd)
+	defer release()
+	if err != nil && !replica.IsEssential(ctx) {
 		return replica.Result{}, err
 	}
 	return r.queue.Do(ctx, &cmd)

@@ -109,6 +109,24 @@ func TestClassesStopInTurnAsTheLeadersDiskFills(t *testing.T) {
 	})
 }
 
+func TestALargeCommandCannotJumpOverALevel(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startOnSimulatedDisks(t)
+		d.setFree(d.WaitLeader(), noBacklogsBytes)
+
+		for _, m := range d.Members {
+			propose := func(class state.SpaceClass, bytes int) error {
+				payload := append([]byte{byte(class)}, make([]byte, bytes)...)
+				_, err := m.Replica.Propose(t.Context(), command.Command{Kind: kindOfClass, Payload: payload})
+				return err
+			}
+			require.Equal(t, errs.StorageFull, errs.CodeOf(propose(state.ClassMessages, 3<<20)), m.ID)
+			require.NoError(t, propose(state.ClassMessages, 512<<10), m.ID)
+			require.NoError(t, propose(state.ClassOrdinary, 3<<20), m.ID)
+		}
+	})
+}
+
 func TestAFollowersDiskStopsOnlyMessages(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		d := startOnSimulatedDisks(t)

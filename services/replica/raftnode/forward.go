@@ -129,7 +129,18 @@ func (n *Node) forwardEssential(ctx context.Context, cmd *command.Command) (repl
 
 // serveForward handles MethodForward on the leader. It never forwards commands again.
 func (n *Node) serveForward(ctx context.Context, req, dst []byte) ([]byte, error) {
-	return n.serveCommands(ctx, req, dst, n.space.Admit)
+	var releases []func()
+	defer func() {
+		for _, release := range releases {
+			release()
+		}
+	}()
+
+	return n.serveCommands(ctx, req, dst, func(cmd *command.Command) error {
+		release, err := n.space.Reserve(cmd)
+		releases = append(releases, release)
+		return err
+	})
 }
 
 // serveForwardEssential handles MethodForwardEssential on the leader.

@@ -231,9 +231,12 @@ func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.R
 
 // proposeAsLeader queues cmd for the next log entry and waits for its outcome.
 func (n *Node) proposeAsLeader(ctx context.Context, cmd *command.Command) (replica.Result, error) {
-	if err := n.space.Admit(cmd); err != nil && !replica.IsEssential(ctx) {
+	release, err := n.space.Reserve(cmd)
+	defer release()
+	if err != nil && !replica.IsEssential(ctx) {
 		return replica.Result{}, err
 	}
+
 	if err := n.machine.Storage(); err != nil {
 		return replica.Result{}, err
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	// measureBytes is how much may be written between two measurements, however fast it arrives.
 	measureBytes = 1 << 20
+	// largeBytes is the size from which Reserve counts a command before it is written.
+	largeBytes = 256 << 10
 	// workingBytes of the state file's free pages do not count as room, because every commit needs some.
 	workingBytes = 1 << 20
 )
@@ -50,6 +52,7 @@ type Guard struct {
 	mu         sync.Mutex
 	layout     layout
 	expendable int64
+	reserved   int64 // bytes of the large commands that are on their way
 	own        disk.Alarm
 	logged     disk.Level
 	reports    map[string]report // by node
@@ -69,12 +72,38 @@ func New(o Options) *Guard {
 	}
 }
 
-// Admit returns storage_full if cmd must not be written.
-func (g *Guard) Admit(cmd *command.Command) error { return g.admit(cmd, disk.LevelNoWrites) }
+// Reserve returns storage_full if cmd must not be written. The caller calls release when the command has ended,
+// also after an error.
+//
+// A large command is judged by the level that it would cause, together with the others that are on their way.
+// Otherwise a few of them could pass one level at the same moment, and take the room of the next.
+func (g *Guard) Reserve(cmd *command.Command) (release func(), err error) {
+	size := int64(len(cmd.Payload))
+	if err := g.admit(cmd, g.worst.Load(), disk.LevelNoWrites); err != nil || size < largeBytes {
+		return func() {}, err
+	}
 
-// AdmitMessages is like Admit, but accepts all commands that store no messages. It is for a follower, which leaves
-// those to its leader.
-func (g *Guard) AdmitMessages(cmd *command.Command) error { return g.admit(cmd, disk.LevelNoMessages) }
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if expected, err := g.alarmAfter(g.reserved + size); err == nil && expected.Level != disk.LevelNormal {
+		if err := g.admit(cmd, &expected, disk.LevelNoMessages); err != nil {
+			return func() {}, err
+		}
+	}
+
+	g.reserved += size
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.reserved -= size
+	}, nil
+}
+
+// AdmitMessages returns storage_full if cmd stores messages that must not be written. It is for a follower, which
+// leaves other commands to its leader.
+func (g *Guard) AdmitMessages(cmd *command.Command) error {
+	return g.admit(cmd, g.worst.Load(), disk.LevelNoMessages)
+}
 
 // rejectedFrom holds the lowest level that rejects each class.
 var rejectedFrom = [...]disk.Level{
@@ -84,8 +113,7 @@ var rejectedFrom = [...]disk.Level{
 	state.ClassEssential: disk.LevelNoWrites + 1,
 }
 
-func (g *Guard) admit(cmd *command.Command, maxLevel disk.Level) error {
-	alarm := g.worst.Load()
+func (g *Guard) admit(cmd *command.Command, alarm *disk.Alarm, maxLevel disk.Level) error {
 	if alarm == nil {
 		return nil
 	}
@@ -173,7 +201,7 @@ func (g *Guard) Wrote(bytes int) {
 // update leaves the level as it is if the free space cannot be read. The caller holds mu.
 func (g *Guard) update() {
 	g.unmeasured.Store(0)
-	alarm, err := g.currentAlarm()
+	alarm, err := g.alarmAfter(g.opts.Queued())
 	changed := err == nil && alarm != g.own
 	if changed {
 		g.own = alarm
@@ -185,9 +213,9 @@ func (g *Guard) update() {
 	}
 }
 
-func (g *Guard) currentAlarm() (disk.Alarm, error) {
+// alarmAfter returns this node's alarm once commands of the given size are written. The caller holds mu.
+func (g *Guard) alarmAfter(queued int64) (disk.Alarm, error) {
 	alarm := disk.Alarm{Node: g.opts.Node}
-	queued := g.opts.Queued()
 	file := g.opts.Machine.FileUsage()
 	unwritten := queued + file.Unflushed
 
@@ -198,7 +226,12 @@ func (g *Guard) currentAlarm() (disk.Alarm, error) {
 		if err != nil {
 			return alarm, err
 		}
-		alarm.Level = g.layout.levelOf(usage{free: free, freePages: freePages, unwritten: unwritten})
+
+		used := usage{free: free, freePages: freePages, unwritten: unwritten}
+		if g.opts.LogDir != "" {
+			used.unwritten += queued // the log gets a copy too
+		}
+		alarm.Level = g.layout.levelOf(used)
 	}
 
 	if file.Capacity > 0 {

@@ -58,16 +58,18 @@ type Filter struct {
 	revoked    atomic.Bool            // the grant no longer holds
 	release    atomic.Pointer[func()] // frees the place among mq.nats.max_connections
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
+	incomplete incompleteMessage
 
 	// Only the reading goroutine uses the remaining fields.
-	handoff     Handoff // set before admitted is closed
-	state       filterState
-	readBytes   int    // the size of the next read
-	unwanted    string // the last subject of the current read that the handoff did not want
-	unwantedMax int    // up to this size of a message
-	in, out     bytes.Buffer
-	payloadLeft int   // bytes of the current message that are still to be passed on
-	err         error // returned once out is drained
+	handoff      Handoff // set before admitted is closed
+	state        filterState
+	readBytes    int    // the size of the next read
+	unwanted     string // the last subject of the current read that the handoff did not want
+	unwantedMax  int    // up to this size of a message
+	in, out      bytes.Buffer
+	messageBytes int   // the size of the current message, or 0 between messages
+	payloadLeft  int   // bytes of the current message that are still to be passed on
+	err          error // returned once out is drained
 
 	hasSubscribed, checksDeliveries bool
 	uncheckedBytes                  int // see reserveSubscription
@@ -101,7 +103,7 @@ const maxLineBytes = 8 << 10
 const minReadBytes, maxReadBytes = 512, 64 << 10
 
 func (l *Listener) newFilter(source io.Reader) *Filter {
-	return &Filter{
+	f := &Filter{
 		deps:         &l.deps,
 		source:       source,
 		inboxes:      l.deps.Inboxes.NewSet(),
@@ -113,6 +115,10 @@ func (l *Listener) newFilter(source io.Reader) *Filter {
 		closed:       make(chan struct{}),
 		readBytes:    minReadBytes,
 	}
+	if l.deps.Limits != nil {
+		f.incomplete.memory.Init(l.deps.Limits, f)
+	}
+	return f
 }
 
 // Admit lets the operations after CONNECT through, as far as g allows them. It is called by the
@@ -152,6 +158,7 @@ func (f *Filter) close() {
 		close(f.closed)
 		f.inboxes.Close()
 		f.releasePlace()
+		f.resizeIncomplete(0)
 	})
 }
 
@@ -189,6 +196,9 @@ func (f *Filter) Read(p []byte) (int, error) {
 
 		for f.step() {
 		}
+		if !f.chargeIncomplete() {
+			return 0, f.err
+		}
 		if f.out.Len() > 0 || f.err != nil || f.state == passing {
 			continue
 		}
@@ -223,6 +233,7 @@ func (f *Filter) fill() (int, error) {
 // connection.
 func (f *Filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
+	f.incomplete.memory.Advance(n)
 	f.throttle(p[:n], f.closed)
 	if err := f.checkAccess(); err != nil {
 		return 0, err
@@ -281,6 +292,7 @@ func (f *Filter) step() bool {
 		return f.payloadLeft == 0
 	}
 
+	f.messageBytes = 0
 	input := f.in.Bytes()
 	end := bytes.IndexByte(input, '\n')
 	if end < 0 {
@@ -363,6 +375,8 @@ func (f *Filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	case size > f.deps.MaxMessageBytes:
 		return f.endWith(line)
 	}
+
+	f.messageBytes = size
 
 	var reply []byte
 	if len(subjects) == 2 {

@@ -90,7 +90,7 @@ func TestForwardedDeadLettersStopWithOtherMessages(t *testing.T) {
 				`{"x-message-ttl":60000,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`, n))
 		}
 		file := &mqapi.ImportDefinitionsFileRequest{File: []byte(`{"queues":[` + strings.Join(declared, ",") + `]}`)}
-		_, err := client.Call(t.Context(), connectInProcess(t, a), &mqapi.ImportDefinitionsFile, file)
+		_, err := client.Call(t.Context(), connectInProcess(t, a, client.Config{}), &mqapi.ImportDefinitionsFile, file)
 		require.NoError(t, err)
 		for n := range queues {
 			expectStatus(t, a, 201, fmt.Sprintf(`POST /v1/mq/bindings {"topic":"all","queue":"q%d"}`, n))
@@ -107,7 +107,7 @@ func TestForwardedDeadLettersStopWithOtherMessages(t *testing.T) {
 		// Each purge lets more of them through, and none is lost.
 		purged := 0
 		for range 10 {
-			var result mqapi.Purged
+			var result mqapi.Moved
 			require.NoError(t, json.Unmarshal([]byte(expectStatus(t, a, 200, "POST /v1/mq/queues/dead/purge {}")), &result))
 			purged += int(result.Messages)
 			time.Sleep(30 * time.Second)

@@ -100,7 +100,7 @@ func TestMQTTFreshPrefixesLeaveRoomForExistingOnes(t *testing.T) {
 }
 
 func TestMQTTOnlyFewShortSubscriptionsMayUseTheDiskReserve(t *testing.T) {
-	view := newMQTTState(t, mqtttable.Limits{}).View()
+	view := newMQTTState(t, mqtttable.Limits{}).machine.View()
 	defer view.Release()
 	classOf := func(count, filterBytes int, s *mqtttable.Subscription) state.SpaceClass {
 		var op mqtttable.Op

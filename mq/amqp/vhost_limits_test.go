@@ -101,7 +101,7 @@ func TestManagementSetsVirtualHostLimits(t *testing.T) {
 
 func TestDefinitionsSetVirtualHostLimits(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		b := startBroker(t)
+		b := startBroker(t, managementOn(t))
 		load := func(file string) error {
 			_, err := client.Call(t.Context(), b.admin(), &api.ImportDefinitionsFile, &api.ImportDefinitionsFileRequest{File: []byte(file)})
 			return err

@@ -50,6 +50,7 @@ func TestStalledPublishersGiveWayToOneThatSends(t *testing.T) {
 
 		healthy, sent := publish(size + len("\r\n"))
 		<-sent
+		synctest.Wait()
 		require.False(t, wake.IsClosed(healthy.closed))
 
 		evicted := 0

@@ -195,6 +195,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindCome, "mq_come", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p FireTimers) ([]byte, error) {
 		return applyDue(tx, cmd, &p, fireAMQP)
 	}))
+	state.Payload[FireTimers](reg, KindCome)
 	reg.Handle(KindSweep, "mq_sweep", 1, statetable.WithCommand(applySweep))
 	reg.Handle(KindTrim, "mq_trim", 1, statetable.Decoded(applyTrim))
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)

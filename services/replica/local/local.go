@@ -204,7 +204,7 @@ func (r *Replica) runWriter() {
 			continue
 		}
 
-		r.space.Wrote(len(batch.Data))
+		r.space.Applied()
 		r.metrics.commands.Observe(float64(batch.Len()))
 		r.metrics.commit.Observe(time.Since(start).Seconds())
 

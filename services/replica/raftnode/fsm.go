@@ -19,6 +19,8 @@ import (
 // fsm passes committed entries to the state machine without decoding them. It delivers the results of
 // entries proposed by this node directly to the waiting callers, which saves two goroutine switches.
 type fsm struct {
+	afterApply func() // runs after each entry of commands, before its results are delivered; may be nil
+
 	machine  *state.Machine
 	snaps    *snapshotStore
 	m        *metrics
@@ -76,6 +78,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 			f.halted.Store(true)
 			f.fail(err)
 			return WithSkipAdvice(err)
+		}
+		if f.afterApply != nil {
+			f.afterApply()
 		}
 		f.finishProposals(l, results)
 	case raft.LogConfiguration:

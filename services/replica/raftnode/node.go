@@ -164,6 +164,7 @@ func New(opts Options) (*Node, error) {
 
 	n.logs.beforeWrite = opts.BeforeLog
 	n.logs.afterWrite = n.space.Wrote
+	n.fsm.afterApply = n.space.Applied
 	if err := n.register(opts.Metrics); err != nil {
 		n.closeFiles()
 		n.cancel()

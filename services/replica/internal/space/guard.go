@@ -198,6 +198,16 @@ func (g *Guard) Wrote(bytes int) {
 	g.update()
 }
 
+// Applied is Wrote for the work of the entry that was just applied, since a small command can store much. Only
+// the applying goroutine may call it.
+func (g *Guard) Applied() {
+	var work int64
+	for _, bytes := range g.opts.Machine.LastWork() {
+		work += bytes
+	}
+	g.Wrote(int(work))
+}
+
 // update leaves the level as it is if the free space cannot be read. The caller holds mu.
 func (g *Guard) update() {
 	g.unmeasured.Store(0)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/internal/leader"
+	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -111,7 +111,9 @@ func New(opts Options) (*Replica, error) {
 	r.space.Measure()
 	if opts.Disk != nil {
 		r.loops.Add("disk space", func(ctx context.Context, _ uint64) {
-			leader.Every(ctx, clock.System(), opts.DiskCheckInterval, r.space.Measure)
+			for sleep.For(ctx, opts.DiskCheckInterval) {
+				r.space.Measure()
+			}
 		})
 	}
 	return r, nil

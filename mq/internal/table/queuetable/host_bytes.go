@@ -1,6 +1,8 @@
 package queuetable
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 
 	"nekoq/internal/bytesize"
@@ -51,11 +53,10 @@ func MeasureHost(r state.Reader, t *topology.Topology, host string) (queues, top
 // recountHost adds up the bytes of a virtual host. It reads one row for each group, and two for each topic.
 func recountHost(r state.Reader, t *topology.Topology, host string) (total uint64) {
 	queues, topics := MeasureHost(r, t, host)
-	for _, size := range queues {
-		total += size
-	}
-	for _, size := range topics {
-		total += size
+	for _, sizes := range []map[string]uint64{queues, topics} {
+		for _, name := range slices.Sorted(maps.Keys(sizes)) {
+			total += sizes[name]
+		}
 	}
 	return total
 }

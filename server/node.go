@@ -153,7 +153,7 @@ func (n *node) initSecurity() {
 
 	n.inbound = doors.New(n.cfg.Doors, n.log)
 	n.inbound.Requests, n.inbound.Rates = newRequestBudget(n), limits.New(n.cfg.Limits)
-	n.inbound.Requests.Evict = n.inbound.EvictResponses
+	n.inbound.Requests.Evictor = n.inbound
 	n.inbound.UseTLS(n.certs.TLS)
 	n.outgoing = outgoing.New(n.cfg.Outgoing)
 	n.email = email.New(n.cfg.SMTP, n.outgoing)

@@ -17,7 +17,7 @@ type Owner = link.Owner
 // StallTime is how long a Holder may wait for its client without progress before it can be evicted.
 const StallTime = link.StallTime
 
-// EvictResponses ends requests whose clients have stopped reading, for memory.Budget.Evict.
+// EvictResponses implements memory.Evictor.
 func (g *Guard) EvictResponses(bytes int64) bool { return g.memory.EvictResponses(bytes) }
 
 // A write above largeWriteBytes is sent in chunks, and the client must accept each chunk within

@@ -17,20 +17,25 @@ var ErrBusy = errs.New(errs.TooManyRequests,
 	"other large requests are using all of this node's request memory; retry shortly, or make smaller requests").
 	With(errs.Detail{Field: "memory"})
 
+// Evictor ends requests whose clients have stopped reading their responses.
+type Evictor interface {
+	// EvictResponses reports whether the ended responses amount to the bytes. It must not block.
+	EvictResponses(bytes int64) bool
+}
+
 // Budget is the memory for the decoded bodies and the responses of all requests of a node.
 type Budget struct {
-	// Evict, if set before the first use, ends requests whose clients have stopped reading their responses. It
-	// reports whether those responses amount to the bytes, and must not block.
-	Evict func(bytes int64) bool
+	// Evictor may be set before the first use.
+	Evictor Evictor
 
 	mu         sync.Mutex
 	size, used int64
-	waiters    share.Counter  // by user; see AddWaiterOf
+	waiters    *share.Counter // by user; see AddWaiterOf
 	freed      wake.Broadcast // notified when memory is released
 }
 
 // NewBudget returns a budget of size bytes.
-func NewBudget(size int64) *Budget { return &Budget{size: size} }
+func NewBudget(size int64) *Budget { return &Budget{size: size, waiters: new(share.Counter)} }
 
 // Resize changes the size. Existing reservations are not affected.
 func (b *Budget) Resize(size int64) {
@@ -118,10 +123,10 @@ func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 
 // mayOverdraw reports whether evicted requests are about to return n bytes. The caller holds b.mu.
 func (b *Budget) mayOverdraw(n int64) bool {
-	if b.Evict == nil {
+	if b.Evictor == nil {
 		return false
 	}
-	evicted := b.Evict(n / Copies)
+	evicted := b.Evictor.EvictResponses(n / Copies)
 	return evicted && b.used+n <= share.Ceiling(b.size)
 }
 

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"nekoq/internal/wake"
 )
 
 // Budget is a limited resource that Shares draw from, such as the memory for requests in progress. Each
@@ -15,7 +17,8 @@ type Budget struct {
 	total, reserved int64
 
 	mu         sync.Mutex
-	commonFree int64 // negative while holders have overdrawn the budget
+	commonFree int64          // negative while holders have overdrawn the budget
+	freed      wake.Broadcast // notified when units are returned
 
 	holders                                map[*Holder]struct{} // those that have memory and an Owner
 	owed                                   int64                // by evicted holders
@@ -64,6 +67,22 @@ func (s *Share) Take(n int64) bool {
 	return true
 }
 
+// TakeOrWait acquires n units and returns nil. If they are not available, it returns a channel that is
+// closed when the caller should retry.
+func (s *Share) TakeOrWait(n int64) <-chan struct{} {
+	if s == nil {
+		return nil
+	}
+	s.budget.mu.Lock()
+	defer s.budget.mu.Unlock()
+
+	if n > s.freeLocked() {
+		return s.budget.freed.Next()
+	}
+	s.addLocked(n)
+	return nil
+}
+
 // freeLocked returns how many units the share can take.
 func (s *Share) freeLocked() int64 {
 	return max(s.budget.reserved-s.used, 0) + max(s.budget.commonFree, 0)
@@ -74,6 +93,10 @@ func (s *Share) addLocked(n int64) {
 	fromCommon := max(s.used+n-s.budget.reserved, 0) - max(s.used-s.budget.reserved, 0)
 	s.budget.commonFree -= fromCommon
 	s.used += n
+
+	if n < 0 {
+		s.budget.freed.Notify()
+	}
 }
 
 // Used returns the number of units that the share holds.

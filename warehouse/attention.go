@@ -18,8 +18,8 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "store_nearly_full", Judge: s.spaceNotices},
 		{Code: "history_large", Judge: s.historyNotices},
 		{Code: "quota_nearly_used", Judge: s.quotaNotices},
-		s.watchRule(),
-		s.responseRule(),
+		s.shares.watchRule(s.replica.NodeID()),
+		s.shares.responseRule(s.replica.NodeID()),
 	}
 }
 

@@ -277,7 +277,7 @@ func (s *Service) watchSystem(ctx context.Context, req *api.WatchRequest) (*Watc
 	if req.Exact {
 		w.end = append(bytes.Clone(req.Start), 0)
 	}
-	s.watchers.Add(w.user, 1)
+	s.shares.watchers.Add(w.user, 1)
 	w.subscribe()
 	if err := w.start(ctx); err != nil {
 		w.Close()

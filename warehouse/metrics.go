@@ -41,7 +41,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	}
 	reg.MustRegister(ops, m.rejected, m.events, m.caughtUp, m.compacted, m.swept, quotaCollector{s},
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_warehouse_watchers", Help: "Open key watches on this node."},
-			func() float64 { return float64(s.watchers.Used()) }))
+			func() float64 { return float64(s.shares.watchers.Used()) }))
 
 	for _, g := range []struct {
 		name, help string

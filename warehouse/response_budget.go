@@ -15,7 +15,7 @@ type responseBudget struct {
 	ctx     context.Context
 	account *memory.Account // holds the memory until the response is sent
 	used    int64
-	shared  int64 // bytes counted in Service.responseBytes
+	shared  int64 // bytes counted in userShares.responseBytes
 }
 
 func (s *Service) newResponseBudget(ctx context.Context) responseBudget {
@@ -48,11 +48,11 @@ func (b *responseBudget) reserve(n int64) error {
 		return nil
 	}
 	more := (b.used - b.shared) / budgetStep * budgetStep
-	if total := b.s.responseLimit(); !b.s.responseBytes.Acquire(total.Max, b.user(), more) {
+	if total := b.s.shares.responseLimit(); !b.s.shares.responseBytes.Acquire(total.Max, b.user(), more) {
 		b.used -= n
 		return errs.New(errs.TooManyRequests,
 			"too many large responses in progress: %s (twice warehouse.max_answer_bytes); try again, or request fewer keys",
-			b.s.responseBytes.Usage(total))
+			b.s.shares.responseBytes.Usage(total))
 	}
 	b.shared += more
 	return nil
@@ -61,7 +61,7 @@ func (b *responseBudget) reserve(n int64) error {
 // release returns the response's part of the shared budget.
 func (b *responseBudget) release() {
 	if b.shared > 0 {
-		b.s.responseBytes.Release(b.user(), b.shared)
+		b.s.shares.responseBytes.Release(b.user(), b.shared)
 	}
 }
 

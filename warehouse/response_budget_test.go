@@ -12,6 +12,7 @@ import (
 // Concurrent large responses share one budget, and small responses are exempt.
 func TestResponsesShareMemoryBudget(t *testing.T) {
 	s := &Service{}
+	s.shares.cfg = &s.cfg
 	s.cfg.Store(&Config{MaxAnswerBytes: 8 << 20})
 	var large [3]responseBudget
 	for i := range large {
@@ -36,5 +37,5 @@ func TestResponsesShareMemoryBudget(t *testing.T) {
 	large[1].release()
 	large[2].release()
 	small.release()
-	require.Zero(t, s.responseBytes.Used())
+	require.Zero(t, s.shares.responseBytes.Used())
 }

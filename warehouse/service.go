@@ -20,7 +20,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/internal/share"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -64,17 +63,16 @@ type Deps struct {
 
 // Service is the key-value store on one node.
 type Service struct {
-	replica       replica.Replica
-	events        watch.Source
-	clock         clock.Clock
-	log           *slog.Logger
-	cfg           atomic.Pointer[Config]
-	metrics       *metrics
-	watchers      share.Counter // open watches by user
-	responseBytes share.Counter // size of the large responses being built, by user
-	leases        *lease.Service
-	auth          auth.Authorizer
-	storage       Storage
+	replica replica.Replica
+	events  watch.Source
+	clock   clock.Clock
+	log     *slog.Logger
+	cfg     atomic.Pointer[Config]
+	metrics *metrics
+	shares  userShares
+	leases  *lease.Service
+	auth    auth.Authorizer
+	storage Storage
 	// prefixWatches counts the open watches below prefixes with a quota.
 	prefixWatches prefixCounts
 	lastChanges   lastChangeCache
@@ -88,6 +86,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s := &Service{replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger, leases: d.Leases, auth: d.Auth, storage: d.Storage}
 	s.cfg.Store(&cfg)
+	s.shares.cfg = &s.cfg
 	s.clock = cmp.Or(s.clock, clock.System())
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.metrics = newMetrics(d.Metrics, s)

@@ -2,6 +2,7 @@ package warehouse
 
 import (
 	"context"
+	"sync/atomic"
 
 	"nekoq/internal/bytesize"
 	"nekoq/internal/share"
@@ -9,29 +10,35 @@ import (
 	"nekoq/warehouse/internal/table"
 )
 
-// watchLimit is the limit of this node's key watches.
-func (s *Service) watchLimit() share.Limit {
-	return share.Limit{Max: s.cfg.Load().MaxWatchers, Holders: share.User}
+// userShares counts what each user holds of this node's limits.
+type userShares struct {
+	cfg *atomic.Pointer[Config]
+
+	watchers      share.Counter // open watches
+	responseBytes share.Counter // size of the large responses being built
 }
 
-// responseLimit is the limit of the large responses that this node is building.
-func (s *Service) responseLimit() share.Limit {
-	return share.Limit{Max: 2 * s.cfg.Load().MaxAnswerBytes, Holders: share.User, InBytes: true}
+func (u *userShares) watchLimit() share.Limit {
+	return share.Limit{Max: u.cfg.Load().MaxWatchers, Holders: share.User}
 }
 
-func (s *Service) watchRule() console.Rule {
+func (u *userShares) responseLimit() share.Limit {
+	return share.Limit{Max: 2 * u.cfg.Load().MaxAnswerBytes, Holders: share.User, InBytes: true}
+}
+
+func (u *userShares) watchRule(node string) console.Rule {
 	return console.SharedLimit{
-		Name: "warehouse.max_watchers", Items: "key watches", Node: s.replica.NodeID(),
+		Name: "warehouse.max_watchers", Items: "key watches", Node: node,
 		Remedy: "Stop the client that leaks watches (nekoq clients list), or raise warehouse.max_watchers",
-		Usage:  func(context.Context) share.Usage { return s.watchers.Usage(s.watchLimit()) },
+		Usage:  func(context.Context) share.Usage { return u.watchers.Usage(u.watchLimit()) },
 	}.Rule()
 }
 
-func (s *Service) responseRule() console.Rule {
+func (u *userShares) responseRule(node string) console.Rule {
 	return console.SharedLimit{
-		Name: "warehouse.max_answer_bytes", Items: "large responses of key reads", Node: s.replica.NodeID(),
+		Name: "warehouse.max_answer_bytes", Items: "large responses of key reads", Node: node,
 		Remedy: "Read fewer keys per request, or raise warehouse.max_answer_bytes",
-		Usage:  func(context.Context) share.Usage { return s.responseBytes.Usage(s.responseLimit()) },
+		Usage:  func(context.Context) share.Usage { return u.responseBytes.Usage(u.responseLimit()) },
 	}.Rule()
 }
 

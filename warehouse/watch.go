@@ -35,7 +35,7 @@ type Watcher struct {
 	closed bool
 	system bool   // includes system keys, for locks and elections
 	notify func() // set by Watches
-	user   string // holds the watch in Service.watchers
+	user   string // holds the watch in userShares.watchers
 	quotas []string
 
 	// startedAt is the store revision of the state that the reader knows. It is 0 for a watch from a
@@ -65,9 +65,9 @@ func (s *Service) newWatcher(ctx context.Context, req *api.WatchRequest, notify 
 	}
 
 	user := auth.FromContext(ctx).Name
-	if limit := s.watchLimit(); !s.watchers.Acquire(limit.Max, user, 1) {
+	if limit := s.shares.watchLimit(); !s.shares.watchers.Acquire(limit.Max, user, 1) {
 		return nil, errs.New(errs.TooManyRequests,
-			"too many watches: %s (warehouse.max_watchers); close unused watches, or raise the limit", s.watchers.Usage(limit)).
+			"too many watches: %s (warehouse.max_watchers); close unused watches, or raise the limit", s.shares.watchers.Usage(limit)).
 			With(errs.Detail{Field: "warehouse.max_watchers", Limit: itoa(limit.Max)})
 	}
 
@@ -79,7 +79,7 @@ func (s *Service) newWatcher(ctx context.Context, req *api.WatchRequest, notify 
 	}
 
 	if err := w.acquireQuotas(); err != nil {
-		s.watchers.Release(user, 1)
+		s.shares.watchers.Release(user, 1)
 		return nil, err
 	}
 	w.subscribe()
@@ -233,7 +233,7 @@ func (w *Watcher) Close() {
 		return
 	}
 	w.closed = true
-	w.s.watchers.Release(w.user, 1)
+	w.s.shares.watchers.Release(w.user, 1)
 	w.s.prefixWatches.release(w.quotas)
 	if w.live != nil {
 		w.live.Close()

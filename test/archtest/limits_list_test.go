@@ -37,7 +37,7 @@ var sharedLimits = []struct {
 	{"user", "warehouse", []string{"warehouse.max_watchers", "warehouse.newWatcher", "warehouse.max_answer_bytes", "warehouse.reserve"}},
 	{"area", "warehouse/areas", []string{"areas.max_areas", "warehouse/areas.admitArea"}},
 	{"user", "warehouse/areas", []string{"areas.max_watchers", "warehouse/areas.Watch"}},
-	{"area", "warehouse/config", []string{"config.max_items", "warehouse/config.admitItems"}},
+	{"area", "warehouse/config", []string{"config.max_items", "warehouse/config.admit"}},
 	{"user", "warehouse/config", []string{"config.max_listeners", "warehouse/config.register"}},
 
 	// IDs and discovery.

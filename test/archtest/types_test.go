@@ -24,7 +24,7 @@ var largeTypes = map[string]int{
 	"services/state.Machine":         66,
 	"test/bench.settings":            176,
 	"warehouse.Service":              64,
-	"warehouse/config.Service":       59,
+	"warehouse/config.Service":       58,
 	"warehouse/etcd.Door":            88,
 }
 

@@ -134,7 +134,7 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		}
 		ops = append(ops, *op)
 	}
-	return ops, s.checkItemLimit(v, itemsWithContent(ops)...)
+	return ops, s.items.check(v, itemsWithContent(ops)...)
 }
 
 // pendingContents returns the contents that the batch publishes, so that references between its items

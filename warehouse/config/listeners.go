@@ -41,7 +41,7 @@ type listenerEntry struct {
 }
 
 func (r *listenerRegistry) register(s *Service, query *effectiveQuery, caller *auth.Principal) (*listenerEntry, error) {
-	if limit := s.listenerLimit(); !r.active.Acquire(limit.Max, caller.Name, 1) {
+	if limit := s.cfg.Load().listenerLimit(); !r.active.Acquire(limit.Max, caller.Name, 1) {
 		return nil, errs.New(errs.TooManyRequests,
 			"too many listening clients: %s (config.max_listeners); close unused watches, or raise the limit", r.active.Usage(limit)).
 			With(errs.Detail{Field: "config.max_listeners", Limit: itoa(limit.Max)})

@@ -35,7 +35,6 @@ import (
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
-	"nekoq/warehouse/internal/creations"
 )
 
 // Register declares the tables and commands of the configuration centre. tree is the result of areas.Register.
@@ -67,7 +66,7 @@ type Service struct {
 	cache     effectiveCache
 	listeners listenerRegistry
 	versions  versionCache
-	newItems  creations.InFlight
+	items     itemLimiter
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -87,6 +86,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.clock = cmp.Or(s.clock, clock.System())
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 
+	s.items = itemLimiter{cfg: &s.cfg, view: s.view}
 	s.listeners.entries = map[listenerKey]*listenerEntry{}
 	s.metrics = newMetrics(d.Metrics, s)
 
@@ -145,7 +145,7 @@ func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*ta
 
 // write proposes ops as one atomic batch, and returns its result and store revision.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult, uint64, error) {
-	release, err := s.admitOps(ctx, ops)
+	release, err := s.items.admitOps(ctx, ops)
 	if err != nil {
 		return table.WriteResult{}, 0, err
 	}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"sync/atomic"
 
 	"nekoq/internal/share"
 	"nekoq/services/console"
@@ -10,6 +11,7 @@ import (
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
+	"nekoq/warehouse/internal/creations"
 )
 
 // Rules returns the console's warnings about the limits that teams share.
@@ -17,42 +19,49 @@ func (s *Service) Rules() []console.Rule {
 	items := console.SharedLimit{
 		Name: "config.max_items", Items: "configuration items",
 		Remedy: "Delete unused items, or raise config.max_items", Link: console.Link("config", ""),
-		Usage: s.itemUsage,
+		Usage: s.items.usage,
 	}
 	listeners := console.SharedLimit{
 		Name: "config.max_listeners", Items: "clients that listen for configuration", Node: s.replica.NodeID(),
 		Remedy: "Stop the client that leaks watches (nekoq clients list), or raise config.max_listeners",
-		Usage:  func(context.Context) share.Usage { return s.listeners.active.Usage(s.listenerLimit()) },
+		Usage:  func(context.Context) share.Usage { return s.listeners.active.Usage(s.cfg.Load().listenerLimit()) },
 	}
 	return []console.Rule{items.Rule(), listeners.Rule()}
 }
 
-func (s *Service) itemLimit() share.Limit {
-	return share.Limit{Max: int64(s.cfg.Load().MaxItems), Holders: share.Area}
+func (c *Config) listenerLimit() share.Limit {
+	return share.Limit{Max: int64(c.MaxListeners), Holders: share.User}
 }
 
-func (s *Service) listenerLimit() share.Limit {
-	return share.Limit{Max: int64(s.cfg.Load().MaxListeners), Holders: share.User}
+// itemLimiter enforces config.max_items.
+type itemLimiter struct {
+	cfg      *atomic.Pointer[Config]
+	view     func(ctx context.Context, stale bool) (*state.View, error)
+	inFlight creations.InFlight
 }
 
-// itemUsage returns the usage of config.max_items if it is nearly reached.
-func (s *Service) itemUsage(ctx context.Context) share.Usage {
-	v, err := s.view(ctx, true /* stale */)
+func (l *itemLimiter) limit() share.Limit {
+	return share.Limit{Max: int64(l.cfg.Load().MaxItems), Holders: share.Area}
+}
+
+// usage returns the usage of config.max_items if it is nearly reached.
+func (l *itemLimiter) usage(ctx context.Context) share.Usage {
+	v, err := l.view(ctx, true /* stale */)
 	if err != nil {
 		return share.Usage{}
 	}
 	defer v.Release()
 
-	limit := s.itemLimit()
+	limit := l.limit()
 	if !share.NearlyReached(limit.Max, int64(indexOf(v).Counters.Items)) {
 		return share.Usage{}
 	}
 	return share.Measure(limit, itemsByTopArea(v))
 }
 
-// admitItems rejects the items that do not exist yet if they would exceed config.max_items, unless their holders
+// admit rejects the items that do not exist yet if they would exceed config.max_items, unless their holders
 // are small. They count toward the limit until release is called.
-func (s *Service) admitItems(v *state.View, items ...api.Address) (release func(), err error) {
+func (l *itemLimiter) admit(v *state.View, items ...api.Address) (release func(), err error) {
 	index := indexOf(v)
 	var holders []string
 	for _, item := range items {
@@ -61,19 +70,19 @@ func (s *Service) admitItems(v *state.View, items ...api.Address) (release func(
 		}
 	}
 
-	limit := s.itemLimit()
+	limit := l.limit()
 	count := func() map[string]int64 { return itemsByTopArea(v) }
-	if !s.newItems.Admit(limit.Max, int64(index.Counters.Items), holders, count) {
+	if !l.inFlight.Admit(limit.Max, int64(index.Counters.Items), holders, count) {
 		return nil, errs.New(errs.Exhausted,
 			"too many items: %s (config.max_items); delete unused items, add fewer, or raise the limit", share.Measure(limit, count())).
 			With(errs.Detail{Field: "config.max_items", Value: itoa(int64(index.Counters.Items)), Limit: itoa(limit.Max)})
 	}
-	return func() { s.newItems.Release(holders) }, nil
+	return func() { l.inFlight.Release(holders) }, nil
 }
 
-// checkItemLimit is admitItems for a request that writes nothing.
-func (s *Service) checkItemLimit(v *state.View, items ...api.Address) error {
-	release, err := s.admitItems(v, items...)
+// check is admit for a request that writes nothing.
+func (l *itemLimiter) check(v *state.View, items ...api.Address) error {
+	release, err := l.admit(v, items...)
 	if err != nil {
 		return err
 	}
@@ -81,14 +90,14 @@ func (s *Service) checkItemLimit(v *state.View, items ...api.Address) error {
 	return nil
 }
 
-// admitOps is admitItems for the items that ops would create.
-func (s *Service) admitOps(ctx context.Context, ops []table.Op) (release func(), err error) {
-	v, err := s.view(ctx, true /* stale */)
+// admitOps is admit for the items that ops would create.
+func (l *itemLimiter) admitOps(ctx context.Context, ops []table.Op) (release func(), err error) {
+	v, err := l.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Release()
-	return s.admitItems(v, itemsWithContent(ops)...)
+	return l.admit(v, itemsWithContent(ops)...)
 }
 
 // itemsWithContent returns the items of the ops that create their item if it is missing. A rollback is left out,

@@ -49,7 +49,7 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	if err != nil {
 		return invalidResponse(c.Type, err)
 	}
-	if err := s.checkItemLimit(v, addr); err != nil {
+	if err := s.items.check(v, addr); err != nil {
 		return invalidResponse(c.Type, err)
 	}
 

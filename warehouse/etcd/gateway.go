@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -101,7 +100,9 @@ func newGateway(s *Door) (*gateway, error) {
 		mux.Handle("/metrics", s.guardMetrics(promhttp.HandlerFor(compatGatherer{s}, promhttp.HandlerOpts{})))
 	}
 
-	rateLimited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.serveRateLimited(mux, s.gatewayCaller(r), w, r) })
+	rateLimited := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		g.serveRateLimited(mux, callerResolver{s}.ofGatewayRequest(r), w, r)
+	})
 	g.http2Handler = g.guard.ProtectPages(s.splitter.http.Addr(), rateLimited, rejectRequest)
 	g.server = &http.Server{
 		Handler:           rateLimited,
@@ -125,21 +126,6 @@ func (s *Door) guardMetrics(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// gatewayCaller returns the caller to whose limits a request counts. The gRPC server authenticates it later.
-func (s *Door) gatewayCaller(r *http.Request) *auth.Principal {
-	p := auth.Principal{Name: auth.Anonymous, Door: "etcd", Addr: r.RemoteAddr}
-	if s.deps.CertificateUser != nil {
-		user, _ := s.deps.CertificateUser(r.TLS)
-		p.Name = cmp.Or(user, p.Name)
-	}
-
-	token, isWebSocket := protocolToken(r)
-	if !isWebSocket {
-		token = r.Header.Get("Authorization")
-	}
-	return new(s.withUserOf(p, token))
 }
 
 // serveRateLimited rejects API requests that exceed the caller's rate limit. Paths outside /v3, such as

@@ -222,19 +222,7 @@ func (s *Door) rateLimiterFor(p auth.Principal, token string) *limits.Caller {
 	if _, _, err := net.SplitHostPort(p.Addr); err != nil {
 		return nil
 	}
-	return s.deps.Door.Rates.Of(s.withUserOf(p, token))
-}
-
-// withUserOf returns p with the name of the token's user, if the token is valid. It serves limits, not permissions.
-func (s *Door) withUserOf(p auth.Principal, token string) auth.Principal {
-	if token == "" {
-		return p
-	}
-
-	if user, _, ok := s.identifyToken(s.ctx, s.localAuth(), strings.TrimPrefix(token, "Bearer ")); ok {
-		p.Name = user.Name
-	}
-	return p
+	return s.deps.Door.Rates.Of(callerResolver{s}.withUserOf(p, token))
 }
 
 // defaultTimeout returns the timeout of a request without a client deadline, or 0 for none. Only key and

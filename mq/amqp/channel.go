@@ -61,7 +61,7 @@ func (c *connection) openChannel(number uint16, previous *channel) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	charged, err := c.chargeFor("channel", len(c.channels))
+	charged, err := c.objects.chargeFor("channel", len(c.channels))
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (ch *channel) end(m frame.Method, cost int) {
 	ch.flushOrRaise()
 	ch.shutDown()
 	c.in.release(cost)
-	c.refund(ch.charged)
+	c.objects.refund(ch.charged)
 	c.listener.metrics.channels.Dec()
 	if _, requested := m.(*frame.ChannelClose); requested {
 		c.out.send(ch.number, &frame.ChannelCloseOk{})

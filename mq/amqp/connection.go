@@ -15,7 +15,6 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/session"
 	"nekoq/services/auth"
-	"nekoq/services/doors"
 	"nekoq/services/limits"
 )
 
@@ -68,7 +67,7 @@ type connection struct {
 
 	ownsQueues   atomic.Bool // the connection may have exclusive queues
 	uncommitted  txMemory
-	objectMemory doors.Holder // of its channels and consumers
+	objects      objectAccount
 	consumers    atomic.Int64
 	lastConsumer atomic.Uint64 // numbers the consumers
 }
@@ -94,7 +93,8 @@ func newConnection(l *Listener, socket net.Conn) *connection {
 	c.in.init(c)
 	c.out.init(c)
 	c.uncommitted.memory.Init(l.deps.Door, inputOwner{c})
-	c.objectMemory.Share = l.deps.Door.Memory
+	c.objects.conn = c
+	c.objects.memory.Share = l.deps.Door.Memory
 	return c
 }
 

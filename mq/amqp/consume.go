@@ -96,12 +96,12 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 		return err
 	}
 
-	if c.charged, err = ch.conn.chargeFor("consumer", int(ch.conn.consumers.Load())); err != nil {
+	if c.charged, err = ch.conn.objects.chargeFor("consumer", int(ch.conn.consumers.Load())); err != nil {
 		return err
 	}
 	group, err := c.register(m.Exclusive)
 	if err != nil {
-		ch.conn.refund(c.charged)
+		ch.conn.objects.refund(c.charged)
 		return err
 	}
 	c.ackTimeout = ch.conn.listener.ackTimeout(c.queue, m.Arguments)
@@ -247,7 +247,7 @@ func (s *channelConsuming) stop(c *consumer) {
 	c.stop()
 	delete(s.consumers, c.tag)
 	c.ch.conn.consumers.Add(-1)
-	c.ch.conn.refund(c.charged)
+	c.ch.conn.objects.refund(c.charged)
 }
 
 // unregister removes consumers from the replicated state. Like endHolds, it retries until the lease ends.

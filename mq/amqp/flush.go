@@ -144,7 +144,7 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 				topology.Describe("queue", result.FullQueue))
 		}
 		if outcome == queuetable.OutcomeHostFull && ch.publishing.mode != modeConfirm {
-			err = ch.conn.hostFull()
+			err = ch.conn.host.Load().errFull()
 		}
 	}
 	return n, err

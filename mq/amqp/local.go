@@ -99,7 +99,7 @@ func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
 
 	for _, outcome := range result.Outcomes { // a direct reply has none
 		if outcome == queuetable.OutcomeHostFull {
-			return false, c.hostFull()
+			return false, c.host.Load().errFull()
 		}
 		if routed = outcome == queuetable.OutcomeRouted; !routed && outcome != queuetable.OutcomeUnrouted {
 			return false, errs.New(errs.FailedPrecond, "a full queue rejected the message, which other queues may have taken; consume from it, or raise its limit")

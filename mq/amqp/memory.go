@@ -3,6 +3,7 @@ package amqp
 import (
 	"nekoq/internal/share"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
@@ -30,8 +31,15 @@ func (l *Listener) objectLimit() share.Limit {
 	return share.Limit{Max: l.deps.MemoryBytes / 4 / objectBytes, Holders: share.User}
 }
 
-// countObject counts another channel or consumer of a connection, unless that exceeds its share.
-func (c *connection) countObject(existing int) bool {
+// objectAccount holds the memory of one connection's channels and consumers.
+type objectAccount struct {
+	conn   *connection
+	memory doors.Holder
+}
+
+// count counts another channel or consumer, unless that exceeds the share of the connection's user.
+func (a *objectAccount) count(existing int) bool {
+	c := a.conn
 	l := c.listener
 	limit := l.objectLimit().Max
 	if l.objects.Acquire(limit, c.user, 1) {
@@ -44,7 +52,7 @@ func (c *connection) countObject(existing int) bool {
 }
 
 // chargeFor takes the memory for another channel or consumer, and returns the bytes to refund.
-func (c *connection) chargeFor(object string, existing int) (charged int64, err error) {
+func (a *objectAccount) chargeFor(object string, existing int) (charged int64, err error) {
 	if existing < uncheckedObjects {
 		return 0, nil
 	}
@@ -52,12 +60,12 @@ func (c *connection) chargeFor(object string, existing int) (charged int64, err 
 		return 0, frame.ResourceError.Errorf("cannot add a %s: %s", object, errs.From(err).Message)
 	}
 
-	l := c.listener
-	if !c.countObject(existing) {
+	l := a.conn.listener
+	if !a.count(existing) {
 		return 0, l.errTooManyObjects(object)
 	}
-	if !c.objectMemory.Take(objectBytes) {
-		l.objects.Release(c.user, 1)
+	if !a.memory.Take(objectBytes) {
+		l.objects.Release(a.conn.user, 1)
 		return 0, l.errTooManyObjects(object)
 	}
 	l.objectMemory.Add(objectBytes)
@@ -71,14 +79,15 @@ func (l *Listener) errTooManyObjects(object string) error {
 		object, usage.Limit.Max, usage)
 }
 
-func (c *connection) refund(charged int64) {
+func (a *objectAccount) refund(charged int64) {
 	if charged == 0 {
 		return
 	}
 
-	c.objectMemory.Return(charged)
-	c.listener.objectMemory.Add(-charged)
-	c.listener.objects.Release(c.user, 1)
+	l := a.conn.listener
+	a.memory.Return(charged)
+	l.objectMemory.Add(-charged)
+	l.objects.Release(a.conn.user, 1)
 }
 
 // inputOwner is the doors.Owner of what a client has sent: its incomplete messages and its open transactions.

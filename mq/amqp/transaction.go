@@ -91,7 +91,7 @@ func (ch *channel) growTransaction(pub *publication, size int) error {
 // the input's backlog, or the reader would pause before it reaches tx.commit.
 type txMemory struct {
 	mu     sync.Mutex
-	memory buffers.Reservation // waits for the client while the budget is charged, and anew when a transaction ends
+	memory buffers.Reservation // waits for the client while the budget is charged, and again when a transaction ends
 }
 
 func (t *txMemory) reserve(n int) error {

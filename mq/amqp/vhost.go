@@ -51,9 +51,9 @@ func (c *connection) openHost(name string) error {
 	return c.checkHost() // the listener may have seen a deletion just before the Store
 }
 
-// hostFull returns the exception for a publisher that cannot get a nack.
-func (c *connection) hostFull() error {
-	return frame.PreconditionFailed.Errorf("vhost '%s' is full and rejected a message; consume or purge messages, or raise its max_bytes", c.host.Load().name)
+// errFull returns the exception for a publisher that cannot get a nack.
+func (h *openedHost) errFull() error {
+	return frame.PreconditionFailed.Errorf("vhost '%s' is full and rejected a message; consume or purge messages, or raise its max_bytes", h.name)
 }
 
 // toStayOpen returns the permissions without which the connection closes.

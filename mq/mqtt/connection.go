@@ -3,7 +3,6 @@ package mqtt
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -121,19 +120,6 @@ func (c *connection) fail(reason error) {
 		c.cancel(reason)
 		_ = c.socket.SetReadDeadline(time.Now())
 	}
-}
-
-// evict starts to close a connection whose memory others need.
-func (c *connection) evict(reason error) {
-	c.fail(packet.QuotaExceeded.Errorf("%s", errs.From(reason).Message))
-}
-
-// name identifies the client in the log. Any goroutine may call it.
-func (c *connection) name() string {
-	if !c.loggedIn.Load() {
-		return c.socket.RemoteAddr().String()
-	}
-	return fmt.Sprintf("%.100q (user %s, %s)", c.clientID, c.caller.Name, c.caller.Addr)
 }
 
 // read handles packets until the connection ends. A malformed packet or a protocol error ends it [MQTT-4.13.1-1].

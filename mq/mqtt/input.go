@@ -51,7 +51,7 @@ type input struct {
 
 func (in *input) init(c *connection) {
 	in.conn = c
-	in.memory.Init(c.listener.deps.Door, in)
+	in.memory.Init(c.listener.deps.Door, memoryOwner{c})
 	in.freed = make(chan struct{}, 1)
 	in.reader = bufio.NewReaderSize(in, readBufferBytes)
 	in.maxSize = int(c.listener.deps.MaxMessageBytes) + extraPacketBytes
@@ -253,9 +253,3 @@ func (in *input) release(n int) {
 	in.mu.Unlock()
 	wake.Notify(in.freed)
 }
-
-// ClientName implements doors.Owner.
-func (in *input) ClientName() string { return in.conn.name() }
-
-// Evict implements doors.Owner.
-func (in *input) Evict(reason error) { in.conn.evict(reason) }

@@ -27,7 +27,7 @@ var errTooLarge = errors.New("the packet exceeds the subscriber's Maximum Packet
 type slowError struct{ subscriber *connection }
 
 func (e slowError) Error() string {
-	return "subscriber " + e.subscriber.name() + " reads too slowly, or the node lacks the memory (doors.memory_bytes)"
+	return "subscriber " + memoryOwner{e.subscriber}.ClientName() + " reads too slowly, or the node lacks the memory (doors.memory_bytes)"
 }
 
 // liveSubscriptions delivers messages at QoS 0 to the clients of this node.

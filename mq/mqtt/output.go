@@ -306,11 +306,11 @@ func (o *output) pendingBytes() int {
 }
 
 // ClientName implements doors.Owner.
-func (o *output) ClientName() string { return o.conn.name() }
+func (o *output) ClientName() string { return memoryOwner{o.conn}.ClientName() }
 
 // Evict implements doors.Owner. The client would not read a DISCONNECT, so the socket is closed at once.
 func (o *output) Evict(reason error) {
-	o.conn.evict(reason)
+	memoryOwner{o.conn}.Evict(reason)
 	_ = o.conn.socket.SetWriteDeadline(time.Now()) // closing a WebSocket writes to it
 	_ = o.conn.socket.Close()
 }

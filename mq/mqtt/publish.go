@@ -206,14 +206,14 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 	case mqtttable.Accept:
 		c.accept(r, outcome)
 	case mqtttable.Refuse:
-		c.refuse(p, c.explainRefusal(r, outcome))
+		c.refuse(p, c.listener.explainRefusal(r, outcome))
 	case mqtttable.SkipTopic, mqtttable.SkipRetain: // the applier could not even do that, or the outcome would say so
-		c.refuse(p, c.explainRefusal(r, outcome))
+		c.refuse(p, c.listener.explainRefusal(r, outcome))
 	case mqtttable.Repeat:
 		return false
 	case mqtttable.AwaitRoom:
 		if outcome == mqtttable.RetainedFull {
-			c.listener.service.metrics.noteWait(p.Topic, c.explainRefusal(r, outcome))
+			c.listener.service.metrics.noteWait(p.Topic, c.listener.explainRefusal(r, outcome))
 		}
 		return wake.IsClosed(c.done) // the client repeats it after its reconnect [MQTT-4.4.0-1]
 	case mqtttable.CloseRejected:
@@ -254,14 +254,14 @@ func (c *connection) closeRejected(r *request) {
 }
 
 // explainRefusal returns why nobody gets the message of a publish.
-func (c *connection) explainRefusal(r *request, outcome mqtttable.Outcome) error {
+func (l *Listener) explainRefusal(r *request, outcome mqtttable.Outcome) error {
 	switch {
 	case !r.needsCommand():
 		return r.publish.cause
 	case outcome == mqtttable.DiskFull:
 		return errDiskFull
 	case outcome == mqtttable.RetainedFull:
-		return c.listener.service.errRetainedFull(c.listener.ctx)
+		return l.service.errRetainedFull(l.ctx)
 	}
 	return errNotTaken(r.op.Publish.Topic, outcome)
 }

@@ -13,7 +13,6 @@ const maxMethods = 55
 
 // largeTypes are above maxMethods. Their counts may only fall, and no type may be added.
 var largeTypes = map[string]int{
-	"cmd/nekoq/internal/cli/mq.app":  56,
 	"hosts/agent/internal/apps.app":  64,
 	"mq/amqp.channel":                67,
 	"mq/amqp.connection":             66,

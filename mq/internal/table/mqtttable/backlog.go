@@ -37,7 +37,7 @@ func (u *update) isFull(b *backlog, size uint64) bool {
 	}
 
 	equalShare := u.limits.TotalBytes / u.totals.Backlogs
-	return b.Cost() > equalShare && !u.hasSmallOwner(b)
+	return b.Cost() > equalShare && !u.shares.hasSmallOwner(u.tx, b)
 }
 
 // dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.

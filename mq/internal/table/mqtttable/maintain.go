@@ -119,7 +119,9 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 		u.review(DueWills, kind, key, func(timer []byte) { u.reviewWill(timer[8:]) })
 
 	case timerCountRetained:
-		return u.continueCount()
+		counted, done := retainedCounter{u.tx}.continueCount()
+		u.rows += counted
+		return done
 	case timerClear:
 		return u.clear(numberIn(key))
 	case timerLease:

@@ -71,7 +71,8 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		return Later
 	}
 
-	exceedsLimit := p.Retain && len(m.Payload) > 0 && !u.mayRetain(m.Topic, len(p.Message))
+	retains := p.Retain && len(m.Payload) > 0
+	exceedsLimit := retains && !retainedCounter{u.tx}.allows(int64(u.shares.RetainedBytes), m.Topic, len(p.Message))
 	if exceedsLimit && p.Mode.ActionFor(RetainedFull) != SkipRetain {
 		return RetainedFull
 	}

@@ -14,12 +14,12 @@ func (u *update) retain(topic string, content Content, qos uint8) {
 	u.bodies.setRetained(&content, true)
 	u.setTimer(content.Expires, timerRetained, []byte(topic))
 	u.totals.Retained++
-	u.countRetained(topic, retainedBytes(topic, content.Size)-replaced)
+	retainedCounter{u.tx}.count(topic, retainedBytes(topic, content.Size)-replaced)
 }
 
 func (u *update) deleteRetained(topic string) (existed bool) {
 	freed := u.removeRetained(topic)
-	u.countRetained(topic, -freed)
+	retainedCounter{u.tx}.count(topic, -freed)
 	return freed > 0
 }
 

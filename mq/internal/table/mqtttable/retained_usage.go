@@ -55,23 +55,25 @@ func retainedBytes(topic string, size uint64) int64 {
 	return int64(max(size, uint64(len(topic))+minRetainedBytes))
 }
 
-// mayRetain reports whether a message of that size may become the retained message of a topic.
-func (u *update) mayRetain(topic string, size int) bool {
-	limit := int64(u.shares.RetainedBytes)
+// retainedCounter keeps the size of the retained messages, in all and for each prefix.
+type retainedCounter struct{ tx *state.Tx }
+
+// allows reports whether a message of that size may become the retained message of a topic. A limit of 0 is none.
+func (c retainedCounter) allows(limit int64, topic string, size int) bool {
 	if limit == 0 {
 		return true
 	}
 
-	used := int64(stored.MustRead[RetainedUsage](u.tx, Meta, retainedUsageKey).Bytes)
+	used := int64(stored.MustRead[RetainedUsage](c.tx, Meta, retainedUsageKey).Bytes)
 	added := retainedBytes(topic, uint64(size))
 	if share.Fits(limit, used, added) {
 		return true
 	}
 
-	if old := stored.Intact(statetable.Get[RetainedMessage](u.tx, Retained, []byte(topic))); old != nil {
+	if old := stored.Intact(statetable.Get[RetainedMessage](c.tx, Retained, []byte(topic))); old != nil {
 		added -= retainedBytes(topic, old.Size)
 	}
-	held := stored.MustRead[byteCount](u.tx, Meta, prefixKey(topic))
+	held := stored.MustRead[byteCount](c.tx, Meta, prefixKey(topic))
 
 	// One client can invent any number of prefixes, so new ones get only half of the room beyond the limit.
 	isHalfUsed := used > limit+(share.Ceiling(limit)-limit)/2
@@ -81,30 +83,30 @@ func (u *update) mayRetain(topic string, size int) bool {
 	return share.Allows(limit, used, int64(held.bytes), added)
 }
 
-// countRetained records that the retained message of a topic has grown or shrunk.
-func (u *update) countRetained(topic string, change int64) {
-	if change == 0 || !u.tx.AtLeastVersion(clusterversion.RetainedLimit) {
+// count records that the retained message of a topic has grown or shrunk.
+func (c retainedCounter) count(topic string, change int64) {
+	if change == 0 || !c.tx.AtLeastVersion(clusterversion.RetainedLimit) {
 		return
 	}
 
-	usage := stored.MustRead[RetainedUsage](u.tx, Meta, retainedUsageKey)
+	usage := stored.MustRead[RetainedUsage](c.tx, Meta, retainedUsageKey)
 	if usage.Uncounted != "" && topic >= usage.Uncounted {
 		return
 	}
-	u.addRetained(&usage, topic, change)
-	u.tx.Put(Meta, retainedUsageKey, record.Encode(&usage))
+	c.addTo(&usage, topic, change)
+	c.tx.Put(Meta, retainedUsageKey, record.Encode(&usage))
 }
 
-func (u *update) addRetained(usage *RetainedUsage, topic string, change int64) {
+func (c retainedCounter) addTo(usage *RetainedUsage, topic string, change int64) {
 	usage.Bytes += uint64(change)
 
 	key := prefixKey(topic)
-	held := stored.MustRead[byteCount](u.tx, Meta, key)
+	held := stored.MustRead[byteCount](c.tx, Meta, key)
 	held.bytes += uint64(change)
 	if held.bytes == 0 {
-		u.tx.Delete(Meta, key)
+		c.tx.Delete(Meta, key)
 	} else {
-		u.tx.Put(Meta, key, record.Encode(&held))
+		c.tx.Put(Meta, key, record.Encode(&held))
 	}
 }
 
@@ -116,26 +118,24 @@ func onRetainedLimit(tx *state.Tx) {
 	}
 }
 
-// continueCount counts some more of those messages, and reports whether none is left.
-func (u *update) continueCount() (done bool) {
-	usage := stored.MustRead[RetainedUsage](u.tx, Meta, retainedUsageKey)
+// continueCount counts some more of those messages. It returns their number, and whether none is left.
+func (c retainedCounter) continueCount() (counted int, done bool) {
+	usage := stored.MustRead[RetainedUsage](c.tx, Meta, retainedUsageKey)
 	from := []byte(usage.Uncounted)
 	usage.Uncounted = ""
 
-	counted := 0
-	must(statetable.Scan(u.tx, Retained, from, nil, func(topic []byte, m RetainedMessage) bool {
+	must(statetable.Scan(c.tx, Retained, from, nil, func(topic []byte, m RetainedMessage) bool {
 		if counted == maxRows {
 			usage.Uncounted = string(topic)
 			return false
 		}
-		u.addRetained(&usage, string(topic), retainedBytes(string(topic), m.Size))
+		c.addTo(&usage, string(topic), retainedBytes(string(topic), m.Size))
 		counted++
 		return true
 	}))
 
-	u.rows += counted
-	u.tx.Put(Meta, retainedUsageKey, record.Encode(&usage))
-	return usage.Uncounted == ""
+	c.tx.Put(Meta, retainedUsageKey, record.Encode(&usage))
+	return counted, usage.Uncounted == ""
 }
 
 // ReadRetainedUsage returns the size of all retained messages.

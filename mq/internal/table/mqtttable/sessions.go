@@ -81,7 +81,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 		return Result{Outcome: Later}
 	case s.Owner != "" && p.Owner != "" && s.Owner != p.Owner && !p.AnyOwner:
 		return Result{Outcome: Forbidden}
-	case s.Backlog == 0 && !u.hasRoomForSession(p.Owner):
+	case s.Backlog == 0 && !u.shares.hasRoomForSession(p.Owner, u.totals.Sessions):
 		return Result{Outcome: Full}
 	}
 

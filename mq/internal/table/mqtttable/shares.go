@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/share"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/record"
+	"nekoq/services/state"
 )
 
 // Shares says who is still served at the limits of the whole cluster. An applier cannot afford to count what
@@ -31,22 +32,22 @@ func (s *Shares) trailingFields(c *record.Codec) {
 	}
 }
 
-// hasRoomForSession reports whether a user may have another session.
-func (u *update) hasRoomForSession(user string) bool {
-	large := u.shares.LargeBySessions
+// hasRoomForSession reports whether a user may add a session to those of all users.
+func (s *Shares) hasRoomForSession(user string, sessions uint64) bool {
+	large := s.LargeBySessions
 	if len(large) == 0 || slices.Contains(large, user) {
-		return u.totals.Sessions < MaxSessions
+		return sessions < MaxSessions
 	}
-	return int64(u.totals.Sessions) < share.Ceiling(MaxSessions)
+	return int64(sessions) < share.Ceiling(MaxSessions)
 }
 
 // hasSmallOwner reports whether a backlog is that of a session whose user has little of all backlogs.
-func (u *update) hasSmallOwner(b *backlog) bool {
-	large := u.shares.LargeByBacklog
+func (s *Shares) hasSmallOwner(tx *state.Tx, b *backlog) bool {
+	large := s.LargeByBacklog
 	if len(large) == 0 {
 		return false
 	}
 
-	session := stored.MustRead[Session](u.tx, Sessions, []byte(b.Name))
+	session := stored.MustRead[Session](tx, Sessions, []byte(b.Name))
 	return session.Backlog == b.number && !slices.Contains(large, session.Owner)
 }

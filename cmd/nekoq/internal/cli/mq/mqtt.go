@@ -21,7 +21,8 @@ func (a *app) mqMQTT() *cobra.Command {
   nekoq mq mqtt retained 'sensors/+/status'
   nekoq mq mqtt delete-subscription sensor-7 '$share/workers/jobs/#'`,
 	}
-	cmd.AddCommand(a.mqttSessions(), a.mqttSubscriptions(), a.mqttRetained(), a.mqttDeleteRetained(), a.mqttDisconnect(), a.mqttSkipImport())
+	commands := mqttCommands{a}
+	cmd.AddCommand(commands.sessions(), commands.subscriptions(), commands.retained(), commands.deleteRetained(), commands.disconnect(), commands.skipImport())
 
 	cmd.AddCommand(&cobra.Command{
 		Use: "status", Short: "Show the MQTT totals of all nodes", Args: cobra.NoArgs,
@@ -41,6 +42,9 @@ func (a *app) mqMQTT() *cobra.Command {
 	return cmd
 }
 
+// mqttCommands builds the subcommands of "nekoq mq mqtt".
+type mqttCommands struct{ *app }
+
 func showMQTT(t *output.Table, m *mqapi.MQTT) {
 	t.Row("listener", cmp.Or(m.Address, "off on this node; see mq.mqtt.listen"))
 	t.Row("sessions", m.Sessions)
@@ -58,7 +62,7 @@ func showMQTT(t *output.Table, m *mqapi.MQTT) {
 	t.OptionalRow("skipped streams", strings.Join(m.Import.Skipped, ", "))
 }
 
-func (a *app) mqttSessions() *cobra.Command {
+func (a mqttCommands) sessions() *cobra.Command {
 	req := &mqapi.ListMQTTSessionsRequest{}
 	cmd := &cobra.Command{Use: "sessions", Short: "List or search sessions", Args: cobra.NoArgs}
 	cmd.Flags().StringVar(&req.Search, "search", "", "filter by text in the client ID, owner or address")
@@ -86,7 +90,7 @@ func showMQTTSessions(t *output.Table, sessions []mqapi.MQTTSession) {
 	}
 }
 
-func (a *app) mqttSubscriptions() *cobra.Command {
+func (a mqttCommands) subscriptions() *cobra.Command {
 	req := &mqapi.ListMQTTSubscriptionsRequest{}
 	cmd := &cobra.Command{Use: "subscriptions [CLIENT_ID]", Short: "List or search subscriptions", Args: cobra.MaximumNArgs(1)}
 	cmd.Flags().StringVar(&req.Search, "search", "", "filter by text in the topic filter or client ID")
@@ -113,7 +117,7 @@ func (a *app) mqttSubscriptions() *cobra.Command {
 	return cmd
 }
 
-func (a *app) mqttRetained() *cobra.Command {
+func (a mqttCommands) retained() *cobra.Command {
 	req := &mqapi.ListMQTTRetainedRequest{}
 	cmd := &cobra.Command{Use: "retained [FILTER]", Short: "List or search retained messages", Args: cobra.MaximumNArgs(1)}
 	cmd.Flags().StringVar(&req.Search, "search", "", "filter by text in the topic")
@@ -135,7 +139,7 @@ func (a *app) mqttRetained() *cobra.Command {
 	return cmd
 }
 
-func (a *app) mqttDeleteRetained() *cobra.Command {
+func (a mqttCommands) deleteRetained() *cobra.Command {
 	var isFilter bool
 	cmd := &cobra.Command{
 		Use: "delete-retained TOPIC", Short: "Delete the retained message of an MQTT topic, or all that match a filter", Args: cobra.ExactArgs(1),
@@ -171,7 +175,7 @@ func deleteMatchingRetained(ctx context.Context, c *client.Client, filter string
 	}
 }
 
-func (a *app) mqttDisconnect() *cobra.Command {
+func (a mqttCommands) disconnect() *cobra.Command {
 	return &cobra.Command{
 		Use: "disconnect CLIENT_ID", Short: "Disconnect a client and publish its will", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -181,7 +185,7 @@ func (a *app) mqttDisconnect() *cobra.Command {
 	}
 }
 
-func (a *app) mqttSkipImport() *cobra.Command {
+func (a mqttCommands) skipImport() *cobra.Command {
 	return &cobra.Command{
 		Use: "skip-import STREAM", Short: "Skip an unreadable stream in the import after an upgrade", Args: cobra.ExactArgs(1),
 		Long: `After an upgrade, MQTT opens once its old streams are imported. Skip a stream that

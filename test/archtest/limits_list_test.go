@@ -112,7 +112,7 @@ var unsharedLimits = []struct {
 		"warehouse.etcd.max_concurrent_streams", "mq.mqtt.backlog_messages", "mq.mqtt.backlog_bytes", "mq/internal/requests.Open",
 	}},
 	{"it applies to one user, or to the guesses from one address", []string{
-		"services/limits.Refused", "services/access.limitOwnToken", "services/access/accesstable.applyAccountKeyAdd",
+		"services/limits.Refused", "services/limits.Banned", "services/access.limitOwnToken", "services/access/accesstable.applyAccountKeyAdd",
 		"services/access/credentials.errPaused",
 	}},
 	{"it is the quota of one prefix", []string{
@@ -145,7 +145,7 @@ var unsharedLimits = []struct {
 		"backup.keep", "backup.bytes_per_second", "services/backup.New", "services/backup.take", "warehouse/etcd.New",
 	}},
 	{"it limits the connections of nodes, and makes room for members", []string{
-		"cluster.max_peer_connections", "cluster.max_peer_strangers", "mq/broker/internal/proxy.NewRoutes",
+		"cluster.max_peer_connections", "cluster.max_peer_strangers", "mq/broker/internal/proxy.InitPools",
 	}},
 	{"the client port admits by user before this applies", []string{"services/wire.admit"}},
 	{"four billion generators would have to be created", []string{"numgen/internal/table.applyCreate"}},
@@ -169,8 +169,8 @@ var unsharedLimits = []struct {
 	// Limits of what stays common to all teams (docs/sharing.md).
 	{"it bounds the use of processors or of a disk: work takes turns in order, and holds its place only briefly", []string{
 		"tls.handshakes", "services/doors/tlsdoor.New", "manifest.New", "services/console.NewSearch",
-		"warehouse/config/internal/schema.Validate", "mq/broker/internal/bridge.newBatchers",
-		"mq/broker/internal/bridge.newCallServer", "mq/broker/internal/filter.newLoginGate", "scheduling.newMailer",
+		"warehouse/config/internal/schema.Validate", "mq/broker/internal/bridge.wirePublishing",
+		"mq/broker/internal/bridge.wireAPI", "mq/broker/internal/filter.newLoginGate", "scheduling.newMailer",
 		"traces/internal/store.add",
 	}},
 	{"all email goes to the operator's one server, and jobs take turns before this", []string{"services/email.New"}},

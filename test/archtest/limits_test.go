@@ -34,7 +34,7 @@ func TestEveryLimitHasAShareOrAReason(t *testing.T) {
 	unlisted := maps.Clone(found)
 	list := func(names []string) {
 		for _, name := range names {
-			assert.Contains(t, found, name, "remove it from limits_list_test.go")
+			assert.NotEmpty(t, found[name], "%s is no longer a limit; remove it from limits_list_test.go", name)
 			delete(unlisted, name)
 		}
 	}

@@ -43,6 +43,7 @@ var writesTwice = map[string]string{
 	"services/access/rabbitmq.plan.submit":              inParts,
 	"services/access/rabbitmq.Accounts.change":          inParts,
 	"mq.startupImport.importIfNew":                      inParts,
+	"mq.definitionsImport.setLateQueueLimits":           inParts,
 	"mq.definitionsImport.apply":                        inParts,
 	"mq/broker.Door.SyncStreams":                        "each write only makes the current state durable",
 	"server/consul.Door.reportCheck":                    "the first write only marks an imported instance as used",
@@ -81,9 +82,10 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/custody.ExpiryGuard.updateLinks":   "the next round completes it",
 
 	// An error says what was done.
-	"cmd/nekoq/internal/cli/job.app.importCronJobs": "a job can be paused only once it exists",
-	"cmd/nekoq/internal/cli/auth.appPlan.apply":     "the role is of use alone, and a repeat adds the account",
-	"cmd/nekoq/internal/cli/mq.app.publish":         "input of any length is sent in atomic batches",
+	"cmd/nekoq/internal/cli/job.app.importCronJobs":    "a job can be paused only once it exists",
+	"cmd/nekoq/internal/cli/auth.appPlan.apply":        "the role is of use alone, and a repeat adds the account",
+	"cmd/nekoq/internal/cli/mq.deleteMatchingRetained": "any number of messages is deleted in atomic batches, and a repeat deletes the rest",
+	"cmd/nekoq/internal/cli/mq.app.publish":            "input of any length is sent in atomic batches",
 
 	// The result of the first write is later completed or garbage-collected, or is valid on its own.
 	"cmd/nekoq/internal/cli/lock.app.runAndRelease":      "a lock that is not released expires with its lease",

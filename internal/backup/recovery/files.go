@@ -130,9 +130,9 @@ func (f *Files) groupByService(tables []state.TableContents) (all []api.Service)
 
 // sections says where the sections of a backup go. Without a destination, they are only checked.
 type sections struct {
-	state      func(content io.Reader) error
-	streamsDir string
-	pkg        func(p api.PackageFile, content io.Reader) error
+	state  func(content io.Reader) error
+	stream func(s api.Stream, head []byte, content io.Reader) error
+	pkg    func(p api.PackageFile, content io.Reader) error
 }
 
 // readSections reads a whole backup. It returns the manifest and the streams that it found.
@@ -151,8 +151,6 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 	}
 
 	content := &progressReader{r, func() { f.Report(r.Done(), max(m.Bytes(), r.Done())) }}
-	folder := lazyFolder{open: f.OpenStreams, dir: to.streamsDir}
-	defer folder.close()
 	hasState := false
 	for {
 		section, err := r.Next()
@@ -176,7 +174,9 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 			var s api.Stream
 			if s, err = parseStreamHeader(section.Head); err == nil {
 				streams = append(streams, s)
-				err = folder.restore(ctx, section.Head, content)
+			}
+			if err == nil && to.stream != nil {
+				err = to.stream(s, section.Head, content)
 			}
 		case archive.Package:
 			var p api.PackageFile
@@ -197,7 +197,7 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 	return m, streams, nil
 }
 
-// lazyFolder opens a StreamFolder at the first stream. Without a directory, it ignores streams.
+// lazyFolder opens a StreamFolder at the first stream.
 type lazyFolder struct {
 	open   func(dataDir string) (StreamFolder, error)
 	dir    string
@@ -205,9 +205,6 @@ type lazyFolder struct {
 }
 
 func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) (err error) {
-	if l.dir == "" {
-		return nil
-	}
 	if l.folder == nil {
 		if l.folder, err = l.open(l.dir); err != nil {
 			return err

@@ -54,9 +54,9 @@ func (r *replayer) tooEarly(c *backuprepo.Catalog) error {
 	return errs.New(errs.NotFound, "%s", text)
 }
 
-// travel brings the state to the moment of a route, and describes it in out. streamsDir is as for load.
-func (r *replayer) travel(ctx context.Context, rt route, streamsDir string, out *api.Restored) error {
-	base, err := r.loadAny(ctx, rt, streamsDir, out)
+// travel brings the state to the moment of a route, and describes it in out. keep is as for load.
+func (r *replayer) travel(ctx context.Context, rt route, keep snapshotDir, out *api.Restored) error {
+	base, err := r.loadAny(ctx, rt, keep, out)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (r *replayer) travel(ctx context.Context, rt route, streamsDir string, out 
 	// The revision was that of a step in a transaction, which must go as a whole. A state cannot go back, so start again.
 	if rt.passedRevision(end) {
 		rt.stopBefore(end.beforeLast + 1)
-		return r.travel(ctx, rt, streamsDir, out)
+		return r.travel(ctx, rt, keep, out)
 	}
 	if err := rt.checkArrival(end); err != nil {
 		return err
@@ -114,15 +114,15 @@ func (r *replayer) replayRoute(ctx context.Context, rt route) (beforeLast uint64
 }
 
 // loadAny loads the newest usable full backup of a route.
-func (r *replayer) loadAny(ctx context.Context, rt route, streamsDir string, out *api.Restored) (b backuprepo.Base, err error) {
+func (r *replayer) loadAny(ctx context.Context, rt route, keep snapshotDir, out *api.Restored) (b backuprepo.Base, err error) {
 	for _, b = range rt.bases {
 		if err != nil {
 			r.Warnf("%s; trying the full backup before it", errs.From(err).Message)
 		}
-		if err := os.RemoveAll(streamsDir); err != nil {
-			return b, dirError(streamsDir, err)
+		if err := os.RemoveAll(string(keep)); err != nil {
+			return b, dirError(string(keep), err)
 		}
-		if out.Manifest, out.Streams, err = r.load(ctx, b, streamsDir); !isUnusable(err) {
+		if out.Manifest, r.snapshots, err = r.load(ctx, b, keep); !isUnusable(err) {
 			return b, err
 		}
 	}

@@ -108,11 +108,16 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		return err
 	}
 
+	streams, err := s.restoreSnapshots(ctx, !hold)
+	if err != nil {
+		return err
+	}
+
 	out := &api.Restored{
 		Dir:        s.dir,
 		Moment:     s.status.Moment,
 		Manifest:   s.status.Manifest,
-		Streams:    s.status.Manifest.Streams,
+		Streams:    streams,
 		Incomplete: lacking,
 	}
 	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: true}, out); err != nil {
@@ -122,6 +127,25 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		status.Index = s.applied()
 		status.Error = ""
 		status.Promoted = out
+	})
+}
+
+// restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
+func (s *standby) restoreSnapshots(ctx context.Context, lossless bool) ([]api.Stream, error) {
+	if s.status.hasRestoredStreams() {
+		return s.status.Manifest.Streams, nil
+	}
+
+	dataDir := streamsOf(s.dir, s.status.Base)
+	if err := os.RemoveAll(dataDir); err != nil {
+		return nil, dirError(s.dir, err)
+	}
+	return s.restoreStreams(ctx, streamRestore{
+		from:      s.snapshotDir(),
+		snapshots: s.status.Streams,
+		dataDir:   dataDir,
+		moment:    s.status.Moment,
+		lossless:  lossless,
 	})
 }
 

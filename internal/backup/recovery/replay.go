@@ -27,6 +27,8 @@ type replayer struct {
 	newestBase string    // the newest full backup that the log has named
 	onSegment  func(backuprepo.Segment)
 
+	snapshots []Snapshot // those that loadAny has saved
+
 	damaged []*download // what the current replay leaves out
 	ignored []string    // the damage that did not matter
 }
@@ -52,19 +54,35 @@ var (
 	errGap      = errors.New("the cluster has reported this gap")
 )
 
-// load replaces the state with that of a full backup. It restores the streams into streamsDir, unless that is "".
-func (r *replayer) load(ctx context.Context, b backuprepo.Base, streamsDir string) (m api.Manifest, streams []api.Stream, err error) {
+// load replaces the state with that of a full backup. It saves the streams in keep, unless that is "".
+func (r *replayer) load(ctx context.Context, b backuprepo.Base, keep snapshotDir) (api.Manifest, []Snapshot, error) {
+	return r.readBase(ctx, b, keep, func(snapshot io.Reader) error {
+		if err := r.machine.Restore(snapshot); err != nil {
+			return err
+		}
+		r.moment = b.Time
+		return nil
+	})
+}
+
+// readBase reads a full backup. It saves the streams in keep, unless that is "". useState may be nil.
+func (r *replayer) readBase(
+	ctx context.Context, b backuprepo.Base, keep snapshotDir, useState func(io.Reader) error,
+) (m api.Manifest, snapshots []Snapshot, err error) {
 	err = r.repo.Read(ctx, b.Name(), func(content io.Reader) (err error) {
-		m, streams, err = r.readSections(ctx, content, sections{streamsDir: streamsDir, state: func(snapshot io.Reader) error {
-			if err := r.machine.Restore(snapshot); err != nil {
+		snapshots = []Snapshot{}
+		to := sections{state: useState}
+		if keep != "" {
+			to.stream = func(stream api.Stream, head []byte, content io.Reader) error {
+				s, err := keep.save(b, stream, head, content)
+				snapshots = append(snapshots, s)
 				return err
 			}
-			r.moment = b.Time
-			return nil
-		}})
+		}
+		m, _, err = r.readSections(ctx, content, to)
 		return err
 	})
-	return m, streams, err
+	return m, snapshots, err
 }
 
 func (r *replayer) applied() uint64 {

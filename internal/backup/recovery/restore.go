@@ -56,9 +56,17 @@ func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Res
 // RestoreFile is Files.Restore with options.
 func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Options) (*api.Restored, error) {
 	return t.stage(dir, func(m *state.Machine, staging string, out *api.Restored) (err error) {
-		to := sections{m.Restore, staging, func(p api.PackageFile, content io.Reader) error {
-			return t.RestorePackage(staging, p.Hash, p.Size, content)
-		}}
+		folder := lazyFolder{open: t.OpenStreams, dir: staging}
+		defer folder.close()
+		to := sections{
+			state: m.Restore,
+			stream: func(_ api.Stream, head []byte, content io.Reader) error {
+				return folder.restore(ctx, head, content)
+			},
+			pkg: func(p api.PackageFile, content io.Reader) error {
+				return t.RestorePackage(staging, p.Hash, p.Size, content)
+			},
+		}
 		if out.Manifest, out.Streams, err = t.readSections(ctx, in, to); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -256,21 +255,20 @@ func (s *standby) fetchNewestStreams(ctx context.Context) error {
 
 func streamsOf(dir, base string) string { return filepath.Join(dir, streamsDir, "of-"+path.Base(base)) }
 
+func (s *standby) snapshotDir() snapshotDir { return snapshotDir(filepath.Join(s.dir, snapshotsDir)) }
+
 func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
 	m, err := s.repo.Manifest(ctx, b)
-	removeErr := s.removeOtherStreams() // an unfinished copy goes in any case
-	if err := cmp.Or(err, removeErr); err != nil {
+	if err != nil {
 		return err
 	}
 
+	snapshots := []Snapshot{}
 	if len(m.Streams) > 0 {
-		quiet := s.Files
+		quiet := *s.Tool
 		quiet.Report = func(int64, int64) {}
-		err := s.repo.Read(ctx, b.Name(), func(content io.Reader) (err error) {
-			_, m.Streams, err = quiet.readSections(ctx, content, sections{streamsDir: streamsOf(s.dir, b.Name())})
-			return err
-		})
-		if err != nil {
+		reader := replayer{Tool: &quiet, repo: s.repo}
+		if _, snapshots, err = reader.readBase(ctx, b, s.snapshotDir(), nil /* useState */); err != nil {
 			return err
 		}
 	}
@@ -278,6 +276,7 @@ func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
 	err = s.update(func(status *Standby) {
 		status.Base = b.Name()
 		status.Manifest = *m
+		status.Streams = snapshots
 	})
 	if err != nil {
 		return err
@@ -286,11 +285,17 @@ func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
 }
 
 // removeOtherStreams removes old and unfinished copies of the streams.
-func (s *standby) removeOtherStreams() (err error) {
-	entries, _ := os.ReadDir(filepath.Join(s.dir, streamsDir))
+func (s *standby) removeOtherStreams() error {
+	inUse := map[string]bool{}
+	for _, snapshot := range s.snapshot().Streams {
+		inUse[s.snapshotDir().path(snapshot)] = true
+	}
+
+	err := os.RemoveAll(filepath.Join(s.dir, streamsDir))
+	entries, _ := os.ReadDir(filepath.Join(s.dir, snapshotsDir))
 	for _, e := range entries {
-		if other := filepath.Join(s.dir, streamsDir, e.Name()); other != streamsOf(s.dir, s.snapshot().Base) {
-			err = errors.Join(err, os.RemoveAll(other))
+		if file := filepath.Join(s.dir, snapshotsDir, e.Name()); !inUse[file] {
+			err = errors.Join(err, os.Remove(file))
 		}
 	}
 	return dirError(s.dir, err)

@@ -19,8 +19,9 @@ const (
 	// Unpromoted holds the data of a standby. A data directory that contains it is not usable yet.
 	Unpromoted = "standby.part"
 
-	stateDir   = Unpromoted + "/data"    // the state and the packages
-	streamsDir = Unpromoted + "/streams" // a directory with the streams of the newest full backup
+	stateDir     = Unpromoted + "/data"      // the state and the packages
+	snapshotsDir = Unpromoted + "/snapshots" // a snapshotDir
+	streamsDir   = Unpromoted + "/streams"   // a directory with the streams that a promotion has restored
 
 	followLock  = Unpromoted + "/follow.lock"  // held by the follower
 	promoteLock = Unpromoted + "/promote.lock" // held by a promotion, for which the follower pauses
@@ -46,6 +47,9 @@ type Standby struct {
 	// Base names the full backup from which the streams are.
 	Base     string       `json:"base"`
 	Manifest api.Manifest `json:"manifest"`
+	// Streams lists the standby's snapshots. While it is nil, the standby has no streams yet, or has restored
+	// those of Base as earlier releases did.
+	Streams []Snapshot `json:"streams,omitzero"`
 
 	Following bool   `json:"following"` // a process follows the backup
 	Error     string `json:"error,omitempty"`
@@ -70,6 +74,9 @@ func ReadStandby(dir string) (*Standby, error) {
 func (s *Standby) save(dir string) error {
 	return dirError(dir, datafile.SaveJSON(filepath.Join(dir, standbyFile), s))
 }
+
+// hasRestoredStreams reports whether the standby still has the streams that an earlier release has restored.
+func (s *Standby) hasRestoredStreams() bool { return s.Base != "" && s.Streams == nil }
 
 // maxSilence is how long a cluster that uploads a heartbeat each minute may be silent.
 const maxSilence = 2 * time.Minute

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"path/filepath"
 	"time"
 
@@ -24,12 +23,16 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 			t.Warnf("cluster %s was replaced by its standby, whose writes are not in this backup", repo.Cluster)
 		}
 
-		streams := filepath.Join(staging, "streams.part")
-		if err := r.travel(ctx, rt, streams, out); err != nil {
+		snapshots := snapshotDir(filepath.Join(dir, Unfinished, "snapshots"))
+		if err := r.travel(ctx, rt, snapshots, out); err != nil {
+			return err
+		}
+		job := streamRestore{from: snapshots, snapshots: r.snapshots, dataDir: staging, moment: out.Moment, consume: true}
+		if out.Streams, err = r.restoreStreams(ctx, job); err != nil {
 			return err
 		}
 		lacking, err := r.restorePackages(ctx, staging, map[string]bool{})
-		if err := errors.Join(err, dirError(dir, moveIntoPlace(staging, streams))); err != nil {
+		if err != nil {
 			return err
 		}
 		out.Incomplete = append(out.Manifest.Omissions(), lacking...)

@@ -1,0 +1,116 @@
+package recovery
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/services/backup/api"
+	"nekoq/services/backup/archive"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+)
+
+// Snapshot describes a stream as one full backup has it.
+type Snapshot struct {
+	api.Stream
+	Base  string    `json:"base"`  // the name of the full backup
+	Taken time.Time `json:"taken"` // its time
+}
+
+// snapshotDir is a directory with a file for each Snapshot. Such a file is a backup file that has only the
+// section of its stream, so damage shows.
+type snapshotDir string
+
+// path hashes the name of the stream, which may be too long for a file, or differ from another only in case.
+func (d snapshotDir) path(s Snapshot) string {
+	return filepath.Join(string(d), fmt.Sprintf("%x", sha256.Sum256([]byte(s.Base+"/"+s.Name))))
+}
+
+// save stores a stream of the full backup b. The file is durable when it returns.
+func (d snapshotDir) save(b backuprepo.Base, stream api.Stream, head []byte, content io.Reader) (Snapshot, error) {
+	s := Snapshot{Stream: stream, Base: b.Name(), Taken: b.Time}
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return s, dirError(string(d), err)
+	}
+
+	err := datafile.ReplaceFunc(d.path(s), func(out *os.File) error {
+		file, err := archive.NewWriter(out, &api.Manifest{Taken: s.Taken, Streams: []api.Stream{stream}})
+		if err != nil {
+			return err
+		}
+		if err := file.Begin(archive.Section{Name: archive.Stream, Head: head}); err != nil {
+			return err
+		}
+		if _, err := io.Copy(file, content); err != nil {
+			return err
+		}
+		if err := file.End(); err != nil {
+			return err
+		}
+		return file.Close()
+	})
+	return s, dirError(string(d), err)
+}
+
+// read passes the head and the content of a snapshot to use.
+func (d snapshotDir) read(s Snapshot, use func(head []byte, content io.Reader) error) error {
+	in, err := os.Open(d.path(s))
+	if os.IsNotExist(err) {
+		return errs.New(errs.NotFound, "the file %s is missing", d.path(s))
+	} else if err != nil {
+		return dirError(string(d), err)
+	}
+	defer func() { _ = in.Close() }()
+
+	file, err := archive.NewReader(in)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	section, err := file.Next()
+	if err != nil {
+		return err
+	}
+	return use(section.Head, file)
+}
+
+// streamRestore says which streams to restore, and what has become of the state.
+type streamRestore struct {
+	from      snapshotDir
+	snapshots []Snapshot // in the order of the backup, on which mirrors and sources depend
+	dataDir   string     // it has no streams yet
+
+	moment   time.Time // to which the state has returned
+	lossless bool      // the original was handed over, and wrote nothing after the snapshots
+	// consume removes each file after its use. It is for work that starts from the store again after an interruption.
+	consume bool
+}
+
+// restoreStreams is the last step of the streams in every restore from a URL, promotion and drill. The replayer's
+// machine has the restored state, before MakeNew. It returns the streams that it has restored.
+func (r *replayer) restoreStreams(ctx context.Context, job streamRestore) ([]api.Stream, error) {
+	folder := lazyFolder{open: r.OpenStreams, dir: job.dataDir}
+	defer folder.close()
+
+	restored := []api.Stream{}
+	for _, s := range job.snapshots {
+		err := job.from.read(s, func(head []byte, content io.Reader) error {
+			return folder.restore(ctx, head, content)
+		})
+		if err != nil {
+			return nil, err
+		}
+		restored = append(restored, s.Stream)
+
+		if job.consume {
+			_ = os.Remove(job.from.path(s)) // or else it goes with its directory
+		}
+	}
+	return restored, nil
+}

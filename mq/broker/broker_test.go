@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/server"
 	audit "nekoq/services/audit/api"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/leaks"
@@ -150,8 +151,14 @@ func TestNodesOfAClusterShareSubjectsAndStreams(t *testing.T) {
 		require.Len(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Wait: operation.Duration(time.Minute)}).Messages, 1)
 	}
 
+	// A removal is rejected until the other replicas have applied the last message.
+	wait.For(t, "n3 is removed", func() bool {
+		_, err = client.Call(t.Context(), nodes[0].client, &peerapi.RemoveMember, &peerapi.RemoveRequest{ID: "n3"})
+		return !errs.Has(err, errs.FailedPrecond)
+	})
+	require.NoError(t, err)
+
 	// A node that was removed serves no clients, and does not count for the majority of the streams.
-	call(nodes[0], &peerapi.RemoveMember, &peerapi.RemoveRequest{ID: "n3"})
 	wait.For(t, "the NATS listener of n3 closes", func() bool { return nodes[2].app.NATSAddr() == nil })
 	wait.For(t, "the streams are kept by two", func() bool {
 		return server.Find[*broker.Door](nodes[0].app).Peers()+server.Find[*broker.Door](nodes[1].app).Peers() == 2

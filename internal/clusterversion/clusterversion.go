@@ -115,4 +115,5 @@ const (
 
 	// The other services.
 	KeyHistoryShares = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
+	ResumedCounters  = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
 )

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 	"time"
 
 	"nekoq/internal/clusterversion"
@@ -20,6 +21,8 @@ type Restoration struct {
 	// Revision is the store revision of the restored state. The Restored command skips far enough ahead
 	// of it to exceed every revision of the lost state.
 	Revision uint64
+	// Warnings collects the calls of Warnf, unless it is nil.
+	Warnings *[]string
 
 	// Lossless is set after a handover: the original has stopped, and this state has all its writes.
 	Lossless bool
@@ -32,6 +35,13 @@ type Restoration struct {
 
 // Gap returns the length of the period whose changes may be lost.
 func (r *Restoration) Gap() time.Duration { return max(r.Now.Sub(r.Taken), 0) }
+
+// Warnf tells the operator of something that a hook could not adjust as usual. It does not change the state.
+func (r *Restoration) Warnf(format string, args ...any) {
+	if r.Warnings != nil {
+		*r.Warnings = append(*r.Warnings, fmt.Sprintf(format, args...))
+	}
+}
 
 // OnRestored registers a hook that adjusts a service's tables after a restore, for example so that no ID
 // is issued twice. The hook must follow the rules for appliers. An error fails the restore.
@@ -81,6 +91,15 @@ func WasSkipped(r Reader, revision uint64) bool {
 		}
 	}
 	return false
+}
+
+// LastSkipped returns the last revision that a restore has skipped, or 0 if there is none.
+func LastSkipped(r Reader) (revision uint64) {
+	row, _ := r.Get(tableSystem, keySkipped)
+	for ranges := record.NewReader(row); ranges.Len() > 0; {
+		revision = ranges.Uint()
+	}
+	return revision
 }
 
 func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {

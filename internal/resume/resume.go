@@ -24,6 +24,11 @@ const (
 	// A busy counter gets a line that is steeper by a power of steepness, and at least headroom times its use.
 	// The coarse steps let different backups agree on the line.
 	steepness, headroom = 4, 4
+
+	// epoch, in Unix milliseconds, stands in for the creation of all clusters.
+	epoch = 1_790_000_000_000
+	// serialScale gives a line that rises by a few numbers a second, and stays within 31 bits for 58 years.
+	serialScale = 50_000
 )
 
 // A Line gives a number for each age of a counter. Released lines must never be lowered.
@@ -54,8 +59,8 @@ type Counter struct {
 
 // Resume returns the number that c has reached after a restore at the time now. It is never below c.Reached.
 //
-// If the line is beyond the counter's limit, ok is false: the counter skips half of its remaining numbers,
-// which another restore may issue too.
+// A counter skips at most half of its remaining numbers. If the line is beyond that, ok is false, because
+// another restore may issue the same numbers.
 func (l Line) Resume(c Counter, now time.Time) (reached uint64, ok bool) {
 	if now.Before(c.Known) {
 		now = c.Known
@@ -71,10 +76,17 @@ func (l Line) Resume(c Counter, now time.Time) (reached uint64, ok bool) {
 	if c.Limit > 0 {
 		limit = min(c.Limit, Max)
 	}
-	if onLine := l.at(c.age(now)); onLine <= float64(limit) {
+	halfway := c.Reached + (limit-min(c.Reached, limit))/2
+	if onLine := l.at(c.age(now)); onLine <= float64(halfway) {
 		return uint64(onLine), true
 	}
-	return c.Reached + (limit-min(c.Reached, limit))/2, false
+	return halfway, false
+}
+
+// Serial is Resume for a 32-bit counter that is as old as its cluster, or whose age is not recorded.
+func Serial(reached uint64, known, now time.Time) (_ uint64, ok bool) {
+	c := Counter{Created: time.UnixMilli(epoch), Known: known, Reached: reached, Limit: math.MaxUint32}
+	return Root(serialScale).Resume(c, now)
 }
 
 // age returns the counter's age at t in seconds, including the head start.

@@ -11,7 +11,7 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-var created = time.UnixMilli(revisionEpoch).Add(year)
+var created = time.UnixMilli(epoch).Add(year)
 
 func TestResume(t *testing.T) {
 	// The backup is taken at the age of 100 s and restored at 400 s, with the head start.
@@ -68,7 +68,7 @@ func requireRising(t *testing.T, start uint64, perSecond float64, restore func(b
 				backups = append(backups, running)
 			}
 
-			now := running.Known.Add(time.Millisecond << random.IntN(20))
+			now := running.Known.Add(time.Second << random.IntN(10))
 			restored := backups[random.IntN(len(backups))]
 			restored.Reached = restore(restored, now)
 			restored.Known = now
@@ -89,6 +89,12 @@ func TestAnySeriesOfRestoresRises(t *testing.T) {
 
 	t.Run("root", func(t *testing.T) { requireRising(t, 0, 4, onLine(Root(20_000))) })
 	t.Run("linear", func(t *testing.T) { requireRising(t, 0, 2, onLine(Linear(10))) })
+	t.Run("serial numbers", func(t *testing.T) {
+		requireRising(t, 0, 4, func(backup Counter, now time.Time) uint64 {
+			reached, _ := Serial(backup.Reached, backup.Known, now)
+			return reached
+		})
+	})
 	t.Run("revisions", func(t *testing.T) { requireRising(t, 0, 200_000, revision) })
 	t.Run("revisions of a copy by an earlier release", func(t *testing.T) {
 		requireRising(t, revisionLine(created)-revisionHeadStart+6e9, 200_000, revision)

@@ -5,7 +5,6 @@ import "time"
 // All revisions share one line. It rises faster than a cluster writes on average, and slowly enough for clients
 // that keep only 14 digits of an index.
 const (
-	revisionEpoch           = 1_790_000_000_000 // Unix milliseconds
 	revisionsPerMillisecond = 250
 	// revisionHeadStart is above the lead of copies that earlier releases have restored, which grew by up to two
 	// billion with each restore.
@@ -31,5 +30,5 @@ func Revision(revision uint64, known, now time.Time) uint64 {
 }
 
 func revisionLine(t time.Time) uint64 {
-	return revisionHeadStart + uint64(max(t.UnixMilli()-revisionEpoch, 0))*revisionsPerMillisecond
+	return revisionHeadStart + uint64(max(t.UnixMilli()-epoch, 0))*revisionsPerMillisecond
 }

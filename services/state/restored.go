@@ -31,6 +31,8 @@ type Restoration struct {
 	// Later is the newest known state of the original, after a restore to an earlier moment, and otherwise nil.
 	// Counters must continue above its values.
 	Later *View
+	// Replaces is the original of a promoted standby, and otherwise zero. It joins the state's Lineage.
+	Replaces Predecessor
 }
 
 // Gap returns the length of the period whose changes may be lost.
@@ -126,6 +128,10 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 		if err := f(tx, r); err != nil {
 			return nil, err
 		}
+	}
+
+	if err := extendLineage(tx, r); err != nil {
+		return nil, err
 	}
 
 	mode := SiteActive

@@ -17,7 +17,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 
 	"filippo.io/age"
 
@@ -33,50 +32,6 @@ type Repo struct {
 	Keys    *seal.Keyring
 	// Others has the IDs of the replaced clusters that Find has passed over.
 	Others []string
-}
-
-// Find returns the Repo of a cluster. Without its ID, the store must have only one, apart from those whose
-// standby was promoted.
-func Find(ctx context.Context, store objectstore.Store, cluster string, keys *seal.Keyring) (*Repo, error) {
-	dirs, err := store.Dirs(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	var all, current []*Repo
-	var choices, replaced []string
-	for _, dir := range dirs {
-		r := &Repo{Store: store, Cluster: dir, Keys: keys}
-		bases, _, err := r.Bases(ctx)
-		switch {
-		case err != nil:
-			return nil, err
-		case len(bases) == 0:
-			continue
-		case dir == cluster:
-			return r, nil
-		}
-		all = append(all, r)
-		choices = append(choices, dir+" (last full backup at "+FormatTime(bases[len(bases)-1].Time)+")")
-		if standby, _ := r.PromotedStandby(ctx); standby == "" {
-			current = append(current, r)
-		} else {
-			replaced = append(replaced, dir)
-		}
-	}
-
-	switch {
-	case len(all) == 0:
-		return nil, errs.New(errs.NotFound, "the URL has no full backup (CLUSTER-ID/base/…), so nothing can be restored; compare it with backup.url")
-	case cluster != "":
-		return nil, errs.New(errs.NotFound, "the URL has no full backup of cluster %.64q, only of %s", cluster, strings.Join(choices, ", "))
-	case len(all) == 1:
-		return all[0], nil
-	case len(current) == 1:
-		current[0].Others = replaced
-		return current[0], nil
-	}
-	return nil, errs.New(errs.InvalidArgument, "the URL has the backups of %d clusters; choose one with --cluster: %s", len(all), strings.Join(choices, ", "))
 }
 
 // CheckPresent returns an error unless the store has a full backup of the cluster. Without one, as in a directory
@@ -208,13 +163,6 @@ func (k clusterKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	return fileKey, nil
 }
 
-const promotedMarker = "promoted"
-
-// MarkPromoted tells the cluster that the standby with this ID takes over.
-func (r *Repo) MarkPromoted(ctx context.Context, standby string) error {
-	return r.put(ctx, promotedMarker, []byte(standby), nil /* scratch */)
-}
-
 // put encrypts content and stores it. It reuses the memory of scratch.
 func (r *Repo) put(ctx context.Context, name string, content, scratch []byte) error {
 	object := bytes.NewBuffer(scratch[:0])
@@ -226,22 +174,4 @@ func (r *Repo) put(ctx context.Context, name string, content, scratch []byte) er
 		return err
 	}
 	return r.Store.Put(ctx, r.Path(name), bytes.NewReader(object.Bytes()), int64(object.Len()))
-}
-
-// UnmarkPromoted withdraws a promotion that was not carried out.
-func (r *Repo) UnmarkPromoted(ctx context.Context) error {
-	return r.Store.Delete(ctx, r.Path(promotedMarker))
-}
-
-// PromotedStandby returns the ID of the standby that has taken over, or "".
-func (r *Repo) PromotedStandby(ctx context.Context) (standby string, err error) {
-	err = r.Read(ctx, promotedMarker, func(content io.Reader) error {
-		id, err := io.ReadAll(io.LimitReader(content, 256))
-		standby = string(id)
-		return err
-	})
-	if errs.Has(err, errs.NotFound) {
-		return "", nil
-	}
-	return standby, err
 }

@@ -1,0 +1,33 @@
+package backuprepo
+
+import (
+	"context"
+	"io"
+
+	"nekoq/services/errs"
+)
+
+const promotedMarker = "promoted"
+
+// MarkPromoted tells the cluster that the standby with this ID takes over.
+func (r *Repo) MarkPromoted(ctx context.Context, standby string) error {
+	return r.put(ctx, promotedMarker, []byte(standby), nil /* scratch */)
+}
+
+// UnmarkPromoted withdraws a promotion that was not carried out.
+func (r *Repo) UnmarkPromoted(ctx context.Context) error {
+	return r.Store.Delete(ctx, r.Path(promotedMarker))
+}
+
+// PromotedStandby returns the ID of the standby that has taken over, or "".
+func (r *Repo) PromotedStandby(ctx context.Context) (standby string, err error) {
+	err = r.Read(ctx, promotedMarker, func(content io.Reader) error {
+		id, err := io.ReadAll(io.LimitReader(content, 256))
+		standby = string(id)
+		return err
+	})
+	if errs.Has(err, errs.NotFound) {
+		return "", nil
+	}
+	return standby, err
+}

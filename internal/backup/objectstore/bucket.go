@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -14,7 +13,6 @@ import (
 	"net/url"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,12 +28,16 @@ const (
 	defaultEndpoint = "https://s3.amazonaws.com"
 	// stallTimeout ends a connection on which nothing moves. Requests have no deadline, since objects have any size.
 	stallTimeout = 20 * time.Second
-	// An upload holds one part in memory. S3 allows 10,000 parts, so the estimate of the size may be four times too low.
-	minPartBytes = 5 << 20
-	plannedParts = 2500
 )
 
-var bucketOptions = []string{"endpoint", "region", "credentials_file", "cloud_credentials", "ca_file"}
+var bucketOptions = []string{"endpoint", "region", "addressing", "credentials_file", "cloud_credentials", "ca_file"}
+
+// addressingStyles has the values of the option addressing. Without it, the library decides by the endpoint.
+var addressingStyles = map[string]minio.BucketLookupType{
+	"":        minio.BucketLookupAuto,
+	"path":    minio.BucketLookupPath,
+	"virtual": minio.BucketLookupDNS,
+}
 
 func checkBucketURL(u *url.URL) (want string) {
 	options, err := url.ParseQuery(u.RawQuery)
@@ -48,12 +50,17 @@ func checkBucketURL(u *url.URL) (want string) {
 		}
 	}
 
+	_, isStyle := addressingStyles[options.Get("addressing")]
 	endpoint, err := url.Parse(cmp.Or(options.Get("endpoint"), defaultEndpoint))
 	switch {
 	case s3utils.CheckValidBucketName(u.Host) != nil || u.Port() != "":
 		return "a bucket name of 3 to 63 characters after s3://; the server goes into the option endpoint"
 	case err != nil || !slices.Contains([]string{"http://" + endpoint.Host, "https://" + endpoint.Host}, strings.TrimSuffix(endpoint.String(), "/")):
 		return "an endpoint of the form https://HOST or http://HOST:PORT"
+	case !isStyle:
+		return "addressing=path or addressing=virtual"
+	case options.Get("addressing") == "virtual" && net.ParseIP(endpoint.Hostname()) != nil:
+		return "addressing=virtual only with an endpoint that has a host name"
 	case options.Has("cloud_credentials") && (options.Get("cloud_credentials") != "true" || options.Has("credentials_file")):
 		return "either cloud_credentials=true or credentials_file"
 	case !path.IsAbs(cmp.Or(options.Get("ca_file"), "/")) || !path.IsAbs(cmp.Or(options.Get("credentials_file"), "/")):
@@ -66,7 +73,7 @@ func checkBucketURL(u *url.URL) (want string) {
 
 // bucket is a Store below a prefix of an S3 bucket.
 type bucket struct {
-	client       *minio.Client
+	client       *minio.Core
 	transport    *http.Transport
 	name, prefix string // prefix is empty or ends with a slash
 }
@@ -86,8 +93,13 @@ func openBucket(u *url.URL) (Store, error) {
 
 	endpoint, err := url.Parse(cmp.Or(options.Get("endpoint"), defaultEndpoint))
 	if err == nil {
-		b.client, err = minio.New(endpoint.Host, &minio.Options{
-			Secure: endpoint.Scheme == "https", Region: options.Get("region"), Creds: credentialsOf(options), Transport: b.transport, MaxRetries: 3,
+		b.client, err = minio.NewCore(endpoint.Host, &minio.Options{
+			Secure:       endpoint.Scheme == "https",
+			Region:       options.Get("region"),
+			BucketLookup: addressingStyles[options.Get("addressing")],
+			Creds:        credentialsOf(options),
+			Transport:    b.transport,
+			MaxRetries:   3,
 		})
 	}
 	if err != nil {
@@ -128,62 +140,46 @@ func (c stallGuard) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// perRequest matches the URL and the local port in an error, which would make one outage look like many.
-var perRequest = regexp.MustCompile(`^\w+ "http\S+ | http\S+ Retry again|\S+->`)
-
-func (b *bucket) wrap(ctx context.Context, err error) error {
-	if ctx.Err() != nil { // the library ends a cancelled listing without an error
-		return errs.From(ctx.Err())
-	}
-	if _, ours := errors.AsType[*errs.Error](err); ours || err == nil {
-		return err
-	}
-
-	reason := strings.TrimSuffix(perRequest.ReplaceAllString(err.Error(), ""), ".")
-	if minio.ToErrorResponse(err).StatusCode == http.StatusForbidden {
-		reason += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the option credentials_file"
-	} else if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		reason += "; name its CA in the option ca_file"
-	}
-	return errs.New(errs.Unavailable, "bucket %s at %s cannot be used: %.500s", b.name, b.client.EndpointURL().Host, reason)
-}
-
-func (b *bucket) Put(ctx context.Context, name string, content io.Reader, size int64) error {
-	// Content-MD5 is the checksum that every store knows. Some store the framing of signed chunks as content.
-	options := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true}
-	if _, exact := content.(io.Seeker); exact {
-		options.DisableMultipart = true
-	} else {
-		options.PartSize = uint64(max(minPartBytes, size/plannedParts))
-		size = -1
-	}
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size, options)
-	return b.wrap(ctx, err)
-}
-
 func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	d, err := b.getFrom(ctx, name, 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (b *bucket) getFrom(ctx context.Context, name string, offset, size int64) (*download, error) {
+	var options minio.GetObjectOptions
+	if offset > 0 {
+		options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
+
+	wrap := func(err error) error { return b.wrap(ctx, getObject, err) }
+	body, info, header, err := b.client.GetObject(ctx, b.name, b.prefix+name, options)
 	switch {
-	case minio.ToErrorResponse(err).Code == "NoSuchKey":
+	case minio.ToErrorResponse(err).Code == minio.NoSuchKey:
 		return nil, notFound(name)
 	case err != nil:
-		return nil, b.wrap(ctx, err)
+		return nil, wrap(err)
 	}
-	return download{body, func(err error) error { return b.wrap(ctx, err) }}, nil
+
+	start, total := rangeOf(header.Get("Content-Range"), info.Size, offset, size)
+	return &download{ReadCloser: body, wrap: wrap, start: start, version: version{tag: info.ETag, size: total}}, nil
 }
 
-// download keeps a broken connection from looking like a truncated object.
-type download struct {
-	io.ReadCloser
-	wrap func(error) error
-}
-
-func (d download) Read(p []byte) (int, error) {
-	n, err := d.ReadCloser.Read(p)
-	if err != io.EOF {
-		err = d.wrap(err)
+// rangeOf returns where a response of this length starts, and the size of its object. offset and size are as in getFrom.
+func rangeOf(contentRange string, length, offset, size int64) (start, total int64) {
+	var last int64
+	switch fields, _ := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &start, &last, &total); {
+	case fields == 3:
+		return start, total
+	case fields == 2: // the total is "*"
+		return start, -1
+	case offset > 0 && length >= 0 && length == size-offset: // the library does not show the status 206
+		return offset, size
+	default:
+		return 0, length
 	}
-	return n, err
 }
 
 func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[Object, error] {
@@ -196,18 +192,22 @@ func (b *bucket) List(ctx context.Context, dir, after string) iter.Seq2[Object, 
 
 // list yields objects if the listing is recursive, and otherwise directories.
 func (b *bucket) list(ctx context.Context, options minio.ListObjectsOptions) iter.Seq2[Object, error] {
+	options.FetchOwner = new(false)
 	return func(yield func(Object, error) bool) {
 		var err error
 		for info := range b.client.ListObjectsIter(ctx, b.name, options) {
 			if err = info.Err; err != nil {
 				break
 			}
+			if info.Key <= options.StartAfter {
+				continue // the server ignores that option
+			}
 			name, isDir := strings.CutSuffix(strings.TrimPrefix(info.Key, b.prefix), "/")
 			if isDir != options.Recursive && !yield(Object{name, info.Size, info.LastModified}, nil) {
 				return
 			}
 		}
-		if err := b.wrap(ctx, err); err != nil {
+		if err := b.wrap(ctx, listBucket, err); err != nil {
 			yield(Object{}, err)
 		}
 	}
@@ -224,7 +224,11 @@ func (b *bucket) Dirs(ctx context.Context) (names []string, _ error) {
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	return b.wrap(ctx, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return nil // Google reports what Amazon ignores
+	}
+	return b.wrap(ctx, deleteObject, err)
 }
 
 func (b *bucket) Prepare() {}

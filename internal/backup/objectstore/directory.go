@@ -94,7 +94,15 @@ func (d *directory) removeAbandoned() {
 	}
 }
 
-func (d *directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
+func (d *directory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	content, err := d.getFrom(ctx, name, 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	return content, nil
+}
+
+func (d *directory) getFrom(_ context.Context, name string, offset, _ int64) (*download, error) {
 	f, err := os.Open(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := d.checkRoot(); err != nil {
@@ -102,7 +110,19 @@ func (d *directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 		}
 		return nil, notFound(name)
 	}
-	return f, d.wrap(err)
+	if err != nil {
+		return nil, d.wrap(err)
+	}
+
+	info, err := f.Stat()
+	if err == nil {
+		_, err = f.Seek(offset, io.SeekStart)
+	}
+	if err != nil {
+		_ = f.Close()
+		return nil, d.wrap(err)
+	}
+	return &download{ReadCloser: f, wrap: d.wrap, start: offset, version: version{tag: info.ModTime().String(), size: info.Size()}}, nil
 }
 
 func (d *directory) List(ctx context.Context, dir, after string) iter.Seq2[Object, error] {
@@ -140,6 +160,10 @@ func ignoreMissing(err error) error {
 }
 
 func (d *directory) Dirs(context.Context) (names []string, _ error) {
+	if err := d.checkRoot(); err != nil {
+		return nil, err
+	}
+
 	entries, err := os.ReadDir(d.root)
 	for _, entry := range entries {
 		if entry.IsDir() && entry.Name() != "lost+found" {

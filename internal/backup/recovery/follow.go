@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
-	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -62,12 +61,12 @@ func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys fu
 func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
 	switch s, err := ReadStandby(dir); {
 	case errs.Has(err, errs.NotFound):
-		err := createStandby(ctx, dir, url, cluster, keys)
+		err := t.createStandby(ctx, dir, url, cluster, keys)
 		if errs.Has(err, errs.NotFound) {
 			t.Warnf("waiting up to %s for the cluster's first full backup", firstBackupTimeout)
 		}
 		for start := time.Now(); errs.Has(err, errs.NotFound) && time.Since(start) < firstBackupTimeout && sleep.For(ctx, followInterval); {
-			err = createStandby(ctx, dir, url, cluster, keys)
+			err = t.createStandby(ctx, dir, url, cluster, keys)
 		}
 		if err != nil {
 			return err
@@ -82,8 +81,8 @@ func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, key
 	return dirError(dir, os.MkdirAll(filepath.Join(dir, stateDir), 0o700))
 }
 
-func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
-	store, err := objectstore.Open(url, nil)
+func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	store, err := t.OpenStore(url)
 	if err != nil {
 		return err
 	}
@@ -122,6 +121,7 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	s.retryWhileFollowing(ctx)
 	wg.Go(func() {
 		for !isLocked(s.dir, promoteLock) && sleep.For(ctx, lockInterval) {
 		}
@@ -174,7 +174,7 @@ func (s *standby) report(ctx context.Context, slot *error, err error) error {
 		*slot = err
 		before := status.Error
 		status.Error = ""
-		if err := cmp.Or(s.logErr, s.bulkErr); err != nil {
+		if err := cmp.Or(s.storeErr, s.logErr, s.bulkErr); err != nil {
 			status.Error = errs.From(err).Message
 		}
 		if status.Error != before {

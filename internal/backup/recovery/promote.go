@@ -32,6 +32,7 @@ func (t *Tool) Promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 		defer func() { _ = promoting.Close() }()
 
 		err = t.withStandby(ctx, dir, "", keys, func(s *standby) error {
+			s.retryWhilePromoting()
 			if s.status.Promoted == nil {
 				if err := s.decide(ctx, confirm); err != nil {
 					return err

@@ -32,6 +32,7 @@ type standby struct {
 	mu              sync.Mutex
 	status          Standby
 	logErr, bulkErr error
+	storeErr        error // is being retried
 }
 
 // withStandby opens the standby in dir, once no other process works in it. url may be "" and keys nil, for those it has.

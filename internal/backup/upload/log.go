@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -228,9 +229,14 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 	return nil
 }
 
+// readBackRetryLimit keeps one broken download from costing a whole upload, and still lets an outage show soon.
+const readBackRetryLimit = 10 * time.Second
+
 // readBack finds a store that accepts objects but alters them, and removes such an object.
 func (t *term) readBack(ctx context.Context, name string) error {
-	err := t.repo.Check(ctx, name)
+	repo := *t.repo
+	repo.Store = objectstore.WithRetries(repo.Store, objectstore.Retry{Limit: readBackRetryLimit})
+	err := repo.Check(ctx, name)
 	if errs.Has(err, errs.Corrupt) {
 		_ = t.Store.Delete(ctx, t.repo.Path(name))
 		return errs.New(errs.Corrupt, "the store does not return what was written to it: %s", errs.From(err).Message)

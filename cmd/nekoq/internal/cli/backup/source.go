@@ -8,7 +8,6 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/backup/backuprepo"
-	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -51,7 +50,7 @@ func (a *app) readKeys(file string) (*seal.Keyring, error) {
 var errNoKey = errs.New(errs.InvalidArgument, "--key: backups at a URL are encrypted; pass a copy of the cluster's secrets/cluster.key")
 
 func (a *app) withRepo(ctx context.Context, url string, src *sourceFlags, fn func(*backuprepo.Repo) error) error {
-	store, err := objectstore.Open(url, nil)
+	store, err := a.tool("").OpenStore(url)
 	if err != nil {
 		return err
 	}

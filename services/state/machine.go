@@ -75,6 +75,9 @@ type Options struct {
 	// Reclaim is called when a commit finds the disk full. If it reports free space, the commit is
 	// tried once more. It may be nil.
 	Reclaim func() bool
+	// Unlinked keeps the state in a file without a name, so that none of it outlives the process. Path must not
+	// exist, and selects the disk. Such a state cannot be defragmented or write a snapshot.
+	Unlinked bool
 	// Faults are hooks for tests.
 	Faults Faults
 }
@@ -199,8 +202,12 @@ func Open(opts Options) (*Machine, error) {
 		m.cfg.MmapBytes = 4 << 30
 	}
 
+	open := opts.Faults.OpenFile
+	if opts.Unlinked {
+		open = openUnlinked
+	}
 	removeLeftovers(opts.Path)
-	h, mt, err := openFile(opts.Path, m.reg, &m.cfg, opts.Mode, opts.Faults.OpenFile)
+	h, mt, err := openFile(opts.Path, m.reg, &m.cfg, opts.Mode, open)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package state
 import (
 	"errors"
 	"fmt"
-	"os"
 	"time"
 )
 
@@ -30,8 +29,7 @@ func (m *Machine) remapFile() error {
 
 	cfg := m.cfg
 	cfg.MmapBytes = 2 * old.mapBytes
-	sameFile := func(string, int, os.FileMode) (*os.File, error) { return dupFile(old.file) }
-	h, _, err := openFile(m.opts.Path, m.reg, &cfg, m.opts.Mode, sameFile)
+	h, _, err := openFile(m.opts.Path, m.reg, &cfg, m.opts.Mode, reopener(old.file))
 	if err != nil {
 		if lerr := lockFile(old.file); lerr != nil { // the failed open released the shared lock
 			return errors.Join(err, lerr)

@@ -30,7 +30,18 @@ func removeLeftovers(path string) {
 // file. Existing views stay valid.
 func (m *Machine) Restore(r io.Reader) error {
 	tmp := m.opts.Path + restoreSuffix
-	info, err := m.receiveSnapshot(r, tmp)
+	var create, open opener = os.OpenFile, m.opts.Faults.OpenFile
+	if m.opts.Unlinked {
+		f, err := openUnlinked(tmp, os.O_RDWR, 0o600)
+		if err != nil {
+			return writeError(tmp, err)
+		}
+		defer func() { _ = f.Close() }()
+		create = reopener(f)
+		open = reopener(f)
+	}
+
+	info, err := m.receiveSnapshot(r, tmp, create)
 	if err != nil {
 		_ = os.Remove(tmp)
 		return err
@@ -46,7 +57,9 @@ func (m *Machine) Restore(r io.Reader) error {
 	}
 
 	m.publishIfStale() // so that View does not block on mu while the new file loads
-	h, mt, err := openFile(tmp, m.reg, &m.cfg, m.opts.Mode, m.opts.Faults.OpenFile)
+	cfg := m.cfg
+	cfg.MmapBytes = max(cfg.MmapBytes, info.FileBytes) // openFile cannot look up the size of an unlinked file
+	h, mt, err := openFile(tmp, m.reg, &cfg, m.opts.Mode, open)
 	if err == nil && (mt.index != info.Index || mt.revision != info.Revision || mt.chain != info.Chain) {
 		err = badSnapshot(fmt.Errorf("%w: header and content differ", errSnapshot))
 		h.release()
@@ -76,10 +89,12 @@ func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 		return err
 	}
 
-	if err := os.Rename(tmp, m.opts.Path); err != nil {
-		h.release()
-		_ = os.Remove(tmp)
-		return errs.New(errs.Internal, "restoring the state file %s: %v", m.opts.Path, err).Wrap(err)
+	if !m.opts.Unlinked {
+		if err := os.Rename(tmp, m.opts.Path); err != nil {
+			h.release()
+			_ = os.Remove(tmp)
+			return errs.New(errs.Internal, "restoring the state file %s: %v", m.opts.Path, err).Wrap(err)
+		}
 	}
 
 	// After the rename, changes written to the old file would be lost, so every failure halts the machine.
@@ -104,7 +119,7 @@ func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 }
 
 // receiveSnapshot writes the stream's file to tmp, checks its hash and syncs it.
-func (m *Machine) receiveSnapshot(r io.Reader, tmp string) (SnapshotInfo, error) {
+func (m *Machine) receiveSnapshot(r io.Reader, tmp string, create opener) (SnapshotInfo, error) {
 	sum := xxh3.New()
 	info, err := ReadSnapshotInfo(io.TeeReader(r, sum))
 	if err != nil {
@@ -114,7 +129,7 @@ func (m *Machine) receiveSnapshot(r io.Reader, tmp string) (SnapshotInfo, error)
 		return info, err
 	}
 
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := create(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return info, writeError(tmp, err)
 	}

@@ -8,6 +8,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -45,8 +46,7 @@ type StreamFolder interface {
 	Close()
 }
 
-// Verify reads a whole backup and summarizes its contents. It loads the state into a temporary directory
-// under scratch, which it removes afterwards.
+// Verify reads a whole backup and summarizes its contents. It loads the state into a temporary file in scratch.
 func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.Checked, error) {
 	out := &api.Checked{}
 	err := f.withScratchState(scratch, func(m *state.Machine) (err error) {
@@ -61,26 +61,35 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 	return out, nil
 }
 
-// withScratchState calls fn with an empty state in a temporary directory under scratch.
+// withScratchState calls fn with an empty state in the directory scratch, or else in the system's. The state is
+// decrypted, so its file has no name, and is gone however the process ends.
 func (f *Files) withScratchState(scratch string, fn func(*state.Machine) error) error {
-	dir, err := os.MkdirTemp(scratch, "nekoq-verify-")
-	if err != nil {
-		return errs.File("the temporary directory for verification "+scratch, err, "")
+	dir := cmp.Or(scratch, os.TempDir())
+	if _, err := os.Stat(dir); err != nil {
+		return errs.File("the directory for temporary files "+dir, err, "")
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	return f.withState(dir, state.Volatile, fn)
+	path := filepath.Join(dir, "nekoq-scratch-"+rand.Text())
+	return f.withStateFile(state.Options{Path: path, Mode: state.Volatile, Unlinked: true}, fn)
 }
 
 // withState calls fn with the state in dir, which it creates if necessary.
 func (f *Files) withState(dir string, mode state.Mode, fn func(*state.Machine) error) error {
+	return f.withStateFile(state.Options{Path: filepath.Join(dir, stateFile), Mode: mode}, fn)
+}
+
+// withStateFile completes the options, and calls fn with their state.
+func (f *Files) withStateFile(options state.Options, fn func(*state.Machine) error) error {
+	dir := filepath.Dir(options.Path)
+	options.Registry = f.Registry
+	// A replay outruns the disk, so it always uses all the memory that it may.
+	options.Config = state.Config{FlushBytes: 8 << 20, MaxLagBytes: 16 << 20, CloseTimeout: time.Minute}
+
 	// On a full disk, applying would wait for space for ever, unless the state is closed.
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	m, err := state.Open(state.Options{
-		Path: filepath.Join(dir, stateFile), Registry: f.Registry, Mode: mode, OnStorage: cancel,
-		// A replay outruns the disk, so it always uses all the memory that it may.
-		Config: state.Config{FlushBytes: 8 << 20, MaxLagBytes: 16 << 20, CloseTimeout: time.Minute},
-	})
+	options.OnStorage = cancel
+
+	m, err := state.Open(options)
 	if errs.Has(err, errs.Corrupt) {
 		return errs.New(errs.Corrupt, "the state file in %s is damaged; restore or follow the backup in an empty directory", dir).Wrap(err)
 	} else if err != nil {

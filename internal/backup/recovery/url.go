@@ -56,7 +56,7 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 	})
 }
 
-// WithStateAt calls fn with the state of a past moment, which it builds in a temporary directory under scratch.
+// WithStateAt calls fn with the state of a past moment, which it builds in a temporary file in scratch.
 func (t *Tool) WithStateAt(ctx context.Context, repo *backuprepo.Repo, at Moment, scratch string, fn func(*state.View, time.Time) error) error {
 	return t.withScratchState(scratch, func(m *state.Machine) error {
 		r := &replayer{Tool: t, repo: repo, machine: m}

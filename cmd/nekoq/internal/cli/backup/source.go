@@ -108,7 +108,7 @@ func (f *momentFlags) parse() (m recovery.Moment, err error) {
 	return m, err
 }
 
-// withStateAt calls fn with the state of a past moment, which it builds in a temporary directory under scratch.
+// withStateAt calls fn with the state of a past moment, which it builds in a temporary file in scratch.
 func (a *app) withStateAt(ctx context.Context, url string, src *sourceFlags, at *momentFlags, scratch string,
 	fn func(past *state.View, keys *seal.Keyring, moment time.Time) error,
 ) error {

@@ -170,6 +170,8 @@ type Restored struct {
 	// Moment is the time to which all but the streams have returned, and AtRevision the store revision at that time.
 	Moment     time.Time `json:"moment"`
 	AtRevision uint64    `json:"at_revision"`
+	// StreamAges says to which time the streams have returned. It is nil for a backup file.
+	StreamAges *StreamAges `json:"stream_ages,omitempty"`
 	// Held says that the copy waits for `nekoq cluster resume`.
 	Held bool `json:"held"`
 	// KeptCA says that a cluster created in Dir has the original's CA.

@@ -163,7 +163,7 @@ func (s *story) checkRestore(successor *harness.Cluster, moment time.Time) {
 	node := restored.Nodes[0]
 	out := restored.MustNekoq("restore", s.url, "--key", s.key, "--data-dir", node.Dir, "--cluster", standby.Cluster, "--at", moment.Format(time.RFC3339Nano))
 	require.Contains(s.t, out, "the copy is held")
-	require.Contains(s.t, out, "streams and event logs return to the full backup")
+	require.Contains(s.t, out, "JetStream streams return to the full backup")
 
 	node.Token = s.token
 	restored.Start()

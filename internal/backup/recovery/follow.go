@@ -129,18 +129,7 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	})
 
 	// Downloading a full backup must not delay the log.
-	wg.Go(func() {
-		for pause := time.Duration(0); sleep.For(ctx, pause); {
-			lacking, err := s.fetchBulk(ctx)
-			pause = bulkInterval
-			if errs.Has(err, errs.Corrupt) {
-				pause = unusableInterval
-			} else if err == nil && len(lacking) > 0 {
-				err = errs.New(errs.NotFound, "the standby lacks %s", lacking[0])
-			}
-			_ = s.report(ctx, &s.bulkErr, err) // the other loop fails too if the disk does
-		}
-	})
+	wg.Go(func() { s.followBulk(ctx) })
 
 	for ctx.Err() == nil && s.machine.Err() == nil {
 		start := time.Now()

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"nekoq/internal/backup/backuprepo"
@@ -28,25 +29,31 @@ type gathering struct {
 	unusable error // why the first backup that was passed over cannot be used
 }
 
-// gatherStreams takes each stream from the newest of the bases that has it. They are in the order of a listing.
-// It saves in dir what have lacks, and uses the snapshots of have even if the store has lost their backups.
+// gatherStreams takes each stream from the newest of the bases that has it. It saves in dir what have lacks, and
+// uses the snapshots of have even if the store has lost their backups.
 func (r *replayer) gatherStreams(ctx context.Context, bases []backuprepo.Base, dir snapshotDir, have streamSet) (*gathering, error) {
 	g := &gathering{reader: r, dir: dir, search: backuprepo.NewStreamSearch(), partial: map[string]bool{}}
 	g.snapshots = []Snapshot{}
 
-	names := []string{have.base}
+	listed := map[string]backuprepo.Base{}
 	for _, b := range bases {
-		names = append(names, b.Name())
+		listed[b.Name()] = b
 	}
-	slices.Sort(names)
+	if have.base != "" {
+		listed[have.base] = backuprepo.Base{}
+	}
 
-	for _, name := range slices.Backward(slices.Compact(names)) {
-		finished := g.base != "" && g.search.Done() && len(g.partial) == 0
-		if finished || name == "" {
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(listed))) {
+		if g.isDone() {
 			break
 		}
-
-		err := g.visit(ctx, name, have)
+		var err error
+		if name == have.base {
+			err = g.visit(ctx, have)
+			g.adopt(have) // also if a stream cannot be downloaded again
+		} else {
+			err = g.visitStored(ctx, listed[name])
+		}
 		if isTransient(err) {
 			return nil, err
 		}
@@ -56,49 +63,48 @@ func (r *replayer) gatherStreams(ctx context.Context, bases []backuprepo.Base, d
 	return g, nil
 }
 
-// visit takes what is still wanted from one full backup.
-func (g *gathering) visit(ctx context.Context, base string, have streamSet) (err error) {
-	m := &have.manifest
-	if base == have.base {
-		g.offer(m, have.snapshots)
-	} else if m, err = g.reader.repo.ManifestOf(ctx, base); err != nil {
+func (g *gathering) isDone() bool {
+	return g.base != "" && g.search.Done() && len(g.partial) == 0
+}
+
+// adopt makes a usable backup that of the result, unless a newer one is.
+func (g *gathering) adopt(from streamSet) {
+	if g.base == "" {
+		g.base = from.base
+		g.manifest = from.manifest
+	}
+}
+
+func (g *gathering) visitStored(ctx context.Context, b backuprepo.Base) error {
+	m, err := g.reader.repo.Manifest(ctx, b)
+	if err != nil {
+		return err
+	}
+	return g.visit(ctx, streamSet{base: b.Name(), manifest: *m})
+}
+
+// visit takes what is still wanted from one full backup. It downloads that, unless from has the snapshots.
+func (g *gathering) visit(ctx context.Context, from streamSet) (err error) {
+	m := from.manifest
+	g.offer(&m, from.snapshots)
+
+	wanted := func(stream string) bool { return g.wants(&m, stream) }
+	if slices.ContainsFunc(m.Streams, func(s api.Stream) bool { return wanted(s.Name) }) {
+		from, err = g.reader.readBase(ctx, from.base, g.dir, wanted, nil /* useState */)
+		g.offer(&m, from.snapshots) // those before any damage are intact
+	}
+	g.search.Pass(&m, err == nil)
+	if err != nil {
 		return err
 	}
 
-	found := m.Streams
-	if slices.ContainsFunc(m.Streams, func(s api.Stream) bool { return g.wants(m, s.Name) }) {
-		found, err = g.download(ctx, base, m)
-	}
-	g.search.Pass(m, err == nil)
-	for stream := range g.partial {
-		if err == nil && backuprepo.HasIntact(m, stream) {
-			delete(g.partial, stream) // an even older copy cannot have more messages
-		}
-	}
-
-	if g.base == "" && (err == nil || base == have.base) {
-		g.base = base
-		g.manifest = *m
-		if err == nil {
-			g.manifest.Streams = found
-		}
-	}
-	return err
+	maps.DeleteFunc(g.partial, func(stream string, _ bool) bool { return !backuprepo.IsPartial(&m, stream) })
+	g.adopt(from)
+	return nil
 }
 
 func (g *gathering) wants(m *api.Manifest, stream string) bool {
 	return g.search.Wants(m, stream) || (g.partial[stream] && backuprepo.HasIntact(m, stream))
-}
-
-// download saves the wanted streams of a full backup, and returns all that it has.
-func (g *gathering) download(ctx context.Context, base string, m *api.Manifest) ([]api.Stream, error) {
-	var saved []Snapshot
-	wanted := func(stream string) bool { return g.wants(m, stream) }
-	_, found, err := g.reader.readBase(ctx, base, sections{stream: g.dir.saver(base, wanted, &saved)})
-	if err == nil {
-		g.offer(m, saved)
-	}
-	return found, err
 }
 
 // offer takes those snapshots of a backup that are the best copy of their stream so far.
@@ -110,6 +116,7 @@ func (g *gathering) offer(m *api.Manifest, snapshots []Snapshot) {
 		case g.partial[s.Name]:
 			i := slices.IndexFunc(g.snapshots, func(newer Snapshot) bool { return newer.Name == s.Name })
 			if !replaces(s, g.snapshots[i]) {
+				delete(g.partial, s.Name) // an even older copy is no better
 				continue
 			}
 			g.snapshots[i] = s

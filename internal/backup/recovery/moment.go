@@ -122,7 +122,9 @@ func (r *replayer) loadAny(ctx context.Context, rt route, keep snapshotDir, out 
 		if err := os.RemoveAll(string(keep)); err != nil {
 			return b, dirError(string(keep), err)
 		}
-		if out.Manifest, r.snapshots, err = r.load(ctx, b, keep); !isUnusable(err) {
+		var snapshots []Snapshot
+		if out.Manifest, snapshots, err = r.load(ctx, b, keep); !isUnusable(err) {
+			r.loaded = streamSet{base: b.Name(), manifest: out.Manifest, snapshots: snapshots}
 			return b, err
 		}
 	}

@@ -59,6 +59,9 @@ func (t *Tool) Promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 // Undoing a handover uploads that intent, and then looks for the marker. This writes the marker, and then reads
 // the log. So at least one of the two sees the other.
 func (s *standby) decide(ctx context.Context, confirm func(losses []string) error) error {
+	if err := s.dropDamagedSnapshots(ctx); err != nil {
+		return err
+	}
 	a := s.assess(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -119,6 +122,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		Moment:     s.status.Moment,
 		Manifest:   s.status.Manifest,
 		Streams:    streams,
+		StreamAges: s.status.Ages(),
 		Incomplete: lacking,
 	}
 	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: true}, out); err != nil {
@@ -177,6 +181,11 @@ func (s *standby) assess(ctx context.Context) assessment {
 	} else {
 		f.lackingPackages, f.readErr = s.fetchAll(ctx)
 	}
+	if f.storeErr != nil || isTransient(f.readErr) {
+		lacking, err := s.unfetchedPackages()
+		f.lackingPackages = lacking
+		f.readErr = cmp.Or(f.readErr, err)
+	}
 	return newAssessment(&s.status, f, time.Now())
 }
 
@@ -195,10 +204,7 @@ func (s *standby) probe(ctx context.Context) (promoted string, err error) {
 func (s *standby) fetchAll(ctx context.Context) (lackingPackages []string, _ error) {
 	logErr := s.catchUp(ctx, true /* thorough */)
 	lackingPackages, bulkErr := s.fetchBulk(ctx)
-	if err := cmp.Or(logErr, bulkErr); err != nil {
-		return lackingPackages, err
-	}
-	return lackingPackages, s.checkNewest(s.status.Base)
+	return lackingPackages, cmp.Or(logErr, bulkErr)
 }
 
 // newAssessment names all that promoting a standby would lose.
@@ -218,16 +224,20 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 		a.losses = append(a.losses, "Another standby was already promoted. This one lacks its writes, and does not stop it.")
 	}
 
-	if !status.HandedOver {
-		streams := "All JetStream streams are lost."
-		if status.Base != "" {
-			streams = "JetStream streams return to the full backup of " + backuprepo.FormatTime(status.Manifest.Taken) + "."
-		}
-		a.losses = append(a.losses, fmt.Sprintf("There was no handover, as far as the backup reaches: writes after %s (%s ago; store revision %d) are lost. %s",
-			backuprepo.FormatTime(status.Moment), now.Sub(status.Moment).Round(time.Second), status.Revision, streams))
+	switch {
+	case !status.HandedOver:
+		a.losses = append(a.losses, fmt.Sprintf("There was no handover, as far as the backup reaches. The standby has every write before %s "+
+			"(%s ago; store revision %d). If the old cluster has accepted any since, they are lost.",
+			backuprepo.FormatTime(status.Moment), now.Sub(status.Moment).Round(time.Second), status.Revision))
+		a.losses = append(a.losses, DescribeStreams(status.Ages(), now)...)
+	case !status.hasFetchedHandover():
+		a.losses = append(a.losses, "The cluster was handed over, but the standby may lack the streams of the handover.")
+		a.losses = append(a.losses, DescribeStreams(status.Ages(), now)...)
+	default:
+		a.losses = append(a.losses, describeExceptions(status.Ages(), now)...)
 	}
 
-	a.lacking = slices.Concat(status.Manifest.Omissions(), f.lackingPackages)
+	a.lacking = slices.Concat(backuprepo.StreamOmissions(&status.Manifest), f.lackingPackages)
 	for _, what := range a.lacking {
 		a.losses = append(a.losses, "The backup lacks "+what+".")
 	}

@@ -82,14 +82,23 @@ func TestAnAssessmentNamesEachLoss(t *testing.T) {
 		"lacks a package":                func(_ *Standby, f *findings) { f.lackingPackages = []string{"a package"} },
 		"differs from the old cluster's": func(s *Standby, _ *findings) { s.Diverged = true },
 		"(2m0s ago; store revision 7)":   func(s *Standby, _ *findings) { s.HandedOver = false },
+		"may lack the streams":           func(s *Standby, _ *findings) { s.FetchedHandover = minute(1) },
+		"and are lost: ORDERS":           func(s *Standby, _ *findings) { s.dropStreams([]string{"ORDERS"}) },
 		"no node responded: ORDERS":      func(s *Standby, _ *findings) { s.Manifest.LeftOut = []string{"ORDERS"} },
 	} {
 		status := Standby{ID: "this", Moment: minute(5), Index: 5, Revision: 7, HandedOver: true, Base: baseAt(5).Name()}
+		status.HandedOverAt = minute(5)
+		status.FetchedHandover = minute(5)
+		status.Manifest.Taken = minute(4)
 		found := findings{promoted: "this"}
 		cause(&status, &found)
 
 		losses := newAssessment(&status, found, minute(7)).losses
-		require.Len(t, losses, 1, want)
 		require.Contains(t, losses[0], want)
+		if status.hasFetchedHandover() {
+			require.Len(t, losses, 1, want)
+		} else {
+			require.Equal(t, []string{"JetStream streams return to the full backup of 2026-01-01T00:04:00.000Z (3m0s old)."}, losses[1:], want)
+		}
 	}
 }

@@ -27,7 +27,7 @@ type replayer struct {
 	newestBase string    // the newest full backup that the log has named
 	onSegment  func(backuprepo.Segment)
 
-	snapshots []Snapshot // those that loadAny has saved
+	loaded streamSet // of the full backup that loadAny has used
 
 	damaged []*download // what the current replay leaves out
 	ignored []string    // the damage that did not matter
@@ -56,33 +56,46 @@ var (
 
 // load replaces the state with that of a full backup. It saves the streams in keep, unless that is "".
 func (r *replayer) load(ctx context.Context, b backuprepo.Base, keep snapshotDir) (api.Manifest, []Snapshot, error) {
-	return r.readBase(ctx, b, keep, func(snapshot io.Reader) error {
+	wanted := func(string) bool { return keep != "" }
+	set, err := r.readBase(ctx, b.Name(), keep, wanted, func(snapshot io.Reader) error {
 		if err := r.machine.Restore(snapshot); err != nil {
 			return err
 		}
 		r.moment = b.Time
 		return nil
 	})
+	return set.manifest, set.snapshots, err
 }
 
-// readBase reads a full backup. It saves the streams in keep, unless that is "". useState may be nil.
+// readBase reads a full backup, and saves the wanted streams in keep. After an error, it returns those that it has
+// saved. useState may be nil.
 func (r *replayer) readBase(
-	ctx context.Context, b backuprepo.Base, keep snapshotDir, useState func(io.Reader) error,
-) (m api.Manifest, snapshots []Snapshot, err error) {
-	err = r.repo.Read(ctx, b.Name(), func(content io.Reader) (err error) {
-		snapshots = []Snapshot{}
-		to := sections{state: useState}
-		if keep != "" {
-			to.stream = func(stream api.Stream, head []byte, content io.Reader) error {
-				s, err := keep.save(b, stream, head, content)
-				snapshots = append(snapshots, s)
-				return err
-			}
+	ctx context.Context, base string, keep snapshotDir, wanted func(stream string) bool, useState func(io.Reader) error,
+) (streamSet, error) {
+	set := streamSet{base: base}
+	saveStream := func(stream api.Stream, head []byte, content io.Reader) error {
+		if !wanted(stream.Name) {
+			return nil
 		}
-		m, _, err = r.readSections(ctx, content, to)
+		s, err := keep.save(base, stream, head, content)
+		if err == nil {
+			set.snapshots = append(set.snapshots, s)
+		}
+		return err
+	}
+
+	err := r.repo.Read(ctx, base, func(content io.Reader) (err error) {
+		var found []api.Stream
+		set.snapshots = nil
+		set.manifest, found, err = r.readSections(ctx, content, sections{state: useState, stream: saveStream})
+		set.manifest.Streams = found // without those that were deleted while the backup was taken
 		return err
 	})
-	return m, snapshots, err
+	for i, s := range set.snapshots {
+		set.snapshots[i].Taken = set.manifest.Taken
+		set.snapshots[i].Partial = backuprepo.IsPartial(&set.manifest, s.Name)
+	}
+	return set, err
 }
 
 func (r *replayer) applied() uint64 {

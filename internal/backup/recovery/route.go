@@ -94,6 +94,11 @@ func (rt *route) startFrom(earlyEnough func(backuprepo.Base) bool) {
 	}
 }
 
+// streamBases returns the full backups that are not after the moment. Their streams need no log.
+func (rt *route) streamBases() []backuprepo.Base {
+	return rt.catalog.Bases[:slices.Index(rt.catalog.Bases, rt.bases[0])+1]
+}
+
 // fitToLog checks that the log leads from the route's full backup to its moment. Where there is no log, as for
 // LocalSwitch, it moves the moment back to that backup. lostLog is the result of checkLogReaches.
 func (rt *route) fitToLog(log *logScan, lostLog error, now time.Time) (movedBack bool, err error) {

@@ -3,13 +3,13 @@ package recovery
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"time"
 
-	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
@@ -21,6 +21,34 @@ type Snapshot struct {
 	api.Stream
 	Base  string    `json:"base"`  // the name of the full backup
 	Taken time.Time `json:"taken"` // its time
+
+	// Partial says that the backup lacks some of the stream's messages or consumers.
+	Partial      bool     `json:"partial,omitempty"`
+	LastSequence uint64   `json:"last_sequence"`
+	Mirror       bool     `json:"mirror,omitempty"`
+	Sources      []string `json:"sources,omitempty"`
+}
+
+// newSnapshot describes a stream by the head of its section.
+func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) {
+	var header struct {
+		Config struct {
+			Mirror  *struct{}
+			Sources []struct{ Name string }
+		}
+		State struct {
+			LastSequence uint64 `json:"last_seq"`
+		}
+	}
+	if err := json.Unmarshal(head, &header); err != nil {
+		return Snapshot{}, errs.New(errs.Corrupt, "the description of stream %s cannot be read: %v", stream.Name, err)
+	}
+
+	s := Snapshot{Stream: stream, Base: base, LastSequence: header.State.LastSequence, Mirror: header.Config.Mirror != nil}
+	for _, source := range header.Config.Sources {
+		s.Sources = append(s.Sources, source.Name)
+	}
+	return s, nil
 }
 
 // snapshotDir is a directory with a file for each Snapshot. Such a file is a backup file that has only the
@@ -32,15 +60,18 @@ func (d snapshotDir) path(s Snapshot) string {
 	return filepath.Join(string(d), fmt.Sprintf("%x", sha256.Sum256([]byte(s.Base+"/"+s.Name))))
 }
 
-// save stores a stream of the full backup b. The file is durable when it returns.
-func (d snapshotDir) save(b backuprepo.Base, stream api.Stream, head []byte, content io.Reader) (Snapshot, error) {
-	s := Snapshot{Stream: stream, Base: b.Name(), Taken: b.Time}
+// save stores a stream of a full backup. The file is durable when it returns.
+func (d snapshotDir) save(base string, stream api.Stream, head []byte, content io.Reader) (Snapshot, error) {
+	s, err := newSnapshot(base, stream, head)
+	if err != nil {
+		return s, err
+	}
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return s, dirError(string(d), err)
 	}
 
-	err := datafile.ReplaceFunc(d.path(s), func(out *os.File) error {
-		file, err := archive.NewWriter(out, &api.Manifest{Taken: s.Taken, Streams: []api.Stream{stream}})
+	err = datafile.ReplaceFunc(d.path(s), func(out *os.File) error {
+		file, err := archive.NewWriter(out, &api.Manifest{Streams: []api.Stream{stream}})
 		if err != nil {
 			return err
 		}
@@ -78,6 +109,14 @@ func (d snapshotDir) read(s Snapshot, use func(head []byte, content io.Reader) e
 		return err
 	}
 	return use(section.Head, file)
+}
+
+// check reads a whole snapshot, which proves that it is intact.
+func (d snapshotDir) check(s Snapshot) error {
+	return d.read(s, func(_ []byte, content io.Reader) error {
+		_, err := io.Copy(io.Discard, content)
+		return err
+	})
 }
 
 // streamRestore says which streams to restore, and what has become of the state.

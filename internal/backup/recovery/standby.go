@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
-	"path"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -25,6 +23,8 @@ type standby struct {
 	replayer
 	dir      string
 	packages map[string]bool
+	gathered string        // the newest full backup when the streams were last gathered without a failure
+	bulkDue  chan struct{} // has a value once the log has shown that there is something to fetch
 
 	loadErr      error // why no full backup was usable at loadFailedAt
 	loadFailedAt time.Time
@@ -61,7 +61,10 @@ func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyr
 	defer store.Close()
 
 	return t.withState(filepath.Join(dir, stateDir), state.Logged, func(m *state.Machine) error {
-		s := &standby{dir: dir, status: *status, packages: map[string]bool{}}
+		s := &standby{dir: dir, status: *status, packages: map[string]bool{}, bulkDue: make(chan struct{}, 1)}
+		for _, hash := range status.Packages {
+			s.packages[hash] = true
+		}
 		s.replayer = replayer{Tool: t, machine: m, repo: &backuprepo.Repo{Store: store, Cluster: status.Cluster, Keys: keys}}
 		// After a crash, the state file may be older than the status.
 		if view := m.View(); view != nil {
@@ -92,6 +95,7 @@ func (s *standby) update(change func(*Standby)) error {
 	defer s.mu.Unlock()
 	before := s.status
 	change(&s.status)
+	s.status.LosesNothing = s.status.hasAllOfHandover()
 	if reflect.DeepEqual(before, s.status) {
 		return nil
 	}
@@ -121,7 +125,7 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 		return err
 	}
 	if len(bases) == 0 {
-		return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", s.repo.Cluster)
+		return s.errNoBase()
 	}
 
 	// The log is uploaded before a full backup, so it reaches those that were just listed, unless it is broken.
@@ -167,6 +171,7 @@ func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause err
 		s.Warnf("%s", errs.From(cause).Message)
 	}
 	s.Warnf("loaded the full backup of cluster %s from %s", s.repo.Cluster, backuprepo.FormatTime(b.Time))
+	s.newestBase = max(s.newestBase, b.Name())
 
 	// The log is applied even if the status cannot be saved, so that a promotion has all of it.
 	saveErr := s.update(func(status *Standby) {
@@ -208,6 +213,13 @@ func (s *standby) applyLog(ctx context.Context) error {
 func (s *standby) publish(hasLog, diverged bool) error {
 	return withView(s.machine, func(view *state.View) error {
 		return s.update(func(status *Standby) {
+			handedOverAt := handoverTime(state.SiteOf(view))
+			if s.newestBase > status.NewestBase || !handedOverAt.Equal(status.HandedOverAt) {
+				s.requestBulk()
+			}
+			status.NewestBase = max(status.NewestBase, s.newestBase)
+			status.HandedOverAt = handedOverAt
+
 			if status.Index != view.Index() || s.moment.After(status.Moment) {
 				status.Moment = s.moment
 			}
@@ -220,84 +232,10 @@ func (s *standby) publish(hasLog, diverged bool) error {
 	})
 }
 
-// fetchBulk fetches the streams of the newest usable full backup, and the packages. It describes those that are lacking.
-func (s *standby) fetchBulk(ctx context.Context) (lacking []string, _ error) {
-	streamsErr := s.fetchNewestStreams(ctx)
-	if isTransient(streamsErr) {
-		return nil, streamsErr
+// handoverTime returns when a site was handed over, or the zero time.
+func handoverTime(site state.Site) time.Time {
+	if site.Mode != state.SiteHandedOver {
+		return time.Time{}
 	}
-	lacking, packagesErr := s.restorePackages(ctx, filepath.Join(s.dir, stateDir), s.packages)
-	return lacking, cmp.Or(streamsErr, packagesErr)
-}
-
-// fetchNewestStreams tries the full backups that are newer than the standby's streams, newest first. It returns
-// the last failure, even if an older backup has then worked.
-func (s *standby) fetchNewestStreams(ctx context.Context) error {
-	bases, _, err := s.repo.Bases(ctx)
-	if err != nil {
-		return err
-	}
-
-	var failure error
-	for _, b := range slices.Backward(bases) {
-		if b.Name() <= s.snapshot().Base {
-			continue
-		}
-		err := s.fetchStreams(ctx, b)
-		if isTransient(err) {
-			return err
-		}
-		if err != nil {
-			failure = err
-		}
-	}
-	return failure
-}
-
-func streamsOf(dir, base string) string { return filepath.Join(dir, streamsDir, "of-"+path.Base(base)) }
-
-func (s *standby) snapshotDir() snapshotDir { return snapshotDir(filepath.Join(s.dir, snapshotsDir)) }
-
-func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
-	m, err := s.repo.Manifest(ctx, b)
-	if err != nil {
-		return err
-	}
-
-	snapshots := []Snapshot{}
-	if len(m.Streams) > 0 {
-		quiet := *s.Tool
-		quiet.Report = func(int64, int64) {}
-		reader := replayer{Tool: &quiet, repo: s.repo}
-		if _, snapshots, err = reader.readBase(ctx, b, s.snapshotDir(), nil /* useState */); err != nil {
-			return err
-		}
-	}
-
-	err = s.update(func(status *Standby) {
-		status.Base = b.Name()
-		status.Manifest = *m
-		status.Streams = snapshots
-	})
-	if err != nil {
-		return err
-	}
-	return s.removeOtherStreams()
-}
-
-// removeOtherStreams removes old and unfinished copies of the streams.
-func (s *standby) removeOtherStreams() error {
-	inUse := map[string]bool{}
-	for _, snapshot := range s.snapshot().Streams {
-		inUse[s.snapshotDir().path(snapshot)] = true
-	}
-
-	err := os.RemoveAll(filepath.Join(s.dir, streamsDir))
-	entries, _ := os.ReadDir(filepath.Join(s.dir, snapshotsDir))
-	for _, e := range entries {
-		if file := filepath.Join(s.dir, snapshotsDir, e.Name()); !inUse[file] {
-			err = errors.Join(err, os.Remove(file))
-		}
-	}
-	return dirError(s.dir, err)
+	return time.Unix(0, site.Since).UTC()
 }

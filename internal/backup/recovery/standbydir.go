@@ -5,9 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
@@ -41,15 +43,26 @@ type Standby struct {
 	// Continuous says that the cluster uploads its log, and so a heartbeat each minute.
 	Continuous bool `json:"continuous"`
 	HandedOver bool `json:"handed_over"`
+	// HandedOverAt tells one handover from the next. FetchedHandover equals it once its streams have arrived.
+	HandedOverAt    time.Time `json:"handed_over_at,omitzero"`
+	FetchedHandover time.Time `json:"fetched_handover,omitzero"`
+	// LosesNothing says that the standby has all that its cluster had at a handover.
+	LosesNothing bool `json:"loses_nothing"`
 	// Diverged says that a hash differed, so the state must be loaded again.
 	Diverged bool `json:"diverged,omitempty"`
 
-	// Base names the full backup from which the streams are.
+	// Base names the newest full backup from which the streams are.
 	Base     string       `json:"base"`
 	Manifest api.Manifest `json:"manifest"`
 	// Streams lists the standby's snapshots. While it is nil, the standby has no streams yet, or has restored
 	// those of Base as earlier releases did.
-	Streams []Snapshot `json:"streams,omitzero"`
+	Streams    []Snapshot      `json:"streams,omitzero"`
+	StreamAges *api.StreamAges `json:"stream_ages,omitempty"`
+	// NewestBase names the newest full backup that is known to have been uploaded.
+	NewestBase string `json:"newest_base,omitempty"`
+
+	Packages      []string `json:"packages,omitempty"` // the hashes of those that the standby has
+	LacksPackages bool     `json:"lacks_packages,omitempty"`
 
 	Following bool   `json:"following"` // a process follows the backup
 	Error     string `json:"error,omitempty"`
@@ -78,6 +91,46 @@ func (s *Standby) save(dir string) error {
 // hasRestoredStreams reports whether the standby still has the streams that an earlier release has restored.
 func (s *Standby) hasRestoredStreams() bool { return s.Base != "" && s.Streams == nil }
 
+func (s *Standby) streamSet() streamSet {
+	if s.hasRestoredStreams() {
+		return streamSet{}
+	}
+	return streamSet{base: s.Base, manifest: s.Manifest, snapshots: s.Streams}
+}
+
+// Ages says how old the standby's streams are.
+func (s *Standby) Ages() *api.StreamAges {
+	if s.StreamAges != nil {
+		return s.StreamAges
+	}
+	return &api.StreamAges{AsOf: s.Manifest.Taken}
+}
+
+// dropStreams records that the standby has lost its copies of some streams. Copies of the status stay as they are.
+func (s *Standby) dropStreams(names []string) {
+	if len(names) == 0 {
+		return
+	}
+	ages := s.Ages()
+	s.Streams = slices.DeleteFunc(slices.Clone(s.Streams), func(stream Snapshot) bool { return slices.Contains(names, stream.Name) })
+	s.StreamAges = &api.StreamAges{
+		AsOf:    ages.AsOf,
+		Older:   slices.DeleteFunc(slices.Clone(ages.Older), func(stream api.OlderStream) bool { return slices.Contains(names, stream.Name) }),
+		Missing: slices.Concat(ages.Missing, names),
+	}
+}
+
+// hasFetchedHandover reports whether the cluster was handed over, and the standby has its last full backup.
+func (s *Standby) hasFetchedHandover() bool {
+	return s.HandedOver && !s.FetchedHandover.IsZero() && s.FetchedHandover.Equal(s.HandedOverAt) && s.Base >= s.NewestBase
+}
+
+func (s *Standby) hasAllOfHandover() bool {
+	ages := s.Ages()
+	lacksStreams := len(ages.Older) > 0 || len(ages.Missing) > 0 || len(backuprepo.StreamOmissions(&s.Manifest)) > 0
+	return s.hasFetchedHandover() && !lacksStreams && !s.LacksPackages && !s.Diverged
+}
+
 // maxSilence is how long a cluster that uploads a heartbeat each minute may be silent.
 const maxSilence = 2 * time.Minute
 
@@ -92,6 +145,16 @@ func (s *Standby) Check() error {
 		return errs.New(errs.FailedPrecond, "%s", s.Error)
 	case s.Moment.IsZero():
 		return errs.New(errs.FailedPrecond, "the standby is still loading a full backup")
+	case s.Base == "":
+		return errs.New(errs.FailedPrecond, "the standby is still fetching its first streams")
+	case s.Ages().AsOf.IsZero():
+		return errs.New(errs.FailedPrecond, "no full backup has the JetStream streams; take a complete one with `nekoq backup upload`")
+	case len(s.Ages().Missing) > 0:
+		return errs.New(errs.FailedPrecond, "the standby lacks these streams: %s; take a complete backup with `nekoq backup upload`", firstOf(s.Ages().Missing))
+	case s.HandedOver && !s.hasFetchedHandover():
+		return errs.New(errs.FailedPrecond, "the standby is still fetching the streams and packages of the handover")
+	case s.HandedOver && !s.LosesNothing:
+		return errs.New(errs.FailedPrecond, "the backup of the handover is incomplete; `nekoq standby promote` names the losses before it asks")
 	case s.Continuous && !s.HandedOver && silence > maxSilence:
 		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped", silence)
 	}

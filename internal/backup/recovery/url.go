@@ -27,7 +27,12 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		if err := r.travel(ctx, rt, snapshots, out); err != nil {
 			return err
 		}
-		job := streamRestore{from: snapshots, snapshots: r.snapshots, dataDir: staging, moment: out.Moment, consume: true}
+		streams, err := r.gatherStreams(ctx, rt.streamBases(), snapshots, r.loaded)
+		if err != nil {
+			return err
+		}
+		out.StreamAges = streams.search.Ages()
+		job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: staging, moment: out.Moment, consume: true}
 		if out.Streams, err = r.restoreStreams(ctx, job); err != nil {
 			return err
 		}
@@ -35,7 +40,7 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		if err != nil {
 			return err
 		}
-		out.Incomplete = append(out.Manifest.Omissions(), lacking...)
+		out.Incomplete = append(backuprepo.StreamOmissions(&streams.manifest), lacking...)
 		if at == (Moment{}) {
 			return finish(ctx, m, nil, o, out)
 		}

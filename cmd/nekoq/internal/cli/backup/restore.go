@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -82,17 +83,17 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 		if err != nil {
 			return err
 		}
-		return r.print(restored, fmt.Sprintf("restored into %s: cluster %s as of %s, store revision %d; revisions resume at %d",
-			r.dir, repo.Cluster, backuprepo.FormatTime(restored.Moment), restored.AtRevision, restored.Revision), describeStreams(restored))
+		summary := fmt.Sprintf("restored into %s: cluster %s as of %s, store revision %d; revisions resume at %d",
+			r.dir, repo.Cluster, backuprepo.FormatTime(restored.Moment), restored.AtRevision, restored.Revision)
+		return r.print(restored, append([]string{summary}, describeStreams(restored)...)...)
 	})
 }
 
-func describeStreams(r *api.Restored) string {
-	if r.Manifest.Taken.IsZero() {
-		return "no full backup is usable, so all JetStream streams and event logs are lost"
-	}
-	return fmt.Sprintf("JetStream streams and event logs return to the full backup of %s, which has %s; newer ones are reported as lost",
-		backuprepo.FormatTime(r.Manifest.Taken), output.Count(len(r.Streams), "stream"))
+// describeStreams says how old the streams of a restore from a URL or of a promotion are.
+func describeStreams(r *api.Restored) []string {
+	ages := cmp.Or(r.StreamAges, &api.StreamAges{AsOf: r.Manifest.Taken}) // an earlier release may have begun the promotion
+	lines := recovery.DescribeStreams(ages, r.Moment)
+	return append(lines, "The copy has "+output.Count(len(r.Streams), "stream")+". Newer ones are reported as lost.")
 }
 
 func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {

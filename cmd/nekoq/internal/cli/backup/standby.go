@@ -63,7 +63,8 @@ func (a *app) standbyStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show how current a standby is", Args: cobra.NoArgs,
 		Long: `Show how current a standby is. The command fails if nothing follows the backup, if that meets an
-error, or if a continuous backup has been silent for two minutes, so it can serve as a health check.`,
+error, if the standby lacks streams, or if a continuous backup has been silent for two minutes, so it
+can serve as a health check. After a handover, it succeeds once a promotion loses nothing.`,
 		RunE: func(*cobra.Command, []string) error {
 			a.Offline = true
 			s, err := recovery.ReadStandby(cmp.Or(dir, a.DataDir()))
@@ -86,7 +87,7 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 		t.Row("store revision", s.Revision)
 	}
 	if s.Base != "" {
-		t.Row("streams as of", backuprepo.FormatTime(s.Manifest.Taken))
+		printStreamAges(t, s.Ages())
 	}
 
 	switch {
@@ -94,8 +95,10 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 		t.Row("state", "promoted")
 	case s.Following && s.Error != "":
 		t.Row("state", "failing")
-	case s.HandedOver:
+	case s.LosesNothing:
 		t.Row("state", "handed over: a promotion loses nothing")
+	case s.HandedOver:
+		t.Row("state", "handed over, but the standby does not have all streams and packages")
 	case s.Following:
 		t.Row("state", "following")
 	default:
@@ -176,7 +179,9 @@ func printPromoted(t *output.Table, s *recovery.Standby) {
 	r := s.Promoted
 	if r.Held {
 		t.Row(fmt.Sprintf("promoted: cluster %s as of %s, store revision %d", s.Cluster, backuprepo.FormatTime(r.Moment), r.AtRevision))
-		t.Row(describeStreams(r))
+		for _, line := range describeStreams(r) {
+			t.Row(line)
+		}
 	} else {
 		t.Row(fmt.Sprintf("promoted: cluster %s was handed over at store revision %d, and no write is lost", s.Cluster, r.AtRevision))
 	}

@@ -1,0 +1,53 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/services/backup/api"
+)
+
+// maxNames is how many streams a message names.
+const maxNames = 10
+
+// DescribeStreams says in sentences how old the streams are at a moment.
+func DescribeStreams(ages *api.StreamAges, moment time.Time) []string {
+	if ages.AsOf.IsZero() {
+		return []string{"No full backup with the JetStream streams is at hand, so they are lost."}
+	}
+	all := "JetStream streams return to the full backup of " + formatAge(ages.AsOf, moment) + "."
+	return append([]string{all}, describeExceptions(ages, moment)...)
+}
+
+// describeExceptions names the streams that are older than the others, or missing.
+func describeExceptions(ages *api.StreamAges, moment time.Time) (sentences []string) {
+	var times []time.Time
+	names := map[int64][]string{}
+	for _, stream := range ages.Older {
+		times = append(times, stream.AsOf)
+		names[stream.AsOf.UnixNano()] = append(names[stream.AsOf.UnixNano()], stream.Name)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	for _, t := range slices.CompactFunc(times, time.Time.Equal) {
+		sentences = append(sentences, fmt.Sprintf("These streams return to the earlier full backup of %s: %s.", formatAge(t, moment), firstOf(names[t.UnixNano()])))
+	}
+
+	if len(ages.Missing) > 0 {
+		sentences = append(sentences, "These streams have no usable copy, and are lost: "+firstOf(ages.Missing)+".")
+	}
+	return sentences
+}
+
+func formatAge(t, moment time.Time) string {
+	return fmt.Sprintf("%s (%s old)", backuprepo.FormatTime(t), max(moment.Sub(t), 0).Round(time.Second))
+}
+
+func firstOf(names []string) string {
+	if len(names) <= maxNames {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
+}

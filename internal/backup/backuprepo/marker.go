@@ -31,3 +31,18 @@ func (r *Repo) PromotedStandby(ctx context.Context) (standby string, err error) 
 	}
 	return standby, err
 }
+
+// IsUnreadableMarker reports whether an error of PromotedStandby means that there is a marker, which is damaged
+// or needs another key.
+func IsUnreadableMarker(err error) bool {
+	return errs.Has(err, errs.Corrupt) || errs.Has(err, errs.FailedPrecond)
+}
+
+// hasMarker reports whether there is a marker, even one that cannot be read.
+func (r *Repo) hasMarker(ctx context.Context) (bool, error) {
+	standby, err := r.PromotedStandby(ctx)
+	if IsUnreadableMarker(err) {
+		return true, nil
+	}
+	return standby != "", err
+}

@@ -32,6 +32,8 @@ type Repo struct {
 	Keys    *seal.Keyring
 	// Others has the IDs of the replaced clusters that Find has passed over.
 	Others []string
+	// Pending has the IDs of the clusters that Find has passed over because they have no full backup yet.
+	Pending []string
 }
 
 // CheckPresent returns an error unless the store has a full backup of the cluster. Without one, as in a directory

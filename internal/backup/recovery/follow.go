@@ -98,8 +98,8 @@ func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys
 		return err
 	}
 
-	if standby, _ := repo.PromotedStandby(ctx); standby != "" {
-		return errs.New(errs.NotFound, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
+	if err := t.checkFollowable(ctx, repo); err != nil {
+		return err
 	}
 	bases, _, err := repo.Bases(ctx)
 	if len(bases) > 0 {
@@ -133,8 +133,9 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 
 	for ctx.Err() == nil && s.machine.Err() == nil {
 		start := time.Now()
-		err := s.catchUp(ctx, false /* thorough */)
-		if err := s.report(ctx, &s.logErr, err); err != nil {
+		logErr := s.catchUp(ctx, false /* thorough */)
+		replacedErr := s.checkNotReplaced(ctx)
+		if err := s.report(ctx, &s.logErr, cmp.Or(replacedErr, logErr)); err != nil {
 			return err
 		}
 		if s.snapshot().Error != "" {

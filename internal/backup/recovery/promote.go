@@ -189,6 +189,9 @@ func (s *standby) assess(ctx context.Context) assessment {
 	return newAssessment(&s.status, f, time.Now())
 }
 
+// unknownStandby stands in for the ID in a marker that cannot be read.
+const unknownStandby = "unknown"
+
 // probe checks that the store can be reached and has the cluster. It returns the ID in the marker, or "".
 func (s *standby) probe(ctx context.Context) (promoted string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -196,6 +199,9 @@ func (s *standby) probe(ctx context.Context) (promoted string, err error) {
 	promoted, err = s.repo.PromotedStandby(ctx)
 	if isTransient(err) {
 		return promoted, err
+	}
+	if err != nil {
+		promoted = unknownStandby
 	}
 	return promoted, s.repo.CheckPresent(ctx)
 }
@@ -220,7 +226,9 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 	if status.Diverged {
 		a.losses = append(a.losses, "The standby's data differs from the old cluster's. Prefer `nekoq restore --keep-ca`.")
 	}
-	if f.promoted != "" && f.promoted != status.ID {
+	if f.promoted == unknownStandby {
+		a.losses = append(a.losses, "Another standby may have been promoted: the marker of a promotion is damaged, or needs a key that this one lacks.")
+	} else if f.promoted != "" && f.promoted != status.ID {
 		a.losses = append(a.losses, "Another standby was already promoted. This one lacks its writes, and does not stop it.")
 	}
 
@@ -245,14 +253,15 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 }
 
 func notFenced(err error) string {
-	return "The old site cannot be told to stop, so stop it yourself: " + errs.From(err).Message + "."
+	return "The old site cannot be told to stop until the new cluster reaches the store, so stop it yourself: " + errs.From(err).Message + "."
 }
 
 // makeNew calls MakeNew, unless an interrupted promotion has done so.
 func (s *standby) makeNew(ctx context.Context) error {
 	out := *s.status.Promoted
 	if s.applied() == s.status.Index {
-		if _, err := MakeNew(ctx, s.machine, state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held}); err != nil {
+		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Replaces: s.predecessor()}
+		if _, err := MakeNew(ctx, s.machine, r); err != nil {
 			return err
 		}
 	}

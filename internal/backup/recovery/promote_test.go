@@ -79,6 +79,7 @@ func TestAnAssessmentNamesEachLoss(t *testing.T) {
 		"cannot be told to stop":         func(_ *Standby, f *findings) { f.storeErr = failure },
 		"cannot be read to its end":      func(_ *Standby, f *findings) { f.readErr = failure },
 		"Another standby":                func(_ *Standby, f *findings) { f.promoted = "other" },
+		"may have been promoted":         func(_ *Standby, f *findings) { f.promoted = unknownStandby },
 		"lacks a package":                func(_ *Standby, f *findings) { f.lackingPackages = []string{"a package"} },
 		"differs from the old cluster's": func(s *Standby, _ *findings) { s.Diverged = true },
 		"(2m0s ago; store revision 7)":   func(s *Standby, _ *findings) { s.HandedOver = false },

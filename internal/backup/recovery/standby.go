@@ -28,6 +28,7 @@ type standby struct {
 
 	loadErr      error // why no full backup was usable at loadFailedAt
 	loadFailedAt time.Time
+	marker       markerCheck
 
 	mu              sync.Mutex
 	status          Standby

@@ -19,9 +19,7 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		if err != nil {
 			return err
 		}
-		if standby, _ := repo.PromotedStandby(ctx); standby != "" {
-			t.Warnf("cluster %s was replaced by its standby, whose writes are not in this backup", repo.Cluster)
-		}
+		t.warnIfSuperseded(ctx, repo)
 
 		snapshots := snapshotDir(filepath.Join(dir, Unfinished, "snapshots"))
 		if err := r.travel(ctx, rt, snapshots, out); err != nil {
@@ -69,6 +67,8 @@ func (t *Tool) WithStateAt(ctx context.Context, repo *backuprepo.Repo, at Moment
 		if err != nil {
 			return err
 		}
+		t.warnIfSuperseded(ctx, repo)
+
 		var past api.Restored
 		if err := r.travel(ctx, rt, "", &past); err != nil {
 			return err

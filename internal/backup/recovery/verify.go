@@ -19,6 +19,8 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 	if err != nil {
 		return nil, err
 	}
+	t.warnIfSuperseded(ctx, repo)
+
 	v := &verifier{replayer: replayer{Tool: t, repo: repo}, catalog: catalog, packages: map[string]int64{}}
 	for _, name := range catalog.Foreign {
 		v.problems = append(v.problems, fmt.Sprintf("object %q is no part of a backup", name))

@@ -34,6 +34,7 @@ var backupService = service{
 			}
 			s.UploadTo(ctx, remote)
 		}
+		s.FencePredecessors(n.keys)
 
 		n.scrapeMetrics.MustRegister(s.Collector())
 		return running{

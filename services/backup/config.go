@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"strings"
 	"time"
 
 	"nekoq/internal/backup/objectstore"
@@ -22,12 +23,26 @@ type Config struct {
 	Continuous bool          `koanf:"continuous" doc:"Also upload the log to the URL each second, so that any moment can be restored. LocalSwitch has no log, and uploads only full backups."`
 	KeepFor    time.Duration `koanf:"keep_for" live:"true" doc:"How far back the backups at the URL can restore. The newest complete full backup always stays."`
 	External   bool          `koanf:"external" live:"true" doc:"Backups are taken by other means, or not wanted, so a cluster without dir and url needs no attention."`
+
+	RetiredClusters string `koanf:"retired_clusters" live:"true" doc:"IDs of replaced clusters whose nodes are gone for good, separated by commas. The leader no longer checks their store for the marker that stops them."`
 }
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{Every: 24 * time.Hour, Keep: 7, BytesPerSecond: 32 << 20, Continuous: true, KeepFor: 7 * 24 * time.Hour}
 }
+
+func (c Config) isRetired(cluster string) bool {
+	for id := range strings.SplitSeq(c.RetiredClusters, ",") {
+		if strings.TrimSpace(id) == cluster {
+			return true
+		}
+	}
+	return false
+}
+
+// maxRetiredBytes has room for the IDs of all predecessors that a cluster remembers.
+const maxRetiredBytes = 4096
 
 // Validate returns an error for each invalid field, named relative to the section.
 func (c Config) Validate() []error {
@@ -44,5 +59,6 @@ func (c Config) Validate() []error {
 	if c.URL != "" || c.KeepFor != 0 {
 		problems.Time("keep_for", c.KeepFor, time.Minute, 366*24*time.Hour)
 	}
+	problems.Want(len(c.RetiredClusters) <= maxRetiredBytes, "retired_clusters", c.RetiredClusters, "at most 4096 bytes")
 	return problems
 }

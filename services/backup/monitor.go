@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -96,7 +97,7 @@ const (
 // Rules returns the console rule that reports backups that are missing, failing or behind.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{{Code: "backup_failed", Judge: func(ctx context.Context) []console.Notice {
-		return append(s.dirNotices(), s.progressNotices(ctx)...)
+		return slices.Concat(s.dirNotices(), s.progressNotices(ctx), s.predecessorNotices(), s.uncheckedNotices(ctx))
 	}}}
 }
 

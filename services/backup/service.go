@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backup/fence"
 	"nekoq/internal/backup/upload"
 	"nekoq/internal/wake"
 	"nekoq/services/backup/api"
@@ -75,6 +76,7 @@ type Service struct {
 	wg     sync.WaitGroup
 
 	uploader *upload.Uploader // nil without backup.url
+	fence    *fence.Keeper    // nil without FencePredecessors
 
 	mu     sync.Mutex // guards failed
 	failed *failure
@@ -100,13 +102,16 @@ func New(d Deps, cfg Config) *Service {
 // SetConfig replaces the settings at run time. Only fields with the "live" tag may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Start starts the scheduled backups and the uploads, as far as they are configured.
+// Start starts the scheduled backups, the uploads and the fencing, as far as they are configured.
 func (s *Service) Start() {
 	if s.cfg.Load().Dir != "" {
 		s.wg.Go(s.runSchedule)
 	}
 	if s.uploader != nil {
 		s.wg.Go(func() { s.uploader.Run(s.ctx) })
+	}
+	if s.fence != nil {
+		s.wg.Go(func() { s.fence.Run(s.ctx) })
 	}
 	if s.uploader != nil || s.cfg.Load().Dir != "" {
 		s.wg.Go(s.watchSuccesses)

@@ -112,6 +112,9 @@ func (s *Service) handover(ctx context.Context, req *api.HandoverRequest) (*api.
 		err = s.uploader.Handover(ctx, req.Undo)
 	}
 	if mode := s.mode(ctx); req.Undo && err != nil && mode.CheckWritable() != nil && !errors.Is(err, upload.ErrReplaced) {
+		if s.knowsOfPromotion(mode) {
+			return nil, upload.ErrReplaced
+		}
 		if !req.Force {
 			return nil, errs.New(errs.CodeOf(err), "%s; if the standby was not promoted, --force works without the store", errs.From(err).Message)
 		}

@@ -3,43 +3,12 @@ package upload
 import (
 	"context"
 	"io"
-	"time"
 
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
-
-// startCheckTimeout is how long a store that is down can delay the start of a node.
-const startCheckTimeout = 2 * time.Second
-
-// FenceIfReplaced keeps a node that returns after a promotion from serving until its leader has noticed that.
-func (u *Uploader) FenceIfReplaced(ctx context.Context) {
-	if u.ClusterID() == "" || u.mode(ctx) != state.SiteActive {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, startCheckTimeout)
-	go func() { // a file system does not heed the context
-		defer cancel()
-		if standby, _ := u.repo().PromotedStandby(ctx); standby != "" {
-			u.Site.Fence()
-		}
-	}()
-	<-ctx.Done()
-}
-
-// stopIfReplaced makes the cluster reject writes once a standby was promoted.
-func (t *term) stopIfReplaced(ctx context.Context) error {
-	if t.mode(ctx) != state.SiteActive {
-		return nil
-	}
-	if standby, err := t.repo.PromotedStandby(ctx); standby == "" {
-		return err
-	}
-	t.Site.Fence()
-	return SetMode(replica.AsNode(ctx, "backup"), t.Replica, state.SiteActive, state.SiteReplaced)
-}
 
 // SetMode changes the cluster's mode, even if its disks are full.
 func SetMode(ctx context.Context, p replica.Proposer, from, to state.SiteMode) error {

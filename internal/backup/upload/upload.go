@@ -1,7 +1,7 @@
 // Package upload keeps the backups at backup.url current.
 //
 // For each term, the leader runs independent loops that upload the applied log (log.go), take and prune full
-// backups (full.go), upload packages (packages.go), and watch for a promoted standby (handover.go).
+// backups (full.go), and upload packages (packages.go). Every node watches for a promoted standby (replaced.go).
 // None of them is on the path of a write. Their progress is in the store alone, because recording it in the log
 // would cause another upload. The other nodes ask the leader for it, and keep the log that is not uploaded yet.
 package upload
@@ -90,6 +90,7 @@ type Uploader struct {
 	term     atomic.Pointer[term]
 	uploaded atomic.Uint64 // index of the last uploaded entry, as far as this node knows
 	health   *health
+	marker   markerWatch
 }
 
 // New returns an Uploader. Call it before the replica starts.
@@ -119,6 +120,7 @@ func (u *Uploader) Run(ctx context.Context) {
 	defer u.Store.Close()
 	defer wg.Wait()
 	u.Store.Prepare() // also on a follower, which may first lead during an outage
+	wg.Go(func() { u.watchMarker(ctx) })
 	if u.Log != nil {
 		wg.Go(func() { leader.Every(ctx, u.Clock, pollInterval, func() { u.retainLog(ctx) }) })
 	}
@@ -207,7 +209,6 @@ func (u *Uploader) lead(ctx context.Context) {
 	}
 	repeat(takingFull, uploadInterval, t.full.step)
 	repeat(uploadingPackages, uploadInterval, t.packages.step)
-	repeat(watchingStandby, pollInterval, t.stopIfReplaced)
 
 	u.term.Store(t)
 	wg.Wait()

@@ -59,7 +59,7 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 	cmd.Flags().BoolVar(&req.NoStreams, "no-streams", false, "exclude JetStream streams")
 	cmd.Flags().BoolVar(&req.AllowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
-	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave(), a.backupUpload(), a.backupStatus(), a.backupExtract())
+	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave(), a.backupUpload(), a.backupStatus(), a.backupExtract(), a.backupClusters())
 	return cmd
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -24,7 +25,7 @@ type sourceFlags struct{ key, cluster string }
 
 func (f *sourceFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.key, "key", "", "file with the cluster keys: a copy of secrets/cluster.key; required for a URL")
-	cmd.Flags().StringVar(&f.cluster, "cluster", "", "ID of the cluster, if the URL has the backups of several")
+	cmd.Flags().StringVar(&f.cluster, "cluster", "", "ID of the cluster, if the URL has several that were not replaced, or to select a replaced one")
 }
 
 // readKeys reads a key file. It returns nil for "".
@@ -49,25 +50,30 @@ func (a *app) readKeys(file string) (*seal.Keyring, error) {
 
 var errNoKey = errs.New(errs.InvalidArgument, "--key: backups at a URL are encrypted; pass a copy of the cluster's secrets/cluster.key")
 
-func (a *app) withRepo(ctx context.Context, url string, src *sourceFlags, fn func(*backuprepo.Repo) error) error {
+func (a *app) withStore(url, keyFile string, fn func(objectstore.Store, *seal.Keyring) error) error {
 	store, err := a.tool("").OpenStore(url)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	if src.key == "" {
+	if keyFile == "" {
 		return errNoKey
 	}
-	keys, err := a.readKeys(src.key)
+	keys, err := a.readKeys(keyFile)
 	if err != nil {
 		return err
 	}
+	return fn(store, keys)
+}
 
-	repo, err := backuprepo.Find(ctx, store, src.cluster, keys)
-	if err != nil {
-		return err
-	}
-	return fn(repo)
+func (a *app) withRepo(ctx context.Context, url string, src *sourceFlags, fn func(*backuprepo.Repo) error) error {
+	return a.withStore(url, src.key, func(store objectstore.Store, keys *seal.Keyring) error {
+		repo, err := backuprepo.Find(ctx, store, src.cluster, keys)
+		if err != nil {
+			return err
+		}
+		return fn(repo)
+	})
 }
 
 // rejectForFile rejects flags that apply only to a URL.

@@ -34,7 +34,7 @@ export function Attention({notices}) {
 // server says: clock_off, clock_behind_ids, versions_differ, insecure, certificate_ends, node_certificate_ends, doors_open
 // server says: owner_not_permitted, jobs_failing, no_worker, service_down, service_protected, naming_not_ready
 // server says: dead_letters, webhook_failing, queue_nearly_full, queue_full, backup_failed, maintenance
-// server says: no_backup, backup_lagging, backup_gap, backup_lost, backup_overdue, cluster_held, cluster_handed_over
+// server says: no_backup, backup_forked, backup_lagging, backup_gap, backup_lost, backup_overdue, cluster_held, cluster_handed_over
 // server says: old_site_not_fenced, promoted_twice, promotion_unchecked
 // server says: mqtt_backlog_full, mqtt_import_failed, definitions_failed
 // server says: hosts_offline, app_crash_loop, app_rollout_failed, app_rollback_failing, app_host_behind, app_config_blocked

@@ -11,7 +11,8 @@ import (
 // noticeCodes lists the code of every notice, so that its series exist before the first one. test/archtest checks it.
 var noticeCodes = []string{
 	"alert_delivery_failing", "alert_firing", "alert_rule_failing", "app_config_blocked", "app_crash_loop", "app_host_behind",
-	"app_rollback_failing", "app_rollout_failed", "backup_failed", "backup_gap", "backup_lagging", "backup_lost", "backup_overdue",
+	"app_rollback_failing", "app_rollout_failed", "backup_failed", "backup_forked", "backup_gap", "backup_lagging", "backup_lost",
+	"backup_overdue",
 	"certificate_ends", "clock_behind_ids", "clock_off", "clock_stepped", "cluster_handed_over", "cluster_held", "cluster_key_missing",
 	"dead_letters", "definitions_failed", "disk_data_dropped", "disk_full", "disk_nearly_full", "disk_slow", "doors_open",
 	"files_nearly_used", "history_large", "hosts_offline", "insecure", "jobs_failing", "limit_nearly_reached", "limit_reached",

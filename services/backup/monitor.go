@@ -105,7 +105,7 @@ func (s *Service) dirNotices() []console.Notice {
 	f, cfg := s.lastFailure(), s.cfg.Load()
 	if s.Expected && cfg.Dir == "" && cfg.URL == "" && !cfg.External {
 		return []console.Notice{{
-			Code: "no_backup", Severity: console.Warn, Subject: "backups", Link: "/portal/cluster",
+			Code: "no_backup", Severity: console.Warn, Subject: "backups", Link: clusterPage,
 			Text:   "The cluster takes no backups while node " + s.Replica.NodeID() + " leads, which has neither backup.url nor backup.dir",
 			Remedy: "Set backup.url on every node. If you take backups by other means, set backup.external",
 		}}
@@ -119,7 +119,7 @@ func (s *Service) dirNotices() []console.Notice {
 		remedy = "Bring back what it lacks, choose a node that runs all services with backup.node, or set backup.allow_incomplete"
 	}
 	return []console.Notice{{
-		Code: "backup_failed", Severity: console.Bad, Subject: s.Replica.NodeID(), Since: f.since.Truncate(time.Second), Link: "/portal/cluster",
+		Code: "backup_failed", Severity: console.Bad, Subject: s.Replica.NodeID(), Since: f.since.Truncate(time.Second), Link: clusterPage,
 		Text:   "The backup on node " + s.Replica.NodeID() + " failed: " + errs.From(f.err).Message,
 		Remedy: fmt.Sprintf("The backup is retried every %s. %s", retryAfter, remedy),
 	}}
@@ -128,32 +128,7 @@ func (s *Service) dirNotices() []console.Notice {
 // progressNotices reports uploads that fail or lag, and periods without a full backup.
 func (s *Service) progressNotices(ctx context.Context) (all []console.Notice) {
 	status, every, now := s.localStatus(ctx), s.cfg.Load().Every, s.Clock.Now()
-	add := func(n console.Notice) {
-		all = append(all, console.Notice{
-			Code: n.Code, Severity: console.Bad, Subject: cmp.Or(n.Subject, "backup.url"), Text: n.Text, Since: n.Since.UTC().Truncate(time.Second),
-			Remedy: cmp.Or(n.Remedy, "Check the store's address, credentials and free space. Uploads resume automatically"), Link: "/portal/cluster",
-		})
-	}
-
-	if err := s.uploadFailure(); err != nil {
-		add(console.Notice{Code: "backup_failed", Text: "The backup on node " + status.Node + " failed: " + errs.From(err).Message})
-	}
-	if lag := time.Duration(status.Lag); lag > maxLag && (s.Replica.IsLeader() || status.Error != "") {
-		text := fmt.Sprintf("The continuous backup is %s behind: %s", lag.Round(time.Second), cmp.Or(status.Error, "the store is too slow"))
-		add(console.Notice{Code: "backup_lagging", Since: now.Add(-lag), Text: text})
-	}
-	if s.uploader != nil && s.uploader.LostObjects() {
-		add(console.Notice{
-			Code: "backup_lost", Text: "Node " + status.Node + " has found that uploaded backups have disappeared from the store",
-			Remedy: "Check that all nodes have the same store mounted, and that nothing else deletes its objects. This notice ends after an hour",
-		})
-	}
-	if status.Gap {
-		add(console.Notice{
-			Code: "backup_gap", Text: "The cluster has a gap in its continuous backup, so its newest writes cannot be restored",
-			Remedy: "Wait for the full backup that closes the gap",
-		})
-	}
+	all = uploadNotices(status, s.Replica.IsLeader(), now)
 
 	w := s.watch.Load()
 	if w == nil || !s.Replica.IsLeader() {
@@ -161,8 +136,9 @@ func (s *Service) progressNotices(ctx context.Context) (all []console.Notice) {
 	}
 	for target, last := range s.lastSuccesses(status) {
 		if since := *cmp.Or(last, &w.since); now.Sub(since) > every+min(every, maxDuration) {
-			add(console.Notice{
-				Code: "backup_overdue", Subject: "backup." + target, Since: since.Add(every),
+			all = append(all, console.Notice{
+				Code: "backup_overdue", Severity: console.Bad, Subject: "backup." + target, Link: clusterPage,
+				Since:  since.Add(every).UTC().Truncate(time.Second),
 				Text:   fmt.Sprintf("No full backup to backup.%s has succeeded since %s", target, since.UTC().Format(time.RFC3339)),
 				Remedy: "Check the store, and the log of the node that writes the backups: the leader, or backup.node",
 			})
@@ -171,33 +147,47 @@ func (s *Service) progressNotices(ctx context.Context) (all []console.Notice) {
 	return all
 }
 
-func (s *Service) uploadFailure() error {
-	if s.uploader == nil {
-		return nil
-	}
-	return s.uploader.Failure()
-}
-
 // Conditions returns the conditions that alert rules can watch.
 func (s *Service) Conditions() []alerts.Condition {
 	needs := func(*alertsapi.Rule) []auth.Demand { return api.List.Needs(&api.ListRequest{}) }
 	return []alerts.Condition{{On: alertsapi.BackupFailed, Needs: needs, Measure: s.measure}}
 }
 
-// measure evaluates the backup alert by querying the node that writes the scheduled backups. Only a
-// current backup resolves the alert, because a node that has just restarted or taken over knows of no
-// failure yet.
+// measure evaluates the backup alert. A loss lasts for days, so it has a target of its own and hides no new failure.
 func (s *Service) measure(ctx context.Context, _ *alertsapi.Rule) (alerts.Reading, error) {
+	var current []console.Notice
+	loss := alerts.Measurement{Target: "lost backups"}
+	for _, n := range s.progressNotices(ctx) {
+		if n.Code == "backup_lost" {
+			loss.Holds = true
+			loss.Text = n.Text
+		} else {
+			current = append(current, n)
+		}
+	}
+
+	reading := alerts.Reading{Targets: []alerts.Measurement{s.measureProgress(ctx, current)}, Complete: true}
+	if status := s.localStatus(ctx); status.URL != "" && status.CheckedAt == nil && !loss.Holds {
+		reading.Complete = false // a loss may still show
+	}
+	if loss.Holds {
+		reading.Targets = append(reading.Targets, loss)
+	}
+	return reading, nil
+}
+
+// measureProgress queries the node that writes the scheduled backups. Only a current backup resolves the alert,
+// because a node that has just restarted or taken over knows of no failure yet.
+func (s *Service) measureProgress(ctx context.Context, notices []console.Notice) alerts.Measurement {
 	cfg := s.cfg.Load()
 	m := alerts.Measurement{Target: "backups", Text: "The last backup succeeded"}
-	notices := s.progressNotices(ctx)
 	if cfg.URL != "" && (cfg.Dir == "" || len(notices) > 0) {
 		last := s.localStatus(ctx).LastFull
 		m.Holds, m.Unknown = len(notices) > 0, len(notices) == 0 && (last == nil || last.Before(lastDueTime(cfg, s.Clock.Now())))
 		if m.Holds {
 			m.Text = notices[0].Text
 		}
-		return alerts.Reading{Targets: []alerts.Measurement{m}, Complete: true}, nil
+		return m
 	}
 
 	switch list, err := s.listOnBackupNode(ctx, cfg); {
@@ -212,7 +202,7 @@ func (s *Service) measure(ctx context.Context, _ *alertsapi.Rule) (alerts.Readin
 	default:
 		m.Unknown = len(list.Files) == 0 || !cfg.accepts(&list.Files[0]) || list.Files[0].Manifest.Taken.Before(lastDueTime(cfg, s.Clock.Now()))
 	}
-	return alerts.Reading{Targets: []alerts.Measurement{m}, Complete: true}, nil
+	return m
 }
 
 // listOnBackupNode lists the backups on the node that backup.node names, or else on this node.
@@ -225,9 +215,11 @@ func (s *Service) listOnBackupNode(ctx context.Context, cfg *Config) (*api.Backu
 }
 
 var (
-	failedMetric = prometheus.NewDesc("nekoq_backup_failed", "1 if this node's last full backup failed or is incomplete.", nil, nil)
+	failedMetric = prometheus.NewDesc("nekoq_backup_failed", "1 while this node reports backup_failed: a step of its backups has failed, or the last one is incomplete.", nil, nil)
 	lagMetric    = prometheus.NewDesc("nekoq_backup_lag_seconds", "How long the continuous backup has been behind.", nil, nil)
 
+	checkedMetric = prometheus.NewDesc("nekoq_backup_checked_timestamp_seconds",
+		"On the leader: every object of the restorable periods was in the store at this time or later.", nil, nil)
 	successMetric = prometheus.NewDesc("nekoq_backup_last_success_timestamp_seconds",
 		"On the leader: time of the last full backup to dir or url, and the last moment that the log restores; 0 for none.", []string{"target"}, nil)
 )
@@ -238,18 +230,21 @@ func (s *Service) Collector() prometheus.Collector { return collector{s} }
 type collector struct{ *Service }
 
 func (collector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{failedMetric, lagMetric, successMetric} {
+	for _, d := range []*prometheus.Desc{failedMetric, lagMetric, checkedMetric, successMetric} {
 		out <- d
 	}
 }
 
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	status, failed := c.localStatus(context.Background()), 0.0
-	if c.lastFailure() != nil || c.uploadFailure() != nil {
+	if c.lastFailure() != nil || len(urgentFailures(status)) > 0 {
 		failed = 1
 	}
 	out <- prometheus.MustNewConstMetric(failedMetric, prometheus.GaugeValue, failed)
 	out <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, time.Duration(status.Lag).Seconds())
+	if status.CheckedAt != nil {
+		out <- prometheus.MustNewConstMetric(checkedMetric, prometheus.GaugeValue, float64(status.CheckedAt.Unix()))
+	}
 
 	times := c.lastSuccesses(status)
 	if n := len(status.Periods); n > 0 && status.Continuous {

@@ -250,5 +250,8 @@ func readFileInfo(dir, name string) *api.File {
 	}
 	defer r.Close()
 	f.Manifest = *r.Manifest()
+	if err := archive.CheckEnd(in, f.Bytes); err != nil {
+		f.Error = errs.From(err).Message
+	}
 	return f
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"nekoq/internal/backup/upload"
+	"nekoq/services/auth"
 	"nekoq/services/backup/api"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -55,11 +57,17 @@ func (s *Service) status(ctx context.Context, req *api.ListRequest) (*api.Status
 		return operation.CallNode(ctx, s.Nodes, req.Node, &api.GetStatus, req)
 	}
 
+	// The other nodes ask every few seconds, and need only the progress.
+	if s.uploader != nil && auth.FromContext(ctx).Door != "internal" {
+		s.uploader.Check(ctx)
+	}
 	out := s.localStatus(ctx)
 	if out.URL == "" && out.Dir != "" {
 		list, err := s.listOnBackupNode(ctx, s.cfg.Load())
 		if err != nil {
 			list = &api.Backups{Error: errs.From(err).Message}
+		} else {
+			out.CheckedAt = new(s.Clock.Now().UTC().Truncate(time.Millisecond))
 		}
 		out.Error = list.Error
 		out.LastFull = s.cfg.Load().lastSuccess(list)

@@ -46,15 +46,20 @@ func (r *Repo) Bases(ctx context.Context) (bases []Base, foreign []string, _ err
 		if err != nil {
 			return nil, nil, err
 		}
-		b := Base{Incomplete: strings.HasSuffix(object.Name, incompleteSuffix)}
-		b.Time = parseName(object.Name, &b.Index, &b.Revision)
-		if r.Path(b.Name()) == object.Name {
+		if b, ok := r.ParseBase(object.Name); ok {
 			bases = append(bases, b)
 		} else if len(foreign) < maxForeign {
 			foreign = append(foreign, object.Name)
 		}
 	}
 	return bases, foreign, nil
+}
+
+// ParseBase returns the full backup that has this name in the store.
+func (r *Repo) ParseBase(object string) (b Base, ok bool) {
+	b.Incomplete = strings.HasSuffix(object, incompleteSuffix)
+	b.Time = parseName(object, &b.Index, &b.Revision)
+	return b, r.Path(b.Name()) == object
 }
 
 // Manifest reads only the start of a full backup.
@@ -154,7 +159,7 @@ func (c *Catalog) Periods() []api.Period {
 	periods := []api.Period{}
 	var reached uint64
 	for i, b := range c.Bases {
-		if i == 0 || b.Index > reached {
+		if i == 0 || b.Index > reached || c.logEndsBefore(b, reached, periods[len(periods)-1].To) {
 			periods = append(periods, api.Period{From: b.Time})
 		}
 		p := &periods[len(periods)-1]
@@ -162,4 +167,10 @@ func (c *Catalog) Periods() []api.Period {
 		p.FullBackups++
 	}
 	return periods
+}
+
+// logEndsBefore reports whether a period that ends at an index and a time lacks the heartbeat that leads to b.
+// The name of a full backup rounds its time up, and that of a segment down.
+func (c *Catalog) logEndsBefore(b Base, index uint64, end time.Time) bool {
+	return len(c.Runs) > 0 && b.Index == index && b.Time.Sub(end) > time.Millisecond
 }

@@ -29,19 +29,13 @@ func Expired(bases []Base, cutoff, now time.Time) (n int) {
 	return n
 }
 
-// Prune deletes the first n of the full backups, and what only they needed. inUse has the packages of the current state.
-func (r *Repo) Prune(ctx context.Context, bases []Base, n int, inUse map[string]int64) error {
-	// The backups go first, so that an interruption leaves none whose log is missing.
-	for _, b := range bases[:n] {
-		if err := r.Store.Delete(ctx, r.Path(b.Name())); err != nil {
-			return err
-		}
-	}
-
+// Prune deletes what only the full backups before oldest needed. Delete those first, so that an interruption leaves
+// none whose log is missing. It can be repeated. inUse has the packages of the current state.
+func (r *Repo) Prune(ctx context.Context, oldest Base, inUse map[string]int64) error {
 	deletes, deleting := errgroup.WithContext(ctx)
 	deletes.SetLimit(concurrentDeletes)
 	for s, err := range r.Segments(deleting, 0, nil) {
-		if err != nil || s.Last >= bases[n].Index {
+		if err != nil || s.Last >= oldest.Index {
 			deletes.Go(func() error { return err })
 			break
 		}
@@ -50,7 +44,26 @@ func (r *Repo) Prune(ctx context.Context, bases []Base, n int, inUse map[string]
 	if err := deletes.Wait(); err != nil {
 		return err
 	}
-	return r.prunePackages(ctx, bases[n], inUse)
+	if err := r.pruneForks(ctx, oldest); err != nil {
+		return err
+	}
+	return r.prunePackages(ctx, oldest, inUse)
+}
+
+func (r *Repo) pruneForks(ctx context.Context, oldest Base) error {
+	forks, err := r.Forks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, f := range forks {
+		if f.Last >= oldest.Index {
+			continue
+		}
+		if err := r.Store.Delete(ctx, r.Path(f.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // prunePackages keeps the packages of the oldest full backup, and those stored since: a package is stored again

@@ -3,6 +3,7 @@
 //	CLUSTER/base/INDEX-TIME-REVISION       a full backup: a backup file without the content of packages
 //	CLUSTER/log/…/…/LAST-TIME-FIRST-BYTES  a segment: the applied log entries from FIRST to LAST
 //	CLUSTER/packages/HASH                  the package of an app
+//	CLUSTER/forks/AFTER-TIME-LAST          marks indexes at which a copy of a server has uploaded too
 //	CLUSTER/promoted                       exists once a standby has taken over
 //
 // Segments are ordered by their last index, so that listing after an index finds all that follows it, even

@@ -82,7 +82,7 @@ func TestPruneKeepsThePackagesOfEveryMoment(t *testing.T) {
 		require.NoError(t, os.Chtimes(filepath.Join(dir, r.Path(PackageName(hash))), at(hour), at(hour)))
 	}
 
-	require.NoError(t, r.Prune(t.Context(), []Base{base}, 0, map[string]int64{"in-use": 1}))
+	require.NoError(t, r.Prune(t.Context(), base, map[string]int64{"in-use": 1}))
 	require.ErrorContains(t, r.Check(t.Context(), PackageName("obsolete")), "is missing")
 	for _, hash := range []string{"of-the-base", "in-use", "since"} {
 		require.NoError(t, r.Check(t.Context(), PackageName(hash)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -37,15 +38,9 @@ func (s Segment) Name() string {
 
 // Segments yields the segments that end at or after an index. It passes the names of other objects to foreign, which may be nil.
 func (r *Repo) Segments(ctx context.Context, from uint64, foreign func(name string)) iter.Seq2[Segment, error] {
-	after := r.Path(logPosition(from))
-	if from == 0 {
-		after = ""
-	}
 	return func(yield func(Segment, error) bool) {
-		for object, err := range r.Store.List(ctx, r.Path("log"), after) {
-			var s Segment
-			s.Time = parseName(object.Name, &s.Last, &s.First, &s.Bytes)
-			if err != nil || r.Path(s.Name()) == object.Name {
+		for object, err := range r.ListLog(ctx, from) {
+			if s, ok := r.ParseSegment(object.Name); ok || err != nil {
 				if !yield(s, err) {
 					return
 				}
@@ -54,6 +49,21 @@ func (r *Repo) Segments(ctx context.Context, from uint64, foreign func(name stri
 			}
 		}
 	}
+}
+
+// ListLog yields the objects of the log, from the segments that end at an index on.
+func (r *Repo) ListLog(ctx context.Context, from uint64) iter.Seq2[objectstore.Object, error] {
+	after := r.Path(logPosition(from))
+	if from == 0 {
+		after = ""
+	}
+	return r.Store.List(ctx, r.Path("log"), after)
+}
+
+// ParseSegment returns the segment that has this name in the store.
+func (r *Repo) ParseSegment(object string) (s Segment, ok bool) {
+	s.Time = parseName(object, &s.Last, &s.First, &s.Bytes)
+	return s, r.Path(s.Name()) == object
 }
 
 // parseName reads the fields of a name whose second one is a time. Callers compare the result's name with the original.

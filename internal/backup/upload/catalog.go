@@ -1,83 +1,144 @@
 package upload
 
 import (
-	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 )
 
-// catalog is the last listing of the store, with what this leader has uploaded since.
+// survey is what a check has found in the store.
+type survey struct {
+	intact    backuprepo.Catalog // the usable objects that are not known to be of another history
+	unusable  []backuprepo.Base  // stored, but not in intact
+	lastLost  backuprepo.Base    // the newest full backup that is missing or unusable
+	logEnd    uint64             // the last index that the stored log has ever had
+	hasLog    bool               // this leader uploads the log
+	forks     backuprepo.Forks
+	foreignAt time.Time // when the last object of another history was found
+
+	finishedAt time.Time // zero before the first check
+	checkedAt  time.Time // of the part that was listed longest ago
+}
+
+// restorable returns the objects from which a restore gives this cluster's state.
+func (s *survey) restorable() backuprepo.Catalog { return s.intact.Without(s.forks) }
+
+// hasGap reports whether the newest usable full backup and the log do not lead to all that was uploaded.
+func (s *survey) hasGap() bool {
+	c := s.restorable()
+	if c.HasGap() {
+		return true
+	}
+	newest := c.Newest()
+	return s.hasLog && s.logEnd > 0 && !c.Runs.Cover(newest.Index+1, max(s.logEnd, newest.Index))
+}
+
+// uploads is what a leader has stored since a check began.
+type uploads struct {
+	bases []backuprepo.Base
+	runs  backuprepo.Runs
+}
+
+// addTo returns the survey as it is with the uploads.
+func (u uploads) addTo(s survey) survey {
+	s.intact.Runs = joinRuns(s.intact.Runs, u.runs)
+	s.logEnd = max(s.logEnd, u.runs.End())
+	for _, b := range u.bases {
+		if !slices.ContainsFunc(s.intact.Bases, func(known backuprepo.Base) bool { return known.Name() == b.Name() }) {
+			s.intact.Bases = append(slices.Clip(s.intact.Bases), b)
+		}
+	}
+	return s
+}
+
+// catalog is the last survey of the store, with what this leader has uploaded since. It is safe for concurrent use.
 type catalog struct {
-	mu     sync.Mutex
-	known  backuprepo.Catalog
-	recent backuprepo.Runs // uploaded since the last listing began
+	mu       sync.Mutex
+	known    survey
+	recent   uploads
+	firstOwn uint64 // the index of the first object that this term has stored, or 0
+}
+
+// survey returns a copy that the caller must not modify.
+func (c *catalog) survey() survey {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.known
 }
 
 func (c *catalog) get() backuprepo.Catalog {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return backuprepo.Catalog{Bases: c.known.Bases, Runs: slices.Clone(c.known.Runs)}
+	s := c.survey()
+	return s.restorable()
 }
 
 func (c *catalog) addSegment(s backuprepo.Segment) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.known.Runs = c.known.Runs.Add(s)
-	c.recent = c.recent.Add(s)
+	c.add(uploads{runs: backuprepo.Runs{s}}, s.Last)
 }
 
-func (c *catalog) setBases(bases []backuprepo.Base) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.known.Bases = bases
+func (c *catalog) addBase(b backuprepo.Base) {
+	c.add(uploads{bases: []backuprepo.Base{b}}, b.Index)
 }
 
-// refresh lists the store again, which finds objects that were lost.
-func (c *catalog) refresh(ctx context.Context, repo *backuprepo.Repo) error {
+func (c *catalog) add(u uploads, index uint64) {
 	c.mu.Lock()
-	c.recent = nil
-	c.mu.Unlock()
-	listed, err := repo.Scan(ctx, nil)
-	if err != nil {
-		return err
+	defer c.mu.Unlock()
+	c.known = u.addTo(c.known)
+	c.recent.bases = append(c.recent.bases, u.bases...)
+	c.recent.runs = joinRuns(c.recent.runs, u.runs)
+	if c.firstOwn == 0 {
+		c.firstOwn = index
 	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.known = listed
-	for _, run := range c.recent {
-		c.known.Runs = c.known.Runs.Add(run)
-	}
-	return nil
 }
 
-// describe fills in what can be restored.
-func (c *catalog) describe(s *api.Status) {
-	known := c.get()
-	s.Periods = known.Periods()
-	s.Gap = len(known.Bases) > 0 && known.HasGap()
-	for _, b := range known.Bases {
+// firstUpload returns the index of the first object that this term has stored, or 0.
+func (c *catalog) firstUpload() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.firstOwn
+}
+
+// dropBase stops offering a full backup that is being deleted.
+func (c *catalog) dropBase(b backuprepo.Base) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isDropped := func(other backuprepo.Base) bool { return other.Name() == b.Name() }
+	c.known.intact.Bases = slices.DeleteFunc(slices.Clone(c.known.intact.Bases), isDropped)
+	c.known.unusable = slices.DeleteFunc(slices.Clone(c.known.unusable), isDropped)
+}
+
+// beginCheck returns what a listing that begins now must have.
+func (c *catalog) beginCheck() survey {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.recent = uploads{}
+	return c.known
+}
+
+// finishCheck replaces the survey. The listing may have missed what was uploaded meanwhile.
+func (c *catalog) finishCheck(s survey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.known = c.recent.addTo(s)
+}
+
+// describe fills in what can be restored. It offers no periods unless the survey is current.
+func (s *survey) describe(out *api.Status, isCurrent bool) {
+	c := s.restorable()
+	for _, b := range c.Bases {
 		if !b.Incomplete {
-			s.LastFull = &b.Time
+			out.LastFull = &b.Time
 		}
 	}
-}
+	if s.finishedAt.IsZero() {
+		return
+	}
 
-// hasLoss reports whether a listing lacks a known full backup, or a known part of the log. It has listed the log
-// only from an index on.
-func hasLoss(known, listed backuprepo.Catalog, from uint64) bool {
-	for _, b := range known.Bases {
-		if !slices.Contains(listed.Bases, b) {
-			return true
-		}
+	out.CheckedAt = new(s.checkedAt.UTC().Truncate(time.Millisecond))
+	out.Gap = len(c.Bases) > 0 && s.hasGap()
+	if isCurrent {
+		out.Periods = c.Periods()
 	}
-	for _, run := range known.Runs {
-		if run.Last >= from && !listed.Runs.Cover(max(run.First, from), run.Last) {
-			return true
-		}
-	}
-	return false
 }

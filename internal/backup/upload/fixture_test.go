@@ -3,8 +3,11 @@ package upload
 import (
 	"context"
 	"io"
+	"iter"
 	"log/slog"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -84,7 +87,7 @@ func (l *loneLeader) AwaitStopped(context.Context) error { return nil }
 
 // take takes a full backup that has only its manifest.
 func (l *loneLeader) take(_ context.Context, _, _ bool, sink Sink) error {
-	m := &api.Manifest{Taken: time.Now().UTC().Truncate(time.Millisecond)}
+	m := &api.Manifest{NodeID: l.NodeID(), Taken: time.Now().UTC().Truncate(time.Millisecond)}
 	index, _ := l.Applied()
 	return sink(m, index, func(out io.Writer) error {
 		file, err := archive.NewWriter(out, m)
@@ -95,17 +98,38 @@ func (l *loneLeader) take(_ context.Context, _, _ bool, sink Sink) error {
 	})
 }
 
-// flakyStore takes no objects while it is down.
+// flakyStore takes no objects while it is down. It can also reject listings and deletions.
 type flakyStore struct {
 	objectstore.Store
-	down atomic.Bool
+	down, cannotList atomic.Bool
+	protected        atomic.Pointer[string] // no object with this in its name can be deleted
+	logListings      atomic.Int64
 }
+
+var errDown = errs.New(errs.Unavailable, "the store is down")
 
 func (s *flakyStore) Put(ctx context.Context, name string, content io.Reader, size int64) error {
 	if s.down.Load() {
-		return errs.New(errs.Unavailable, "the store is down")
+		return errDown
 	}
 	return s.Store.Put(ctx, name, content, size)
+}
+
+func (s *flakyStore) List(ctx context.Context, dir, after string) iter.Seq2[objectstore.Object, error] {
+	if s.cannotList.Load() {
+		return func(yield func(objectstore.Object, error) bool) { yield(objectstore.Object{}, errDown) }
+	}
+	if strings.HasSuffix(dir, "/log") {
+		s.logListings.Add(1)
+	}
+	return s.Store.List(ctx, dir, after)
+}
+
+func (s *flakyStore) Delete(ctx context.Context, name string) error {
+	if part := s.protected.Load(); part != nil && strings.Contains(name, *part) {
+		return errs.New(errs.Unavailable, "access denied")
+	}
+	return s.Store.Delete(ctx, name)
 }
 
 // fixture runs an Uploader in virtual time. A full backup is due every ten minutes, and kept for as long.
@@ -115,45 +139,84 @@ type fixture struct {
 	store    *flakyStore
 	uploader *Uploader
 	endTerm  context.CancelFunc
+	dir      string
+	keepFor  atomic.Int64
+	hasLog   bool
 }
 
 const fullEvery = 10 * time.Minute
 
 // newFixture returns once the first full backup is uploaded.
 func newFixture(t *testing.T) *fixture {
+	f := newServer(t, t.TempDir(), true /* hasLog */)
+	f.propose(state.SetClusterVersion(state.MaxClusterVersion))
+	f.start()
+	return f
+}
+
+// newServer returns a server with an empty log, whose store is dir.
+func newServer(t *testing.T, dir string, hasLog bool) *fixture {
 	reg := state.NewRegistry()
 	register.Register(reg)
 	reg.Periodic(register.KindAppend)
 	machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Mode: state.Volatile})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = machine.Close() })
-	dir, err := objectstore.Open("file://"+t.TempDir(), nil)
+	store, err := objectstore.Open("file://"+dir, nil)
 	require.NoError(t, err)
 
-	f := &fixture{t: t, node: &loneLeader{Machine: machine}, store: &flakyStore{Store: dir}}
-	f.propose(state.SetClusterVersion(state.MaxClusterVersion))
+	f := &fixture{t: t, node: &loneLeader{Machine: machine}, store: &flakyStore{Store: store}, dir: dir, hasLog: hasLog}
+	f.keepFor.Store(int64(fullEvery))
+	return f
+}
+
+// clone returns a server with the same log and store, which is not started.
+func (f *fixture) clone() *fixture {
+	c := newServer(f.t, f.dir, f.hasLog)
+	c.node.entries = slices.Clone(f.node.entries)
+	for i, data := range c.node.entries {
+		_, err := c.node.ApplyEntry(uint64(i+1), 1, data)
+		require.NoError(f.t, err)
+	}
+	return c
+}
+
+// restart replaces the uploader by one that remembers nothing.
+func (f *fixture) restart() {
+	f.endTerm()
+	synctest.Wait()
+	f.start()
+}
+
+func (f *fixture) start() {
+	var log Log
+	if f.hasLog {
+		log = f.node
+	}
 	f.uploader = New(Deps{
 		Node: Node{
 			Store:     f.store,
 			ClusterID: func() string { return "shop" },
 			Keys:      seal.NewKeyring(seal.Key{1}),
-			Machine:   machine,
-			Log:       f.node,
+			Machine:   f.node.Machine,
+			Log:       log,
 			Site:      f.node,
 		},
 		Replica:  f.node,
 		Take:     f.node.take,
 		Packages: func() Packages { return nil },
-		Policy:   func() Policy { return Policy{Due: time.Now().Truncate(fullEvery), KeepFor: fullEvery} },
-		Clock:    clock.System(),
-		Logger:   slog.New(slog.DiscardHandler),
+		Policy: func() Policy {
+			return Policy{Due: time.Now().Truncate(fullEvery), KeepFor: time.Duration(f.keepFor.Load())}
+		},
+		Clock:  clock.System(),
+		Logger: slog.New(slog.DiscardHandler),
 	})
 
 	var running sync.WaitGroup
-	running.Go(func() { f.uploader.Run(t.Context()) })
-	t.Cleanup(running.Wait)
+	uploader := f.uploader
+	running.Go(func() { uploader.Run(f.t.Context()) })
+	f.t.Cleanup(running.Wait)
 	f.beginTerm()
-	return f
 }
 
 func (f *fixture) beginTerm() {

@@ -3,54 +3,28 @@ package upload
 import (
 	"context"
 	"io"
-	"slices"
+	"math"
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
-const (
-	// Listing costs money. The whole log is listed rarely, and its end only while it grows.
-	listInterval      = time.Hour
-	idleCheckInterval = time.Minute
-
-	minRetry = 5 * time.Second
-	maxRetry = 5 * time.Minute
-)
-
-// fullUploader takes and prunes full backups.
+// fullUploader takes full backups.
 type fullUploader struct {
 	*term
-	busy clock.Mutex // guards the fields below
-
-	listedAt, checkedAt time.Time
-	checked             uint64 // the end of the log at checkedAt
-	retryAt             time.Time
-	err                 error // of the last attempt
+	busy  clock.Mutex // is held while a backup is taken, and guards retry
+	retry backoff
 }
 
 // step calls maintain, unless that has failed too recently.
 func (f *fullUploader) step(ctx context.Context) error {
 	f.busy.Lock()
 	defer f.busy.Unlock()
-	start := time.Now()
-	if f.err != nil && !start.After(f.retryAt) {
-		return f.err
-	}
-
-	f.err = f.maintain(ctx)
-	f.retryAt = time.Now().Add(retryDelay(time.Since(start)))
-	return f.err
-}
-
-// retryDelay grows with the duration of a failed attempt, so that a large backup is not sent again and again.
-func retryDelay(attempt time.Duration) time.Duration {
-	return min(max(5*attempt, minRetry), maxRetry)
+	return f.retry.do(func() error { return f.maintain(ctx) })
 }
 
 // fullTask is what the full backups need next.
@@ -59,38 +33,41 @@ type fullTask int
 const (
 	takeAny      fullTask = iota // even an incomplete backup is better than none
 	takeComplete                 // to replace an incomplete one
-	pruneExpired
+	takeNone
 )
 
 // nextFullTask decides from what the store has. due is as in Policy.
-func nextFullTask(c backuprepo.Catalog, due, now time.Time) fullTask {
+func nextFullTask(s survey, due, now time.Time) fullTask {
+	c := s.restorable()
 	newest := c.Newest()
 	byWrongClock := newest.Time.After(now.Add(time.Minute))
+	newerIsLost := s.lastLost.Name() > newest.Name() && !s.lastLost.Time.After(now)
+	isForked := s.forks.Overlap(newest.Index, math.MaxUint64)
+
 	switch {
-	case newest.Time.Before(due), byWrongClock, c.HasGap():
+	case newest.Time.Before(due), byWrongClock, newerIsLost, isForked, s.hasGap():
 		return takeAny
 	case newest.Incomplete:
 		return takeComplete
 	default:
-		return pruneExpired
+		return takeNone
 	}
 }
 
-// maintain checks the store, and does the next task. A cluster that is not active only checks.
+// maintain takes the full backup that is due, if the cluster is active.
 func (f *fullUploader) maintain(ctx context.Context) error {
-	if err := f.list(ctx); err != nil {
-		return err
+	f.checker.awaitFirst(ctx)
+	if !f.health.hasWorked(listing) {
+		return errNotTried
 	}
-	if f.mode(ctx) != state.SiteActive {
+	policy := f.Policy()
+	task := nextFullTask(f.catalog.survey(), policy.Due, f.Clock.Now())
+	if task == takeNone || f.mode(ctx) != state.SiteActive {
 		return nil
 	}
-
-	c := f.catalog.get()
-	policy := f.Policy()
-	now := f.Clock.Now()
-	task := nextFullTask(c, policy.Due, now)
-	if task == pruneExpired {
-		return f.prune(ctx, c.Bases, policy.KeepFor, now)
+	applied, _ := f.Machine.Applied()
+	if v := f.judgeForks(); v.isOpen && (v.isActive || !v.allowsFullBackup(applied)) {
+		return errNotTried
 	}
 
 	file, err := f.take(ctx, task == takeAny || policy.AllowIncomplete, false /* urgent */)
@@ -98,80 +75,6 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 		return err
 	}
 	return file.Manifest.CheckComplete() // an incomplete backup stays in the store, but counts as a failure
-}
-
-// prune deletes what no moment within keepFor needs.
-func (f *fullUploader) prune(ctx context.Context, bases []backuprepo.Base, keepFor time.Duration, now time.Time) error {
-	cutoff := replica.RetentionTime(ctx, f.Replica, now).Add(-keepFor)
-	n := backuprepo.Expired(bases, cutoff, now)
-	if n == 0 {
-		return nil
-	}
-	inUse, err := f.packages.recent(ctx)
-	if err != nil {
-		return err
-	}
-
-	// Forget the objects first, so that the next check does not report them as lost.
-	f.catalog.setBases(bases[n:])
-	f.checked = max(f.checked, bases[n].Index)
-	return f.repo.Prune(ctx, bases, n, inUse)
-}
-
-// isCheckDue reports whether to look for lost objects, given the index at which the uploaded log ends.
-func (f *fullUploader) isCheckDue(logEnd uint64) bool {
-	switch {
-	case f.err != nil:
-		return true
-	case logEnd == f.checked:
-		return time.Since(f.checkedAt) >= idleCheckInterval
-	default:
-		return time.Since(f.checkedAt) >= pollInterval
-	}
-}
-
-// list checks that the store still has the full backups and the end of the log, and otherwise lists it again.
-func (f *fullUploader) list(ctx context.Context) error {
-	known := f.catalog.get()
-	if !f.isCheckDue(known.Runs.End()) {
-		return nil
-	}
-	lost, err := f.findLoss(ctx, known)
-	if err != nil {
-		return err
-	}
-	if lost {
-		f.health.reportLoss()
-	}
-
-	if lost || time.Since(f.listedAt) >= listInterval {
-		if err := f.catalog.refresh(ctx, f.repo); err != nil {
-			return err
-		}
-		f.packages.listed.Store(false)
-		f.listedAt = time.Now()
-		known = f.catalog.get()
-	}
-	f.checkedAt = time.Now()
-	f.checked = known.Runs.End()
-	return nil
-}
-
-// findLoss reports whether a known full backup is missing, or a known part of the log since the last check.
-func (f *fullUploader) findLoss(ctx context.Context, known backuprepo.Catalog) (bool, error) {
-	bases, _, err := f.repo.Bases(ctx)
-	if err != nil || f.listedAt.IsZero() {
-		return false, err
-	}
-
-	listed := backuprepo.Catalog{Bases: bases}
-	for s, err := range f.repo.Segments(ctx, f.checked, nil) {
-		if err != nil {
-			return false, err
-		}
-		listed.Runs = listed.Runs.Add(s)
-	}
-	return hasLoss(known, listed, f.checked), nil
 }
 
 // Upload takes a full backup now.
@@ -196,6 +99,9 @@ func (f *fullUploader) take(ctx context.Context, allowIncomplete, urgent bool) (
 
 // takeInto is Take at an index that the stored log has begun before.
 func (f *fullUploader) takeInto(ctx context.Context, allowIncomplete, urgent bool, sink Sink) error {
+	if err := f.checker.checkNow(ctx); err != nil {
+		return err
+	}
 	if f.log != nil {
 		if err := f.log.step(ctx); err != nil {
 			return err
@@ -215,10 +121,8 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 		Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete,
 	}
 
-	known := f.catalog.get()
-	if known.Newest().Index > index {
-		return nil, errs.New(errs.Conflict, "object %s is newer than this node's data; "+
-			"a server that was started from an older copy of its disk needs a new backup.url", f.repo.Path(known.Newest().Name()))
+	if v := f.judgeForks(); !v.allowsFullBackup(index) {
+		return nil, f.forkError(v)
 	}
 
 	// A standby takes a full backup that the log does not reach for the end of a gap.
@@ -237,10 +141,13 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 		return nil, err
 	}
 	if err := f.readBack(ctx, b.Name()); err != nil {
+		if errs.Has(err, errs.Corrupt) {
+			_ = f.checker.expire(ctx, b) // or a check that has seen it would report a loss
+		}
 		return nil, err
 	}
 
-	f.catalog.setBases(append(slices.Clip(known.Bases), b))
+	f.catalog.addBase(b)
 	f.Logger.Info("backup uploaded", "object", file.Name, "bytes", file.Bytes, "revision", m.Revision)
 	return file, nil
 }

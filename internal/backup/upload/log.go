@@ -1,9 +1,7 @@
 package upload
 
 import (
-	"bytes"
 	"context"
-	"slices"
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
@@ -78,6 +76,9 @@ func (l *logUploader) upload(ctx context.Context) error {
 	if err := l.findPosition(ctx); err != nil {
 		return err
 	}
+	if v := l.judgeForks(); v.mustYield() {
+		return l.forkError(v)
+	}
 
 	// After a linearizable read, the state has every write that was acknowledged before it, even by a new leader.
 	start := time.Now()
@@ -128,11 +129,16 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 		return err
 	}
 
+	content, err := l.contentOf(ctx, last)
+	if err != nil {
+		return err
+	}
+
 	switch {
 	case last.Last == 0: // the stored log begins here
 		l.position = applied
 		l.afterGap = true
-	case last.Last > applied || l.contradicts(ctx, last):
+	case last.Last > applied || (content != nil && l.contradicts(last, content)):
 		return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
 			"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
 	default:
@@ -140,10 +146,23 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 	}
 	l.positioned = true
 
-	if last.Last < l.uploaded.Load() {
-		l.health.reportLoss() // of what the previous leader had uploaded
+	if uploaded := l.uploaded.Load(); last.Last < uploaded {
+		l.checker.losses.uploadedBefore.Store(&hole{last.Last + 1, uploaded})
 	}
 	return nil
+}
+
+// contentOf reads a segment. It returns nil for the zero one, and for one that is unusable.
+func (l *logUploader) contentOf(ctx context.Context, s backuprepo.Segment) (*backuprepo.Content, error) {
+	if s.Last == 0 {
+		return nil, nil
+	}
+	content, err := l.repo.GetSegment(ctx, s)
+	if err != nil {
+		_, err = judge(err)
+		return nil, err
+	}
+	return &content, nil
 }
 
 // lastSegment returns the last stored segment, or the zero one. It looks back from an index in growing steps,
@@ -162,18 +181,6 @@ func (l *logUploader) lastSegment(ctx context.Context, index uint64) (backuprepo
 			return last, nil
 		}
 	}
-}
-
-// contradicts reports whether a stored segment is known to be of another history.
-func (l *logUploader) contradicts(ctx context.Context, s backuprepo.Segment) bool {
-	content, _ := l.repo.GetSegment(ctx, s)
-	if chain, known := l.Machine.ChainAt(s.Last); known && content.Chain != 0 {
-		return chain != content.Chain
-	}
-	return slices.ContainsFunc(content.Entries, func(e backuprepo.Entry) bool {
-		_, data, err := l.Log.Entry(e.Index)
-		return err == nil && !bytes.Equal(data, e.Data)
-	})
 }
 
 // nextSegment reads the entries after the position, up to end, which was current at the time now.
@@ -239,7 +246,10 @@ func (t *term) readBack(ctx context.Context, name string) error {
 	err := repo.Check(ctx, name)
 	if errs.Has(err, errs.Corrupt) {
 		_ = t.Store.Delete(ctx, t.repo.Path(name))
-		return errs.New(errs.Corrupt, "the store does not return what was written to it: %s", errs.From(err).Message)
+		err = errs.New(errs.Corrupt, "the store does not return what was written to it: %s", errs.From(err).Message)
 	}
-	return err
+	if err != nil {
+		return readBackError{err}
+	}
+	return nil
 }

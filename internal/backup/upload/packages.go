@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"sync/atomic"
+	"time"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/clock"
@@ -15,11 +16,17 @@ import (
 // packageUploader uploads a package when a release begins to use it.
 type packageUploader struct {
 	*term
-	listed atomic.Bool // stored agrees with the store
+	listing atomic.Pointer[packageListing] // the newest one that step has not compared
 
-	busy     clock.Mutex     // guards the fields below
-	stored   map[string]bool // the packages in use that the store has
-	revision uint64          // of the state at the last success
+	busy     clock.Mutex          // guards the fields below
+	stored   map[string]time.Time // the packages in use that the store has, and since when; nil before the first listing
+	revision uint64               // of the state at the last success
+}
+
+// packageListing is what a check has found.
+type packageListing struct {
+	began  time.Time
+	usable map[string]bool // by hash
 }
 
 func (p *packageUploader) recent(ctx context.Context) (map[string]int64, error) {
@@ -32,21 +39,22 @@ func (p *packageUploader) recent(ctx context.Context) (map[string]int64, error) 
 func (p *packageUploader) step(ctx context.Context) error {
 	p.busy.Lock()
 	defer p.busy.Unlock()
+	p.forgetLost()
 	_, revision := p.Replica.Written()
-	if revision == p.revision && p.listed.Load() {
+	if revision == p.revision && p.stored != nil {
 		return nil
 	}
 	recent, err := p.recent(ctx)
-	if err == nil && !p.listed.Load() {
+	if err == nil && p.stored == nil {
 		err = p.list(ctx)
 	}
 	if err != nil {
 		return err
 	}
 
-	maps.DeleteFunc(p.stored, func(hash string, _ bool) bool { return recent[hash] == 0 })
+	maps.DeleteFunc(p.stored, func(hash string, _ time.Time) bool { return recent[hash] == 0 })
 	for hash, size := range recent {
-		if !p.stored[hash] {
+		if _, isStored := p.stored[hash]; !isStored {
 			err = errors.Join(err, p.upload(ctx, hash, size))
 		}
 	}
@@ -56,16 +64,29 @@ func (p *packageUploader) step(ctx context.Context) error {
 	return err
 }
 
-func (p *packageUploader) list(ctx context.Context) error {
-	p.stored = map[string]bool{}
-	p.revision = 0
-	for object, err := range p.Store.List(ctx, p.repo.Path("packages"), "") {
-		if err != nil {
-			return err
-		}
-		p.stored[path.Base(object.Name)] = true
+// forgetLost makes step upload the packages again that the last check has not found intact.
+func (p *packageUploader) forgetLost() {
+	listing := p.listing.Swap(nil)
+	if listing == nil {
+		return
 	}
-	p.listed.Store(true)
+	for hash, since := range p.stored {
+		if since.Before(listing.began) && !listing.usable[hash] {
+			delete(p.stored, hash)
+			p.revision = 0
+		}
+	}
+}
+
+func (p *packageUploader) list(ctx context.Context) error {
+	objects, err := listAll(ctx, p.repo, "packages")
+	if err != nil {
+		return err
+	}
+	p.stored = map[string]time.Time{}
+	for _, object := range objects {
+		p.stored[path.Base(object.Name)] = time.Time{}
+	}
 	return nil
 }
 
@@ -83,6 +104,8 @@ func (p *packageUploader) upload(ctx context.Context, hash string, size int64) e
 		_, err = io.Copy(w, file)
 		return err
 	})
-	p.stored[hash] = err == nil
+	if err == nil {
+		p.stored[hash] = time.Now()
+	}
 	return err
 }

@@ -1,7 +1,8 @@
 // Package upload keeps the backups at backup.url current.
 //
-// For each term, the leader runs independent loops that upload the applied log (log.go), take and prune full
-// backups (full.go), and upload packages (packages.go). Every node watches for a promoted standby (replaced.go).
+// For each term, the leader runs independent loops that upload the applied log (log.go), take full backups
+// (full.go), upload packages (packages.go), check the store (check.go) and prune it (prune.go). Every node watches
+// for a promoted standby (replaced.go).
 // None of them is on the path of a write. Their progress is in the store alone, because recording it in the log
 // would cause another upload. The other nodes ask the leader for it, and keep the log that is not uploaded yet.
 package upload
@@ -159,6 +160,7 @@ func (u *Uploader) askLeader(ctx context.Context, id string) {
 		return
 	}
 
+	u.health.inherit(s)
 	if !s.Continuous {
 		u.health.fallBehind()
 		u.health.record(ctx, uploadingLog, errs.New(errs.FailedPrecond, "the leader %s does not upload the log; set the same backup.url on every node", id))
@@ -172,8 +174,12 @@ func (u *Uploader) askLeader(ctx context.Context, id string) {
 // term is the work of one leadership.
 type term struct {
 	*Uploader
+	started  time.Time // for durations
+	began    time.Time // by the node's clock, which dates the backups
 	repo     *backuprepo.Repo
+	receipts *receiptStore // the store of repo
 	catalog  catalog
+	checker  *checker
 	log      *logUploader // nil without a log
 	packages packageUploader
 	full     fullUploader
@@ -189,11 +195,16 @@ func (u *Uploader) lead(ctx context.Context) {
 		return leader.Stop()
 	})
 
-	t := &term{Uploader: u, repo: u.repo()}
+	t := &term{Uploader: u, started: time.Now(), began: u.Clock.Now(), repo: u.repo(), receipts: newReceiptStore(u.Store)}
+	t.repo.Store = t.receipts
+	t.checker = newChecker(t)
 	t.packages = packageUploader{term: t}
 	t.full = fullUploader{term: t}
+	expiry := &pruner{term: t}
+	u.health.beginTerm()
 
 	var wg sync.WaitGroup
+	wg.Go(func() { t.checker.run(ctx) })
 	repeat := func(activity string, interval time.Duration, step func(context.Context) error) {
 		loop := leader.Loop{Clock: u.Clock, Interval: interval}
 		wg.Go(func() {
@@ -209,11 +220,12 @@ func (u *Uploader) lead(ctx context.Context) {
 	}
 	repeat(takingFull, uploadInterval, t.full.step)
 	repeat(uploadingPackages, uploadInterval, t.packages.step)
+	repeat(pruning, uploadInterval, expiry.step)
 
 	u.term.Store(t)
 	wg.Wait()
 	u.term.Store(nil)
-	u.health.clearFailures() // the next leader reports its own
+	u.health.endTerm()
 }
 
 func (u *Uploader) repo() *backuprepo.Repo {
@@ -240,12 +252,6 @@ func (u *Uploader) leading(ctx context.Context) (*term, error) {
 	return nil, errs.New(errs.NoLeader, "node %s does not upload backups now; only the leader does", u.Replica.NodeID())
 }
 
-// Failure returns why full backups or packages cannot be uploaded. A failure of the log shows as its lag.
-func (u *Uploader) Failure() error { return u.health.failure() }
-
-// LostObjects reports whether this node has missed uploaded objects within the last hour.
-func (u *Uploader) LostObjects() bool { return u.health.lostRecently() }
-
 // Describe fills in what this node knows about the uploads.
 func (u *Uploader) Describe(s *api.Status) {
 	s.ClusterID = u.ClusterID()
@@ -255,8 +261,18 @@ func (u *Uploader) Describe(s *api.Status) {
 		s.Key = keys[len(keys)-1].ID()
 	}
 
-	if t := u.term.Load(); t != nil {
-		t.catalog.describe(s)
+	t := u.term.Load()
+	u.health.describe(s, t != nil)
+	if t == nil {
+		return
 	}
-	u.health.describe(s)
+
+	known := t.catalog.survey()
+	isStale := !known.finishedAt.IsZero() && time.Since(known.finishedAt) > maxSurveyAge
+	known.describe(s, u.health.hasWorked(listing) && !isStale)
+	if isStale && u.health.hasWorked(listing) {
+		message := textOf(listing) + " has not finished for more than " + maxSurveyAge.String()
+		s.Failures = append(s.Failures, api.Failure{Step: listing, Message: message, Since: known.finishedAt.UTC()})
+		s.Error = s.Failures[0].Message
+	}
 }

@@ -130,7 +130,7 @@ func TestALostFullBackupIsReportedAndReplaced(t *testing.T) {
 		write := f.write()
 		pass(2 * pollInterval)
 
-		require.True(t, f.uploader.LostObjects())
+		require.Contains(t, f.status().Lost, c.Newest().Name())
 		require.Equal(t, write, f.restorable())
 	})
 }
@@ -146,7 +146,7 @@ func TestPruningKeepsEveryMomentWithinKeepFor(t *testing.T) {
 		c, _ := f.stored()
 		require.Len(t, c.Periods(), 1)
 		require.WithinDuration(t, virtual.Start.Add(fullEvery), c.Periods()[0].From, uploadInterval)
-		require.False(t, f.uploader.LostObjects())
+		require.Empty(t, f.status().Lost)
 	})
 }
 

@@ -12,7 +12,7 @@ var (
 	GetStatus = operation.Call[ListRequest, Status]{
 		Name: "backup.status", Method: 0x0d03, Route: "GET /v1/system/backups/status", InMaintenance: true,
 		Summary: "Get the lag of the backups, and the periods that can be restored",
-		Text:    "The leader responds, unless the request names a node.",
+		Text:    "The leader responds, unless the request names a node. It first checks the store, for up to 3 seconds.",
 		Needs:   operation.OnSystem[ListRequest](auth.Read, "backup"),
 	}
 	Upload = operation.Call[SaveRequest, File]{
@@ -57,8 +57,31 @@ type Status struct {
 	Gap           bool               `json:"gap" doc:"Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup."`
 
 	LastFull *time.Time `json:"last_full,omitempty" doc:"Time of the last successful full backup."`
-	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first."`
+	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed."`
 	Error    string     `json:"error,omitempty" doc:"Why the last upload or backup failed."`
+
+	CheckedAt *time.Time `json:"checked_at,omitempty" doc:"Every object that the periods need was in the store at this time or later."`
+	Failures  []Failure  `json:"failures,omitempty" doc:"Steps of the upload whose last attempt failed."`
+	Lost      string     `json:"lost,omitempty" doc:"Which uploaded objects are missing or unusable, and have not expired yet."`
+	Fork      string     `json:"fork,omitempty" doc:"Describes the objects that a copy of a server has uploaded under the same cluster ID."`
+}
+
+// The steps of the upload that can fail.
+const (
+	StepListing  = "listing"
+	StepLog      = "log"
+	StepFull     = "full_backup"
+	StepReadBack = "read_back"
+	StepPackages = "packages"
+	StepPruning  = "pruning"
+	StepMarker   = "promotion_marker"
+)
+
+// Failure describes a step of the upload that fails.
+type Failure struct {
+	Step    string    `json:"step" doc:"The step, such as listing, log, full_backup, read_back, packages, pruning or promotion_marker."`
+	Message string    `json:"message" doc:"What failed, and why."`
+	Since   time.Time `json:"since" doc:"When the step began to fail."`
 }
 
 // Period is a span of time in which every moment can be restored.

@@ -365,6 +365,21 @@ func (r *Reader) readFull(p []byte) error {
 	return readError(err)
 }
 
+// CheckEnd reports a file of this size that does not end with a trailer. It reads only that, and no checksum.
+func CheckEnd(file io.ReaderAt, size int64) error {
+	const bodyBytes = 4
+	trailer := make([]byte, headBytes+bodyBytes+sumBytes)
+	if start := size - int64(len(trailer)); start >= 0 {
+		if _, err := file.ReadAt(trailer, start); err != nil && !isEOF(err) {
+			return readError(err)
+		}
+	}
+	if trailer[0] != kindClose || binary.BigEndian.Uint32(trailer[1:]) != bodyBytes {
+		return errs.New(errs.Corrupt, "the backup is truncated: it ends after %d bytes, without its trailer; take a new backup", size)
+	}
+	return nil
+}
+
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 func (r *Reader) truncatedError() error {

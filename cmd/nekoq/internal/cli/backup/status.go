@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,12 +33,26 @@ func printStatus(t *output.Table, s *api.Status) {
 	if s.LastFull != nil {
 		t.Row("last full backup", backuprepo.FormatTime(*s.LastFull))
 	}
+	if s.CheckedAt != nil {
+		t.Row("store checked", backuprepo.FormatTime(*s.CheckedAt))
+	}
 	if s.Gap {
 		t.Row("gap", "the newest writes can be restored after the next full backup")
 	}
-	t.OptionalRow("error", s.Error)
+	t.OptionalRow("lost", s.Lost)
+	t.OptionalRow("fork", s.Fork)
+	for _, f := range s.Failures {
+		t.Row("error", f.Message)
+	}
+	if len(s.Failures) == 0 {
+		t.OptionalRow("error", s.Error)
+	}
 
 	t.Row("")
+	if slices.ContainsFunc(s.Failures, func(f api.Failure) bool { return f.Step == api.StepListing }) {
+		t.Row("what can be restored is unknown until the store can be listed")
+		return
+	}
 	printPeriods(t, s.Periods)
 }
 

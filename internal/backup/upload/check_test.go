@@ -155,9 +155,12 @@ func TestAStoreThatCannotBeListedOffersNothing(t *testing.T) {
 func TestALossInAnEarlierPageIsFound(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.keepFor.Store(int64(time.Hour))
 		victim := f.writeSegments(5)
-		f.writeSegments(pageSegments + 20)
+		for range pageSegments + 20 {
+			f.write()
+			f.uploader.Flush(t.Context())
+		}
+		pass(2 * pollInterval)
 		require.Empty(t, f.status().Lost)
 		require.Len(t, f.status().Periods, 1)
 

@@ -260,7 +260,7 @@ func notFenced(err error) string {
 func (s *standby) makeNew(ctx context.Context) error {
 	out := *s.status.Promoted
 	if s.applied() == s.status.Index {
-		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Replaces: s.predecessor()}
+		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Replaces: s.predecessor(), Warnings: &out.Warnings}
 		if _, err := MakeNew(ctx, s.machine, r); err != nil {
 			return err
 		}

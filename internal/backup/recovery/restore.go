@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/resume"
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
@@ -170,7 +171,7 @@ func finish(ctx context.Context, m *state.Machine, later *state.View, o Options,
 	if o.KeepCA && !out.KeptCA {
 		return errs.New(errs.FailedPrecond, "the backup has no CA, because it is of a LocalSwitch or an insecure cluster; omit --keep-ca")
 	}
-	out.Revision, err = MakeNew(ctx, m, state.Restoration{Now: time.Now(), Held: o.Hold, Later: later})
+	out.Revision, err = MakeNew(ctx, m, state.Restoration{Now: time.Now(), Held: o.Hold, Later: later, Warnings: &out.Warnings})
 	return err
 }
 
@@ -233,28 +234,13 @@ func revisionsToSkip(restored *state.View, r state.Restoration) uint64 {
 		return 0
 	}
 
-	resume := resumeRevision(restored.Revision(), r.Taken, r.Now)
-	if r.Later != nil {
-		revision := max(r.Later.Revision(), restored.Revision())
-		resume = max(resume, resumeRevision(revision, time.Unix(0, r.Later.Time()), r.Now))
+	revision, known := restored.Revision(), r.Taken
+	if r.Later != nil && r.Later.Revision() >= revision {
+		revision, known = r.Later.Revision(), time.Unix(0, r.Later.Time())
 	}
-	return resume - restored.Revision()
-}
-
-// Restores know nothing of each other, so they take their revision from the clock: a later one resumes higher,
-// whichever backup or moment it restores. The clock counts faster than a cluster writes on average, and slowly
-// enough for clients that keep only 14 digits of an index.
-const (
-	revisionEpoch           = 1_790_000_000_000 // Unix milliseconds
-	revisionsPerMillisecond = 250
-	minRevisionSkip         = 1_000_000_000
-)
-
-// resumeRevision returns a revision that the original, which had revision at the time taken, cannot have reached by now.
-func resumeRevision(revision uint64, taken, now time.Time) uint64 {
-	byClock := func(t time.Time) int64 { return (t.UnixMilli() - revisionEpoch) * revisionsPerMillisecond }
-
-	// A state can be ahead of the clock, as just after a restore. Rounding its lead up keeps its backups in one order.
-	lead := max(int64(revision)+minRevisionSkip-min(byClock(taken), byClock(now)), 0)
-	return uint64(byClock(now) + (lead+minRevisionSkip-1)/minRevisionSkip*minRevisionSkip)
+	if r.Now.Before(known) {
+		r.Warnf("this machine's clock is %s behind the backup, so revisions, fencing tokens, IDs and other counters may repeat values; "+
+			"if that clock is wrong, correct it and restore again", known.Sub(r.Now).Round(time.Millisecond))
+	}
+	return resume.Revision(revision, known, r.Now) - restored.Revision()
 }

@@ -6,20 +6,36 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/services/testkit/virtual"
+	"nekoq/services/state"
+	"nekoq/services/testkit/meter"
 )
 
-func TestALaterRestoreResumesAtAHigherRevision(t *testing.T) {
-	now := virtual.Start
-	first := resumeRevision(5000, now.Add(-time.Minute), now)
-	require.GreaterOrEqual(t, first, uint64(5000+minRevisionSkip))
+func TestEachRestoreResumesAtAHigherRevision(t *testing.T) {
+	open := func() *meter.Machine {
+		m := meter.Open(t, func(*state.Registry) {})
+		m.Upgrade()
+		return m
+	}
+	original, again := open(), open()
+	taken := time.UnixMilli(int64(original.Now))
 
-	ofOlderBackup := resumeRevision(10, now.Add(-24*time.Hour), now.Add(time.Second))
-	require.Greater(t, ofOlderBackup, first)
+	var warnings []string
+	restore := func(m *meter.Machine, after time.Duration, lossless bool) uint64 {
+		revision, err := MakeNew(t.Context(), m.Machine, state.Restoration{Now: taken.Add(after), Lossless: lossless, Warnings: &warnings})
+		require.NoError(t, err)
+		return revision
+	}
 
-	ofRestoredCluster := resumeRevision(first, now, now)
-	require.GreaterOrEqual(t, ofRestoredCluster, first+minRevisionSkip)
+	first := restore(original, time.Second, false /* lossless */)
+	require.Greater(t, first, uint64(1e9))
+	copyOfCopy := restore(original, 2*time.Second, false /* lossless */)
+	require.Greater(t, copyOfCopy, first)
+	originalAgain := restore(again, 3*time.Second, false /* lossless */)
+	require.Greater(t, originalAgain, copyOfCopy)
+	require.Equal(t, originalAgain+1, restore(again, 4*time.Second, true /* lossless */))
+	require.Empty(t, warnings)
 
-	byWrongClock := resumeRevision(first, now, time.Unix(0, 0))
-	require.GreaterOrEqual(t, byWrongClock, first+minRevisionSkip)
+	require.Greater(t, restore(again, -time.Hour, false /* lossless */), originalAgain+1e9)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "clock is 1h0m4s behind")
 }

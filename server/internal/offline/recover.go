@@ -10,7 +10,6 @@ import (
 	"nekoq/internal/backup/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/datadir"
-	"nekoq/services/backup"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
@@ -107,7 +106,12 @@ func (n *Node) replayIntoCopy(ctx context.Context, old *state.Machine) (revision
 		if err := n.withLog(m, (*raftnode.Node).ReplayLog); err != nil {
 			return err
 		}
-		revision, err = backup.MakeNew(ctx, m, time.Now())
+
+		var warnings []string
+		revision, err = recovery.MakeNew(ctx, m, state.Restoration{Now: time.Now(), Warnings: &warnings})
+		for _, warning := range warnings {
+			n.log.Error(warning) // the commands show no lower level
+		}
 		return err
 	})
 	return revision, err

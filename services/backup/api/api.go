@@ -176,4 +176,6 @@ type Restored struct {
 	Held bool `json:"held"`
 	// KeptCA says that a cluster created in Dir has the original's CA.
 	KeptCA bool `json:"kept_ca"`
+	// Warnings name the counters that could not jump as usual.
+	Warnings []string `json:"warnings,omitempty"`
 }

@@ -3,6 +3,7 @@ package table
 import (
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -24,7 +25,7 @@ type revisionGap struct {
 	storeFrom, storeTo uint64 // store revisions
 }
 
-// skipRevisions advances the key revision by as much as the restore advanced the store revision, and records the gap.
+// skipRevisions advances the key revision along with the store revision, and records the gap.
 func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 	if r.Lossless {
 		return nil
@@ -65,13 +66,21 @@ func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 // revisionsToSkip returns how far the key revision from must advance. It keeps at least the distance from
 // r.Later that the store revision has, also if a migration has made it grow faster than that.
 func revisionsToSkip(tx *state.Tx, r *state.Restoration, from uint64) (uint64, error) {
-	skip := tx.Revision() - r.Revision
-	if r.Later == nil {
-		return skip, nil
+	to := from + tx.Revision() - r.Revision
+	if r.Later != nil {
+		later, err := ReadMeta(r.Later)
+		if err != nil {
+			return 0, err
+		}
+		distance := tx.Revision() - min(r.Later.Revision(), tx.Revision())
+		to = max(to, later.Revision+distance)
 	}
-	later, err := ReadMeta(r.Later)
-	distance := tx.Revision() - min(r.Later.Revision(), tx.Revision())
-	return max(from+skip, later.Revision+distance) - from, err
+
+	// The writes of other services leave the key revision behind, by an amount that differs between backups.
+	if tx.AtLeastVersion(clusterversion.Sites) {
+		to = max(to, tx.Revision())
+	}
+	return to - from, nil
 }
 
 func (g revisionGap) write(tx *state.Tx) {

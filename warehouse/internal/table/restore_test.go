@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
 )
 
@@ -72,4 +73,16 @@ func TestRestoreContinuesAboveTheLaterKeyRevision(t *testing.T) {
 	_, err := s.m.FinishRestore(state.Restoration{Taken: time.Unix(0, s.now), Now: time.Unix(0, s.now), Later: later}, 100)
 	require.NoError(t, err)
 	require.Greater(t, s.meta().Revision, original.meta().Revision)
+}
+
+func TestKeyRevisionResumesAtTheStoreRevision(t *testing.T) {
+	s := openStore(t)
+	require.Nil(t, s.apply(state.SetClusterVersion(clusterversion.Sites))[0].Err)
+	for secret := range uint64(10) { // writes of other services
+		require.Nil(t, s.apply(state.OpenSession(secret << 32))[0].Err)
+	}
+
+	revision, err := s.m.FinishRestore(state.Restoration{Taken: time.Unix(0, s.now), Now: time.Unix(0, s.now)}, 100)
+	require.NoError(t, err)
+	require.Equal(t, revision, s.meta().Revision)
 }

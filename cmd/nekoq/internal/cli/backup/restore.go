@@ -146,6 +146,9 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 
 func printRestored(t *output.Table, r *api.Restored) {
 	printOmissions(t, r.Incomplete)
+	for _, warning := range r.Warnings {
+		t.Row("warning: " + warning)
+	}
 	if r.Held {
 		t.Row(heldNotice)
 	}

@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
-	"math/bits"
 	"time"
 
+	"nekoq/internal/clusterversion"
+	"nekoq/internal/resume"
 	"nekoq/internal/statetable"
-	"nekoq/numgen/idgen"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -23,12 +23,8 @@ const (
 	// restoreTimeMargin is how far ahead of the clock ID timestamps may have been before the restore. It
 	// is less than the clock drift that workers tolerate by default.
 	restoreTimeMargin = 8 * time.Second
-	// skippedElements is how many element numbers are skipped, to cover generators created after the backup.
-	skippedElements = 1000
-	// A counter skips skipFactor times what it would have issued since the backup at its average rate,
-	// and at least minSkipped numbers.
+	// minSkipped is the least that a counter skips where it has no line to resume on.
 	minSkipped = 1000
-	skipFactor = 10
 )
 
 var restoredKey = []byte("restored")
@@ -58,7 +54,7 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 		return nil
 	}
 	if r.Later != nil {
-		if err := adoptLater(tx, r.Later); err != nil {
+		if err := adoptLater(tx, r); err != nil {
 			return err
 		}
 	}
@@ -66,58 +62,100 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	high := r.Now.Add(restoreTimeMargin).UnixMilli()
 	tx.Put(Meta, restoredKey, record.AppendUints(nil, uint64(r.Now.Unix()), uint64(high)))
 
-	e, err := readElementCounts(tx)
-	if err != nil {
+	if err := skipElements(tx, r); err != nil {
 		return err
 	}
-	e.last = min(e.last+skippedElements, math.MaxUint32)
-	tx.Put(Meta, elementsKey, record.Encode(&e))
 
 	// Free blocks may have been leased since the backup, and the holders' leases are no longer valid.
 	statetable.DeleteRange(tx, FreeBlocks, nil, nil)
 	statetable.DeleteRange(tx, SegmentHolders, nil, nil)
 
-	var all []Generator
-	if err := List(tx, "", "", func(g Generator) bool { all = append(all, g); return true }); err != nil {
+	return resumeCounters(tx, r)
+}
+
+// skipElements passes the element numbers of the generators that were created after the backup.
+func skipElements(tx *state.Tx, r *state.Restoration) error {
+	e, err := readElementCounts(tx)
+	if err != nil {
 		return err
 	}
-	for i := range all {
-		if err := skipNumbers(tx, &all[i], r); err != nil {
-			return err
+
+	if tx.AtLeastVersion(clusterversion.Sites) {
+		_, known := statetable.Newest(tx, r)
+		var ok bool
+		if e.last, ok = resume.Serial(e.last, known, r.Now); !ok {
+			r.Warnf("the element numbers of ID generators have no room to jump, so another restore may assign the same ones")
 		}
+	} else {
+		e.last = min(e.last+minSkipped, math.MaxUint32)
 	}
+	tx.Put(Meta, elementsKey, record.Encode(&e))
 	return nil
 }
 
 // adoptLater takes the element numbers, worker leases and counters from a later state of the same cluster.
-func adoptLater(tx *state.Tx, later state.Reader) error {
+func adoptLater(tx *state.Tx, r *state.Restoration) error {
+	later := r.Later
 	e, err := readElementCounts(tx)
 	newest, laterErr := readElementCounts(later)
 	if err := cmp.Or(err, laterErr); err != nil {
 		return err
 	}
 	e.last = max(e.last, newest.last)
-	tx.Put(Meta, elementsKey, record.Encode(&e))
 
 	for _, t := range []state.TableID{Workers, Holders} {
-		later.Scan(t, nil, nil, func(key, row []byte) bool {
-			tx.Put(t, bytes.Clone(key), bytes.Clone(row))
-			return true
-		})
+		copyRows(tx, later, t, nil, nil)
 	}
 
-	listErr := List(later, "", "", func(g Generator) bool {
-		err = adoptCounter(tx, later, &g)
-		return err == nil
+	successors, err := listAll(later)
+	if err != nil {
+		return err
+	}
+	for i := range successors {
+		g := &successors[i]
+		if _, exists := tx.Get(Generators, []byte(g.Name)); exists {
+			if err := adoptCounter(tx, later, g); err != nil {
+				return err
+			}
+		} else if NextNumber(later, g.Element) != 0 {
+			adoptGenerator(tx, later, g)
+			e.count++
+			r.Warnf("ID generator %q is newer than the restored moment, but is kept, because it would start over if it were created again", g.Name)
+		}
+	}
+	tx.Put(Meta, elementsKey, record.Encode(&e))
+	return nil
+}
+
+func listAll(r state.Reader) (all []Generator, err error) {
+	err = List(r, "", "", func(g Generator) bool {
+		all = append(all, g)
+		return true
 	})
-	return cmp.Or(err, listErr)
+	return all, err
+}
+
+func copyRows(tx *state.Tx, from state.Reader, t state.TableID, start, end []byte) {
+	from.Scan(t, start, end, func(key, row []byte) bool {
+		tx.Put(t, bytes.Clone(key), bytes.Clone(row))
+		return true
+	})
+}
+
+// adoptGenerator copies a generator with its counter from a later state.
+func adoptGenerator(tx *state.Tx, later state.Reader, g *Generator) {
+	tx.Put(Generators, []byte(g.Name), record.Encode(g))
+	countCreated(tx, g.Creator, 1)
+	for _, t := range []state.TableID{Counters, Periods} {
+		copyRows(tx, later, t, elementKey(g.Element), elementKey(g.Element+1))
+	}
 }
 
 // adoptCounter raises a counter, in each of its periods, to that of the later generator with the same name.
 // That may have been deleted and created again, but its users see one series of numbers.
 func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error {
-	g, ok, err := Get(tx, successor.Name)
-	if err != nil || !ok {
+	g, err := GetExisting(tx, successor.Name)
+	if err != nil {
 		return err
 	}
 	c, err := getCounter(tx, g.Element)
@@ -156,52 +194,10 @@ func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error 
 	return nil
 }
 
-// skipNumbers advances the counter of g, if it has one, by at most half of its remaining numbers.
-func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
-	c, err := getCounter(tx, g.Element)
-	if errs.Has(err, errs.NotFound) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-
-	// The average rate is issued/age, and gap is the time since the backup, in seconds. The rate of a
-	// counter that resets is unknown, so its estimate uses only the count of the current period.
-	issued := c.next - c.start
-	minSkip := uint64(minSkipped)
-	gap := uint64(1)
-	age := uint64(1)
-	if c.period == 0 {
-		known := counterKnownUntil(g, r)
-		gap = uint64(max(r.Now.Sub(known), 0)/time.Second) + 1
-		age = uint64(max(known.Unix()-g.Created/int64(time.Second), 0)) + 1
-	}
-	if g.underlyingKind() == idgen.Segment { // each node and client leases a block at a time
-		minSkip = 100 * max(uint64(g.Options.MinStep), minSkipped)
-	}
-
-	overflow, skip := bits.Mul64(issued/age+1, skipFactor*gap)
-	if overflow > 0 {
-		skip = math.MaxUint64
-	}
-	if c.next < MaxNumber {
-		c.next += min(max(skip, minSkip), (MaxNumber-c.next)/2)
-	}
-	c.put(tx, g.Element)
-	return nil
-}
-
-// counterKnownUntil returns the time of the newest state that has the counter of g.
-func counterKnownUntil(g *Generator, r *state.Restoration) time.Time {
-	if r.Later != nil && NextNumber(r.Later, g.Element) != 0 {
-		return time.Unix(0, r.Later.Time())
-	}
-	return r.Taken
-}
-
 // skipAtPeriodStart returns how many numbers to skip when a counter enters a new period. If the period
 // began before the last restore, the lost state may have issued numbers in it. used is the count of the
-// previous period.
+// previous period. A restore moves counters into the present period, so this is left for copies that an earlier
+// release has restored, and for clocks that go back.
 func skipAtPeriodStart(r state.Reader, periodStart, used uint64) (uint64, error) {
 	rec, ok, err := readRestoreRecord(r)
 	if err != nil || !ok || periodStart > rec.at {

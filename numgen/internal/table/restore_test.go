@@ -59,8 +59,53 @@ func TestRestoreContinuesAboveTheLaterState(t *testing.T) {
 
 	elements, err := readElementCounts(v)
 	require.NoError(t, err)
-	require.Equal(t, elementCounts{last: 3 + skippedElements, count: 2}, elements)
+	require.Greater(t, elements.last, uint64(3+minSkipped))
+	require.EqualValues(t, 2, elements.count)
 	var high int64
 	require.NoError(t, ScanWorkers(v, 0, 1, func(_ int, w Worker) bool { high = w.High; return true }))
 	require.Equal(t, ahead, high)
+}
+
+func TestRestoreKeepsAGeneratorOfTheLaterState(t *testing.T) {
+	original := withSequences(t)
+	original.Apply(KindCreate, record.Encode(&Create{Name: "newer", Kind: "sequence", Creator: "ann", MaxGenerators: 10}))
+	original.Apply(KindCreate, record.Encode(&Create{Name: "timed", Kind: "ulid"}))
+	original.Apply(KindAllocate, (&Allocation{Element: 3, N: 70}).Encode())
+	later := original.View()
+	defer later.Release()
+
+	var warnings []string
+	v := viewAfterRestore(t, withSequences(t), state.Restoration{Later: later, Warnings: &warnings})
+	newer, err := GetExisting(v, "newer")
+	require.NoError(t, err)
+	require.Greater(t, NextNumber(v, newer.Element), uint64(70))
+	require.EqualValues(t, 1, createdBy(v, "ann"))
+	count, err := Count(v)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, count)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], `"newer"`)
+}
+
+func TestRestoreNamesAGeneratorWithoutRoom(t *testing.T) {
+	m := meter.Open(t, Register)
+	m.Apply(KindCreate, record.Encode(&Create{Name: "bounded", Kind: "sequence", Options: Options{Start: MaxNumber - 999}}))
+
+	var warnings []string
+	v := viewAfterRestore(t, m, state.Restoration{Warnings: &warnings})
+	require.EqualValues(t, MaxNumber-499, NextNumber(v, 1))
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], `"bounded"`)
+}
+
+func TestRepeatedRestoresDoNotMultiplyASequence(t *testing.T) {
+	m := withSequences(t)
+	m.Apply(KindAllocate, (&Allocation{Element: 1, N: 1e9}).Encode())
+	m.Now += uint64(time.Hour.Milliseconds())
+
+	first := NextNumber(viewAfterRestore(t, m, state.Restoration{}), 1)
+	for range 10 {
+		m.Now += 1000
+		require.Less(t, NextNumber(viewAfterRestore(t, m, state.Restoration{}), 1), first+first/100)
+	}
 }

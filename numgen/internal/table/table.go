@@ -25,7 +25,7 @@ const (
 	Holders        state.TableID = 0x43 // holder → high-water time of a number it lost, Unix ms
 	FreeBlocks     state.TableID = 0x44 // element, lo → hi of a returned block
 	SegmentHolders state.TableID = 0x45 // element, holder → segmentHolder
-	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord
+	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord, "skipped/" element → skippedNumbers
 	Periods        state.TableID = 0x47 // element, reset period that the counter has left → its next number
 	Creators       state.TableID = 0x48 // user → number of generators that it has created
 )

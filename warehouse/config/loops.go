@@ -143,9 +143,11 @@ func (s *Service) prune(ctx context.Context) error {
 func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) (item table.PruneItem, n int, err error) {
 	item = table.PruneItem{Address: row.Address, Revision: row.Revision}
 	kept := 0
+	var newest uint64        // below row.LastRelease after a restore
 	var superseded time.Time // time of the next newer release
 	err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
 		if kept == 0 {
+			newest = rel.Number
 			superseded = rel.Time // the newest entry, such as a deletion, has no successor
 		}
 		current := row.Release != nil && row.Release.Number == rel.Number
@@ -168,7 +170,7 @@ func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) 
 	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= item.Through {
 		n-- // the current release is never deleted
 	}
-	item.RemoveRow = row.Deleted && item.Through == row.LastRelease
+	item.RemoveRow = row.Deleted && item.Through == newest
 	return item, n, nil
 }
 

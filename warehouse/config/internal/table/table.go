@@ -91,6 +91,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Essential(KindPrune, KindGroupDelete, KindScopeDelete, KindForget)
 	state.EssentialIf(reg, KindWrite, func(_ *state.View, b *Batch) bool { return b.onlyDeletes() })
 	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
+	reg.OnRestored(resumeReleases)
 
 	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })
 	areas.AddUser("config items", usesArea)
@@ -110,7 +111,7 @@ var (
 type Row struct {
 	api.Item
 	ID          uint64
-	LastRelease uint64 // highest release number so far
+	LastRelease uint64 // highest release number so far, issued or skipped by a restore
 }
 
 // SchemaHash returns the hash of the item's schema, or "" if it has none.

@@ -37,11 +37,26 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 	if exists || current <= keep {
 		return
 	}
-	// A restore skips run numbers. The runs before that stay until enough have followed them.
-	if _, full := tx.Get(History, pairKey(job, uint32(current-keep))); full || !tx.AtLeastVersion(clusterversion.Sites) {
-		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
-		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
+	if oldest, ok := oldestBlockToKeep(tx, job, current, keep); ok {
+		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(oldest)))
+		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, oldest*runsPerBlock))
 	}
+}
+
+// oldestBlockToKeep returns the block that is keep blocks before current, if the history reaches that far back.
+// A restore skips run numbers, so only the blocks that exist count.
+func oldestBlockToKeep(tx *state.Tx, job uint32, current, keep uint64) (oldest uint64, ok bool) {
+	if !tx.AtLeastVersion(clusterversion.ResumedCounters) {
+		_, exists := tx.Get(History, pairKey(job, uint32(current-keep)))
+		return current - keep, exists || !tx.AtLeastVersion(clusterversion.Sites)
+	}
+
+	tx.ScanReverse(History, pairKey(job, 0), pairKey(job, uint32(current)), func(key, _ []byte) bool {
+		oldest = uint64(decodeKey32(key[4:]))
+		keep--
+		return keep > 0
+	})
+	return oldest, keep == 0
 }
 
 func decodeBlock(block []byte) (entries []Entry, err error) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/resume"
 	"nekoq/internal/statetable"
 	"nekoq/services/state"
 )
@@ -40,32 +41,47 @@ func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	rt.flush()
 
 	if tx.AtLeastVersion(clusterversion.Sites) {
-		for _, counter := range []string{"job", "notice"} {
-			last := max(lastNumber(tx, counter), lastNumber(newest(tx, r), counter))
-			tx.Put(Numbers, []byte(counter), key64(last+minSkipped+uint64(r.Gap()/time.Minute)))
-		}
+		skipJobNumbers(tx, r)
 	}
 	return nil
 }
 
 // Targets take a run's ID as its idempotency key, so the numbers of runs and jobs skip those that the original
-// may have used: up to skipFactor runs of each job a second.
-const minSkipped, skipFactor = 1000, 10
-
-func newest(tx *state.Tx, r *state.Restoration) state.Reader {
-	if r.Later != nil {
-		return r.Later
-	}
-	return tx
-}
+// may have used. A schedule fires at most once a second.
+const runsPerSecond = 10
 
 func skipRunNumbers(tx *state.Tx, r *state.Restoration, head *Head, plan *Plan, job uint32) error {
-	later, _, err := statetable.Read[Plan](newest(tx, r), Plans, key32(job))
+	newest, known := statetable.Newest(tx, r)
+	later, _, err := statetable.Read[Plan](newest, Plans, key32(job))
 	if err != nil || !tx.AtLeastVersion(clusterversion.Sites) {
 		return err
 	}
-	plan.Seq = max(plan.Seq, later.Seq) + minSkipped + head.Rules.KeepRuns + skipFactor*uint64(r.Gap()/time.Second)
+
+	past := resume.Counter{
+		Created: time.UnixMilli(int64(head.Created)),
+		Known:   known,
+		Reached: max(plan.Seq, later.Seq),
+		Limit:   math.MaxUint32 * runsPerBlock,
+	}
+	var ok bool
+	if plan.Seq, ok = resume.Linear(runsPerSecond).Resume(past, r.Now); !ok {
+		r.Warnf("the run numbers of job %s/%s have no room to jump, and may repeat", head.Area, head.Name)
+	}
 	return nil
+}
+
+// skipJobNumbers advances the numbers of jobs and of their notifications.
+func skipJobNumbers(tx *state.Tx, r *state.Restoration) {
+	newest, known := statetable.Newest(tx, r)
+
+	job, ok := resume.Serial(lastNumber(newest, "job"), known, r.Now)
+	if !ok {
+		r.Warnf("the numbers of jobs have no room to jump, so new jobs may repeat the run IDs of lost ones")
+	}
+	tx.Put(Numbers, []byte("job"), key64(job))
+
+	notice := resume.Revision(lastNumber(newest, "notice"), known, r.Now)
+	tx.Put(Numbers, []byte("notice"), key64(notice))
 }
 
 // skipAfterHold skips the times that were due while the cluster was held.

@@ -54,7 +54,7 @@ func TestRestoreKeepsWhatIsKnownOfRuns(t *testing.T) {
 	earlier := meter.Open(t, register)
 	earlier.Apply(KindSet, record.Encode(&Set{Jobs: []Definition{{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil)}}}))
 	_, plan = restore(earlier, state.Restoration{Later: later})
-	require.EqualValues(t, 1+minSkipped+rulesOf(nil).KeepRuns+skipFactor*3600, plan.Seq)
+	require.EqualValues(t, runsPerSecond*(3600+60), plan.Seq, "the line has a head start of a minute")
 
 	// The second restore ends the run that follows the skipped numbers, which must not trim the first one.
 	m := withRuns()
@@ -66,5 +66,30 @@ func TestRestoreKeepsWhatIsKnownOfRuns(t *testing.T) {
 	var runs []uint64
 	require.NoError(t, ScanHistory(v, 1, 0, func(run uint64, _ *Run, _ *Entry) bool { runs = append(runs, run); return true }))
 	require.Equal(t, []uint64{plan.Seq + 1, 1}, runs)
-	require.Greater(t, lastNumber(v, "job"), uint64(2*minSkipped))
+	require.Greater(t, lastNumber(v, "job"), uint64(2000))
+}
+
+func TestSkippedRunNumbersDoNotCountForRetention(t *testing.T) {
+	const keepRuns = 2 * runsPerBlock
+	m := meter.Open(t, func(reg *state.Registry) {
+		register(reg)
+		reg.OnRestored(func(tx *state.Tx, _ *state.Restoration) error {
+			for _, block := range []uint64{1, 10, 13, 20, 30} {
+				putEntry(tx, 1, keepRuns, &Entry{Run: block * runsPerBlock})
+			}
+			return nil
+		})
+	})
+	m.Upgrade()
+	_, err := m.FinishRestore(state.Restoration{Lossless: true}, 0)
+	require.NoError(t, err)
+
+	v := m.View()
+	defer v.Release()
+	var blocks []uint64
+	require.NoError(t, ScanHistory(v, 1, 0, func(run uint64, _ *Run, _ *Entry) bool {
+		blocks = append(blocks, run/runsPerBlock)
+		return true
+	}))
+	require.Equal(t, []uint64{30, 20, 13, 10}, blocks)
 }

@@ -23,6 +23,7 @@ const (
 	AppPins      state.TableID = 0x192 // APP, 0, host → Pin
 	AppInstances state.TableID = 0x193 // host, 0, APP → Instance
 	AppReports   state.TableID = 0x194 // host → sequence of its last report
+	AppRestores  state.TableID = 0x195 // lastRestoreKey → skippedReleases
 
 	// TopicApps has an AppEvent for each change of an app or of its instances. The key is APP.
 	TopicApps = watch.Topic(Apps)

@@ -39,6 +39,7 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Table(AppPins, "app_pins")
 	reg.Table(AppInstances, "app_instances")
 	reg.Table(AppReports, "app_reports")
+	reg.Table(AppRestores, "app_restores")
 
 	reg.Handle(KindAppApply, "app_apply", clusterversion.Hosts, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p ApplyApp) ([]byte, error) {
 		return applyApp(tx, cmd, p, areas)
@@ -67,6 +68,7 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Unaudited("hosts report the state of processes", KindAppReport)
 	reg.Unaudited("it follows from a change of users or roles, which is audited", KindAppRevoke)
 	reg.OnRestored(loseUnfinishedHooks)
+	reg.OnRestored(skipReleases)
 
 	areas.AddUser("apps", func(r state.Reader, area string) (used bool) {
 		_ = ScanApps(r, area, "", func(*App) (bool, error) { used = true; return false, nil })
@@ -126,10 +128,14 @@ func applyApp(tx *state.Tx, cmd *command.Command, p ApplyApp, areas Areas) ([]by
 		return record.Encode(&AppApplied{}), nil
 	}
 
+	skipped, err := lastSkippedRelease(tx, app)
+	if err != nil {
+		return nil, err
+	}
 	if err := supersede(tx, app); err != nil {
 		return nil, err
 	}
-	app.Latest++
+	app.Latest = max(app.Latest, skipped) + 1
 	release := &Release{
 		Number:     app.Latest,
 		Actor:      cmd.Actor,

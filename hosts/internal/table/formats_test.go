@@ -24,6 +24,7 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, ownerSamples(revision()-4)...) // four of the samples before make none
 	samples = append(samples, protocolSamples(revision()-5)...)
 	samples = append(samples, shareSamples()...)
+	samples = append(samples, restoreSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
 }
 
@@ -33,6 +34,16 @@ func shareSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
 		sampleOf(KindDispatch, &Dispatch{Spec: Spec{BatchSize: 1, Actor: "ann"}, Hosts: []HostRef{{Name: "gone", Area: "prod"}}}),
+	}
+}
+
+// restoreSamples make the next release of an app jump.
+func restoreSamples() []formats.Command {
+	restored := state.Restored(time.Unix(1_800_000_000, 0), 1000)
+	return []formats.Command{
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "restored", Definition: Definition{Digest: "first"}}),
+		{Kind: restored.Kind, Payload: restored.Payload},
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "restored", Definition: Definition{Digest: "second"}}),
 	}
 }
 

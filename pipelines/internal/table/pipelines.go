@@ -185,6 +185,11 @@ func restart(tx *state.Tx, e *Entry) bool {
 
 func reset(tx *state.Tx, e *Entry) bool {
 	e.Epoch++
+	if tx.AtLeastVersion(clusterversion.ResumedCounters) {
+		// Sinks and replication slots may have the epochs of resets that a restore has lost.
+		e.Epoch = max(e.Epoch, state.LastSkipped(tx))
+	}
+
 	e.TableChanges = TableChanges{}
 	e.Skipped = nil
 	for i, t := range e.Tasks {

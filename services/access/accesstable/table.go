@@ -268,6 +268,7 @@ func Register(reg *state.Registry) {
 	statetable.Versioned(reg, Groups, func(x *Group) any { return x.Roles })
 	statetable.Versioned(reg, Roles, func(x *Role) any { return x.Rules })
 	reg.Table(Revoked, "auth_revoked")
+	reg.OnRestored(resumeRevision)
 
 	reg.Handle(KindEnable, "auth_enable", 1, authApplier(applyEnable))
 	reg.Handle(KindDisable, "auth_disable", 1, authApplier(applyDisable))

@@ -153,7 +153,7 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	}
 	out := &api.Verdict{OK: v.Broken == 0, First: v.First, Bytes: v.Bytes, Broken: v.Broken, Reason: v.Reason, Node: s.deps.Replica.NodeID()}
 	if v.First > 0 {
-		out.Lines, out.Since = v.Last-v.First+1, time.UnixMilli(v.Since).UTC()
+		out.Lines, out.Since = v.Lines, time.UnixMilli(v.Since).UTC()
 	}
 	if out.OK && v.Last > 0 {
 		out.Head = strconv.FormatUint(v.Head.Line, 10) + "-" + hex.EncodeToString(v.Head.Hash)

@@ -135,7 +135,8 @@ type Head struct {
 // VerifyResult is the result of Verify.
 type VerifyResult struct {
 	Extent
-	Head Head // covers the last line
+	Lines uint64 // how many lines were verified
+	Head  Head   // covers the last line
 	// Broken is the line at which the chain breaks, or 0 if it is intact. That line and all earlier ones
 	// cannot be trusted. Reason says why.
 	Broken uint64
@@ -160,8 +161,9 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 		firstLine := binary.BigEndian.Uint64(key)
 		decodeErr := b.decode(key, value)
 		next := firstLine + uint64(len(b.Lines))
+		skipped := decodeErr == nil && firstLine > number && b.followsRestore()
 		switch {
-		case firstLine != number:
+		case firstLine != number && !skipped:
 			v.Broken = number
 			v.Reason = fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
 		case decodeErr != nil:
@@ -170,6 +172,9 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 		case !bytes.Equal(b.PrevHash, link):
 			v.Broken = firstLine
 			v.Reason = fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
+		case known.Line >= number && known.Line < firstLine:
+			v.Broken = number
+			v.Reason = fmt.Sprintf("the given head hash is for entry %d, but a restore has lost the entries from %d on", known.Line, number)
 		case known.Line >= firstLine && known.Line < next:
 			if sum := HashBlock(key, blockPrefix(value, known.Line-firstLine+1)); !bytes.Equal(sum[:], known.Hash) {
 				v.Broken = known.Line
@@ -180,6 +185,7 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 			return false
 		}
 		sum := HashBlock(key, value)
+		v.Lines += uint64(len(b.Lines))
 		number = next
 		link = sum[:]
 		return true

@@ -39,6 +39,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Meta, "audit_meta")
 	reg.AddIndex(indexTail, []state.TableID{Meta}, func() state.Index { return &tail{} })
 	reg.Audit(appendNotes)
+	reg.OnRestored(skipLines)
 
 	reg.Handle(KindSettings, "audit_settings", 1, statetable.WithCommand(applySettings))
 	reg.Handle(KindTrim, "audit_trim", 1, statetable.Decoded(applyTrim))

@@ -152,19 +152,24 @@ func (t *tail) fingerprint(buf *[fingerprintBytes]byte, value []byte) []byte {
 // add appends a line. It first starts a new block if the current one is full.
 func (t *tail) add(tx *state.Tx, l *Line) {
 	if t.key == nil || len(t.block) >= fullBlockBytes {
-		link := [hashBytes]byte{}
-		if t.key != nil {
-			t.flush(tx)
-			link = HashBlock(t.key, t.block)
-			t.earlierBytes += uint64(len(t.block))
-		}
-		t.key = blockKey(t.next)
-		t.block = binary.AppendUvarint(append(make([]byte, 0, fullBlockBytes+fullBlockBytes/4), link[:]...), t.earlierBytes)
-		t.codec.reset()
+		t.startBlock(tx)
 	}
 	t.block = t.codec.appendLine(t.block, l)
 	t.flushed = false
 	t.next++
+}
+
+// startBlock begins the block whose first line is t.next.
+func (t *tail) startBlock(tx *state.Tx) {
+	link := [hashBytes]byte{}
+	if t.key != nil {
+		t.flush(tx)
+		link = HashBlock(t.key, t.block)
+		t.earlierBytes += uint64(len(t.block))
+	}
+	t.key = blockKey(t.next)
+	t.block = binary.AppendUvarint(append(make([]byte, 0, fullBlockBytes+fullBlockBytes/4), link[:]...), t.earlierBytes)
+	t.codec.reset()
 }
 
 // flush stores the newest block without copying it. Later lines are appended to the same buffer, beyond

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -35,17 +36,23 @@ func labelNames(text string) (names []string) {
 	return names
 }
 
-// registeredMetrics returns the labels of each metric of either mode.
+// registeredMetrics returns the labels of each metric of either mode, and of a standby.
 func registeredMetrics(t *testing.T) map[string][]string {
 	labels := map[string][]string{}
-	add := func(n *nodes.Node) {
+	addAll := func(describe func(chan<- *prometheus.Desc)) {
 		descriptions := make(chan *prometheus.Desc)
-		go n.App.DescribeMetrics(descriptions)
+		go describe(descriptions)
 		for d := range descriptions {
 			match := describedMetric.FindStringSubmatch(d.String())
 			labels[match[1]] = labelNames(match[2])
 		}
 	}
+	add := func(n *nodes.Node) { addAll(n.App.DescribeMetrics) }
+
+	addAll(func(out chan<- *prometheus.Desc) {
+		defer close(out)
+		recovery.StandbyCollector("").Describe(out)
+	})
 
 	const anyPort = "127.0.0.1:0"
 	add(nodes.Local(t, func(c *configs.Config) {

@@ -41,6 +41,27 @@ func describeExceptions(ages *api.StreamAges, moment time.Time) (sentences []str
 	return sentences
 }
 
+// withMissing returns a copy of ages in which more streams are missing.
+func withMissing(ages *api.StreamAges, names []string) *api.StreamAges {
+	isMissing := func(stream api.OlderStream) bool { return slices.Contains(names, stream.Name) }
+	return &api.StreamAges{
+		AsOf:    ages.AsOf,
+		Older:   slices.DeleteFunc(slices.Clone(ages.Older), isMissing),
+		Missing: slices.Concat(ages.Missing, names),
+	}
+}
+
+// oldestOf returns the time of the oldest stream.
+func oldestOf(ages *api.StreamAges) time.Time {
+	oldest := ages.AsOf
+	for _, stream := range ages.Older {
+		if stream.AsOf.Before(oldest) {
+			oldest = stream.AsOf
+		}
+	}
+	return oldest
+}
+
 func formatAge(t, moment time.Time) string {
 	return fmt.Sprintf("%s (%s old)", backuprepo.FormatTime(t), max(moment.Sub(t), 0).Round(time.Second))
 }

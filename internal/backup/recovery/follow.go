@@ -73,6 +73,8 @@ func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, key
 		}
 	case err != nil:
 		return err
+	case s.Drill:
+		return errDrillCopy(dir)
 	case s.Promoted != nil:
 		return errs.New(errs.Conflict, "the standby in %s was promoted; start it with `nekoq serve`, or follow in an empty directory", dir)
 	case cluster != "" && cluster != s.Cluster:

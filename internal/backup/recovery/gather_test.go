@@ -258,3 +258,16 @@ func TestSnapshotsOfSeveralBackupsFollowTheirSources(t *testing.T) {
 	mirror := Snapshot{Stream: api.Stream{Name: "mirror"}, Base: "old", Mirror: true}
 	require.Equal(t, []Snapshot{mirror, origin, reader}, inRestoreOrder([]Snapshot{reader, mirror, origin}))
 }
+
+func TestAStreamThatJetStreamRejectsDoesNotPreventAPromotion(t *testing.T) {
+	o := newOriginalWithStreams(t)
+	o.uploadStreams(api.Manifest{}, api.Stream{Name: "rejected"}, streamA)
+	o.handOver()
+	dir := o.newStandby()
+
+	_, err := o.tool.Promote(t.Context(), dir, nil, decline)
+	require.ErrorIs(t, err, errDeclined)
+	require.Contains(t, o.promoteAnyway(dir), "Stream rejected cannot be restored")
+	require.Equal(t, "A@2", streamsIn(dir))
+	o.requireRestored(dir, "x", state.SiteHeld)
+}

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
+	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -19,6 +20,14 @@ import (
 // Promote makes the standby in dir a restored copy with the original's CA. Unless the original was handed over,
 // confirm must accept the losses first, and the copy is held. keys may be nil. An interrupted call can be repeated.
 func (t *Tool) Promote(ctx context.Context, dir string, keys *seal.Keyring, confirm func(losses []string) error) (*Standby, error) {
+	if status, err := ReadStandby(dir); err == nil && status.Drill {
+		return nil, errDrillCopy(dir)
+	}
+	return t.promote(ctx, dir, keys, confirm)
+}
+
+// promote is Promote for a standby, or for the copy of a drill.
+func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, confirm func(losses []string) error) (*Standby, error) {
 	status, err := ReadStandby(dir)
 	if err != nil {
 		return nil, err
@@ -69,8 +78,11 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	case s.applied() == 0:
 		return errs.New(errs.FailedPrecond, "the standby has no data yet. %s", a.losses[0])
 	}
-	if err := keepSecrets(s.machine, Options{KeepCA: true}, &api.Restored{Dir: s.dir}); err != nil {
-		return err // a missing key must show before the original is stopped
+
+	// A missing key must show before the original is stopped. This trial keeps the CA where no cluster finds it.
+	trial := &api.Restored{Dir: filepath.Join(s.dir, Unpromoted)}
+	if err := keepSecrets(s.machine, Options{KeepCA: true, Keys: s.repo.Keys}, trial); err != nil {
+		return err
 	}
 
 	// A promotion is forced once the user has had to accept a loss.
@@ -79,6 +91,10 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 		if err := confirm(a.losses); err != nil {
 			return err
 		}
+	}
+
+	if s.status.Drill {
+		return s.recordPromotion(ctx, true /* hold */, a.lacking, confirm)
 	}
 
 	if a.storeErr == nil {
@@ -103,29 +119,38 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 		}
 	}
 
-	return s.recordPromotion(ctx, forced, a.lacking)
+	return s.recordPromotion(ctx, forced, a.lacking, confirm)
 }
 
 // recordPromotion makes the state durable, and then the promotion, which cannot be withdrawn after that.
-func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []string) error {
+func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []string, confirm func(losses []string) error) error {
 	if err := s.machine.Flush(ctx); err != nil {
 		return err
 	}
 
-	streams, err := s.restoreSnapshots(ctx, !hold)
+	// One stream that JetStream rejects must not keep the whole site down.
+	var rejected []string
+	streams, err := s.restoreSnapshots(ctx, !hold, func(stream Snapshot, cause error) error {
+		if err := checkRoomFor(s.dir, stream); err != nil {
+			return err
+		}
+		rejected = append(rejected, stream.Name)
+		return confirm([]string{"Stream " + stream.Name + " cannot be restored, and is lost: " + errs.From(cause).Message + "."})
+	})
 	if err != nil {
 		return err
 	}
+	hold = hold || len(rejected) > 0
 
 	out := &api.Restored{
 		Dir:        s.dir,
 		Moment:     s.status.Moment,
 		Manifest:   s.status.Manifest,
 		Streams:    streams,
-		StreamAges: s.status.Ages(),
+		StreamAges: withMissing(s.status.Ages(), rejected),
 		Incomplete: lacking,
 	}
-	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: true}, out); err != nil {
+	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: !s.status.Drill}, out); err != nil {
 		return err
 	}
 	return s.update(func(status *Standby) {
@@ -136,7 +161,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 }
 
 // restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
-func (s *standby) restoreSnapshots(ctx context.Context, lossless bool) ([]api.Stream, error) {
+func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, onFailure func(Snapshot, error) error) ([]api.Stream, error) {
 	if s.status.hasRestoredStreams() {
 		return s.status.Manifest.Streams, nil
 	}
@@ -151,7 +176,22 @@ func (s *standby) restoreSnapshots(ctx context.Context, lossless bool) ([]api.St
 		dataDir:   dataDir,
 		moment:    s.status.Moment,
 		lossless:  lossless,
+		onFailure: onFailure,
 	})
+}
+
+// checkRoomFor returns an error if a full disk may be why a stream cannot be restored. JetStream does not say so.
+func checkRoomFor(dir string, stream Snapshot) error {
+	const margin = 64 << 20
+	free, err := disk.Free(dir)
+	if err != nil {
+		return dirError(dir, err)
+	}
+	if need := 2*stream.Bytes + margin; free < need {
+		return errs.New(errs.StorageFull, "stream %s cannot be restored: the disk of %s has %d bytes free, and it may need %d; "+
+			"free some space, and run the command again", stream.Name, dir, free, need)
+	}
+	return nil
 }
 
 // findings is what a standby has learned by fetching all that the store has.
@@ -260,7 +300,10 @@ func notFenced(err error) string {
 func (s *standby) makeNew(ctx context.Context) error {
 	out := *s.status.Promoted
 	if s.applied() == s.status.Index {
-		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Replaces: s.predecessor(), Warnings: &out.Warnings}
+		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Warnings: &out.Warnings}
+		if !s.status.Drill {
+			r.Replaces = s.predecessor()
+		}
 		if _, err := MakeNew(ctx, s.machine, r); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -74,7 +75,12 @@ func (s *standby) checkNotReplaced(ctx context.Context) error {
 	}
 
 	s.marker = markerCheck{at: time.Now(), verdict: judgeMarker(s.snapshot(), mode, promoted, err)}
-	return s.marker.verdict
+	saveErr := s.update(func(status *Standby) {
+		if err == nil {
+			status.Replaced = promoted != status.ID && (promoted != "" || mode == state.SiteReplaced)
+		}
+	})
+	return cmp.Or(s.marker.verdict, saveErr)
 }
 
 // judgeMarker says what is wrong with a standby, given its mode, and the ID in the marker or why that cannot be read.

@@ -129,6 +129,8 @@ type streamRestore struct {
 	lossless bool      // the original was handed over, and wrote nothing after the snapshots
 	// consume removes each file after its use. It is for work that starts from the store again after an interruption.
 	consume bool
+	// onFailure returns nil to go on without a stream that cannot be restored. It may be nil.
+	onFailure func(Snapshot, error) error
 }
 
 // restoreStreams is the last step of the streams in every restore from a URL, promotion and drill. The replayer's
@@ -142,6 +144,12 @@ func (r *replayer) restoreStreams(ctx context.Context, job streamRestore) ([]api
 		err := job.from.read(s, func(head []byte, content io.Reader) error {
 			return folder.restore(ctx, head, content)
 		})
+		if err != nil && job.onFailure != nil && ctx.Err() == nil {
+			if err := job.onFailure(s, err); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -38,10 +38,7 @@ type standby struct {
 
 // withStandby opens the standby in dir, once no other process works in it. url may be "" and keys nil, for those it has.
 func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyring, fn func(*standby) error) error {
-	working, err := lock(dir, stateLock)
-	for errs.Has(err, errs.Conflict) && ctx.Err() == nil {
-		working, err = lock(dir, stateLock)
-	}
+	working, err := awaitLock(ctx, dir, stateLock)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -26,7 +27,7 @@ const (
 	streamsDir   = Unpromoted + "/streams"   // a directory with the streams that a promotion has restored
 
 	followLock  = Unpromoted + "/follow.lock"  // held by the follower
-	promoteLock = Unpromoted + "/promote.lock" // held by a promotion, for which the follower pauses
+	promoteLock = Unpromoted + "/promote.lock" // held by a promotion or a drill, for which the follower pauses
 	stateLock   = Unpromoted + "/state.lock"   // held by whichever of them works
 )
 
@@ -66,6 +67,10 @@ type Standby struct {
 
 	Following bool   `json:"following"` // a process follows the backup
 	Error     string `json:"error,omitempty"`
+	// Replaced says that another standby was promoted.
+	Replaced bool `json:"replaced,omitempty"`
+	// Drill marks the copy that a drill promotes in the place of a standby.
+	Drill bool `json:"drill,omitempty"`
 	// Promoted is set once a promotion cannot be withdrawn.
 	Promoted *api.Restored `json:"promoted,omitempty"`
 }
@@ -111,13 +116,8 @@ func (s *Standby) dropStreams(names []string) {
 	if len(names) == 0 {
 		return
 	}
-	ages := s.Ages()
 	s.Streams = slices.DeleteFunc(slices.Clone(s.Streams), func(stream Snapshot) bool { return slices.Contains(names, stream.Name) })
-	s.StreamAges = &api.StreamAges{
-		AsOf:    ages.AsOf,
-		Older:   slices.DeleteFunc(slices.Clone(ages.Older), func(stream api.OlderStream) bool { return slices.Contains(names, stream.Name) }),
-		Missing: slices.Concat(ages.Missing, names),
-	}
+	s.StreamAges = withMissing(s.Ages(), names)
 }
 
 // hasFetchedHandover reports whether the cluster was handed over, and the standby has its last full backup.
@@ -128,7 +128,7 @@ func (s *Standby) hasFetchedHandover() bool {
 func (s *Standby) hasAllOfHandover() bool {
 	ages := s.Ages()
 	lacksStreams := len(ages.Older) > 0 || len(ages.Missing) > 0 || len(backuprepo.StreamOmissions(&s.Manifest)) > 0
-	return s.hasFetchedHandover() && !lacksStreams && !s.LacksPackages && !s.Diverged
+	return s.hasFetchedHandover() && !lacksStreams && !s.LacksPackages && !s.Diverged && !s.Replaced
 }
 
 // maxSilence is how long a cluster that uploads a heartbeat each minute may be silent.
@@ -179,6 +179,15 @@ func lock(dir, name string) (*os.File, error) {
 
 	_ = f.Close()
 	return nil, errs.New(errs.Conflict, "another process is already working in %s", dir)
+}
+
+// awaitLock is lock, but waits until the holder has released it or ctx ends.
+func awaitLock(ctx context.Context, dir, name string) (*os.File, error) {
+	f, err := lock(dir, name)
+	for errs.Has(err, errs.Conflict) && ctx.Err() == nil {
+		f, err = lock(dir, name)
+	}
+	return f, err
 }
 
 func isLocked(dir, name string) bool {

@@ -36,7 +36,7 @@ func StandbyCommand(state *invocation.State) *cobra.Command {
 }
 
 func (a *app) standbyFollow() *cobra.Command {
-	var dir string
+	var dir, listen string
 	var src sourceFlags
 	cmd := &cobra.Command{
 		Use: "follow URL", Short: "Keep a data directory current with the backups at a URL", Args: cobra.ExactArgs(1),
@@ -48,6 +48,12 @@ where it was after a restart. After a rotation of the cluster key, update the ke
 			if src.key == "" {
 				return errNoKey
 			}
+			stopMonitor, err := a.serveMonitor(listen, dir)
+			if err != nil {
+				return err
+			}
+			defer stopMonitor()
+
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 			defer stop()
 			return a.tool("loaded").Follow(ctx, dir, args[0], src.cluster, func() (*seal.Keyring, error) { return a.readKeys(src.key) })
@@ -55,6 +61,7 @@ where it was after a restart. After a rotation of the cluster key, update the ke
 	}
 	src.register(cmd)
 	dataDirFlag(cmd, &dir, "data directory of the standby; empty at first")
+	cmd.Flags().StringVar(&listen, "listen", "", "address at which to serve /metrics and /healthz, without TLS or credentials, such as 127.0.0.1:9310 (default off)")
 	return cmd
 }
 
@@ -91,8 +98,12 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 	}
 
 	switch {
+	case s.Drill:
+		t.Row("state", "the copy of a drill")
 	case s.Promoted != nil:
 		t.Row("state", "promoted")
+	case s.Replaced:
+		t.Row("state", "replaced by another standby")
 	case s.Following && s.Error != "":
 		t.Row("state", "failing")
 	case s.LosesNothing:
@@ -112,6 +123,8 @@ type promotion struct {
 	founding cluster.Founding
 	keyFile  string
 	yes      bool
+	drill    bool
+	drillDir string
 }
 
 func (a *app) standbyPromote() *cobra.Command {
@@ -123,10 +136,24 @@ backs up to the same URL. A running "nekoq standby follow" ends. The old cluster
 sees the promotion in the store.
 
 After "nekoq cluster handover", nothing is lost. Otherwise the command states the loss and asks, and
-the new cluster is held until "nekoq cluster resume". If it is interrupted, run it again.`,
+the new cluster is held until "nekoq cluster resume". If it is interrupted, run it again.
+
+With --drill, the command promotes a copy of the standby in another directory, and does not ask. The
+old cluster keeps serving, and the standby keeps following. The copy is held, has a CA of its own,
+takes no backups, and makes no outgoing requests.`,
+		Example: `  nekoq standby promote --data-dir nekoq-data --nodes 3 --advertise 10.1.0.1
+  nekoq standby promote --drill --data-dir nekoq-data --drill-dir drill --nodes 1`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.Offline = true
-			return p.run(cmd.Context(), cmd.Flag("data-dir").Value.String())
+			dir := cmd.Flag("data-dir").Value.String()
+			switch {
+			case p.drill:
+				return p.runDrill(cmd, dir)
+			case cmd.Flags().Changed("drill-dir"):
+				return errs.New(errs.InvalidArgument, "--drill-dir needs --drill; nothing was promoted")
+			default:
+				return p.run(cmd.Context(), dir)
+			}
 		},
 	}
 	p.founding.Register(cmd)
@@ -134,6 +161,9 @@ the new cluster is held until "nekoq cluster resume". If it is interrupted, run 
 	_ = cmd.MarkFlagRequired("data-dir")
 	cmd.Flags().StringVar(&p.keyFile, "key", "", "file with cluster keys that the standby lacks")
 	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "accept a loss without being asked")
+	cmd.Flags().BoolVar(&p.drill, "drill", false, "promote a copy, and leave the old cluster and the standby as they are")
+	cmd.Flags().StringVar(&p.drillDir, "drill-dir", "", "empty data directory for the copy of --drill (default: that of the standby, with the suffix -drill)")
+	_ = cmd.MarkFlagDirname("drill-dir")
 	return cmd
 }
 
@@ -155,13 +185,18 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 	if s, err = p.tool("loaded").Promote(ctx, dir, keys, p.confirm); err != nil {
 		return err
 	}
+	return p.found(s, printPromoted)
+}
+
+// found creates the cluster in the directory of a promoted standby, and prints the result.
+func (p *promotion) found(s *recovery.Standby, printSummary func(*output.Table, *recovery.Standby)) error {
 	node, err := p.founding.Create(p.State)
 	result := struct {
 		*cluster.NodeInfo
 		Restored *api.Restored `json:"restored"`
 	}{node, s.Promoted}
 	return p.PrintResponse(err, result, func(t *output.Table) {
-		printPromoted(t, s)
+		printSummary(t, s)
 		_ = t.Flush()
 		p.founding.Print(p.State, node)
 	})

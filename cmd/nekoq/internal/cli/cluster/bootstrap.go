@@ -194,6 +194,12 @@ func (f *Founding) Register(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "initial number of nodes")
 }
 
+// UseDataDir replaces the value of --data-dir. Call it before Prepare.
+func (f *Founding) UseDataDir(dir string) { f.node.dir = dir }
+
+// BackupURL returns the new node's backup.url. Call it after Prepare.
+func (f *Founding) BackupURL() string { return f.settings.Backup.URL }
+
 // Prepare checks the flags and the data directory, and changes nothing.
 func (f *Founding) Prepare(a *invocation.State) error {
 	if f.nodes < 1 || f.nodes > 7 {
@@ -263,6 +269,12 @@ func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 		fmt.Fprintf(out, "On each other machine, run one of these commands and then %s. The tokens are valid for one day:\n\n", nextStep)
 		if url := f.settings.Backup.URL; url != "" { // whichever node leads uploads the backups
 			flags += " --set " + crontab.Quote("backup.url="+url)
+		}
+		if deny := f.settings.Outgoing.Deny; len(deny) > 0 { // and makes the outgoing requests
+			flags += " --set " + crontab.Quote("outgoing.deny="+strings.Join(deny, ","))
+		}
+		if allow := f.settings.Outgoing.Allow; len(allow) > 0 {
+			flags += " --set " + crontab.Quote("outgoing.allow="+strings.Join(allow, ","))
 		}
 		for _, i := range info.Join {
 			fmt.Fprintf(out, "  %s %s%s\n", join, i.Token, flags)

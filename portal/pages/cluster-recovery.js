@@ -6,7 +6,8 @@ import {call} from '../ui/server.js';
 import {moment, num, t} from '../ui/text.js';
 
 /** @typedef {{from: string, to: string, full_backups: number}} Period */
-/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, periods: Period[]}} Status */
+/** @typedef {{as_of?: string, older?: {name: string, as_of: string}[], missing?: string[]}} StreamAges */
+/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, periods: Period[]}} Status */
 
 const maxRows = 10;
 
@@ -38,8 +39,19 @@ export function Uploads({status}) {
 	return html`${status.continuous && status.site !== 'held' && html`<p>${t`Lag of the continuous backup: ${status.lag}.`}</p>`}
 		${status.error && html`<p class="note bad">${t`The last upload failed:`} ${status.error}</p>`}
 		${status.gap && html`<p class="note bad">${t`The backup has a gap. The newest writes can be restored after the next full backup.`}</p>`}
+		${status.streams && html`<${Streams} ages=${status.streams} />`}
 		${status.periods.length === 0 ? html`<p class="soft">${t`No uploaded backup is known.`}</p>` : html`<${TimeLine} periods=${status.periods} />
 			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}`;
+}
+
+/** @param {{ages: StreamAges}} props */
+function Streams({ages}) {
+	if (!ages.as_of) return html`<p class="note bad">${t`No full backup has the JetStream streams.`}</p>`;
+
+	const older = ages.older?.map((stream) => `${stream.name} (${moment(stream.as_of)})`).join(', ');
+	return html`<p>${t`JetStream streams return to the full backup of ${moment(ages.as_of)}.`}</p>
+		${older && html`<p class="note warn">${t`These streams return to an earlier full backup:`} ${older}</p>`}
+		${ages.missing && html`<p class="note bad">${t`No full backup has these streams:`} ${ages.missing.join(', ')}</p>`}`;
 }
 
 /** @param {{periods: Period[]}} props */

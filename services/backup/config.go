@@ -13,7 +13,7 @@ type Config struct {
 	Dir            string        `koanf:"dir" doc:"Directory for scheduled backups. Empty disables them. In a cluster only one node writes backups; set the same path on every node."`
 	Every          time.Duration `koanf:"every" live:"true" doc:"Interval between full backups, counted from midnight UTC: 6h means 00:00, 06:00, 12:00 and 18:00."`
 	Offset         time.Duration `koanf:"offset" live:"true" doc:"Offset added to the backup schedule: every = 24h with offset = 3h30m means 03:30 UTC."`
-	Keep           int           `koanf:"keep" live:"true" doc:"Number of backups to keep in the directory. Older backups of the same cluster are removed after a new one is written, except the newest complete one."`
+	Keep           int           `koanf:"keep" live:"true" doc:"Number of backups to keep in the directory. Older backups of the same cluster are removed after a new one is written, except the newest complete one, and any with the newest copy of a stream."`
 	Node           string        `koanf:"node" live:"true" doc:"ID of the node that writes scheduled backups to the directory. Empty means the leader."`
 	BytesPerSecond int64         `koanf:"bytes_per_second" live:"true" doc:"Maximum rate at which a backup reads the state, in bytes per second, to limit its effect on requests. 0 means no limit."`
 
@@ -21,7 +21,7 @@ type Config struct {
 
 	URL        string        `koanf:"url" doc:"Store for encrypted backups: s3://BUCKET/PREFIX?endpoint=URL, or file:///PATH for a directory that all nodes share. The leader uploads a full backup on the schedule; set the same URL on every node. Empty disables it."`
 	Continuous bool          `koanf:"continuous" doc:"Also upload the log to the URL each second, so that any moment can be restored. LocalSwitch has no log, and uploads only full backups."`
-	KeepFor    time.Duration `koanf:"keep_for" live:"true" doc:"How far back the backups at the URL can restore. The newest complete full backup always stays."`
+	KeepFor    time.Duration `koanf:"keep_for" live:"true" doc:"How far back the backups at the URL can restore. The newest complete full backup always stays, and so does the newest copy of each stream."`
 	External   bool          `koanf:"external" live:"true" doc:"Backups are taken by other means, or not wanted, so a cluster without dir and url needs no attention."`
 
 	RetiredClusters string `koanf:"retired_clusters" live:"true" doc:"IDs of replaced clusters whose nodes are gone for good, separated by commas. The leader no longer checks their store for the marker that stops them."`

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/leader"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
@@ -180,18 +181,15 @@ func dirError(dir string, err error) error {
 }
 
 // removeOld removes all but the newest cfg.Keep backups, and partial files left by a crash. It always
-// keeps the newest complete backup.
+// keeps those of filesToKeep.
 func (s *Service) removeOld(cfg *Config) {
 	list, err := s.listFiles(cfg.Dir)
 	if err != nil {
 		return
 	}
-	lastComplete := slices.IndexFunc(list, func(entry backupFile) bool {
-		file := readFileInfo(cfg.Dir, entry.name)
-		return file.Error == "" && file.Manifest.CheckComplete() == nil
-	})
+	needed := filesToKeep(list, func(name string) *api.File { return readFileInfo(cfg.Dir, name) })
 	for i, old := range list {
-		if i < cfg.Keep || i == lastComplete {
+		if i < cfg.Keep || needed[old.name] {
 			continue
 		}
 		if err := os.Remove(filepath.Join(cfg.Dir, old.name)); err != nil {
@@ -205,6 +203,37 @@ func (s *Service) removeOld(cfg *Config) {
 			_ = os.Remove(part)
 		}
 	}
+}
+
+// filesToKeep returns the names of the newest complete backup, and of the later ones that have the newest copy of
+// a stream. list is in the order of listFiles.
+func filesToKeep(list []backupFile, read func(name string) *api.File) map[string]bool {
+	keep := map[string]bool{}
+	search := backuprepo.NewStreamSearch()
+	for _, entry := range list {
+		file := read(entry.name)
+		if file.Error != "" {
+			continue
+		}
+		if file.Manifest.CheckComplete() == nil {
+			keep[entry.name] = true
+			break
+		}
+		keep[entry.name] = search.Take(&file.Manifest)
+	}
+	return keep
+}
+
+// streamAges describes the streams of the newest readable backup, since a restore reads one file. It may return nil.
+func streamAges(list *api.Backups) *api.StreamAges {
+	for _, file := range list.Files {
+		if file.Error == "" {
+			search := backuprepo.NewStreamSearch()
+			search.Take(&file.Manifest)
+			return search.Ages()
+		}
+	}
+	return nil
 }
 
 // List returns this node's backups, its last error and the time of its next backup.

@@ -70,6 +70,7 @@ func (s *Service) status(ctx context.Context, req *api.ListRequest) (*api.Status
 			out.CheckedAt = new(s.Clock.Now().UTC().Truncate(time.Millisecond))
 		}
 		out.Error = list.Error
+		out.Streams = streamAges(list)
 		out.LastFull = s.cfg.Load().lastSuccess(list)
 		for _, f := range slices.Backward(list.Files) {
 			if f.Error == "" {

@@ -73,7 +73,13 @@ func (r *Repo) prunePackages(ctx context.Context, oldest Base, inUse map[string]
 	if err != nil {
 		return err
 	}
+	if lacks(m, lacksAllPackages) { // so it does not name those that it needs
+		return nil
+	}
 	needed := map[string]bool{}
+	for _, hash := range m.LeftOutPackages {
+		needed[hash] = true
+	}
 	for _, p := range m.Packages {
 		needed[p.Hash] = true
 	}

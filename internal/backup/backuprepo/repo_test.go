@@ -74,17 +74,17 @@ func TestPruneKeepsThePackagesOfEveryMoment(t *testing.T) {
 	dir := t.TempDir()
 	r, base := open(t, dir), Base{Index: 1, Time: at(10)}
 	require.NoError(t, r.Stream(t.Context(), base.Name(), 0, func(w io.Writer) error {
-		_, err := archive.NewWriter(w, &api.Manifest{Packages: []api.PackageFile{{Hash: "of-the-base"}}})
+		_, err := archive.NewWriter(w, &api.Manifest{Packages: []api.PackageFile{{Hash: "of-the-base"}}, LeftOutPackages: []string{"left-out"}})
 		return err
 	}))
-	for hash, hour := range map[string]int{"obsolete": 1, "of-the-base": 1, "in-use": 1, "since": 11} {
+	for hash, hour := range map[string]int{"obsolete": 1, "of-the-base": 1, "left-out": 1, "in-use": 1, "since": 11} {
 		require.NoError(t, r.Stream(t.Context(), PackageName(hash), 0, func(io.Writer) error { return nil }))
 		require.NoError(t, os.Chtimes(filepath.Join(dir, r.Path(PackageName(hash))), at(hour), at(hour)))
 	}
 
 	require.NoError(t, r.Prune(t.Context(), base, map[string]int64{"in-use": 1}))
 	require.ErrorContains(t, r.Check(t.Context(), PackageName("obsolete")), "is missing")
-	for _, hash := range []string{"of-the-base", "in-use", "since"} {
+	for _, hash := range []string{"of-the-base", "left-out", "in-use", "since"} {
 		require.NoError(t, r.Check(t.Context(), PackageName(hash)))
 	}
 }

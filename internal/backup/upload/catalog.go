@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,11 +12,12 @@ import (
 
 // survey is what a check has found in the store.
 type survey struct {
-	intact    backuprepo.Catalog // the usable objects that are not known to be of another history
-	unusable  []backuprepo.Base  // stored, but not in intact
-	lastLost  backuprepo.Base    // the newest full backup that is missing or unusable
-	logEnd    uint64             // the last index that the stored log has ever had
-	hasLog    bool               // this leader uploads the log
+	intact    backuprepo.Catalog       // the usable objects that are not known to be of another history
+	manifests map[string]*api.Manifest // of the full backups in intact, by name, as far as they were read
+	unusable  []backuprepo.Base        // stored, but not in intact
+	lastLost  backuprepo.Base          // the newest full backup that is missing or unusable
+	logEnd    uint64                   // the last index that the stored log has ever had
+	hasLog    bool                     // this leader uploads the log
 	forks     backuprepo.Forks
 	foreignAt time.Time // when the last object of another history was found
 
@@ -38,8 +40,13 @@ func (s *survey) hasGap() bool {
 
 // uploads is what a leader has stored since a check began.
 type uploads struct {
-	bases []backuprepo.Base
+	bases []uploadedBase
 	runs  backuprepo.Runs
+}
+
+type uploadedBase struct {
+	backuprepo.Base
+	manifest *api.Manifest
 }
 
 // addTo returns the survey as it is with the uploads.
@@ -48,8 +55,12 @@ func (u uploads) addTo(s survey) survey {
 	s.logEnd = max(s.logEnd, u.runs.End())
 	for _, b := range u.bases {
 		if !slices.ContainsFunc(s.intact.Bases, func(known backuprepo.Base) bool { return known.Name() == b.Name() }) {
-			s.intact.Bases = append(slices.Clip(s.intact.Bases), b)
+			s.intact.Bases = append(slices.Clip(s.intact.Bases), b.Base)
 		}
+		manifests := map[string]*api.Manifest{}
+		maps.Copy(manifests, s.manifests) // earlier copies of the survey are still read
+		manifests[b.Name()] = b.manifest
+		s.manifests = manifests
 	}
 	return s
 }
@@ -78,8 +89,8 @@ func (c *catalog) addSegment(s backuprepo.Segment) {
 	c.add(uploads{runs: backuprepo.Runs{s}}, s.Last)
 }
 
-func (c *catalog) addBase(b backuprepo.Base) {
-	c.add(uploads{bases: []backuprepo.Base{b}}, b.Index)
+func (c *catalog) addBase(b backuprepo.Base, m *api.Manifest) {
+	c.add(uploads{bases: []uploadedBase{{b, m}}}, b.Index)
 }
 
 func (c *catalog) add(u uploads, index uint64) {
@@ -140,5 +151,8 @@ func (s *survey) describe(out *api.Status, isCurrent bool) {
 	out.Gap = len(c.Bases) > 0 && s.hasGap()
 	if isCurrent {
 		out.Periods = c.Periods()
+	}
+	if isCurrent && len(c.Bases) > 0 {
+		out.Streams, _ = s.searchStreams(c.Bases)
 	}
 }

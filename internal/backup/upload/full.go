@@ -147,7 +147,7 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 		return nil, err
 	}
 
-	f.catalog.addBase(b)
+	f.catalog.addBase(b, m)
 	f.Logger.Info("backup uploaded", "object", file.Name, "bytes", file.Bytes, "revision", m.Revision)
 	return file, nil
 }

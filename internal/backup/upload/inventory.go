@@ -17,11 +17,11 @@ import (
 type baseRecord struct {
 	backuprepo.Base
 	verdict
-	judged    fingerprint // of the version to which the verdict applies; 0 before the first one
-	isOwn     bool        // this leader has put it
-	inherited bool        // the first listing of the term had it
-	packages  []api.PackageFile
-	missedAt  time.Time // zero while the store has it
+	judged    fingerprint   // of the version to which the verdict applies; 0 before the first one
+	isOwn     bool          // this leader has put it
+	inherited bool          // the first listing of the term had it
+	manifest  *api.Manifest // nil until it was read
+	missedAt  time.Time     // zero while the store has it
 }
 
 // baseInventory tracks the full backups.
@@ -129,7 +129,7 @@ func (inv *baseInventory) judge(ctx context.Context, in *inspector, r *baseRecor
 		v = in.foreign()
 	}
 	if m != nil {
-		r.packages = m.Packages
+		r.manifest = m
 	}
 	r.verdict = v
 	r.judged = version
@@ -167,6 +167,7 @@ func (inv *baseInventory) sorted() (records []*baseRecord) {
 
 // survey fills in what concerns the full backups.
 func (inv *baseInventory) survey() (s survey) {
+	s.manifests = map[string]*api.Manifest{}
 	for _, r := range inv.sorted() {
 		switch {
 		case !r.missedAt.IsZero():
@@ -178,6 +179,7 @@ func (inv *baseInventory) survey() (s survey) {
 			s.unusable = append(s.unusable, r.Base)
 		default:
 			s.intact.Bases = append(s.intact.Bases, r.Base)
+			s.manifests[r.Name()] = r.manifest
 		}
 	}
 	return s
@@ -208,8 +210,8 @@ func (inv *baseInventory) forks() (forks backuprepo.Forks) {
 func (inv *baseInventory) packages() map[string]bool {
 	hashes := map[string]bool{}
 	for _, r := range inv.records {
-		if r.missedAt.IsZero() && r.verdict == (verdict{}) {
-			for _, p := range r.packages {
+		if r.missedAt.IsZero() && r.verdict == (verdict{}) && r.manifest != nil {
+			for _, p := range r.manifest.Packages {
 				hashes[p.Hash] = true
 			}
 		}

@@ -85,7 +85,11 @@ func planPrune(s survey, cutoff, now time.Time) (plan prunePlan, ok bool) {
 	if len(usable) == 0 {
 		return plan, false
 	}
-	plan.oldest = usable[backuprepo.Expired(usable, cutoff, now)]
+
+	// The first backup that stays may lack streams, which then come from older ones.
+	first := backuprepo.Expired(usable, cutoff, now)
+	_, oldest := s.searchStreams(usable[:first+1])
+	plan.oldest = usable[oldest]
 	for _, b := range slices.Concat(s.intact.Bases, s.unusable) {
 		if b.Name() < plan.oldest.Name() {
 			plan.expired = append(plan.expired, b)

@@ -60,6 +60,8 @@ type Status struct {
 	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed."`
 	Error    string     `json:"error,omitempty" doc:"Why the last upload or backup failed."`
 
+	Streams *StreamAges `json:"streams,omitempty" doc:"How old the JetStream streams are in a restore of the newest moment; absent while no backup is known."`
+
 	CheckedAt *time.Time `json:"checked_at,omitempty" doc:"Every object that the periods need was in the store at this time or later."`
 	Failures  []Failure  `json:"failures,omitempty" doc:"Steps of the upload whose last attempt failed."`
 	Lost      string     `json:"lost,omitempty" doc:"Which uploaded objects are missing or unusable, and have not expired yet."`

@@ -33,6 +33,9 @@ func printStatus(t *output.Table, s *api.Status) {
 	if s.LastFull != nil {
 		t.Row("last full backup", backuprepo.FormatTime(*s.LastFull))
 	}
+	if s.Streams != nil {
+		printStreamAges(t, s.Streams)
+	}
 	if s.CheckedAt != nil {
 		t.Row("store checked", backuprepo.FormatTime(*s.CheckedAt))
 	}

@@ -58,6 +58,8 @@ func addSuggestions(c *cobra.Command) {
 	c.SetFlagErrorFunc(suggestFlag)
 	if isGroup(c) {
 		c.Args = rejectUnknownCommand
+	} else if c.HasSubCommands() {
+		guardFileArgument(c)
 	}
 	for _, sub := range c.Commands() {
 		addSuggestions(sub)
@@ -127,8 +129,13 @@ func findNested(c *cobra.Command, word string) (paths []string) {
 
 // suggestFlag replaces cobra's error for an unknown flag with one that suggests the most similar flag.
 func suggestFlag(c *cobra.Command, err error) error {
-	if args := c.Flags().Args(); isGroup(c) && len(args) > 0 { // the flag belongs to the command that was meant
+	// After an unknown command, the flag belongs to the one that was meant.
+	args := c.Flags().Args()
+	if isGroup(c) && len(args) > 0 {
 		return rejectUnknownCommand(c, args)
+	}
+	if err := rejectMistypedCommand(c, args); err != nil && c.HasSubCommands() {
+		return err
 	}
 
 	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")

@@ -31,6 +31,8 @@ type Repo struct {
 	Store   objectstore.Store
 	Cluster string
 	Keys    *seal.Keyring
+	// UsedKeys may be nil. It receives the keys of the objects that are read.
+	UsedKeys *KeyIDs
 	// Others has the IDs of the replaced clusters that Find has passed over.
 	Others []string
 	// Pending has the IDs of the clusters that Find has passed over because they have no full backup yet.
@@ -71,7 +73,7 @@ func (r *Repo) Stream(ctx context.Context, name string, size int64, write func(i
 }
 
 func (r *Repo) encrypt(name string, out io.Writer, write func(io.Writer) error) error {
-	w, err := age.Encrypt(out, clusterKey{r.Keys, r.Path(name)})
+	w, err := age.Encrypt(out, r.keyOf(name))
 	if err != nil {
 		return err
 	}
@@ -90,7 +92,7 @@ func (r *Repo) Read(ctx context.Context, name string, read func(io.Reader) error
 	defer func() { _ = stored.Close() }()
 
 	content := &authenticated{ctx: ctx}
-	content.plain, content.err = age.Decrypt(stored, clusterKey{r.Keys, r.Path(name)})
+	content.plain, content.err = age.Decrypt(stored, r.keyOf(name))
 	if content.err == nil {
 		err = read(content)
 	}
@@ -136,6 +138,11 @@ func (r *Repo) Check(ctx context.Context, name string) error {
 type clusterKey struct {
 	keys   *seal.Keyring
 	object string
+	used   *KeyIDs
+}
+
+func (r *Repo) keyOf(name string) clusterKey {
+	return clusterKey{keys: r.Keys, object: r.Path(name), used: r.UsedKeys}
 }
 
 const stanzaType = "nekoq-cluster-key"
@@ -163,6 +170,7 @@ func (k clusterKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	case err != nil:
 		return nil, errs.New(errs.Corrupt, "object %s is damaged, was renamed, or belongs to another cluster", k.object)
 	}
+	k.used.Add(stanzas[0].Args[0])
 	return fileKey, nil
 }
 

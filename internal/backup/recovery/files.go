@@ -53,6 +53,7 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 		if out.Manifest, out.Streams, err = f.readSections(ctx, in, sections{state: m.Restore, pkg: verifyPackage}); err != nil {
 			return err
 		}
+		out.ClusterKeys = out.Manifest.ClusterKeys
 		return f.summarize(ctx, m, out)
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // findRoute lists the objects. It fails if their names already show that the moment cannot be restored.
 func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 	log := &logScan{at: at.At}
-	catalog, err := r.repo.Scan(ctx, log.add)
+	catalog, err := r.repo.Scan(ctx, r.reportListing(log.add))
 	if err != nil {
 		return route{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"strings"
 
@@ -15,7 +16,9 @@ import (
 
 // VerifyURL reads every full backup and package, and replays the whole log. It summarizes the newest state.
 func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch string) (*api.Checked, error) {
-	catalog, err := repo.Scan(ctx, nil)
+	repo = new(*repo)
+	repo.UsedKeys = &backuprepo.KeyIDs{}
+	catalog, err := repo.Scan(ctx, t.reportListing(func(backuprepo.Segment) {}))
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +46,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 			t.summarize(ctx, m, &v.out),
 		)
 	})
+	v.out.ClusterKeys = repo.UsedKeys.List()
 
 	const maxProblems = 10
 	if n := len(v.problems); n > maxProblems {
@@ -80,6 +84,7 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 	}
 	v.out.Manifest = *m
 	v.out.Streams = m.Streams
+	v.repo.UsedKeys.Add(m.ClusterKeys...) // its secrets may need them
 	for _, p := range m.Packages {
 		v.packages[p.Hash] = p.Size
 	}
@@ -90,7 +95,10 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 		if b.Index == v.applied() && b.Time.After(p.To) {
 			p.To = b.Time
 		}
-		return v.repo.Check(ctx, b.Name())
+		return v.repo.Read(ctx, b.Name(), func(content io.Reader) error {
+			_, _, err := v.readSections(ctx, content, sections{})
+			return err
+		})
 	}
 	if _, _, err := v.load(ctx, b, ""); err != nil {
 		return err

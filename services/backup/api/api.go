@@ -139,6 +139,8 @@ type Checked struct {
 	Incomplete []string `json:"incomplete,omitempty"`
 	// Periods lists what can be restored from a URL.
 	Periods []Period `json:"periods,omitempty"`
+	// ClusterKeys lists the IDs of the keys with which the secrets and the objects at a URL are encrypted.
+	ClusterKeys []string `json:"cluster_keys,omitempty"`
 }
 
 // Service summarizes one service's data in a backup.

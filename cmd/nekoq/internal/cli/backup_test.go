@@ -4,11 +4,13 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/server"
 	"nekoq/services/backup"
 	"nekoq/services/errs"
@@ -31,6 +33,9 @@ func TestBackupCommands(t *testing.T) {
 	says(0, "monday.nqb: ", "backup", file)
 	says(exit.Conflict, "already exists", "backup", file)
 	says(0, "warehouse", "backup", "verify", file)
+	says(0, "warehouse", "backup", "verify", file, "--max-age", "1d")
+	says(exit.Error, "the backup is too old", "backup", "verify", file, "--max-age", "1ns")
+	says(exit.Usage, "a duration above 0", "backup", "verify", file, "--max-age", "")
 	says(0, "revisions resume at", "restore", file, "--data-dir", data)
 	says(exit.Error, "not empty", "restore", file, "--data-dir", data)
 	says(0, "has no backup directory", "backup", "list")
@@ -54,9 +59,42 @@ func TestBackupCommands(t *testing.T) {
 
 	says(0, incomplete, "backup", file, "--force", "--allow-incomplete")
 	says(0, incomplete, "backup", "-", "--allow-incomplete")
-	says(0, incomplete, "backup", "verify", file)
+	says(0, incomplete, "backup", "verify", file, "--allow-incomplete")
+	says(exit.Error, "SERVICE", "backup", "verify", file)
+	says(exit.Error, `"services"`, "backup", "verify", file, "-o", "json")
 	says(0, incomplete, "restore", file, "--data-dir", t.TempDir())
 
 	require.NoError(t, os.WriteFile(file, whole[:len(whole)/2], 0o600))
 	says(exit.Error, "the backup is truncated", "backup", "verify", file)
+}
+
+func TestAMistypedSubcommandNamesNoFile(t *testing.T) {
+	for line, want := range map[string]string{
+		"stauts":                    "did you mean nekoq backup status?",
+		"Status":                    "did you mean nekoq backup status?",
+		"stat":                      "did you mean nekoq backup status?",
+		"info":                      "did you mean nekoq backup status?",
+		"lsit":                      "(for a file of that name, write ./lsit)",
+		"verfy monday.nqb":          "did you mean nekoq backup verify?",
+		"verfy s3://bucket --key k": "did you mean nekoq backup verify?",
+		"restore monday.nqb":        "did you mean nekoq restore?",
+		"help":                      "see nekoq backup --help",
+	} {
+		r := run(t, setup{}, strings.Fields("backup "+line)...)
+		require.Equal(t, exit.Usage, r.code, line)
+		require.Contains(t, r.errOut, want, line)
+	}
+
+	cmd, _, err := newApp(invocation.Env{}).root().Find([]string{"backup"})
+	require.NoError(t, err)
+	for _, file := range strings.Fields("monday saturday latest last first daily full test stage cluster save1 ./stauts status.nqb -") {
+		require.NoError(t, cmd.ValidateArgs([]string{file}), file)
+	}
+}
+
+func TestAMissingBackupIsNotFound(t *testing.T) {
+	key := filepath.Join(t.TempDir(), "cluster.key")
+	require.NoError(t, os.WriteFile(key, []byte("nqk_"+strings.Repeat("A", 43)), 0o600))
+	r := run(t, setup{}, "restore", "file://"+t.TempDir(), "--key", key, "--data-dir", t.TempDir())
+	require.Equal(t, exit.NotFound, r.code, r.errOut)
 }

@@ -8,10 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +23,6 @@ import (
 	"nekoq/internal/bytesize"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
-	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -42,7 +39,8 @@ func Command(state *invocation.State) *cobra.Command {
 		Use: "backup FILE", Short: "Take, list and verify backups", Args: checkFileArg, Annotations: syntax.TakesArguments,
 		Long: `Take an online backup: one file with all services at a single revision, followed by the JetStream
 streams as of just after it. If FILE is -, the backup goes to standard output. FILE appears only
-once it is complete. Restore it with "nekoq restore".
+once it is complete. Restore it with "nekoq restore". If FILE is a word that resembles a
+subcommand, write ./FILE.
 
 If a stream or a package cannot be reached, the command fails and leaves FILE as it was.
 
@@ -66,17 +64,13 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 const allowIncompleteUsage = "accept a backup that lacks streams or packages which cannot be reached"
 
 func checkFileArg(cmd *cobra.Command, args []string) error {
-	if len(args) > 1 && args[0] == "restore" {
-		return errs.New(errs.InvalidArgument, "to restore a backup, run `nekoq restore %s`", args[1])
-	}
 	if len(args) == 1 && objectstore.IsURL(args[0]) {
 		return errs.New(errs.InvalidArgument, "to back up to a URL, set backup.url on every node; `nekoq backup upload` then takes a full backup")
 	}
 	return cobra.ExactArgs(1)(cmd, args)
 }
 
-// takeBackup writes a backup to path, or to standard output for "-". It writes a temporary file and
-// renames it, so that path never holds a partial download.
+// takeBackup writes a backup to path, or to standard output for "-".
 func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.BackupRequest, path string, force bool) error {
 	if path != "-" && !force {
 		if _, err := os.Lstat(path); err == nil {
@@ -91,12 +85,14 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 		return err
 	}
 
-	out, err := os.OpenFile(path+".part", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
+	var m *api.Manifest
+	err := writeWhole(path, func(out io.Writer) (err error) {
+		ctx, stop := cancelOnTermination(ctx)
+		defer stop()
+		m, err = a.download(ctx, c, req, out)
 		return err
-	}
-	m, err := a.download(ctx, c, req, out)
-	if err := datafile.Commit(out, path, err); err != nil {
+	})
+	if err != nil {
 		if req.AllowIncomplete && api.IsIncomplete(err) { // it has found damage, which the next manifest declares
 			return a.takeBackup(ctx, c, req, path, force)
 		}
@@ -179,50 +175,40 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// logProgressInterval is how often progress is printed if the output is no terminal.
-const logProgressInterval = 5 * time.Second
-
-// progressPrinter returns a progress callback that prints a line for every 10% of each phase. The line ends with
-// verb, such as "received".
-func (a *app) progressPrinter(verb string) func(current, total int64) {
-	lastTenth, previous, printed := int64(0), int64(0), time.Now()
-	return func(current, total int64) {
-		if current < previous {
-			lastTenth = 0
-		}
-		previous = current
-		if total <= 0 || 10*current/total <= lastTenth || (!a.Terminal && time.Since(printed) < logProgressInterval) {
-			return
-		}
-		lastTenth, printed = 10*current/total, time.Now()
-		a.Notef("%d %% of %s %s", 10*lastTenth, bytesize.Format(total), verb)
-	}
-}
-
 func (a *app) backupVerify() *cobra.Command {
 	var src sourceFlags
+	var required requirements
 	var scratchDir string
 	cmd := &cobra.Command{
 		Use: "verify FILE|URL", Short: "Verify a backup offline and summarise its contents", Args: cobra.ExactArgs(1),
 		Long: `Verify a backup without a server: check its checksums, open its state, and summarise each service.
 For a URL, read every object, replay the log, and show the periods that can be restored. This needs
-temporary disk space for the state. With -o json, the output includes a hash of each table.`,
+temporary disk space for the state. With -o json, the output includes a hash of each table.
+
+After its report, the command fails if the backup is incomplete, or older than --max-age. For a URL,
+the newest full backup must be complete, and the age is that of the last moment that can be restored.`,
+		Example: `  nekoq backup verify monday.nqb
+  nekoq backup verify s3://backups/shop --key cluster.key --max-age 5m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.Offline = true
+			start := time.Now()
 			result, err := a.verify(cmd, args[0], &src, scratchDir)
-			return a.PrintResponse(err, result, func(t *output.Table) { printVerification(t, args[0], result) })
+			if err := a.PrintResponse(err, result, func(t *output.Table) { printVerification(t, args[0], result) }); err != nil {
+				return err
+			}
+			return required.check(result, start, time.Now())
 		},
 	}
 
 	src.register(cmd)
+	required.register(cmd)
 	cmd.Flags().StringVar(&scratchDir, "scratch", "", "directory for temporary files (default: that of FILE, or the system's for a URL)")
 	return cmd
 }
 
 func (a *app) verify(cmd *cobra.Command, source string, src *sourceFlags, scratchDir string) (result *api.Checked, err error) {
 	if objectstore.IsURL(source) {
-		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM) // so that the decrypted state is removed
-		defer stop()
+		ctx := cmd.Context()
 		err = a.withRepo(ctx, source, src, func(repo *backuprepo.Repo) error {
 			result, err = a.tool("checked").VerifyURL(ctx, repo, scratchDir)
 			return err
@@ -247,11 +233,13 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 		t.Row(fmt.Sprintf("%s is intact: the backups of cluster %s", path, m.ClusterID))
 		printPeriods(t, c.Periods)
 		t.Row("the streams are those of the last full backup, taken " + output.UTC(m.Taken))
+		printOmissions(t, c.Incomplete)
+		t.Row("the backups need cluster key " + strings.Join(c.ClusterKeys, ", ") + "; store every one of them separately")
 	} else {
 		t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)",
 			path, m.Revision, m.ClusterID, output.UTC(m.Taken), m.NodeID, m.Software))
+		printCaveats(t, m)
 	}
-	printCaveats(t, m)
 
 	t.Row("SERVICE", "ROWS", "SIZE")
 	for _, s := range c.Services {

@@ -77,9 +77,12 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 	if err != nil {
 		return err
 	}
-	return r.withRepo(cmd.Context(), url, &r.src, func(repo *backuprepo.Repo) error {
+
+	ctx, stop := cancelOnTermination(cmd.Context())
+	defer stop()
+	return r.withRepo(ctx, url, &r.src, func(repo *backuprepo.Repo) error {
 		r.options.Keys, r.options.Hold = repo.Keys, r.options.Hold || !cmd.Flags().Changed("hold")
-		restored, err := r.tool("restored").RestoreURL(cmd.Context(), repo, at, r.dir, r.options)
+		restored, err := r.tool("restored").RestoreURL(ctx, repo, at, r.dir, r.options)
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 // guessedVerbs are words that users try as subcommands, and would not choose for a file.
 var guessedVerbs = []string{
 	"add", "cancel", "check", "create", "del", "delete", "describe", "download", "get", "help", "inspect", "make",
-	"now", "prune", "recover", "remove", "restore", "rm", "run", "show", "start", "stop", "take", "validate",
+	"now", "prune", "recover", "remove", "rm", "run", "show", "start", "stop", "take", "validate",
 }
 
 // likelyFiles are words that users choose for a file, although they are close to a subcommand.
@@ -51,10 +51,10 @@ func rejectMistypedCommand(c *cobra.Command, args []string) error {
 	switch {
 	case len(meant) > 0:
 		help = "did you mean " + strings.Join(meant, ", or ") + "?"
+	case resembles(word, "restore"):
+		help = "did you mean nekoq restore?"
 	case !slices.Contains(guessedVerbs, word):
 		return nil
-	case slices.ContainsFunc(c.Root().Commands(), func(top *cobra.Command) bool { return top.Name() == word }):
-		help = "did you mean " + c.Root().Name() + " " + word + "?"
 	}
 	return errs.New(errs.InvalidArgument, "unknown command \"%s %s\" (for a file of that name, write ./%[2]s); %s", c.CommandPath(), args[0], help).
 		With(errs.Detail{Field: "command", Value: args[0], Help: help})

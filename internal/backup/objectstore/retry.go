@@ -24,7 +24,7 @@ const (
 type Retry struct {
 	// Limit is how long an operation may fail without any progress.
 	Limit time.Duration
-	// Notify may be nil. It receives each failure that is retried, with how long its operation has been failing,
+	// Notify may be nil. It receives each failure that is retried, with how long its operation has taken,
 	// and nil once all operations work again. Calls do not overlap, and must not use the store.
 	Notify func(err error, failingFor time.Duration)
 }
@@ -115,7 +115,7 @@ func (r *retrying) recordFailure(err error, began, failedAt time.Time) (left tim
 	}
 	if left > 0 {
 		r.notified = true
-		r.retry.Notify(err, time.Since(failedAt))
+		r.retry.Notify(err, time.Since(began))
 	}
 	return left
 }

@@ -71,7 +71,7 @@ func (s *standby) fetchBulk(ctx context.Context) (lacking []string, _ error) {
 // fetchStreams takes each stream from the newest full backup that has it. It fails if a backup that may have a newer
 // or a missing stream is unusable, even if older ones have worked.
 func (s *standby) fetchStreams(ctx context.Context, before Standby) error {
-	bases, _, err := s.repo.Bases(ctx)
+	bases, _, err := s.undisputedBases(ctx)
 	if err != nil {
 		return err
 	}

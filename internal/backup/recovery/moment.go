@@ -26,7 +26,16 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		r.Warnf("object %q is no part of a backup, and is ignored", name)
 	}
 
+	forks, err := r.repo.Forks(ctx)
+	if err != nil {
+		return route{}, err
+	}
+	if err := r.checkEndIsUndisputed(catalog, forks); err != nil && at == (Moment{}) {
+		return route{}, err
+	}
+
 	rt := routeTo(at, catalog, log)
+	rt.forks = forks
 	if len(rt.bases) == 0 {
 		return route{}, r.tooEarly(&catalog)
 	}
@@ -78,6 +87,9 @@ func (r *replayer) travel(ctx context.Context, rt route, keep snapshotDir, out *
 	if rt.passedRevision(end) {
 		rt.stopBefore(end.beforeLast + 1)
 		return r.travel(ctx, rt, keep, out)
+	}
+	if text := r.describeFork(rt.forks, base.Index, r.applied()); text != "" {
+		r.Warnf("%s; this moment may have the data of either", text)
 	}
 	if err := rt.checkArrival(end); err != nil {
 		return err

@@ -23,6 +23,7 @@ type Moment struct {
 type route struct {
 	Moment
 	catalog backuprepo.Catalog
+	forks   backuprepo.Forks
 	bases   []backuprepo.Base // any of them leads there; the newest is the quickest
 	limit   limit
 }
@@ -94,9 +95,11 @@ func (rt *route) startFrom(earlyEnough func(backuprepo.Base) bool) {
 	}
 }
 
-// streamBases returns the full backups that are not after the moment. Their streams need no log.
+// streamBases returns the full backups that are not after the moment. Their streams need no log. An earlier one
+// that lies in a fork may be of another history.
 func (rt *route) streamBases() []backuprepo.Base {
-	return rt.catalog.Bases[:slices.Index(rt.catalog.Bases, rt.bases[0])+1]
+	earlier := backuprepo.Catalog{Bases: rt.catalog.Bases[:slices.Index(rt.catalog.Bases, rt.bases[0])]}
+	return append(earlier.Without(rt.forks).Bases, rt.bases[0])
 }
 
 // fitToLog checks that the log leads from the route's full backup to its moment. Where there is no log, as for

@@ -118,7 +118,7 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 		return nil
 	}
 
-	bases, _, err := s.repo.Bases(ctx)
+	bases, forks, err := s.undisputedBases(ctx)
 	if err != nil {
 		return err
 	}
@@ -132,6 +132,9 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 		return err
 	}
 	if !supersedes(bases[len(bases)-1], s.applied(), s.snapshot().Diverged) {
+		if text := s.describeFork(forks, s.applied(), s.applied()); text != "" {
+			return errs.New(errs.Corrupt, "%s; the standby may have the data of either until the original's next full backup", text)
+		}
 		return err
 	}
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"strings"
 
 	"nekoq/internal/backup/backuprepo"
@@ -24,7 +25,15 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 	}
 	t.warnIfSuperseded(ctx, repo)
 
+	forks, err := repo.Forks(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	v := &verifier{replayer: replayer{Tool: t, repo: repo}, catalog: catalog, packages: map[string]int64{}}
+	if text := v.describeFork(forks, 0, math.MaxUint64); text != "" {
+		v.problems = append(v.problems, text)
+	}
 	for _, name := range catalog.Foreign {
 		v.problems = append(v.problems, fmt.Sprintf("object %q is no part of a backup", name))
 	}

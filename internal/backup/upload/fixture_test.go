@@ -2,6 +2,7 @@ package upload
 
 import (
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"log/slog"
@@ -85,16 +86,27 @@ func (l *loneLeader) RetainAfter(index uint64)           { l.retained.Store(inde
 func (l *loneLeader) Fence()                             { l.fenced.Store(true) }
 func (l *loneLeader) AwaitStopped(context.Context) error { return nil }
 
-// take takes a full backup that has only its manifest.
+// take takes a full backup that has only the state.
 func (l *loneLeader) take(_ context.Context, _, _ bool, sink Sink) error {
-	m := &api.Manifest{NodeID: l.NodeID(), Taken: time.Now().UTC().Truncate(time.Millisecond)}
-	index, _ := l.Applied()
-	return sink(m, index, func(out io.Writer) error {
+	snapshot, err := l.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = snapshot.Close() }()
+
+	m := &api.Manifest{NodeID: l.NodeID(), Taken: time.Now().UTC().Truncate(time.Millisecond), StateBytes: snapshot.Size()}
+	return sink(m, snapshot.Index(), func(out io.Writer) error {
 		file, err := archive.NewWriter(out, m)
 		if err != nil {
 			return err
 		}
-		return file.Close()
+		if err := file.Begin(archive.Section{Name: archive.State}); err != nil {
+			return err
+		}
+		if _, err := snapshot.WriteTo(file); err != nil {
+			return err
+		}
+		return errors.Join(file.End(), file.Close())
 	})
 }
 

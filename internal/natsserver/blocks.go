@@ -6,7 +6,10 @@ import (
 	"encoding/binary"
 	"hash"
 	"io"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
@@ -30,6 +33,11 @@ func blockPaths(dir string) []string {
 	paths := glob(dir, "msgs/*.blk")
 	slices.SortFunc(paths, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
 	return paths
+}
+
+func numberOf(path string) uint64 {
+	number, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".blk"), 10, 64) // the server names them
+	return number
 }
 
 // decompress returns the records of a file. Of a damaged compressed file, it returns those before the damage.
@@ -98,6 +106,9 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 	// An erased record keeps the missing sequences from being used again. Where only tombstones follow, the server
 	// has dropped those of the last messages.
 	isDamaged = isDamaged || end > r.last || r.hasMessages || len(intact) == 0
+	if r.hasMessages && r.known > end+maxGapInFile {
+		return intact, isDamaged // the record needs a file of its own
+	}
 	return append(intact, r.erased(max(end, r.known))...), isDamaged
 }
 
@@ -125,9 +136,15 @@ func (r *blockReader) accept(record []byte) []byte {
 	return record
 }
 
-func (r *blockReader) erased(sequence uint64) []byte {
-	head := append(le.AppendUint64(le.AppendUint32(nil, minRecord), sequence|isErased), make([]byte, 10)...)
-	return append(head, checksum(r.hash, head[4:20])...)
+func (r *blockReader) erased(sequence uint64) []byte { return erasedRecord(r.hash, sequence, 0) }
+
+// erasedRecord returns a record that only uses up a sequence. h is the hash of its file.
+func erasedRecord(h hash.Hash64, sequence uint64, unixNano int64) []byte {
+	head := le.AppendUint32(nil, minRecord)
+	head = le.AppendUint64(head, sequence|isErased)
+	head = le.AppendUint64(head, uint64(unixNano))
+	head = le.AppendUint16(head, 0 /* the length of the subject */)
+	return append(head, checksum(h, head[4:20])...)
 }
 
 func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }

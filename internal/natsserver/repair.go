@@ -8,7 +8,6 @@ import (
 	"hash"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -98,9 +97,8 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 
 // open returns the content of a file and its records, and prepares blocks to read them.
 func (r *repair) open(path string, blocks *blockReader) (content, records []byte, err error) {
-	number, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".blk"), 10, 64) // the server names them
 	blocks.hash = r.hashOf(path)
-	blocks.first = r.index.firstIn(number)
+	blocks.first = r.index.firstIn(numberOf(path))
 	content, err = os.ReadFile(path)
 	return content, decompress(content), err
 }
@@ -138,6 +136,11 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 			if err := r.replace(path, intact, isDamaged /* changesIndex */); err != nil {
 				return err
 			}
+		}
+	}
+	if blocks.hasMessages && blocks.known > blocks.last+maxGapInFile {
+		if err := r.addEnd(blocks.known, time.Now()); err != nil {
+			return err
 		}
 	}
 	return r.eraseStart(&blocks)

@@ -44,6 +44,13 @@ func HasCurrentFormat(content io.Reader) bool {
 	return err == nil && string(magic) == archive.MagicBytes
 }
 
+// PeekFormat is HasCurrentFormat, and returns a reader of the whole snapshot.
+func PeekFormat(content io.Reader) (whole io.Reader, isCurrent bool) {
+	var head bytes.Buffer
+	isCurrent = HasCurrentFormat(io.TeeReader(content, &head))
+	return io.MultiReader(&head, content), isCurrent
+}
+
 // SnapshotReader reads a snapshot in the current format.
 type SnapshotReader struct {
 	State     server.StreamState
@@ -139,18 +146,14 @@ func withoutOriginIdentity(header []byte) []byte {
 // fail the restore, follow the stream's count instead. positions is nil for a stream without sources, and
 // covers the whole snapshot once that is read.
 func ForOneReplica(stream string, positions *Positions, content io.Reader) io.ReadCloser {
-	var head bytes.Buffer
-	rewrite := HasCurrentFormat(io.TeeReader(content, &head))
-	content = io.MultiReader(&head, content)
-	if !rewrite {
+	content, isCurrent := PeekFormat(content)
+	if !isCurrent {
 		return io.NopCloser(content)
 	}
 
-	out, pipe := io.Pipe()
 	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: positions == nil}
-	w := NewSnapshotWriter(pipe)
-	go func() {
-		err := r.EachMessage(func(e *Entry) error {
+	return rewrite(content, func(w *SnapshotWriter) error {
+		return r.EachMessage(func(e *Entry) error {
 			positions.advance(e)
 			var c server.SnapshotConsumerState
 			name, isConsumer := strings.CutPrefix(e.Subject, consumerPrefix)
@@ -160,6 +163,15 @@ func ForOneReplica(stream string, positions *Positions, content io.Reader) io.Re
 			c.Replicas = 0
 			return w.WriteConsumer(name, c)
 		})
+	})
+}
+
+// rewrite returns the snapshot that fill makes from content. fill runs while the result is read.
+func rewrite(content io.Reader, fill func(*SnapshotWriter) error) io.ReadCloser {
+	out, pipe := io.Pipe()
+	go func() {
+		w := NewSnapshotWriter(pipe)
+		err := fill(w)
 		if err == nil {
 			_, err = io.Copy(io.Discard, content) // the caller's reader may verify its end
 		}

@@ -1,0 +1,75 @@
+package natsserver
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"nekoq/services/datafile"
+)
+
+// A gap is a range of sequences that a stream has skipped. It costs nothing if it lies between two files, or
+// before the first message. The server needs time and memory for each sequence of a gap:
+//
+//   - inside one file,
+//   - after a message in memory storage, which a mirror copies from its origin,
+//   - to list the deleted sequences, as STREAM.INFO does with deleted_details.
+
+// maxGapInFile is the largest gap that the server itself puts inside a file.
+const maxGapInFile = 64 << 10
+
+// SkipInSnapshot rewrites a snapshot in the current format, so that the restored stream continues after the
+// sequence that newLast returns for its state. That must not be below the state's last sequence.
+func SkipInSnapshot(stream string, content io.Reader, newLast func(*server.StreamState) uint64) (io.ReadCloser, error) {
+	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: true}
+	var state server.StreamState
+	if _, err := r.decode(&state); err != nil {
+		return nil, err
+	}
+
+	if last := newLast(&state); last > state.LastSeq {
+		state.FirstSeq = max(state.FirstSeq, 1) // zero is only for a stream that was never used
+		state.LastSeq = last
+	}
+	return rewrite(content, func(w *SnapshotWriter) error {
+		if err := w.WriteState(state); err != nil {
+			return err
+		}
+		return r.EachMessage(w.Write)
+	}), nil
+}
+
+// SkipInFiles makes a stream of a stopped server continue after the sequence that newLast returns for its last one.
+func SkipInFiles(store, stream string, now time.Time, newLast func(last uint64) uint64) error {
+	dir := StreamDir(store, stream)
+	r := repair{dir: dir, paths: blockPaths(dir)}
+
+	blocks := blockReader{last: readIndex(dir).last}
+	if len(r.paths) > 0 { // the index may be outdated
+		_, records, err := r.open(r.paths[len(r.paths)-1], &blocks)
+		if err != nil {
+			return err
+		}
+		blocks.read(records, false /* isLast */)
+	}
+
+	if last := newLast(blocks.last); last > blocks.last {
+		return r.addEnd(last, now)
+	}
+	return nil
+}
+
+// addEnd adds a file that uses up the sequences up to last, as the server does when it skips many.
+func (r *repair) addEnd(last uint64, now time.Time) error {
+	var number uint64
+	if len(r.paths) > 0 {
+		number = numberOf(r.paths[len(r.paths)-1])
+	}
+	path := filepath.Join(r.dir, "msgs", fmt.Sprintf("%d.blk", number+1))
+	return datafile.Replace(path, erasedRecord(r.hashOf(path), last, now.UnixNano()))
+}

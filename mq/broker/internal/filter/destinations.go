@@ -35,9 +35,18 @@ type destinations struct {
 	Metadata       map[string]string      `json:"metadata"`
 }
 
-// checkCall returns why one of the callsWithDestinations must not reach the server, or nil.
+func isCheckedCall(subject []byte) bool {
+	return isCallWithDestinations(subject) || bytes.HasPrefix(subject, infoPrefix)
+}
+
+// checkCall returns why one of the checked calls must not reach the server, or nil.
 func (f *Filter) checkCall(subject, body []byte) error {
-	if err := f.checkRequest(body); err != nil {
+	if isCallWithDestinations(subject) {
+		if err := f.checkRequest(body); err != nil {
+			return err
+		}
+	}
+	if err := f.checkGap(f.client, subject, body); err != nil {
 		return err
 	}
 	return checkDeclaration(f.deps.Running, subject)

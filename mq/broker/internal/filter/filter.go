@@ -45,6 +45,7 @@ type Filter struct {
 	throttle  func(input []byte, closed <-chan struct{})
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
+	checkGap     func(client *embedded.LocalClient, subject, body []byte) error
 
 	grant atomic.Pointer[grant.Grant] // nil allows everything
 	// applyGrant gives the server a new grant. That waits for the client's next operation, because it turns off
@@ -111,6 +112,7 @@ func (l *Listener) newFilter(source io.Reader) *Filter {
 		checkHeap:    l.checkHeap,
 		throttle:     l.throttleInput,
 		beforeUpdate: l.beforeUpdate,
+		checkGap:     l.checkGap,
 		admitted:     make(chan struct{}),
 		closed:       make(chan struct{}),
 		readBytes:    minReadBytes,
@@ -392,7 +394,7 @@ func (f *Filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 		protocol.VoidMQTTOrigin(f.in.Bytes()[len(line):][:headerBytes])
 	}
-	if isCallWithDestinations(subjects[0]) {
+	if isCheckedCall(subjects[0]) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}

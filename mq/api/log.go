@@ -17,7 +17,7 @@ var ReadLog = operation.Call[LogRequest, LogPage]{
 // LogRequest reads messages from an event log, which is a topic of kind log.
 type LogRequest struct {
 	Topic string             `json:"topic" maxBytes:"255" doc:"Name of a topic of kind log."`
-	From  uint64             `json:"from,omitempty" doc:"Position to start at. If from and since are omitted, reading starts at the oldest message."`
+	From  uint64             `json:"from,omitempty" doc:"Position to start at. If from and since are omitted, reading starts at the oldest message. A position beyond that of the next message is rejected."`
 	Since time.Time          `json:"since,omitzero" doc:"Start at the first message published at or after this time."`
 	Key   string             `json:"key,omitempty" maxBytes:"1024" doc:"Return only messages whose routing key matches this pattern, such as order.*"`
 	Max   int                `json:"max,omitempty" minimum:"1" maximum:"1000" doc:"Maximum number of messages. Default 100."`

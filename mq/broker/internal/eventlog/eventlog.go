@@ -278,8 +278,14 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 
 	maxMessages := cmp.Or(req.Max, defaultReadLimit)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}
-	if err := l.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 || req.Wait == 0 {
+	if err := l.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 {
 		return page, err
+	}
+	if err := checkPosition(ctx, js, req.Topic, req.From); err != nil {
+		return nil, err
+	}
+	if req.Wait == 0 {
+		return page, nil
 	}
 
 	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(req.Wait)))

@@ -1,0 +1,79 @@
+package eventlog
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/embedded"
+	"nekoq/services/errs"
+)
+
+const (
+	// applyDelay is how long a leader may take to store a message that a follower has already delivered.
+	applyDelay = time.Second
+	// leaderLease is below the 4 s of silence after which JetStream's followers elect another leader.
+	leaderLease = 3 * time.Second
+)
+
+// checkPosition rejects a position beyond that of a log's next message. Its reader would silently miss all
+// messages until the log has reached it.
+func checkPosition(ctx context.Context, js jetstream.JetStream, topic string, from uint64) error {
+	if from <= 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
+	defer cancel()
+
+	stream, err := js.Stream(ctx, topic)
+	if err != nil {
+		return embedded.StreamError(err)
+	}
+	info := stream.CachedInfo()
+
+	isReplicated := info.Config.Replicas > 1
+	if from > info.State.LastSeq+1 && isReplicated {
+		sleep.For(ctx, applyDelay)
+		if info, err = stream.Info(ctx); err != nil {
+			return embedded.StreamError(err)
+		}
+	}
+	return judgePosition(info, from)
+}
+
+func judgePosition(info *jetstream.StreamInfo, from uint64) error {
+	topic := info.Config.Name
+	end := info.State.LastSeq + 1
+	switch {
+	case from <= end:
+		return nil
+	case !isFromLeader(info):
+		return errs.New(errs.Unavailable, "event log %q has no leader that can confirm position %d; try again", topic, from)
+	}
+
+	return errs.New(errs.FailedPrecond,
+		"from: position %d is beyond the end of event log %q, whose next message gets position %d; the log has probably lost messages in a restore, "+
+			"or was deleted and created again; read from its start, or from a time with since", from, topic, end).
+		With(errs.Detail{Field: "from", Value: strconv.FormatUint(from, 10), Limit: strconv.FormatUint(end, 10)})
+}
+
+// isFromLeader reports whether info comes from a leader that cannot have been replaced without knowing it.
+func isFromLeader(info *jetstream.StreamInfo) bool {
+	if info.Config.Replicas <= 1 {
+		return true
+	}
+	if info.Cluster == nil || info.Cluster.Leader == "" {
+		return false
+	}
+
+	votes := 1
+	for _, peer := range info.Cluster.Replicas {
+		if peer.Active > 0 && peer.Active < leaderLease { // zero means never
+			votes++
+		}
+	}
+	return 2*votes > 1+len(info.Cluster.Replicas)
+}

@@ -73,6 +73,9 @@ func Recovery(log io.Writer, report func(done, total int64), warnf func(format s
 	return &recovery.Tool{Files: *backupFiles(log, report), RecentPackages: hosts.RecentPackages, Warnf: warnf}
 }
 
+// A restore skips the sequences of streams only if their folder has this method.
+var _ recovery.ResumingFolder = (*broker.Folder)(nil)
+
 func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
 	if report == nil {
 		report = func(int64, int64) {}

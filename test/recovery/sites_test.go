@@ -280,7 +280,9 @@ func (s *story) useClients(site *harness.Cluster, n uint64) {
 			_, _ = js.CreateStream(ctx, jetstream.StreamConfig{Name: "sites"}) // the publish shows a failure
 		}
 		ack, err := js.Publish(ctx, "sites", nil, jetstream.WithMsgID(fmt.Sprint(n)))
-		if err == nil {
+		if afterLoss := site == s.third; err == nil && afterLoss {
+			require.Greater(s.t, ack.Sequence, uint64(1e6))
+		} else if err == nil {
 			require.Equal(s.t, n, ack.Sequence)
 		}
 		return err

@@ -46,6 +46,13 @@ type StreamFolder interface {
 	Close()
 }
 
+// ResumingFolder is a StreamFolder that keeps streams from issuing a sequence twice.
+type ResumingFolder interface {
+	// ResumeStream restores a stream that may have lost messages, and skips the sequences that may have been
+	// issued until now. If it cannot skip them, it returns a warning that names the stream.
+	ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error)
+}
+
 // Verify reads a whole backup and summarizes its contents. It loads the state into a temporary file in scratch.
 func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.Checked, error) {
 	out := &api.Checked{}
@@ -212,6 +219,9 @@ type lazyFolder struct {
 	open   func(dataDir string) (StreamFolder, error)
 	dir    string
 	folder StreamFolder
+	// lossless says that the snapshots have every message, so that no sequence is skipped.
+	lossless bool
+	warnings *[]string // gets those of ResumeStream
 }
 
 func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) (err error) {
@@ -220,7 +230,16 @@ func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader
 			return err
 		}
 	}
-	return l.folder.RestoreStream(ctx, head, content)
+
+	resuming, canResume := l.folder.(ResumingFolder)
+	if l.lossless || !canResume {
+		return l.folder.RestoreStream(ctx, head, content)
+	}
+	warning, err := resuming.ResumeStream(ctx, head, content, time.Now())
+	if err == nil && warning != "" {
+		*l.warnings = append(*l.warnings, warning)
+	}
+	return err
 }
 
 func (l *lazyFolder) close() {

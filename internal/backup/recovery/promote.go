@@ -129,8 +129,8 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 	}
 
 	// One stream that JetStream rejects must not keep the whole site down.
-	var rejected []string
-	streams, err := s.restoreSnapshots(ctx, !hold, func(stream Snapshot, cause error) error {
+	var rejected, warnings []string
+	streams, err := s.restoreSnapshots(ctx, !hold, &warnings, func(stream Snapshot, cause error) error {
 		if err := checkRoomFor(s.dir, stream); err != nil {
 			return err
 		}
@@ -145,6 +145,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 	out := &api.Restored{
 		Dir:        s.dir,
 		Moment:     s.status.Moment,
+		Warnings:   warnings,
 		Manifest:   s.status.Manifest,
 		Streams:    streams,
 		StreamAges: withMissing(s.status.Ages(), rejected),
@@ -161,7 +162,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 }
 
 // restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
-func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, onFailure func(Snapshot, error) error) ([]api.Stream, error) {
+func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, warnings *[]string, onFailure func(Snapshot, error) error) ([]api.Stream, error) {
 	if s.status.hasRestoredStreams() {
 		return s.status.Manifest.Streams, nil
 	}
@@ -176,6 +177,7 @@ func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, onFailure
 		dataDir:   dataDir,
 		moment:    s.status.Moment,
 		lossless:  lossless,
+		warnings:  warnings,
 		onFailure: onFailure,
 	})
 }

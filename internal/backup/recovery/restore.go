@@ -57,7 +57,7 @@ func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Res
 // RestoreFile is Files.Restore with options.
 func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Options) (*api.Restored, error) {
 	return t.stage(dir, func(m *state.Machine, staging string, out *api.Restored) (err error) {
-		folder := lazyFolder{open: t.OpenStreams, dir: staging}
+		folder := lazyFolder{open: t.OpenStreams, dir: staging, warnings: &out.Warnings}
 		defer folder.close()
 		to := sections{
 			state: m.Restore,

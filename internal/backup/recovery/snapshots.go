@@ -127,6 +127,7 @@ type streamRestore struct {
 
 	moment   time.Time // to which the state has returned
 	lossless bool      // the original was handed over, and wrote nothing after the snapshots
+	warnings *[]string // gets one for each stream that may issue sequences again
 	// consume removes each file after its use. It is for work that starts from the store again after an interruption.
 	consume bool
 	// onFailure returns nil to go on without a stream that cannot be restored. It may be nil.
@@ -136,7 +137,7 @@ type streamRestore struct {
 // restoreStreams is the last step of the streams in every restore from a URL, promotion and drill. The replayer's
 // machine has the restored state, before MakeNew. It returns the streams that it has restored.
 func (r *replayer) restoreStreams(ctx context.Context, job streamRestore) ([]api.Stream, error) {
-	folder := lazyFolder{open: r.OpenStreams, dir: job.dataDir}
+	folder := lazyFolder{open: r.OpenStreams, dir: job.dataDir, lossless: job.lossless, warnings: job.warnings}
 	defer folder.close()
 
 	restored := []api.Stream{}

@@ -30,7 +30,7 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 			return err
 		}
 		out.StreamAges = streams.search.Ages()
-		job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: staging, moment: out.Moment, consume: true}
+		job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: staging, moment: out.Moment, warnings: &out.Warnings, consume: true}
 		if out.Streams, err = r.restoreStreams(ctx, job); err != nil {
 			return err
 		}

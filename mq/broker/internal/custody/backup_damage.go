@@ -40,7 +40,9 @@ func (d *damageWatch) check(ctx context.Context, conn *nats.Conn, stream *jetstr
 
 		after := server.StreamInfo{Cluster: &server.ClusterInfo{}}
 		if err == nil {
-			err = natsserver.Over(conn).Call(ctx, "STREAM.INFO."+name, server.JSApiStreamInfoRequest{DeletedDetails: before.NumDeleted <= maxListedDeletions}, &after)
+			// A mirror may have followed its origin across the gap of a restore meanwhile.
+			canList := before.NumDeleted <= maxListedDeletions && stream.Config.Mirror == nil
+			err = natsserver.Over(conn).Call(ctx, "STREAM.INFO."+name, server.JSApiStreamInfoRequest{DeletedDetails: canList}, &after)
 		}
 		if err != nil || !after.Created.Equal(stream.Created) || (stream.Cluster != nil && stream.Cluster.Leader != after.Cluster.Leader) {
 			return // the states are not comparable

@@ -21,7 +21,10 @@ import (
 type Folder struct {
 	temporary *TemporaryServer
 	dir       string
+	log       *slog.Logger
 	ends      map[string]uint64 // the last sequence of each restored stream
+	skipped   map[string]bool   // the restored streams that have skipped sequences
+	mirrors   mirrors           // those restored so far
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -38,16 +41,27 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	return &Folder{temporary: srv, dir: dir, ends: map[string]uint64{}}, nil
+	return &Folder{temporary: srv, dir: dir, log: log, ends: map[string]uint64{}, skipped: map[string]bool{}, mirrors: mirrors{}}, nil
 }
 
 // RestoreStream restores a snapshot taken by Backup.Save. The stream has one replica until it is
 // moved into a cluster.
 func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Reader) error {
-	var req streamHead
-	if err := json.Unmarshal(head, &req); err != nil {
-		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
+	req, err := parseHead(head)
+	if err != nil {
+		return err
 	}
+	return f.restore(ctx, req, content)
+}
+
+func parseHead(head []byte) (req streamHead, err error) {
+	if err := json.Unmarshal(head, &req); err != nil {
+		return req, errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
+	}
+	return req, nil
+}
+
+func (f *Folder) restore(ctx context.Context, req streamHead, content io.Reader) error {
 	req.Config.Replicas = 1
 	req.Config.Placement = nil
 	replicas.ResumeInterest(&req.Config)

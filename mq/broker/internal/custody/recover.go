@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -90,7 +91,7 @@ func StartClustered(dir, name, secret, route string, syncAlways bool, log *slog.
 
 // RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.
 // Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
-// the clustered directory to the standalone one. It is idempotent.
+// the clustered directory to the standalone one. They skip the sequences that only other replicas may have had. It is idempotent.
 func RecoverStreams(dataDir string) error {
 	from := filepath.Join(dataDir, FolderName, ClusterDir)
 	kept := false
@@ -105,7 +106,10 @@ func RecoverStreams(dataDir string) error {
 			continue
 		}
 
-		err = errors.Join(natsserver.SetSingleReplica(dir), os.MkdirAll(filepath.Dir(to), 0o700))
+		err = resumeReplica(from, filepath.Base(dir), time.Now())
+		if err == nil {
+			err = errors.Join(natsserver.SetSingleReplica(dir), os.MkdirAll(filepath.Dir(to), 0o700))
+		}
 		if err == nil {
 			err = os.Rename(dir, to)
 		}

@@ -98,8 +98,11 @@ func (b *Server) ensureMQTTConsumer(ctx context.Context) error {
 
 // IsStream reports whether a stream holds state of MQTT.
 func IsStream(info *jetstream.StreamInfo) bool {
-	return strings.HasPrefix(info.Config.Name, "$MQTT_")
+	return IsStreamName(info.Config.Name)
 }
+
+// IsStreamName is IsStream for the name of a stream.
+func IsStreamName(name string) bool { return strings.HasPrefix(name, "$MQTT_") }
 
 func isConsumerMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)

@@ -1,0 +1,179 @@
+package custody
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/natsserver"
+	"nekoq/internal/resume"
+	"nekoq/mq/broker/internal/legacymqtt"
+)
+
+// Readers keep sequences as their positions, so a stream that may have lost messages skips all sequences that
+// the original or another copy can have issued.
+//
+// All streams share one line, which rises faster than a stream takes messages. It starts at a fixed time, because
+// a backup lacks the creation time of a stream, and each restore or move sets a new one.
+const (
+	sequenceEpoch      = 1_790_000_000 // Unix seconds
+	sequencesPerSecond = 1_000_000
+)
+
+// resumeSequence returns the last sequence of a stream after a loss. ok is false if another restore may choose the same.
+func resumeSequence(last uint64, now time.Time) (_ uint64, ok bool) {
+	counter := resume.Counter{Created: time.Unix(sequenceEpoch, 0), Known: now, Reached: last}
+	return resume.Linear(sequencesPerSecond).Resume(counter, now)
+}
+
+// issuesSequences reports whether a stream numbers new messages for its clients. A mirror takes the sequences of
+// its origin. MQTT's streams are the server's own, and are read until their last sequence arrives.
+func issuesSequences(name string, isMirror, isSealed bool) bool {
+	return !isMirror && !isSealed && !legacymqtt.IsStreamName(name)
+}
+
+// mirrors holds the configurations of mirrors by name.
+type mirrors map[string]server.StreamConfig
+
+// inMemory returns the name of a mirror with memory storage that follows a stream, directly or not, or "".
+func (m mirrors) inMemory(stream string) (found string) {
+	for name, config := range m {
+		if config.Storage == server.MemoryStorage && m.follows(name, stream) {
+			found = max(found, name)
+		}
+	}
+	return found
+}
+
+func (m mirrors) follows(mirror, stream string) bool {
+	for range len(m) { // mirrors may form a cycle
+		config, isMirror := m[mirror]
+		if !isMirror {
+			return false
+		}
+		if mirror = config.Mirror.Name; mirror == stream {
+			return true
+		}
+	}
+	return false
+}
+
+// planResume returns the last sequence of a restored stream. If it may issue sequences again, obstacle says why.
+// Memory storage cannot hold a large gap after a message (natsserver/gap.go).
+func planResume(config *server.StreamConfig, state *server.StreamState, memoryMirror string, now time.Time) (last uint64, obstacle string) {
+	switch {
+	case config.Storage == server.MemoryStorage && state.Msgs > 0:
+		return state.LastSeq, "it has memory storage"
+	case memoryMirror != "":
+		return state.LastSeq, fmt.Sprintf("its mirror %s has memory storage", memoryMirror)
+	}
+
+	last, ok := resumeSequence(state.LastSeq, now)
+	if !ok {
+		return last, "its sequences are too high to skip enough"
+	}
+	return last, ""
+}
+
+// ResumeStream is RestoreStream for a snapshot that may lack messages: the stream skips the sequences that may have
+// been issued until now. If it cannot, warning says so.
+func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error) {
+	req, err := parseHead(head)
+	if err != nil {
+		return "", err
+	}
+	config := &req.Config
+	if config.Mirror != nil && config.Mirror.External == nil {
+		warning = f.addMirror(config)
+	}
+	if !issuesSequences(config.Name, config.Mirror != nil, config.Sealed) {
+		return warning, f.restore(ctx, req, content)
+	}
+
+	err = f.inCurrentFormat(ctx, req, content, func(content io.Reader) error {
+		skipped, err := natsserver.SkipInSnapshot(config.Name, content, func(state *server.StreamState) uint64 {
+			last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), now)
+			if obstacle != "" {
+				warning = fmt.Sprintf("stream %s may issue the sequences after %d again, because %s; reset the readers that are beyond that",
+					config.Name, last, obstacle)
+			}
+			f.skipped[config.Name] = last > state.LastSeq
+			req.State.LastSeq = last
+			return last
+		})
+		if err != nil {
+			return err
+		}
+		defer skipped.Close()
+		return f.restore(ctx, req, skipped)
+	})
+	return warning, err
+}
+
+// addMirror notes a mirror for its origin, which a backup has later. If the origin came first, from another backup,
+// and has skipped its sequences, only file storage can follow it.
+func (f *Folder) addMirror(config *server.StreamConfig) (warning string) {
+	f.mirrors[config.Name] = *config
+	if config.Storage != server.MemoryStorage {
+		return ""
+	}
+
+	for origin, hasSkipped := range f.skipped {
+		if hasSkipped && f.mirrors.follows(config.Name, origin) {
+			config.Storage = server.FileStorage
+			return fmt.Sprintf("mirror %s has file storage now, because memory storage cannot skip the sequences that stream %s skips", config.Name, origin)
+		}
+	}
+	return ""
+}
+
+// conversionDir is the subdirectory of the standalone directory in which a snapshot is converted.
+const conversionDir = "conversion"
+
+// inCurrentFormat passes a snapshot to use. One of an external server before 2.15 goes through another folder first.
+func (f *Folder) inCurrentFormat(ctx context.Context, req streamHead, content io.Reader, use func(io.Reader) error) error {
+	content, isCurrent := natsserver.PeekFormat(content)
+	if isCurrent {
+		return use(content)
+	}
+
+	dir := filepath.Join(f.dir, conversionDir)
+	defer func() { _ = os.RemoveAll(dir) }() // nothing reads what is left
+	scratch, err := OpenFolder(dir, f.log)
+	if err != nil {
+		return err
+	}
+	defer scratch.Close()
+	if err := scratch.restore(ctx, req, content); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	converted, pipe := io.Pipe()
+	var saver sync.WaitGroup
+	saver.Go(func() { pipe.CloseWithError(scratch.SaveStream(ctx, req.Config.Name, pipe)) })
+	err = use(converted)
+
+	cancel()
+	_ = converted.Close() // it never fails
+	saver.Wait()
+	return err
+}
+
+// resumeReplica makes the stored replica of a stream skip the sequences that only its other replicas may have had.
+func resumeReplica(store, stream string, now time.Time) error {
+	config := natsserver.StoredConfig(store, stream)
+	if config.Replicas <= 1 || !issuesSequences(stream, config.Mirror != nil, config.Sealed) {
+		return nil
+	}
+	return natsserver.SkipInFiles(store, stream, now, func(last uint64) uint64 {
+		last, _ = resumeSequence(last, now) // a cluster is recovered only once
+		return last
+	})
+}

@@ -51,6 +51,8 @@ type ResumingFolder interface {
 	// ResumeStream restores a stream that may have lost messages, and skips the sequences that may have been
 	// issued until now. If it cannot skip them, it returns a warning that names the stream.
 	ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error)
+	// ResumeStored does the same for the streams that the folder already has. Only Close may follow it.
+	ResumeStored(ctx context.Context, now time.Time) (warnings []string, _ error)
 }
 
 // Verify reads a whole backup and summarizes its contents. It loads the state into a temporary file in scratch.

@@ -163,11 +163,15 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 
 // restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
 func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, warnings *[]string, onFailure func(Snapshot, error) error) ([]api.Stream, error) {
+	dataDir := streamsOf(s.dir, s.status.Base)
 	if s.status.hasRestoredStreams() {
-		return s.status.Manifest.Streams, nil
+		streams := s.status.Manifest.Streams
+		if lossless || len(streams) == 0 {
+			return streams, nil
+		}
+		return streams, s.resumeStored(ctx, dataDir, warnings)
 	}
 
-	dataDir := streamsOf(s.dir, s.status.Base)
 	if err := os.RemoveAll(dataDir); err != nil {
 		return nil, dirError(s.dir, err)
 	}
@@ -180,6 +184,20 @@ func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, warnings 
 		warnings:  warnings,
 		onFailure: onFailure,
 	})
+}
+
+// resumeStored makes the streams that an earlier release has restored skip the sequences of their lost messages.
+func (s *standby) resumeStored(ctx context.Context, dataDir string, warnings *[]string) error {
+	folder, err := s.OpenStreams(dataDir)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+
+	if resuming, canResume := folder.(ResumingFolder); canResume {
+		*warnings, err = resuming.ResumeStored(ctx, time.Now())
+	}
+	return err
 }
 
 // checkRoomFor returns an error if a full disk may be why a stream cannot be restored. JetStream does not say so.

@@ -6,7 +6,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,6 +16,8 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/resume"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/errs"
 )
 
 // Readers keep sequences as their positions, so a stream that may have lost messages skips all sequences that
@@ -41,6 +45,8 @@ func issuesSequences(name string, isMirror, isSealed bool) bool {
 // mirrors holds the configurations of mirrors by name.
 type mirrors map[string]server.StreamConfig
 
+func hasLocalOrigin(c *server.StreamConfig) bool { return c.Mirror != nil && c.Mirror.External == nil }
+
 // inMemory returns the name of a mirror with memory storage that follows a stream, directly or not, or "".
 func (m mirrors) inMemory(stream string) (found string) {
 	for name, config := range m {
@@ -64,12 +70,14 @@ func (m mirrors) follows(mirror, stream string) bool {
 	return false
 }
 
+const isInMemory = "it has memory storage"
+
 // planResume returns the last sequence of a restored stream. If it may issue sequences again, obstacle says why.
 // Memory storage cannot hold a large gap after a message (natsserver/gap.go).
 func planResume(config *server.StreamConfig, state *server.StreamState, memoryMirror string, now time.Time) (last uint64, obstacle string) {
 	switch {
 	case config.Storage == server.MemoryStorage && state.Msgs > 0:
-		return state.LastSeq, "it has memory storage"
+		return state.LastSeq, isInMemory
 	case memoryMirror != "":
 		return state.LastSeq, fmt.Sprintf("its mirror %s has memory storage", memoryMirror)
 	}
@@ -81,6 +89,10 @@ func planResume(config *server.StreamConfig, state *server.StreamState, memoryMi
 	return last, ""
 }
 
+func repeatWarning(stream string, last uint64, obstacle string) string {
+	return fmt.Sprintf("stream %s may issue the sequences after %d again, because %s; reset the readers that are beyond that", stream, last, obstacle)
+}
+
 // ResumeStream is RestoreStream for a snapshot that may lack messages: the stream skips the sequences that may have
 // been issued until now. If it cannot, warning says so.
 func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error) {
@@ -89,7 +101,7 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 		return "", err
 	}
 	config := &req.Config
-	if config.Mirror != nil && config.Mirror.External == nil {
+	if hasLocalOrigin(config) {
 		warning = f.addMirror(config)
 	}
 	if !issuesSequences(config.Name, config.Mirror != nil, config.Sealed) {
@@ -100,8 +112,7 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 		skipped, err := natsserver.SkipInSnapshot(config.Name, content, func(state *server.StreamState) uint64 {
 			last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), now)
 			if obstacle != "" {
-				warning = fmt.Sprintf("stream %s may issue the sequences after %d again, because %s; reset the readers that are beyond that",
-					config.Name, last, obstacle)
+				warning = repeatWarning(config.Name, last, obstacle)
 			}
 			f.skipped[config.Name] = last > state.LastSeq
 			req.State.LastSeq = last
@@ -164,6 +175,39 @@ func (f *Folder) inCurrentFormat(ctx context.Context, req streamHead, content io
 	_ = converted.Close() // it never fails
 	saver.Wait()
 	return err
+}
+
+// ResumeStored is ResumeStream for the streams that the folder already has. It closes the folder, and may be repeated.
+func (f *Folder) ResumeStored(ctx context.Context, now time.Time) (warnings []string, _ error) {
+	NewParking(filepath.Dir(f.dir), new(atomic.Bool), f.log).Unpark(ctx, f.temporary.conn, true /* forMove */)
+	streams := replicas.LocalStreams(f.temporary.Server, server.JSzOptions{})
+	f.Close()
+
+	for _, s := range streams {
+		if hasLocalOrigin(s.Config) {
+			f.mirrors[s.Name] = *s.Config
+		}
+	}
+
+	for _, s := range streams {
+		if !issuesSequences(s.Name, s.Config.Mirror != nil, s.Config.Sealed) {
+			continue
+		}
+		if s.Config.Storage == server.MemoryStorage {
+			warnings = append(warnings, repeatWarning(s.Name, s.State.LastSeq, isInMemory))
+			continue
+		}
+
+		last, obstacle := planResume(s.Config, &s.State, f.mirrors.inMemory(s.Name), now)
+		if obstacle != "" {
+			warnings = append(warnings, repeatWarning(s.Name, last, obstacle))
+		}
+		if err := natsserver.SkipInFiles(f.dir, s.Name, now, func(uint64) uint64 { return last }); err != nil {
+			return nil, errs.File("stream "+s.Name+" in "+f.dir, err, "")
+		}
+	}
+	slices.Sort(warnings)
+	return warnings, nil
 }
 
 // resumeReplica makes the stored replica of a stream skip the sequences that only its other replicas may have had.

@@ -324,6 +324,34 @@ func TestStoredFilesSkip(t *testing.T) {
 	}
 }
 
+func TestStreamsThatWereRestoredEarlierSkip(t *testing.T) {
+	t.Parallel()
+	original := openTestFolder(t, t.TempDir())
+	original.create(jetstream.StreamConfig{Name: "orders"}, 1)
+	original.create(jetstream.StreamConfig{Name: "mirrored"}, 1)
+	original.create(jetstream.StreamConfig{Name: "cache", Storage: jetstream.MemoryStorage}, 1)
+	original.create(jetstream.StreamConfig{Name: "mirror", Storage: jetstream.MemoryStorage, Mirror: &jetstream.StreamSource{Name: "mirrored"}}, 0)
+
+	f := openTestFolder(t, t.TempDir())
+	for _, name := range []string{"mirror", "cache", "mirrored", "orders"} {
+		s := original.save(name)
+		require.NoError(t, f.RestoreStream(t.Context(), s.head, bytes.NewReader(s.content)))
+	}
+	f.Close()
+
+	for range 2 {
+		warnings, err := openTestFolder(t, f.dataDir).ResumeStored(t.Context(), restoredAt)
+		require.NoError(t, err)
+		require.Len(t, warnings, 2)
+		require.Contains(t, warnings[0], "stream cache may issue")
+		require.Contains(t, warnings[1], "stream mirrored may issue")
+	}
+
+	f = openTestFolder(t, f.dataDir)
+	require.Greater(t, f.publish("orders"), lastAfterLoss(restoredAt))
+	require.EqualValues(t, 2, f.publish("mirrored"))
+}
+
 // The repair keeps the sequences of a lost file from being used again, and must not put the gap into another file.
 func TestRepairKeepsAGapBetweenFiles(t *testing.T) {
 	t.Parallel()

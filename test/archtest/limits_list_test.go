@@ -182,6 +182,6 @@ var unsharedLimits = []struct {
 	{"it reports a disk that is full, behind the levels that stop messages first", []string{
 		"services/replica/raftnode.waitForState", "services/replica/raftnode.errStorageFull",
 		"services/replica/raftnode.explainSealed", "services/state.writeBatch", "services/state.defragError",
-		"services/state.checkDisk", "services/state.writeError", "internal/backup/recovery.withState",
+		"services/state.checkDisk", "services/state.writeError", "internal/backup/recovery.withStateFile",
 	}},
 }

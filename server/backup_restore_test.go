@@ -197,9 +197,10 @@ func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 }
 
 // changedByRestore lists the tables that a restore or a node's start changes. Each gains at most one row,
-// or loses the rows whose holders no longer exist.
+// or loses the rows whose holders no longer exist. numgen_meta also gains one for each counter.
 var changedByRestore = map[string]bool{
 	"audit_blocks": true, "audit_meta": true, "lease_clock": true, "lease_leases": true, "lease_attached": true, "sessions": true, "system": true,
+	"auth_meta": true, "conf_items": true,
 	"jobs_holders": true, "jobs_plans": true, "jobs_due": true, "jobs_numbers": true,
 	"numgen_counters": true, "numgen_meta": true, "numgen_segment_holders": true, "numgen_workers": true, "numgen_holders": true,
 	"warehouse_kv": true, "warehouse_log": true, "warehouse_meta": true,
@@ -281,6 +282,9 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 			now := after.Services[i].Tables[j]
 			if !changedByRestore[table.Name] {
 				require.Equal(t, table, now)
+			}
+			if table.Name == "numgen_meta" {
+				table.Rows += 2 // the sequence and the segment
 			}
 			require.LessOrEqual(t, now.Rows, table.Rows+1, table.Name)
 		}

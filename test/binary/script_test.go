@@ -31,7 +31,7 @@ import (
 //	save NAME FIELD  {{NAME}} stands for this field of the response from now on, such as ids.0
 //	as TOKEN         the token to send
 //	header NAME TEXT a header to send
-//	unless restored  the step needs an agent, or data that backups lack
+//	unless restored  the step needs an agent, data that backups lack, or a number that a restore skips
 //	since VERSION    releases of an earlier cluster version leave the step out
 //	ignore FIELDS    fields of the response that may differ after an upgrade
 type step struct {

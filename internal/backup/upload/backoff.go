@@ -12,8 +12,9 @@ const (
 
 // backoff delays the next attempt of a step that has failed.
 type backoff struct {
-	retryAt time.Time
-	err     error // of the last attempt
+	minDelay time.Duration // if it is longer than minRetry
+	retryAt  time.Time
+	err      error // of the last attempt
 }
 
 // do calls attempt, or returns its last error if that is too recent.
@@ -26,7 +27,7 @@ func (b *backoff) do(attempt func() error) error {
 	err := attempt()
 	if !errors.Is(err, errNotTried) {
 		b.err = err
-		b.retryAt = time.Now().Add(retryDelay(time.Since(start)))
+		b.retryAt = time.Now().Add(max(retryDelay(time.Since(start)), b.minDelay))
 	}
 	return err
 }

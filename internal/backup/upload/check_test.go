@@ -1,8 +1,11 @@
 package upload
 
 import (
+	"context"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,9 +104,41 @@ func TestAnUnusableFullBackupIsNotOfferedAndIsReplaced(t *testing.T) {
 			require.NoError(t, damage(f.file(c.Newest().Name())))
 			pass(roundInterval)
 
-			require.Contains(t, f.status().Lost, c.Newest().Name())
-			require.False(t, f.offers(early.Time))
-			require.True(t, f.offers(f.writeSegments(1).Time))
+			for range 2 {
+				require.Contains(t, f.status().Lost, c.Newest().Name())
+				require.False(t, f.offers(early.Time))
+				require.True(t, f.offers(f.writeSegments(1).Time))
+				f.restart()
+			}
+		})
+	}
+}
+
+// onePackage is the Packages of a node with one package in use.
+type onePackage struct{}
+
+func (onePackage) Recent(context.Context) (map[string]int64, error) {
+	return map[string]int64{"hash": 4}, nil
+}
+
+func (onePackage) Verify(context.Context, string, int64) error { return nil }
+
+func (onePackage) Open(string) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader("code")), nil
+}
+
+func TestALostPackageIsUploadedAgain(t *testing.T) {
+	for name, damage := range damages {
+		virtual.Run(t, name, func(t *testing.T) {
+			f := newServer(t, t.TempDir(), true /* hasLog */)
+			f.packages = onePackage{}
+			f.write()
+			f.start()
+			pass(roundInterval + uploadInterval)
+
+			require.NoError(t, damage(f.file(backuprepo.PackageName("hash"))))
+			pass(roundInterval + uploadInterval)
+			require.NoError(t, f.uploader.repo().Check(t.Context(), backuprepo.PackageName("hash")))
 		})
 	}
 }

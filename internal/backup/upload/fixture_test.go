@@ -154,6 +154,7 @@ type fixture struct {
 	dir      string
 	keepFor  atomic.Int64
 	hasLog   bool
+	packages Packages // may be nil
 }
 
 const fullEvery = 10 * time.Minute
@@ -216,7 +217,7 @@ func (f *fixture) start() {
 		},
 		Replica:  f.node,
 		Take:     f.node.take,
-		Packages: func() Packages { return nil },
+		Packages: func() Packages { return f.packages },
 		Policy: func() Policy {
 			return Policy{Due: time.Now().Truncate(fullEvery), KeepFor: time.Duration(f.keepFor.Load())}
 		},

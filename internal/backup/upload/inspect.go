@@ -52,6 +52,7 @@ func fingerprintOf(object objectstore.Object) fingerprint {
 // verdict is what reading an object has shown. The zero verdict is that of an intact object of this history.
 type verdict struct {
 	fault     error // why it cannot be used
+	keys      int   // how many cluster keys this node had when it found the fault
 	isForeign bool  // it is of another history
 }
 
@@ -60,21 +61,33 @@ type inspector struct {
 	*term
 	segments, fulls, files readBudget
 
-	pages        int      // listed so far
-	foundForeign bool     // among the objects that were judged in this check
-	namedBases   []string // the full backups that the segments that were read name
+	pages        int       // listed so far
+	foundForeign bool      // among the objects that were judged in this check
+	mentions     []mention // by the segments that were read
 }
 
-// judge turns the result of a read into a verdict. It returns any error that says nothing about the object.
-func judge(err error) (verdict, error) {
+// mention says which full backup was the newest when a segment was stored.
+type mention struct {
+	base string
+	last uint64 // of the segment
+}
+
+// verdictOf turns the result of a read into a verdict. It returns any error that says nothing about the object.
+func (t *term) verdictOf(err error) (verdict, error) {
 	switch {
 	case isUnusable(err):
-		return verdict{fault: err}, nil
+		return verdict{fault: err, keys: len(t.Keys.Keys())}, nil
 	case errs.Has(err, errs.VersionTooOld): // a newer binary restores it
 		return verdict{}, nil
 	default:
 		return verdict{}, err
 	}
+}
+
+// mayHeal reports whether an unusable object may have become usable without a change of its own.
+func (in *inspector) mayHeal(v verdict) bool {
+	hasNewKey := v.keys != len(in.Keys.Keys())
+	return errs.Has(v.fault, errs.NotFound) || (errs.Has(v.fault, errs.FailedPrecond) && hasNewKey)
 }
 
 // isAhead reports whether an index is beyond this cluster's log.
@@ -109,12 +122,12 @@ func (in *inspector) foreign() verdict {
 func (in *inspector) readSegment(ctx context.Context, s backuprepo.Segment) (verdict, error) {
 	content, err := in.repo.GetSegment(ctx, s)
 	if err != nil {
-		return judge(err)
+		return in.verdictOf(err)
 	}
 	if in.contradicts(s, &content) {
 		return in.foreign(), nil
 	}
-	in.namedBases = append(in.namedBases, content.Base)
+	in.mentions = append(in.mentions, mention{content.Base, s.Last})
 	return verdict{}, nil
 }
 

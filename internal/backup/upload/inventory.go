@@ -97,7 +97,7 @@ func (inv *baseInventory) noteMissing(listed map[*baseRecord]bool, keepFor time.
 // judge brings the verdict on a listed full backup up to date, within the budget.
 func (inv *baseInventory) judge(ctx context.Context, in *inspector, r *baseRecord, object objectstore.Object) error {
 	version := fingerprintOf(object)
-	if r.isForeign || (r.judged == version && !mayHeal(r.fault)) {
+	if r.isForeign || (r.judged == version && !in.mayHeal(r.verdict)) {
 		return nil
 	}
 	isOwn, isIntact := in.receipts.redeem(object)
@@ -116,7 +116,7 @@ func (inv *baseInventory) judge(ctx context.Context, in *inspector, r *baseRecor
 	if err == nil && !isTrusted {
 		err = in.repo.Check(ctx, r.Name())
 	}
-	v, err := judge(err)
+	v, err := in.verdictOf(err)
 	if err != nil {
 		return err
 	}
@@ -134,11 +134,6 @@ func (inv *baseInventory) judge(ctx context.Context, in *inspector, r *baseRecor
 	r.verdict = v
 	r.judged = version
 	return nil
-}
-
-// mayHeal reports whether an unusable object can become usable without a change of its own: its key may be added.
-func mayHeal(fault error) bool {
-	return errs.Has(fault, errs.FailedPrecond) || errs.Has(fault, errs.NotFound)
 }
 
 // isForeign reports whether a full backup is of another history. m is nil if it cannot be read.
@@ -219,11 +214,10 @@ func (inv *baseInventory) packages() map[string]bool {
 	return hashes
 }
 
-// expectNamed takes a full backup for lost if the log names it, and it cannot have been pruned. That finds the
-// losses from before this term.
-func (inv *baseInventory) expectNamed(b, oldest backuprepo.Base, cutoff time.Time) {
-	if inv.records[b.Name()] == nil && b.Name() > oldest.Name() && b.Time.After(cutoff) {
-		inv.record(b)
+// expect records a full backup as missing, unless it is known.
+func (inv *baseInventory) expect(b backuprepo.Base) {
+	if inv.records[b.Name()] == nil {
+		inv.record(b).missedAt = time.Now()
 	}
 }
 
@@ -273,7 +267,7 @@ func (inv *packageInventory) list(ctx context.Context, in *inspector, needed map
 
 func (inv *packageInventory) judge(ctx context.Context, in *inspector, object objectstore.Object) (v verdict, isJudged bool, err error) {
 	v, isJudged = inv.verdicts[fingerprintOf(object)]
-	if isJudged && !mayHeal(v.fault) {
+	if isJudged && !in.mayHeal(v) {
 		return v, true, nil
 	}
 	_, isIntact := in.receipts.redeem(object)
@@ -285,6 +279,6 @@ func (inv *packageInventory) judge(ctx context.Context, in *inspector, object ob
 		return v, isJudged, nil
 	}
 
-	v, err = judge(in.repo.Check(ctx, backuprepo.PackageName(path.Base(object.Name))))
+	v, err = in.verdictOf(in.repo.Check(ctx, backuprepo.PackageName(path.Base(object.Name))))
 	return v, true, err
 }

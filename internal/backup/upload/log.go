@@ -159,7 +159,7 @@ func (l *logUploader) contentOf(ctx context.Context, s backuprepo.Segment) (*bac
 	}
 	content, err := l.repo.GetSegment(ctx, s)
 	if err != nil {
-		_, err = judge(err)
+		_, err = l.verdictOf(err)
 		return nil, err
 	}
 	return &content, nil

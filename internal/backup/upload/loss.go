@@ -71,12 +71,7 @@ func (c *checker) findLosses(ctx context.Context, in *inspector, expected, found
 	var holes []hole
 	if len(found.intact.Bases) > 0 {
 		oldest := found.intact.Bases[0]
-		cutoff := c.Clock.Now().Add(-c.Policy().KeepFor)
-		for _, name := range in.namedBases {
-			if b, ok := c.repo.ParseBase(c.repo.Path(name)); ok {
-				c.bases.expectNamed(b, oldest, cutoff)
-			}
-		}
+		c.expectMentioned(in.mentions, oldest)
 
 		var err error
 		if holes, err = c.undeclaredHoles(ctx, in, found.intact.Runs, oldest.Index); err != nil {
@@ -98,6 +93,19 @@ func (c *checker) findLosses(ctx context.Context, in *inspector, expected, found
 		}
 	}
 	return summarize(append(texts, c.files.losses...)), nil
+}
+
+// expectMentioned takes the full backups that the log names for lost if the store lacks them, unless they may
+// have been pruned. That finds the losses from before this term.
+func (c *checker) expectMentioned(mentions []mention, oldest backuprepo.Base) {
+	cutoff := c.Clock.Now().Add(-c.Policy().KeepFor)
+	for _, m := range mentions {
+		b, ok := c.repo.ParseBase(c.repo.Path(m.base))
+		mayBePruned := m.base < oldest.Name() && m.last >= oldest.Index
+		if ok && !mayBePruned && b.Time.After(cutoff) {
+			c.bases.expect(b)
+		}
+	}
 }
 
 // undeclaredHoles returns the holes after an index that are no gaps. They show in the store, also to a new leader.
@@ -139,7 +147,7 @@ func (c *checker) beginsAfterGap(ctx context.Context, run backuprepo.Segment) (b
 			continue
 		}
 		content, err := c.repo.GetSegment(ctx, s)
-		_, err = judge(err)
+		_, err = c.verdictOf(err)
 		return content.AfterGap, err
 	}
 	return false, nil

@@ -175,7 +175,7 @@ func isIrregular(segments []listedSegment, k int) bool {
 func (p *page) judge(ctx context.Context, in *inspector, old *page, s listedSegment, isTrusted bool) (verdict, error) {
 	version := fingerprintOf(s.object)
 	v, isJudged := old.verdicts[version]
-	if _, isIntact := slices.BinarySearch(old.intact, version); isIntact || (isJudged && !mayHeal(v.fault)) {
+	if _, isIntact := slices.BinarySearch(old.intact, version); isIntact || (isJudged && !in.mayHeal(v)) {
 		return p.record(version, v), nil
 	}
 	if _, isIntact := in.receipts.redeem(s.object); isIntact {

@@ -18,6 +18,10 @@ type pruner struct {
 	swept string // the name of the oldest full backup when everything before it was gone
 }
 
+func newPruner(t *term) *pruner {
+	return &pruner{term: t, retry: backoff{minDelay: roundInterval}} // each attempt lists the store
+}
+
 func (p *pruner) step(ctx context.Context) error {
 	return p.retry.do(func() error { return p.prune(ctx) })
 }

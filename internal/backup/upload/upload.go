@@ -200,7 +200,7 @@ func (u *Uploader) lead(ctx context.Context) {
 	t.checker = newChecker(t)
 	t.packages = packageUploader{term: t}
 	t.full = fullUploader{term: t}
-	expiry := &pruner{term: t}
+	expiry := newPruner(t)
 	u.health.beginTerm()
 
 	var wg sync.WaitGroup

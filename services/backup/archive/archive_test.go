@@ -61,6 +61,18 @@ func read(file []byte, passOver bool) (contents [][]byte, err error) {
 	}
 }
 
+func TestCheckEndFindsEveryTruncation(t *testing.T) {
+	var file bytes.Buffer
+	w, err := archive.NewWriter(&file, &api.Manifest{})
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+
+	require.NoError(t, archive.CheckEnd(bytes.NewReader(file.Bytes()), int64(file.Len())))
+	for size := range file.Len() {
+		require.ErrorContains(t, archive.CheckEnd(bytes.NewReader(file.Bytes()[:size]), int64(size)), "truncated")
+	}
+}
+
 func TestRoundTrip(t *testing.T) {
 	random := make([]byte, 3<<20+17) // more than a frame
 	rng := rand.NewChaCha8([32]byte{1})

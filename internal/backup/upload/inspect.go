@@ -134,8 +134,8 @@ func (in *inspector) readSegment(ctx context.Context, s backuprepo.Segment) (ver
 // contradicts reports whether a segment is known to be of another history. The segments of two leaders of one
 // cluster may overlap, but they have the same entries.
 func (t *term) contradicts(s backuprepo.Segment, content *backuprepo.Content) bool {
-	if chain, known := t.Machine.ChainAt(s.Last); known && content.Chain != 0 && chain != content.Chain {
-		return true
+	if chain, known := t.Machine.ChainAt(s.Last); known && content.Chain != 0 {
+		return chain != content.Chain
 	}
 	if t.Log == nil {
 		return false

@@ -5,6 +5,7 @@ import {Confirm, Table} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {moment, num, t} from '../ui/text.js';
 
+/** @typedef {{checked_at?: string, failures?: {message: string}[], lost?: string, fork?: string}} Checks */
 /** @typedef {{from: string, to: string, full_backups: number}} Period */
 /** @typedef {{as_of?: string, older?: {name: string, as_of: string}[], missing?: string[]}} StreamAges */
 /** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, periods: Period[]}} Status */
@@ -37,11 +38,20 @@ export function Uploads({status}) {
 		[t`Full backups`, (/** @type {Period} */ p) => num(p.full_backups), 'num'],
 	];
 	return html`${status.continuous && status.site !== 'held' && html`<p>${t`Lag of the continuous backup: ${status.lag}.`}</p>`}
-		${status.error && html`<p class="note bad">${t`The last upload failed:`} ${status.error}</p>`}
+		<${Findings} status=${status} />
 		${status.gap && html`<p class="note bad">${t`The backup has a gap. The newest writes can be restored after the next full backup.`}</p>`}
 		${status.streams && html`<${Streams} ages=${status.streams} />`}
 		${status.periods.length === 0 ? html`<p class="soft">${t`No uploaded backup is known.`}</p>` : html`<${TimeLine} periods=${status.periods} />
 			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}`;
+}
+
+/** @param {{status: Status & Checks}} props */
+function Findings({status}) {
+	const errors = status.failures?.map((f) => f.message) ?? (status.error ? [status.error] : []);
+	return html`${status.checked_at && html`<p class="soft">${t`Last check of the store: ${moment(status.checked_at)}.`}</p>`}
+		${errors.map((error) => html`<p class="note bad">${t`Error:`} ${error}</p>`)}
+		${status.lost && html`<p class="note bad">${t`Uploaded backups are missing or unusable:`} ${status.lost}</p>`}
+		${status.fork && html`<p class="note bad">${t`The backups have two histories:`} ${status.fork}</p>`}`;
 }
 
 /** @param {{ages: StreamAges}} props */

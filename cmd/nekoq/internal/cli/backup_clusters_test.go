@@ -44,7 +44,7 @@ func TestBackupClustersListsAndDeletes(t *testing.T) {
 		require.Equal(t, code, r.code, r.errOut)
 		require.Contains(t, r.out+r.errOut, text)
 	}
-	rejected := exit.For(errs.FailedPrecond)
+	const rejected = exit.Error // the command needs no server
 
 	says(0, "has no backups", url)
 	require.NoError(t, addCluster("old").MarkPromoted(t.Context(), "standby"))

@@ -123,6 +123,7 @@ var writesTwice = map[string]string{
 	"services/peer.BeginNew":                             offline,
 	"mq/broker/internal/custody.Folder.restore":          offline,
 	"mq/broker/internal/custody.Folder.inCurrentFormat":  "the first write goes to a temporary directory",
+	"mq/broker/internal/custody.Folder.ResumeStored":     offline,
 	"mq/broker/internal/custody.RecoverStreams":          offline,
 	"internal/natsserver.SetSingleReplica":               offline,
 	"internal/natsserver.Repair":                         repair,

@@ -35,7 +35,8 @@ func TestJudgePosition(t *testing.T) {
 		if c.cluster != nil {
 			info.Config.Replicas = 3
 		}
-		if err := judgePosition(info, c.from); c.want == "" {
+		err := judgePosition(info, c.from)
+		if c.want == "" {
 			require.NoError(t, err, name)
 		} else {
 			require.Equal(t, c.want, errs.CodeOf(err), name)

@@ -13,17 +13,17 @@ import (
 // maxNames is how many streams a message names.
 const maxNames = 10
 
-// DescribeStreams says in sentences how old the streams are at a moment.
-func DescribeStreams(ages *api.StreamAges, moment time.Time) []string {
+// DescribeStreams says in sentences how old the streams are.
+func DescribeStreams(ages *api.StreamAges, now time.Time) []string {
 	if ages.AsOf.IsZero() {
 		return []string{"No full backup with the JetStream streams is at hand, so they are lost."}
 	}
-	all := "JetStream streams return to the full backup of " + formatAge(ages.AsOf, moment) + "."
-	return append([]string{all}, describeExceptions(ages, moment)...)
+	all := "JetStream streams return to the full backup of " + formatAge(ages.AsOf, now) + "."
+	return append([]string{all}, describeExceptions(ages, now)...)
 }
 
 // describeExceptions names the streams that are older than the others, or missing.
-func describeExceptions(ages *api.StreamAges, moment time.Time) (sentences []string) {
+func describeExceptions(ages *api.StreamAges, now time.Time) (sentences []string) {
 	var times []time.Time
 	names := map[int64][]string{}
 	for _, stream := range ages.Older {
@@ -32,7 +32,7 @@ func describeExceptions(ages *api.StreamAges, moment time.Time) (sentences []str
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	for _, t := range slices.CompactFunc(times, time.Time.Equal) {
-		sentences = append(sentences, fmt.Sprintf("These streams return to the earlier full backup of %s: %s.", formatAge(t, moment), firstOf(names[t.UnixNano()])))
+		sentences = append(sentences, fmt.Sprintf("These streams return to the earlier full backup of %s: %s.", formatAge(t, now), firstOf(names[t.UnixNano()])))
 	}
 
 	if len(ages.Missing) > 0 {
@@ -62,8 +62,8 @@ func oldestOf(ages *api.StreamAges) time.Time {
 	return oldest
 }
 
-func formatAge(t, moment time.Time) string {
-	return fmt.Sprintf("%s (%s old)", backuprepo.FormatTime(t), max(moment.Sub(t), 0).Round(time.Second))
+func formatAge(t, now time.Time) string {
+	return fmt.Sprintf("%s (%s old)", backuprepo.FormatTime(t), max(now.Sub(t), 0).Round(time.Second))
 }
 
 func firstOf(names []string) string {

@@ -17,7 +17,7 @@ import (
 // CA, and tells nobody that it exists. The standby only pauses while it is copied. report is given what a promotion
 // would lose. keys may be nil. An interrupted call can be repeated.
 func (t *Tool) Drill(ctx context.Context, dir, into string, keys *seal.Keyring, report func(losses []string)) (*Standby, error) {
-	if _, err := ReadStandby(dir); err != nil {
+	if _, err := readDrillable(dir); err != nil {
 		return nil, err
 	}
 	if err := checkOutside(into, dir); err != nil {
@@ -101,9 +101,6 @@ func removeUnfinishedDrill(dir string) error {
 
 // copyStandby makes into the directory of a drill. It changes nothing in dir, whose follower pauses meanwhile.
 func copyStandby(ctx context.Context, dir, into string) error {
-	if err := checkDrillable(dir); err != nil {
-		return err
-	}
 	pausing, err := lock(dir, promoteLock)
 	if err != nil {
 		return err
@@ -115,7 +112,7 @@ func copyStandby(ctx context.Context, dir, into string) error {
 	}
 	defer func() { _ = working.Close() }()
 
-	status, err := ReadStandby(dir)
+	status, err := readDrillable(dir) // a promotion may have come first
 	if err != nil {
 		return err
 	}
@@ -136,17 +133,18 @@ func copyStandby(ctx context.Context, dir, into string) error {
 	return err
 }
 
-func checkDrillable(dir string) error {
+// readDrillable is ReadStandby for a standby that can be drilled.
+func readDrillable(dir string) (*Standby, error) {
 	status, err := ReadStandby(dir)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case status.Drill:
-		return errDrillCopy(dir)
+		return nil, errDrillCopy(dir)
 	case status.Promoted != nil:
-		return errs.New(errs.FailedPrecond, "the standby in %s was already promoted, so it cannot be drilled", dir)
+		return nil, errs.New(errs.FailedPrecond, "the standby in %s was already promoted, so it cannot be drilled", dir)
 	}
-	return nil
+	return status, nil
 }
 
 func errDrillCopy(dir string) error {

@@ -74,6 +74,8 @@ func TestADrillLeavesTheClusterAndItsStandbyAlone(t *testing.T) {
 
 		require.Empty(t, o.promoteAnyway(dir))
 		require.Equal(t, "A@3", streamsIn(dir))
+		_, err = o.tool.Drill(t.Context(), dir, t.TempDir(), nil, ignore)
+		require.ErrorContains(t, err, "already promoted")
 	})
 }
 

@@ -34,7 +34,9 @@ func (p *promotion) runDrill(cmd *cobra.Command, dir string) error {
 	p.founding.UseDataDir(into)
 	p.founding.Defaults = []string{denyOutgoing}
 	p.founding.HasData = true
-	if err := p.founding.Prepare(p.State); err != nil {
+	if err := p.founding.Prepare(p.State); errs.Has(err, errs.Conflict) { // its advice is about --data-dir
+		return errs.New(errs.Conflict, "%s already belongs to a node; if it is the copy of an earlier drill, delete it, or else choose another --drill-dir", into).Wrap(err)
+	} else if err != nil {
 		return err
 	}
 	if url := p.founding.BackupURL(); url != "" && sameLocation(url, s.URL) {

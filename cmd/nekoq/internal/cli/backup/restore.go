@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -95,7 +96,7 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 // describeStreams says how old the streams of a restore from a URL or of a promotion are.
 func describeStreams(r *api.Restored) []string {
 	ages := cmp.Or(r.StreamAges, &api.StreamAges{AsOf: r.Manifest.Taken}) // an earlier release may have begun the promotion
-	lines := recovery.DescribeStreams(ages, r.Moment)
+	lines := recovery.DescribeStreams(ages, time.Now())
 	return append(lines, "The copy has "+output.Count(len(r.Streams), "stream")+". Newer ones are reported as lost.")
 }
 

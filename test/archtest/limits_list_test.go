@@ -183,5 +183,6 @@ var unsharedLimits = []struct {
 		"services/replica/raftnode.waitForState", "services/replica/raftnode.errStorageFull",
 		"services/replica/raftnode.explainSealed", "services/state.writeBatch", "services/state.defragError",
 		"services/state.checkDisk", "services/state.writeError", "internal/backup/recovery.withStateFile",
+		"internal/backup/recovery.checkRoomFor",
 	}},
 }

@@ -12,7 +12,7 @@ import (
 	"nekoq/services/state"
 )
 
-// FencePredecessors enables the fencing of the clusters that this one has replaced. Call it before Start.
+// FencePredecessors enables the fencing of the clusters that this one has replaced. Call it before the replica starts.
 func (s *Service) FencePredecessors(keys *seal.Keyring) {
 	s.fence = fence.New(fence.Deps{
 		Replica:   s.Replica,

@@ -46,22 +46,26 @@ type Deps struct {
 // Keeper keeps the markers of the cluster's predecessors in place, while its node leads. Problems is safe for
 // concurrent use.
 type Keeper struct {
-	deps   Deps
-	stores stores
+	deps    Deps
+	elected leader.Signal
+	stores  stores
 
 	mu      sync.Mutex
 	markers map[string]markerStatus // by the ID of the predecessor
 }
 
-// New returns a Keeper that is not running yet.
+// New returns a Keeper that is not running yet. Call it before the replica starts.
 func New(d Deps) *Keeper {
-	return &Keeper{deps: d, stores: stores{}, markers: map[string]markerStatus{}}
+	k := &Keeper{deps: d, elected: leader.NewSignal(), stores: stores{}, markers: map[string]markerStatus{}}
+	// The replica waits for its leader loops, so a store that hangs must not be called in one.
+	d.Replica.OnLeader("backup fence", func(context.Context, uint64) { k.elected.Notify() })
+	return k
 }
 
 // Run works until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.stores.close()
-	loop := leader.Loop{Clock: k.deps.Clock, Interval: checkInterval}
+	loop := leader.Loop{Clock: k.deps.Clock, Interval: checkInterval, Signal: k.elected}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		k.step(ctx)
 		return leader.Wait()

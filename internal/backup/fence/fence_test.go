@@ -62,11 +62,14 @@ type newSite struct {
 	replica.Replica
 	*Keeper
 	machine *state.Machine
+	elect   func(context.Context, uint64)
 
 	follows, retired atomic.Bool
 }
 
 func (n *newSite) IsLeader() bool { return !n.follows.Load() }
+
+func (n *newSite) OnLeader(_ string, fn func(context.Context, uint64)) { n.elect = fn }
 
 func (n *newSite) View(context.Context, replica.Consistency) (*state.View, replica.Lag, error) {
 	return n.machine.View(), replica.Lag{}, nil
@@ -151,6 +154,18 @@ func TestAStoreThatIsAwayNeedsAttentionUntilItReturns(t *testing.T) {
 		pass(checkInterval)
 		require.Equal(t, "standby", old.marker())
 		require.Empty(t, n.Problems())
+	})
+}
+
+func TestANewLeaderWritesTheMarkerAtOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		old := newOldSite(t)
+		n := startNewSite(t, "", old.promotion("standby"))
+		require.NoError(t, old.repo.UnmarkPromoted(t.Context()))
+
+		n.elect(t.Context(), 2)
+		synctest.Wait()
+		require.Equal(t, "standby", old.marker())
 	})
 }
 

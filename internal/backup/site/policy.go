@@ -30,7 +30,7 @@ func IsServing(m state.SiteMode) bool { return m == state.SiteActive || m == sta
 // LoopRuns reports whether a leader loop runs in mode m. A loop that is not listed may act on other systems.
 func LoopRuns(name string, m state.SiteMode) bool {
 	switch name {
-	case "sessions", "clock", "backup upload":
+	case "sessions", "clock", "backup upload", "backup fence":
 		return true
 	case "audit", "lease clock", "messages", "policies", "mqtt", "naming edits", "naming orphans", "re-encrypting secrets", "missing keys",
 		"configuration retention", "stale configuration reports",

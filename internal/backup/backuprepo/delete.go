@@ -76,7 +76,8 @@ func (r *Repo) deleteAllBut(ctx context.Context, stays func(name string) bool) e
 
 	var listErr error
 	for object, err := range r.Store.List(deleting, r.Cluster, "") {
-		if listErr = err; err != nil {
+		if err != nil {
+			listErr = err
 			break
 		}
 		if object.Name != r.Path(promotedMarker) && !stays(object.Name) {

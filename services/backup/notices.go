@@ -75,7 +75,7 @@ func uploadNotices(status *api.Status, isLeader bool, now time.Time) (all []cons
 // lossNotice is only a warning once the newest moment can be restored again.
 func lossNotice(status *api.Status) console.Notice {
 	n := console.Notice{
-		Code: "backup_lost", Severity: console.Warn, Text: "Uploaded backups are missing or unusable: " + status.Lost,
+		Code: "backup_lost", Severity: console.Warn, Link: clusterPage, Text: "Uploaded backups are missing or unusable: " + status.Lost,
 		Remedy: "Check that all nodes have the same store and all cluster keys, and that nothing else deletes or changes objects. " +
 			"This notice ends when the objects are back, or have expired after backup.keep_for",
 	}

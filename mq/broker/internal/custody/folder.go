@@ -71,6 +71,10 @@ func (f *Folder) restore(ctx context.Context, req streamHead, content io.Reader)
 		first.Config = withoutInputs(req.Config)
 		req.Positions = cmp.Or(req.Positions, &natsserver.Positions{Read: map[string]uint64{}})
 	}
+	hasSizeLimit := req.Config.MaxMsgSize > 0 && !req.Config.Sealed
+	if hasSizeLimit { // it may be newer than larger messages, which would fail the restore
+		first.Config.MaxMsgSize = -1
+	}
 	rewritten := natsserver.ForOneReplica(req.Config.Name, req.Positions, content)
 	defer rewritten.Close()
 	if err := restoreSnapshot(ctx, f.temporary.conn, &first, rewritten); err != nil {
@@ -82,6 +86,8 @@ func (f *Folder) restore(ctx context.Context, req streamHead, content io.Reader)
 		if err := req.Positions.Store(f.dir, &first, f.ends); err != nil {
 			return err
 		}
+	}
+	if req.Positions != nil || hasSizeLimit {
 		if err := natsserver.Over(f.temporary.conn).Call(ctx, "STREAM.UPDATE."+req.Config.Name, &req.Config, nil); err != nil {
 			return streamFailure(req.Config.Name, err)
 		}

@@ -253,6 +253,7 @@ func (m *Mover) stage(c server.StreamConfig) server.StreamConfig {
 	c.Replicas = 1
 	c.Placement = &server.Placement{Tags: []string{NodeTag(m.deps.NodeID)}}
 	c.Metadata = map[string]string{stagedMark: "true"}
+	c.MaxMsgSize = -1 // it may be newer than larger messages, which would fail the restore
 	return withoutInputs(c)
 }
 

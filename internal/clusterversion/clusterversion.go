@@ -106,7 +106,8 @@ const (
 // Version 5, which is not released yet.
 const (
 	// The platform.
-	LimitShares = 5 // at a limit that an applier checks, a small holder is still served; see package share
+	EventLogBackup = 5 // the segments of the continuous backup have the messages of event logs
+	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 
 	// Messaging.
 	HeldForwards      = 5 // dead letters wait for their exchange while the disk has no room for messages

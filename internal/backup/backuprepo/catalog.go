@@ -57,9 +57,15 @@ func (r *Repo) Bases(ctx context.Context) (bases []Base, foreign []string, _ err
 
 // ParseBase returns the full backup that has this name in the store.
 func (r *Repo) ParseBase(object string) (b Base, ok bool) {
-	b.Incomplete = strings.HasSuffix(object, incompleteSuffix)
-	b.Time = parseName(object, &b.Index, &b.Revision)
+	b = BaseNamed(object)
 	return b, r.Path(b.Name()) == object
+}
+
+// BaseNamed is the inverse of Base.Name. It returns the zero Base for "".
+func BaseNamed(name string) (b Base) {
+	b.Incomplete = strings.HasSuffix(name, incompleteSuffix)
+	b.Time = parseName(name, &b.Index, &b.Revision)
+	return b
 }
 
 // Manifest reads only the start of a full backup.

@@ -22,7 +22,7 @@ type Segment struct {
 	First, Last uint64
 	// Time is when the backup was current: the log up to Last has every write that was acknowledged before it.
 	Time time.Time
-	// Bytes is the size of the entries.
+	// Bytes is the size of the entries, and of the changes of event logs.
 	Bytes int64
 }
 
@@ -87,6 +87,8 @@ type Content struct {
 	Base string
 	// Entries omits the entries of Raft itself.
 	Entries []Entry
+	// EventLogs is nil below clusterversion.EventLogBackup, and from a leader without a broker.
+	EventLogs *EventLogs
 }
 
 // Entry is an entry of the log, for state.Machine.ApplyEntry.
@@ -102,6 +104,9 @@ func (c *Content) Fields(codec *record.Codec) {
 	codec.Bool(&c.AfterGap)
 	codec.String(&c.Base)
 	record.List(codec, &c.Entries, record.Struct)
+	if codec.More(c.EventLogs != nil) {
+		record.Optional(codec, &c.EventLogs, record.Struct[EventLogs])
+	}
 }
 
 // Fields defines the stored encoding.
@@ -114,8 +119,8 @@ func (e *Entry) Fields(codec *record.Codec) {
 const (
 	// SegmentBytes is the size of the entries at which a segment ends.
 	SegmentBytes = 4 << 20
-	// maxContentBytes leaves room for the largest entry beyond that.
-	maxContentBytes = 64 << 20
+	// maxContentBytes leaves room for the largest entry beyond that, and for event logs with the largest message.
+	maxContentBytes = 192 << 20
 )
 
 // PutSegment stores a segment.

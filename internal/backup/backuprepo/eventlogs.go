@@ -1,0 +1,66 @@
+package backuprepo
+
+import (
+	"slices"
+	"time"
+
+	"nekoq/internal/backup/logtail"
+	"nekoq/services/record"
+)
+
+// EventLogs is the part of a segment that continues the event logs.
+//
+// Only a segment with new log entries has changes. Its loss is thus a gap in the log, and a full backup has all
+// changes of the segments up to its index.
+type EventLogs struct {
+	EventLogProgress
+	// Revision is the store revision of the state when the changes were read.
+	Revision uint64
+	Changes  []logtail.Change
+
+	// Positions are for the next leader. They are those that have changed since the segment Checkpoint, which has all.
+	// Checkpoint is zero in such a segment itself.
+	Positions  []logtail.Position
+	Checkpoint Segment
+}
+
+// MaxBehind limits EventLogProgress.Behind.
+const MaxBehind = 5
+
+// EventLogProgress says how complete the event logs are in the segments so far.
+type EventLogProgress struct {
+	// Moment is when they were current: they have every message that was acknowledged before it.
+	Moment time.Time `json:"moment"`
+	// Behind names the first of the logs that do not reach the segment's time.
+	Behind []string `json:"behind,omitempty"`
+	// GapAt is the index of the last segment before which something was missed, or 0. A full backup from there on has it.
+	GapAt uint64 `json:"gap_at,omitempty"`
+}
+
+// MayBeBehind reports whether an event log may reach only Moment.
+func (p *EventLogProgress) MayBeBehind(topic string) bool {
+	return len(p.Behind) == MaxBehind || slices.Contains(p.Behind, topic)
+}
+
+// Fields defines the stored encoding.
+func (e *EventLogs) Fields(c *record.Codec) {
+	c.Time(&e.Moment)
+	record.List(c, &e.Behind, (*record.Codec).String)
+	c.Uint(&e.GapAt)
+	c.Uint(&e.Revision)
+	record.List(c, &e.Changes, record.Struct)
+
+	record.List(c, &e.Positions, record.Struct)
+	c.Uint(&e.Checkpoint.First)
+	c.Uint(&e.Checkpoint.Last)
+	c.Time(&e.Checkpoint.Time)
+	c.Int(&e.Checkpoint.Bytes)
+}
+
+// Size returns about how many bytes the changes take.
+func (e *EventLogs) Size() (size int64) {
+	for i := range e.Changes {
+		size += int64(e.Changes[i].Size())
+	}
+	return size
+}

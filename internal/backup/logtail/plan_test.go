@@ -1,0 +1,133 @@
+package logtail
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func second(n uint64) time.Time { return time.Unix(1000+int64(n), 0) }
+
+// change has the messages after one sequence up to another. Message n is published at second(n), and the change is
+// read with its last.
+func change(after, last uint64, edits ...func(*Change)) *Change {
+	c := &Change{After: after, End: last, ReadAt: second(last)}
+	c.Position = Position{Identity: Identity{Created: 1}, First: 1, Last: last}
+	for sequence := after + 1; sequence <= last; sequence++ {
+		c.Messages = append(c.Messages, Message{Sequence: sequence, Time: second(sequence).UnixNano()})
+	}
+	for _, edit := range edits {
+		edit(c)
+	}
+	return c
+}
+
+func snapshot(last, lastAtCut uint64) *Snapshot {
+	return &Snapshot{Origin: Origin{Identity: Identity{Created: 1}, Saved: second(last)}, First: 1, Last: last, LastAtCut: lastAtCut}
+}
+
+func TestAPlanHasTheLogOfItsMoment(t *testing.T) {
+	trimmed := func(c *Change) { c.First = 6 }
+	recreated := func(c *Change) {
+		c.Created = 2
+		c.ReadAt = second(20)
+	}
+	tests := []struct {
+		name     string
+		snapshot *Snapshot
+		changes  []*Change
+		cut      uint64 // a second
+
+		want         Range
+		added        []uint64
+		lacking      []Range
+		usesSnapshot bool
+	}{
+		{name: "a new log without messages"},
+		{name: "a new log", changes: []*Change{change(0, 2)}, want: Range{1, 2}, added: []uint64{1, 2}},
+		{
+			name: "changes overlap the snapshot and each other", snapshot: snapshot(3, 3), changes: []*Change{change(1, 5), change(4, 6)},
+			want: Range{1, 6}, added: []uint64{4, 5, 6}, usesSnapshot: true,
+		},
+		{
+			name: "a cut inside a change", snapshot: snapshot(3, 3), changes: []*Change{change(3, 6), change(8, 9)}, cut: 4,
+			want: Range{1, 4}, added: []uint64{4}, usesSnapshot: true,
+		},
+		{
+			name: "a cut inside the snapshot", snapshot: snapshot(5, 2), changes: []*Change{change(4, 7)}, cut: 2,
+			want: Range{1, 2}, usesSnapshot: true,
+		},
+		{
+			name: "a trim", snapshot: snapshot(3, 3), changes: []*Change{change(3, 7, trimmed)},
+			want: Range{6, 7}, added: []uint64{6, 7}, usesSnapshot: true,
+		},
+		{
+			name: "a trim after the cut", snapshot: snapshot(3, 3), changes: []*Change{change(3, 7, trimmed)}, cut: 4,
+			want: Range{1, 4}, added: []uint64{4}, usesSnapshot: true,
+		},
+		{
+			name: "a deleted message", changes: []*Change{change(0, 3, func(c *Change) { c.Deleted = []uint64{2} })},
+			want: Range{1, 3}, added: []uint64{1, 3},
+		},
+		{
+			name: "a gap", snapshot: snapshot(3, 3), changes: []*Change{change(5, 6)},
+			want: Range{1, 6}, added: []uint64{6}, lacking: []Range{{4, 5}}, usesSnapshot: true,
+		},
+		{
+			name: "a gap that the log has trimmed", snapshot: snapshot(3, 3), changes: []*Change{change(5, 6, trimmed)},
+			want: Range{6, 6}, added: []uint64{6}, usesSnapshot: true,
+		},
+		{
+			name: "a cut inside a gap", snapshot: snapshot(3, 3), changes: []*Change{change(5, 6, trimmed)}, cut: 4,
+			want: Range{1, 5}, lacking: []Range{{4, 5}}, usesSnapshot: true,
+		},
+		{
+			name: "a backlog", changes: []*Change{change(0, 1, func(c *Change) { c.End = 9 })},
+			want: Range{1, 1}, added: []uint64{1}, lacking: []Range{{2, 9}},
+		},
+		{
+			name: "a stream that was created again", snapshot: snapshot(3, 3), changes: []*Change{change(3, 4), change(0, 1, recreated)},
+			want: Range{1, 1}, added: []uint64{1},
+		},
+		{
+			name: "the same after the cut", snapshot: snapshot(3, 3), changes: []*Change{change(3, 4), change(0, 1, recreated)}, cut: 10,
+			want: Range{1, 4}, added: []uint64{4}, usesSnapshot: true,
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var cut time.Time
+			if tt.cut > 0 {
+				cut = second(tt.cut)
+			}
+			plan := NewPlan(Topic{}, tt.snapshot, slices.Values(tt.changes), cut)
+
+			var inSnapshot uint64
+			if plan.UsesSnapshot {
+				inSnapshot = tt.snapshot.LastAtCut
+			}
+			var added []uint64
+			for m := range plan.MessagesAfter(inSnapshot) {
+				added = append(added, m.Sequence)
+			}
+			require.Equal(t, tt.want, plan.Range)
+			require.Equal(t, tt.added, added)
+			require.ElementsMatch(t, tt.lacking, plan.Lacking)
+			require.Equal(t, tt.usesSnapshot, plan.UsesSnapshot)
+		})
+	}
+}
+
+func TestAPlanHasTheConfigurationOfItsMoment(t *testing.T) {
+	changes := []*Change{change(3, 6, func(c *Change) { c.Config = []byte("changed") })}
+	configAt := func(updated uint64, cut time.Time) string {
+		topic := Topic{Updated: second(updated), Config: []byte("defined")}
+		return string(NewPlan(topic, snapshot(3, 3), slices.Values(changes), cut).Config)
+	}
+
+	require.Equal(t, "changed", configAt(5, time.Time{}))
+	require.Empty(t, configAt(1, second(4)), "the snapshot's")
+	require.Equal(t, "defined", configAt(4, second(5)), "the stream has not followed its topic yet")
+}

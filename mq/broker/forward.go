@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"nekoq/internal/backup/logtail"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
@@ -46,6 +47,9 @@ func (d *Door) ListStreams(ctx context.Context) (all []backupapi.Stream, missing
 func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
 	return d.backup.Save(ctx, name, begin, content)
 }
+
+// FollowLogs returns a reader of all event logs, for the continuous backup.
+func (d *Door) FollowLogs(start logtail.Start) logtail.Reader { return d.logs.Follow(start) }
 
 // HasUnmovedStreams reports whether a running node has streams that ListStreams misses, because they are
 // not in the cluster yet.

@@ -4,7 +4,10 @@ import (
 	"context"
 	"log/slog"
 
+	"nekoq/internal/backup/logtail"
 	"nekoq/mq/broker/internal/custody"
+	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/services/state"
 )
 
 // FolderName is the name of the broker's subdirectory in a node's data directory.
@@ -21,6 +24,9 @@ type Folder = custody.Folder
 func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	return custody.OpenFolder(dataDir, log)
 }
+
+// EventLogs returns the event logs of a state, for a restore.
+func EventLogs(view *state.View) []logtail.Topic { return eventlog.Topics(view) }
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
 // so that they have every message that reached it. Call RecoverStreams next. It is idempotent.

@@ -141,6 +141,9 @@ var unsharedLimits = []struct {
 		"services/access/accesstable.checkTokens", "services/peer/internal/table.addMember",
 		"services/peer/internal/table.applyInvite", "pipelines.heartbeat",
 	}},
+	{"an event log catches up only until its share of the buffers is full, and one that keeps up needs no turn", []string{
+		"mq/broker/internal/eventlog.Follow",
+	}},
 	{"only administrators take backups and snapshots", []string{
 		"backup.keep", "backup.bytes_per_second", "services/backup.New", "services/backup.take", "warehouse/etcd.New",
 	}},

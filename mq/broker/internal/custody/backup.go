@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"nekoq/internal/backup/logtail"
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
@@ -26,21 +27,22 @@ import (
 // Backup reads the streams of a running cluster for a backup.
 type Backup struct {
 	running embedded.Locator
-	logs    ExternalLogs
+	logs    EventLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
 	offline sync.Map // stream → omittedConsumers, if the last list found consumers that do not respond
 }
 
-// ExternalLogs reaches the event logs that an external NATS cluster stores.
-type ExternalLogs interface {
+// EventLogs knows which streams are event logs, and reaches those that an external NATS cluster stores.
+type EventLogs interface {
+	OriginOf(stream *jetstream.StreamInfo) *logtail.Origin // nil for other streams
 	IsExternal(stream string) bool
 	ExternalClient() jetstream.JetStream // nil without such a cluster
 	CheckExternal() error                // fails while it is unreachable
 }
 
 // NewBackup returns the reader of a node.
-func NewBackup(running embedded.Locator, logs ExternalLogs, monitor *replicas.Monitor) *Backup {
+func NewBackup(running embedded.Locator, logs EventLogs, monitor *replicas.Monitor) *Backup {
 	return &Backup{running: running, logs: logs, monitor: monitor}
 }
 
@@ -153,6 +155,7 @@ func (s *Backup) listStreams(ctx context.Context, js jetstream.JetStream, skip f
 type streamHead struct {
 	server.JSApiStreamRestoreRequest
 	Positions *natsserver.Positions `json:"positions,omitempty"`
+	EventLog  *logtail.Origin       `json:"event_log,omitempty"`
 }
 
 // Save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
@@ -187,7 +190,7 @@ func (s *Backup) Save(ctx context.Context, name string, begin func(head []byte) 
 	}
 	content, endCheck := s.damage.check(ctx, conn, stream.CachedInfo(), content)
 	err = take(ctx, natsserver.Snapshot{Conn: conn, Stream: name}, func(req *server.JSApiStreamRestoreRequest) error {
-		head, err := json.Marshal(streamHead{*req, positions})
+		head, err := json.Marshal(streamHead{*req, positions, s.logs.OriginOf(stream.CachedInfo())})
 		if err != nil {
 			return err
 		}

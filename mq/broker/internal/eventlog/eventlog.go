@@ -90,22 +90,28 @@ func (l *Logs) Set(ctx context.Context, topic *api.Topic) error {
 }
 
 func (l *Logs) configOf(topic *api.Topic) jetstream.StreamConfig {
-	config := jetstream.StreamConfig{
-		Name: topic.Name, Description: topic.Description, Subjects: protocol.SubjectsOf(topic.Name),
-		Storage: jetstream.FileStorage, Replicas: l.deps.Replicas(),
-		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
-		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (package grant)
-		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
-	}
+	config := definedConfig(topic)
+	config.Replicas = l.deps.Replicas()
 	if topic.MaxMessageBytes >= l.deps.MaxPayload && l.external == nil {
 		config.MaxMsgSize = -1 // the server's max_payload applies
-	}
-	if config.MaxAge > 0 {
-		config.Duplicates = min(config.Duplicates, config.MaxAge) // required by JetStream
 	}
 
 	if l.external != nil {
 		config.Replicas = 3
+		config.AllowDirect = true // on the embedded server few clients may use direct gets (package grant)
+	}
+	return config
+}
+
+// definedConfig returns the part of a stream's configuration that depends only on its topic.
+func definedConfig(topic *api.Topic) jetstream.StreamConfig {
+	config := jetstream.StreamConfig{
+		Name: topic.Name, Description: topic.Description, Subjects: protocol.SubjectsOf(topic.Name), Storage: jetstream.FileStorage,
+		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
+		Duplicates: max(time.Duration(topic.DedupeWindow), 0),
+	}
+	if config.MaxAge > 0 {
+		config.Duplicates = min(config.Duplicates, config.MaxAge) // required by JetStream
 	}
 	return config
 }

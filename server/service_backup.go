@@ -8,6 +8,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
+	"nekoq/internal/backup/logtail"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/mq/broker"
 	"nekoq/services/backup"
@@ -77,6 +78,9 @@ func (s backupSources) remote() (r backup.Remote, err error) {
 		r.ClusterID = func() string { return id }
 	case s.cfg.Backup.Continuous:
 		r.Log = s.raft
+	}
+	if s.natsOff() == "" { // the uploads start after the listeners
+		r.EventLogs = func(start logtail.Start) logtail.Reader { return instance[*broker.Door](s.node).FollowLogs(start) }
 	}
 	r.Store, err = objectstore.Open(s.cfg.Backup.URL, s.disk)
 	return r, err

@@ -36,6 +36,7 @@ var writesTwice = map[string]string{
 	"services/backup.Service.handover":         handover,
 	"internal/backup/upload.Uploader.Handover": handover,
 	"internal/backup/upload.term.undoHandover": handover,
+	"internal/backup/upload.term.uploadRest":   handover,
 
 	// Everything is checked first, and an error says what was done.
 	"mq.Service.Declare":                                "the first write only creates the built-in exchanges, as any connection would",
@@ -188,6 +189,7 @@ var writesTwice = map[string]string{
 	"warehouse/etcd.keepAliveStream.serve":                 conversation,
 	"hosts/internal/commands.Service.cancelForbidden":      background,
 	"mq/broker/internal/custody.Mover.MoveStream":          background,
+	"internal/backup/upload.logUploader.keepUp":            background,
 	"mq/broker.supervisor.applyRoutes":                     background,
 	"mq/broker.supervisor.electWithPartner":                background,
 	"mq/broker.supervisor.formMetaGroup":                   background,

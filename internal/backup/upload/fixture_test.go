@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/logtail"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
@@ -155,6 +156,8 @@ type fixture struct {
 	keepFor  atomic.Int64
 	hasLog   bool
 	packages Packages // may be nil
+
+	eventLogs func(logtail.Start) logtail.Reader // may be nil
 }
 
 const fullEvery = 10 * time.Minute
@@ -214,6 +217,7 @@ func (f *fixture) start() {
 			Machine:   f.node.Machine,
 			Log:       log,
 			Site:      f.node,
+			EventLogs: f.eventLogs,
 		},
 		Replica:  f.node,
 		Take:     f.node.take,

@@ -16,8 +16,10 @@ import (
 // fullUploader takes full backups.
 type fullUploader struct {
 	*term
-	busy  clock.Mutex // is held while a backup is taken, and guards retry
+	busy  clock.Mutex // is held while a backup is taken, and guards the fields below
 	retry backoff
+
+	gapClosedAt time.Time // when a full backup was last taken only for a gap in the event logs
 }
 
 // step calls maintain, unless that has failed too recently.
@@ -62,6 +64,10 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 	}
 	policy := f.Policy()
 	task := nextFullTask(f.catalog.survey(), policy.Due, f.Clock.Now())
+	closesGap := task == takeNone && f.events.hasGap() && time.Since(f.gapClosedAt) >= gapInterval
+	if closesGap {
+		task = takeComplete
+	}
 	if task == takeNone || f.mode(ctx) != state.SiteActive {
 		return nil
 	}
@@ -71,6 +77,9 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 	}
 
 	file, err := f.take(ctx, task == takeAny || policy.AllowIncomplete, false /* urgent */)
+	if err == nil && closesGap {
+		f.gapClosedAt = time.Now()
+	}
 	if err != nil || policy.AllowIncomplete {
 		return err
 	}

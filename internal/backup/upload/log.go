@@ -23,20 +23,38 @@ type logUploader struct {
 
 	position   uint64 // index of the last stored entry
 	positioned bool
-	afterGap   bool      // the entry at position is not stored
-	periodicTo uint64    // the entries up to this index need no upload of their own
-	uploadedAt time.Time // zero until a segment was stored and read back
+	inherited  backuprepo.Segment // the last that was stored before this term, or the zero one
+	afterGap   bool               // the entry at position is not stored
+	periodicTo uint64             // the entries up to this index need no upload of their own
+	uploadedAt time.Time          // zero until a segment was stored and read back
 }
 
 // step uploads if a client may have written, or a heartbeat is due.
 func (l *logUploader) step(ctx context.Context) error {
 	l.busy.Lock()
 	defer l.busy.Unlock()
-	if time.Since(l.uploadedAt) < heartbeatInterval && l.onlyPeriodic() {
+	if !l.events.pending() && time.Since(l.uploadedAt) < heartbeatInterval && l.onlyPeriodic() {
 		l.health.setLag(0)
 		return nil
 	}
 	return l.upload(ctx)
+}
+
+// keepUp repeats step while the event logs have a backlog. Each one also uploads the new entries.
+func (l *logUploader) keepUp(ctx context.Context) error {
+	for {
+		err := l.step(ctx)
+		if err != nil || !l.events.more.Swap(false) {
+			return err
+		}
+		l.health.record(ctx, uploadingLog, nil)
+	}
+}
+
+func (l *logUploader) close() {
+	l.busy.Lock()
+	defer l.busy.Unlock()
+	l.events.close()
 }
 
 // Flush uploads the last writes of a leader that is about to stop.
@@ -79,6 +97,9 @@ func (l *logUploader) upload(ctx context.Context) error {
 	if v := l.judgeForks(); v.mustYield() {
 		return l.forkError(v)
 	}
+	if err := l.events.prepare(ctx, l.inherited, l.position); err != nil {
+		return err
+	}
 
 	// After a linearizable read, the state has every write that was acknowledged before it, even by a new leader.
 	start := time.Now()
@@ -90,6 +111,8 @@ func (l *logUploader) upload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	l.events.collect(ctx, now, end.Index > l.position)
 
 	// Without new entries, this stores one empty segment: the heartbeat.
 	for {
@@ -145,6 +168,7 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 		l.position = last.Last
 	}
 	l.positioned = true
+	l.inherited = last
 
 	if uploaded := l.uploaded.Load(); last.Last < uploaded {
 		l.checker.losses.uploadedBefore.Store(&hole{last.Last + 1, uploaded})
@@ -211,15 +235,20 @@ func (l *logUploader) nextSegment(end state.Hash, now time.Time) (backuprepo.Seg
 }
 
 func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *backuprepo.Content) (err error) {
-	if c := l.catalog.get(); len(c.Bases) > 0 {
+	c := l.catalog.get()
+	if len(c.Bases) > 0 {
 		content.Base = c.Newest().Name()
 	}
+	l.events.addTo(&s, content, c.Newest().Index)
 	if content.ClusterVersion, err = replica.Read(ctx, l.Replica, replica.Stale, (*state.View).ClusterVersion); err != nil {
 		return err
 	}
+
+	start := time.Now()
 	if err := l.repo.PutSegment(ctx, s, content); err != nil {
 		return err
 	}
+	took := time.Since(start)
 	if l.uploadedAt.IsZero() {
 		if err := l.readBack(ctx, s.Name()); err != nil {
 			return err
@@ -233,6 +262,7 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 	l.uploadedAt = time.Now()
 	l.uploaded.Store(s.Last)
 	l.catalog.addSegment(s)
+	l.events.confirm(s, content.EventLogs, took)
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/logtail"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/leader"
 	"nekoq/services/backup/api"
@@ -52,6 +53,8 @@ type Node struct {
 	Machine   *state.Machine
 	Log       Log // nil uploads only full backups
 	Site      Site
+	// EventLogs starts to read the event logs. It is nil on a node without a broker.
+	EventLogs func(logtail.Start) logtail.Reader
 }
 
 // Packages provides the packages of apps; see backup.Packages.
@@ -181,6 +184,7 @@ type term struct {
 	catalog  catalog
 	checker  *checker
 	log      *logUploader // nil without a log
+	events   eventLogUploader
 	packages packageUploader
 	full     fullUploader
 }
@@ -200,6 +204,7 @@ func (u *Uploader) lead(ctx context.Context) {
 	t.checker = newChecker(t)
 	t.packages = packageUploader{term: t}
 	t.full = fullUploader{term: t}
+	t.events.term = t
 	expiry := newPruner(t)
 	u.health.beginTerm()
 
@@ -216,7 +221,8 @@ func (u *Uploader) lead(ctx context.Context) {
 	}
 	if u.Log != nil {
 		t.log = &logUploader{term: t}
-		repeat(uploadingLog, uploadInterval, t.log.step)
+		defer t.log.close()
+		repeat(uploadingLog, uploadInterval, t.log.keepUp)
 	}
 	repeat(takingFull, uploadInterval, t.full.step)
 	repeat(uploadingPackages, uploadInterval, t.packages.step)
@@ -267,6 +273,7 @@ func (u *Uploader) Describe(s *api.Status) {
 		return
 	}
 
+	t.events.describe(s)
 	known := t.catalog.survey()
 	isStale := !known.finishedAt.IsZero() && time.Since(known.finishedAt) > maxSurveyAge
 	known.describe(s, u.health.hasWorked(listing) && !isStale)

@@ -55,6 +55,7 @@ type Status struct {
 	Lag           operation.Duration `json:"lag" doc:"How long the upload of the log has been behind; 0s while it keeps up."`
 	UploadedIndex uint64             `json:"uploaded_index" doc:"Index of the last uploaded log entry."`
 	Gap           bool               `json:"gap" doc:"Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup."`
+	EventLogs     *EventLogStatus    `json:"event_logs,omitempty" doc:"How complete the uploaded event logs are; absent unless the node uploads them."`
 
 	LastFull *time.Time `json:"last_full,omitempty" doc:"Time of the last successful full backup."`
 	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed."`
@@ -84,6 +85,14 @@ type Failure struct {
 	Step    string    `json:"step" doc:"The step, such as listing, log, full_backup, read_back, packages, pruning or promotion_marker."`
 	Message string    `json:"message" doc:"What failed, and why."`
 	Since   time.Time `json:"since" doc:"When the step began to fail."`
+}
+
+// EventLogStatus describes the upload of the event logs' messages.
+type EventLogStatus struct {
+	Lag    operation.Duration `json:"lag" doc:"How far the slowest event log is behind; 0s while all keep up."`
+	Behind []string           `json:"behind,omitempty" doc:"Topics of the event logs that are behind; at most 5."`
+	Error  string             `json:"error,omitempty" doc:"Why an event log cannot be read."`
+	Gap    bool               `json:"gap" doc:"Whether an event log had messages or deletions that were not uploaded, and no full backup has followed yet."`
 }
 
 // Period is a span of time in which every moment can be restored.

@@ -1,0 +1,205 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/internal/backup/logtail"
+	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
+)
+
+// fakeLogs is event logs whose messages are only sequences, with their current reader.
+type fakeLogs struct {
+	mu         sync.Mutex
+	ends, read []uint64 // by topic
+	stuckSince time.Time
+	reported   bool // that it is stuck
+	hasGap     bool
+}
+
+func newLoggingFixture(t *testing.T, topics int) (*fixture, *fakeLogs) {
+	logs := &fakeLogs{ends: make([]uint64, topics)}
+	f := newServer(t, t.TempDir(), true /* hasLog */)
+	f.eventLogs = logs.follow
+	f.propose(state.SetClusterVersion(state.MaxClusterVersion))
+	f.start()
+	return f, logs
+}
+
+func (l *fakeLogs) change(fn func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	fn()
+}
+
+func (l *fakeLogs) publish(topic int) { l.change(func() { l.ends[topic]++ }) }
+
+func (l *fakeLogs) follow(start logtail.Start) logtail.Reader {
+	l.change(func() {
+		l.read = make([]uint64, len(l.ends))
+		for _, p := range start.Positions {
+			l.read[p.Topic] = p.Last
+		}
+	})
+	return l
+}
+
+func (l *fakeLogs) Pending(time.Time) (pending bool) {
+	l.change(func() {
+		pending = l.hasGap || l.reported == l.stuckSince.IsZero()
+		for topic, end := range l.ends {
+			pending = pending || l.read[topic] < end
+		}
+	})
+	return pending
+}
+
+func (l *fakeLogs) Read(_ context.Context, now time.Time, _ int) logtail.Batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	batch := logtail.Batch{Moment: now}
+	for topic, end := range l.ends {
+		if l.read[topic] < end {
+			batch.Changes = append(batch.Changes, logtail.Change{Position: positionOf(topic, end), After: l.read[topic]})
+			l.read[topic] = end
+		}
+	}
+	if l.reported = !l.stuckSince.IsZero(); l.reported {
+		batch.Moment = l.stuckSince
+		batch.Behind = []string{"stuck"}
+		batch.Err = errors.New("no leader")
+	}
+	if l.hasGap {
+		batch.Gaps = []string{"short"}
+		l.hasGap = false
+	}
+	return batch
+}
+
+func positionOf(topic int, last uint64) logtail.Position {
+	return logtail.Position{Identity: logtail.Identity{Topic: uint64(topic)}, Last: last}
+}
+
+func (l *fakeLogs) Positions() (positions []logtail.Position) {
+	l.change(func() {
+		for topic, last := range l.read {
+			positions = append(positions, positionOf(topic, last))
+		}
+	})
+	return positions
+}
+
+func (l *fakeLogs) Close() {}
+
+// requireStored checks that the segments have each sequence up to the logs' ends once. It returns how many positions they list.
+func (f *fixture) requireStored(logs *fakeLogs) (positions int) {
+	f.t.Helper()
+	stored := make([]uint64, len(logs.ends))
+	_, segments := f.stored()
+	for _, s := range segments {
+		content, err := f.uploader.repo().GetSegment(f.t.Context(), s)
+		require.NoError(f.t, err)
+		positions += len(content.EventLogs.Positions)
+		for _, c := range content.EventLogs.Changes {
+			require.LessOrEqual(f.t, s.First, s.Last, "the loss of a segment with changes must be a gap")
+			require.Equal(f.t, stored[c.Topic], c.After)
+			stored[c.Topic] = c.Last
+		}
+	}
+	logs.change(func() { require.Equal(f.t, logs.ends, stored) })
+	return positions
+}
+
+func TestEventLogsContinueAfterOutagesAndNewLeaders(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const topics = 100
+		f, logs := newLoggingFixture(t, topics)
+		for topic := range topics {
+			logs.publish(topic)
+		}
+		pass(uploadInterval)
+		for range 30 {
+			logs.publish(7)
+			pass(uploadInterval)
+		}
+		require.Less(t, f.requireStored(logs), 5*topics, "idle logs are not listed in every segment")
+
+		f.store.down.Store(true)
+		for range 3 {
+			logs.publish(8)
+			pass(uploadInterval)
+		}
+		f.store.down.Store(false)
+		pass(uploadInterval)
+		f.requireStored(logs)
+
+		logs.publish(9)
+		f.restart()
+		f.requireStored(logs)
+
+		_, before := f.stored()
+		pass(heartbeatInterval)
+		_, after := f.stored()
+		require.Len(t, after, len(before)+1, "idle logs add no segment to the heartbeat")
+	})
+}
+
+func TestAStuckEventLogIsReportedAndHoldsUpNothing(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		logs.change(func() { logs.stuckSince = time.Now() })
+		pass(heartbeatInterval)
+
+		logs.publish(0)
+		write := f.write()
+		pass(uploadInterval)
+		require.Equal(t, write, f.restorable())
+		f.requireStored(logs)
+
+		status := f.status().EventLogs
+		require.Equal(t, []string{"stuck"}, status.Behind)
+		require.Equal(t, "no leader", status.Error)
+		require.Equal(t, heartbeatInterval+uploadInterval, time.Duration(status.Lag))
+
+		logs.change(func() { logs.stuckSince = time.Time{} })
+		pass(uploadInterval)
+		require.Zero(t, *f.status().EventLogs)
+	})
+}
+
+func TestAFullBackupClosesAGapInEventLogs(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		miss := func() {
+			logs.change(func() { logs.hasGap = true })
+			pass(3 * uploadInterval)
+		}
+		miss()
+		require.False(t, f.status().EventLogs.Gap)
+
+		// The next one has to wait, and the next leader knows of it.
+		miss()
+		require.True(t, f.status().EventLogs.Gap)
+		f.restart()
+		pass(3 * uploadInterval)
+		require.False(t, f.status().EventLogs.Gap)
+		c, _ := f.stored()
+		require.Len(t, c.Bases, 3)
+	})
+}
+
+func TestTheMessagesOfASegmentFitTheStoresSpeed(t *testing.T) {
+	const limit = 4 << 20
+	require.Equal(t, 2*limit, nextMessageBytes(limit, limit, maxPutTime/4))
+	require.Equal(t, limit, nextMessageBytes(limit, 100, maxPutTime/4))
+	require.Equal(t, limit/2, nextMessageBytes(limit, limit, 2*maxPutTime))
+	require.Equal(t, minMessageBytes, nextMessageBytes(limit, 100, 2*maxPutTime))
+	require.Equal(t, maxMessageBytes, nextMessageBytes(maxMessageBytes, maxMessageBytes, 0))
+}

@@ -8,7 +8,8 @@ import {moment, num, t} from '../ui/text.js';
 /** @typedef {{checked_at?: string, failures?: {message: string}[], lost?: string, fork?: string}} Checks */
 /** @typedef {{from: string, to: string, full_backups: number}} Period */
 /** @typedef {{as_of?: string, older?: {name: string, as_of: string}[], missing?: string[]}} StreamAges */
-/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, periods: Period[]}} Status */
+/** @typedef {{lag: string, behind?: string[], error?: string, gap: boolean}} EventLogs */
+/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, event_logs?: EventLogs, periods: Period[]}} Status */
 
 const maxRows = 10;
 
@@ -41,6 +42,7 @@ export function Uploads({status}) {
 		<${Findings} status=${status} />
 		${status.gap && html`<p class="note bad">${t`The backup has a gap. The newest writes can be restored after the next full backup.`}</p>`}
 		${status.streams && html`<${Streams} ages=${status.streams} />`}
+		${status.event_logs && html`<${EventLogNotes} logs=${status.event_logs} />`}
 		${status.periods.length === 0 ? html`<p class="soft">${t`No uploaded backup is known.`}</p>` : html`<${TimeLine} periods=${status.periods} />
 			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}`;
 }
@@ -62,6 +64,13 @@ function Streams({ages}) {
 	return html`<p>${t`JetStream streams return to the full backup of ${moment(ages.as_of)}.`}</p>
 		${older && html`<p class="note warn">${t`These streams return to an earlier full backup:`} ${older}</p>`}
 		${ages.missing && html`<p class="note bad">${t`No full backup has these streams:`} ${ages.missing.join(', ')}</p>`}`;
+}
+
+/** @param {{logs: EventLogs}} props */
+function EventLogNotes({logs}) {
+	const topics = logs.behind?.join(', ');
+	return html`${topics && html`<p class="note warn">${t`The backup of these event logs is ${logs.lag} behind: ${topics}.`} ${logs.error}</p>`}
+		${logs.gap && html`<p class="note bad">${t`An event log had messages that were not uploaded. The next full backup closes the gap.`}</p>`}`;
 }
 
 /** @param {{periods: Period[]}} props */

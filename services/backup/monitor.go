@@ -216,7 +216,7 @@ func (s *Service) listOnBackupNode(ctx context.Context, cfg *Config) (*api.Backu
 
 var (
 	failedMetric = prometheus.NewDesc("nekoq_backup_failed", "1 while this node reports backup_failed: a step of its backups has failed, or the last one is incomplete.", nil, nil)
-	lagMetric    = prometheus.NewDesc("nekoq_backup_lag_seconds", "How long the continuous backup has been behind.", nil, nil)
+	lagMetric    = prometheus.NewDesc("nekoq_backup_lag_seconds", "How long the continuous backup has been behind, or its slowest event log.", nil, nil)
 
 	checkedMetric = prometheus.NewDesc("nekoq_backup_checked_timestamp_seconds",
 		"On the leader: every object of the restorable periods was in the store at this time or later.", nil, nil)
@@ -241,7 +241,12 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		failed = 1
 	}
 	out <- prometheus.MustNewConstMetric(failedMetric, prometheus.GaugeValue, failed)
-	out <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, time.Duration(status.Lag).Seconds())
+
+	lag := status.Lag
+	if status.EventLogs != nil {
+		lag = max(lag, status.EventLogs.Lag)
+	}
+	out <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, time.Duration(lag).Seconds())
 	if status.CheckedAt != nil {
 		out <- prometheus.MustNewConstMetric(checkedMetric, prometheus.GaugeValue, float64(status.CheckedAt.Unix()))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/services/backup/api"
@@ -67,6 +68,34 @@ func uploadNotices(status *api.Status, isLeader bool, now time.Time) (all []cons
 		add(console.Notice{
 			Code: "backup_gap", Text: "The cluster has a gap in its continuous backup, so its newest writes cannot be restored",
 			Remedy: "Wait for the full backup that closes the gap",
+		})
+	}
+	for _, n := range eventLogNotices(status, now) {
+		add(n)
+	}
+	return all
+}
+
+// eventLogNotices reports event logs that are further behind than the rest of the backup, or have a gap.
+func eventLogNotices(status *api.Status, now time.Time) (all []console.Notice) {
+	const subject = "event logs"
+	logs := status.EventLogs
+	if logs == nil {
+		return nil
+	}
+
+	if lag := time.Duration(logs.Lag); lag > maxLag && time.Duration(status.Lag) <= maxLag {
+		all = append(all, console.Notice{
+			Code: "backup_lagging", Subject: subject, Since: now.Add(-lag),
+			Text: fmt.Sprintf("The backup of event log %s is %s behind: %s",
+				strings.Join(logs.Behind, ", "), lag.Round(time.Second), cmp.Or(logs.Error, "its messages arrive faster than the store takes them")),
+			Remedy: "Bring back the nodes of its stream, or use a faster store. Uploads resume automatically",
+		})
+	}
+	if logs.Gap {
+		all = append(all, console.Notice{
+			Code: "backup_gap", Subject: subject, Text: "An event log had messages or deletions that were not uploaded, so a restore may lack them",
+			Remedy: "Wait for the full backup that closes the gap. If it returns, let the log keep its messages longer",
 		})
 	}
 	return all

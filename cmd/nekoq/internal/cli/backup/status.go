@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,6 +43,9 @@ func printStatus(t *output.Table, s *api.Status) {
 	if s.Gap {
 		t.Row("gap", "the newest writes can be restored after the next full backup")
 	}
+	if s.EventLogs != nil {
+		printEventLogs(t, s.EventLogs)
+	}
 	t.OptionalRow("lost", s.Lost)
 	t.OptionalRow("fork", s.Fork)
 	for _, f := range s.Failures {
@@ -57,6 +61,18 @@ func printStatus(t *output.Table, s *api.Status) {
 		return
 	}
 	printPeriods(t, s.Periods)
+}
+
+// printEventLogs prints nothing while the event logs keep up.
+func printEventLogs(t *output.Table, logs *api.EventLogStatus) {
+	const label = "event logs"
+	if len(logs.Behind) > 0 {
+		t.Row(label, time.Duration(logs.Lag).String()+" behind: "+strings.Join(logs.Behind, ", "))
+	}
+	t.OptionalRow(label, logs.Error)
+	if logs.Gap {
+		t.Row(label, "gap: some messages were not uploaded; the next full backup has those that remain")
+	}
 }
 
 func printPeriods(t *output.Table, periods []api.Period) {

@@ -42,8 +42,9 @@ var externals = []external{
 	{
 		[]string{"go.etcd.io/bbolt"},
 		// raftnode needs it for the options of raft-boltdb. backend writes etcd's files, never the state
-		// file, and snapshot reads them. format3 only reads old files.
-		under("services/state", "services/replica/raftnode", "warehouse/etcd/internal/backend", "cmd/nekoq/internal/migrate/etcd/snapshot", "server/internal/format3"),
+		// file, and snapshot reads them. format3 only reads old files. recovery has a file of its own for event logs.
+		under("services/state", "services/replica/raftnode", "warehouse/etcd/internal/backend", "cmd/nekoq/internal/migrate/etcd/snapshot", "server/internal/format3",
+			"internal/backup/recovery"),
 		"only services/state touches the state file: what bypasses it is neither replicated nor in a snapshot",
 	},
 	{

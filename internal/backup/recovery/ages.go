@@ -22,6 +22,14 @@ func DescribeStreams(ages *api.StreamAges, now time.Time) []string {
 	return append([]string{all}, describeExceptions(ages, now)...)
 }
 
+// DescribeEventLogs follows DescribeStreams, for a number of event logs that the continuous backup has.
+func DescribeEventLogs(count int) []string {
+	if count == 0 {
+		return nil
+	}
+	return []string{"That does not apply to the messages of event logs, which return to the same moment as keys."}
+}
+
 // describeExceptions names the streams that are older than the others, or missing.
 func describeExceptions(ages *api.StreamAges, now time.Time) (sentences []string) {
 	var times []time.Time

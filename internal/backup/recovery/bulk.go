@@ -81,7 +81,7 @@ func (s *standby) fetchStreams(ctx context.Context, before Standby) error {
 
 	quiet := *s.Tool
 	quiet.Report = func(int64, int64) {}
-	reader := &replayer{Tool: &quiet, repo: s.repo, newestBase: before.NewestBase}
+	reader := &replayer{Tool: &quiet, repo: s.repo, machine: s.machine, spool: s.spool, newestBase: before.NewestBase}
 	newest := bases[len(bases)-1].Name()
 	if newest == s.gathered {
 		return reader.checkNewest(before.Base)
@@ -100,6 +100,10 @@ func (s *standby) fetchStreams(ctx context.Context, before Standby) error {
 		return err
 	}
 	if err := s.removeOtherStreams(); err != nil {
+		return err
+	}
+
+	if err := s.tendSpool(ctx, reader, bases); err != nil {
 		return err
 	}
 

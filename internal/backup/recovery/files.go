@@ -226,11 +226,16 @@ type lazyFolder struct {
 	warnings *[]string // gets those of ResumeStream
 }
 
-func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) (err error) {
+func (l *lazyFolder) ensureOpen() (err error) {
 	if l.folder == nil {
-		if l.folder, err = l.open(l.dir); err != nil {
-			return err
-		}
+		l.folder, err = l.open(l.dir)
+	}
+	return err
+}
+
+func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) error {
+	if err := l.ensureOpen(); err != nil {
+		return err
 	}
 
 	resuming, canResume := l.folder.(ResumingFolder)

@@ -114,6 +114,7 @@ func (r *replayer) travel(ctx context.Context, rt route, keep snapshotDir, out *
 func (r *replayer) replayRoute(ctx context.Context, rt route) (beforeLast uint64, err error) {
 	stop := func(cmd *command.Command, index, revision uint64) bool {
 		if rt.limit.stopsBefore(cmd, index, revision) {
+			r.stoppedAt = time.Unix(0, cmd.Time)
 			return true
 		}
 		beforeLast = revision

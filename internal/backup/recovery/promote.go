@@ -128,9 +128,14 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		return err
 	}
 
+	logs, err := s.currentEventLogs()
+	if err != nil {
+		return err
+	}
+
 	// One stream that JetStream rejects must not keep the whole site down.
 	var rejected, warnings []string
-	streams, err := s.restoreSnapshots(ctx, !hold, &warnings, func(stream Snapshot, cause error) error {
+	streams, err := s.restoreSnapshots(ctx, logs, !hold, &warnings, func(stream Snapshot, cause error) error {
 		if err := checkRoomFor(s.dir, stream); err != nil {
 			return err
 		}
@@ -148,7 +153,8 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		Warnings:   warnings,
 		Manifest:   s.status.Manifest,
 		Streams:    streams,
-		StreamAges: withMissing(s.status.Ages(), rejected),
+		StreamAges: withMissing(logs.withoutWhole(s.status.Ages()), rejected),
+		EventLogs:  logs.count(),
 		Incomplete: lacking,
 	}
 	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: !s.status.Drill}, out); err != nil {
@@ -162,7 +168,9 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 }
 
 // restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
-func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, warnings *[]string, onFailure func(Snapshot, error) error) ([]api.Stream, error) {
+func (s *standby) restoreSnapshots(
+	ctx context.Context, logs *eventLogSet, lossless bool, warnings *[]string, onFailure func(Snapshot, error) error,
+) ([]api.Stream, error) {
 	dataDir := streamsOf(s.dir, s.status.Base)
 	if s.status.hasRestoredStreams() {
 		streams := s.status.Manifest.Streams
@@ -179,7 +187,7 @@ func (s *standby) restoreSnapshots(ctx context.Context, lossless bool, warnings 
 		from:      s.snapshotDir(),
 		snapshots: s.status.Streams,
 		dataDir:   dataDir,
-		moment:    s.status.Moment,
+		eventLogs: logs,
 		lossless:  lossless,
 		warnings:  warnings,
 		onFailure: onFailure,
@@ -216,10 +224,11 @@ func checkRoomFor(dir string, stream Snapshot) error {
 
 // findings is what a standby has learned by fetching all that the store has.
 type findings struct {
-	storeErr        error    // the store cannot be reached
-	readErr         error    // the backup cannot be read to its end
-	promoted        string   // the ID of the standby that the marker names
-	lackingPackages []string // as in api.Restored.Incomplete
+	storeErr        error        // the store cannot be reached
+	readErr         error        // the backup cannot be read to its end
+	promoted        string       // the ID of the standby that the marker names
+	lackingPackages []string     // as in api.Restored.Incomplete
+	eventLogs       *eventLogSet // may be nil
 }
 
 // assessment is what a promotion would cost now.
@@ -246,6 +255,10 @@ func (s *standby) assess(ctx context.Context) assessment {
 		f.lackingPackages = lacking
 		f.readErr = cmp.Or(f.readErr, err)
 	}
+
+	logs, err := s.currentEventLogs()
+	f.eventLogs = logs
+	f.readErr = cmp.Or(f.readErr, err)
 	return newAssessment(&s.status, f, time.Now())
 }
 
@@ -292,20 +305,25 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 		a.losses = append(a.losses, "Another standby was already promoted. This one lacks its writes, and does not stop it.")
 	}
 
+	ages := f.eventLogs.withoutWhole(status.Ages())
 	switch {
 	case !status.HandedOver:
 		a.losses = append(a.losses, fmt.Sprintf("There was no handover, as far as the backup reaches. The standby has every write before %s "+
 			"(%s ago; store revision %d). If the old cluster has accepted any since, they are lost.",
 			backuprepo.FormatTime(status.Moment), now.Sub(status.Moment).Round(time.Second), status.Revision))
-		a.losses = append(a.losses, DescribeStreams(status.Ages(), now)...)
+		a.losses = append(a.losses, DescribeStreams(ages, now)...)
+		a.losses = append(a.losses, DescribeEventLogs(f.eventLogs.count())...)
+		if status.EventLogs.hasGapAfter(status.Base) {
+			a.losses = append(a.losses, "Some "+gapText+".")
+		}
 	case !status.hasFetchedHandover():
 		a.losses = append(a.losses, "The cluster was handed over, but the standby may lack the streams of the handover.")
-		a.losses = append(a.losses, DescribeStreams(status.Ages(), now)...)
+		a.losses = append(a.losses, DescribeStreams(ages, now)...)
 	default:
 		a.losses = append(a.losses, describeExceptions(status.Ages(), now)...)
 	}
 
-	a.lacking = slices.Concat(backuprepo.StreamOmissions(&status.Manifest), f.lackingPackages)
+	a.lacking = slices.Concat(backuprepo.StreamOmissions(&status.Manifest), f.eventLogs.missing(), f.lackingPackages)
 	for _, what := range a.lacking {
 		a.losses = append(a.losses, "The backup lacks "+what+".")
 	}

@@ -29,6 +29,10 @@ type replayer struct {
 
 	loaded streamSet // of the full backup that loadAny has used
 
+	spool     *spool            // nil discards the changes of event logs
+	eventLogs *EventLogProgress // as of the last segment that had them
+	stoppedAt time.Time         // of the command before which the replay of a route has stopped
+
 	damaged []*download // what the current replay leaves out
 	ignored []string    // the damage that did not matter
 }
@@ -58,6 +62,11 @@ var (
 func (r *replayer) load(ctx context.Context, b backuprepo.Base, keep snapshotDir) (api.Manifest, []Snapshot, error) {
 	wanted := func(string) bool { return keep != "" }
 	set, err := r.readBase(ctx, b.Name(), keep, wanted, func(snapshot io.Reader) error {
+		if r.spool != nil {
+			if err := r.spool.restart(b.Index); err != nil {
+				return err
+			}
+		}
 		if err := r.machine.Restore(snapshot); err != nil {
 			return err
 		}
@@ -150,7 +159,7 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 		return nil
 	}
 
-	for s, listErr := range r.following(ctx, to.last) {
+	for s, listErr := range r.following(ctx, logCursor{reached: r.applied(), moment: r.moment}, to.last) {
 		if listErr != nil {
 			if err := applyQueued(0); err != nil {
 				return err
@@ -166,10 +175,9 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 	return applyQueued(0)
 }
 
-// following yields the segments that continue the state up to the index last, and an error at a gap.
-func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backuprepo.Segment, error] {
+// following yields the segments that continue a cursor up to the index last, and an error at a gap.
+func (r *replayer) following(ctx context.Context, c logCursor, last uint64) iter.Seq2[backuprepo.Segment, error] {
 	return func(yield func(backuprepo.Segment, error) bool) {
-		c := logCursor{reached: r.applied(), moment: r.moment}
 		for s, err := range r.repo.Segments(ctx, c.reached, nil) {
 			if c.endsBefore(s, last) {
 				break
@@ -268,6 +276,9 @@ func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
 	}
 	if d.err != nil {
 		return d.err
+	}
+	if err := r.keepEventLogs(d); err != nil {
+		return err
 	}
 
 	for _, e := range d.content.Entries {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/backup/logtail"
 	"nekoq/internal/resume"
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
@@ -36,6 +37,8 @@ type Tool struct {
 	Files
 	// RecentPackages returns the sizes, by hash, of the packages that a state needs.
 	RecentPackages func(*state.View) (map[string]int64, error)
+	// EventLogs returns the event logs of a state. If it is nil, they return to their full backups as other streams do.
+	EventLogs func(*state.View) []logtail.Topic
 	// Warnf reports what the user should know, although the work goes on.
 	Warnf func(format string, args ...any)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"nekoq/internal/backup/logtail"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
@@ -23,10 +24,12 @@ type Snapshot struct {
 	Taken time.Time `json:"taken"` // its time
 
 	// Partial says that the backup lacks some of the stream's messages or consumers.
-	Partial      bool     `json:"partial,omitempty"`
-	LastSequence uint64   `json:"last_sequence"`
-	Mirror       bool     `json:"mirror,omitempty"`
-	Sources      []string `json:"sources,omitempty"`
+	Partial       bool            `json:"partial,omitempty"`
+	FirstSequence uint64          `json:"first_sequence"`
+	LastSequence  uint64          `json:"last_sequence"`
+	Mirror        bool            `json:"mirror,omitempty"`
+	Sources       []string        `json:"sources,omitempty"`
+	EventLog      *logtail.Origin `json:"event_log,omitempty"`
 }
 
 // newSnapshot describes a stream by the head of its section.
@@ -37,14 +40,18 @@ func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) 
 			Sources []struct{ Name string }
 		}
 		State struct {
-			LastSequence uint64 `json:"last_seq"`
+			FirstSequence uint64 `json:"first_seq"`
+			LastSequence  uint64 `json:"last_seq"`
 		}
+		EventLog *logtail.Origin `json:"event_log"`
 	}
 	if err := json.Unmarshal(head, &header); err != nil {
 		return Snapshot{}, errs.New(errs.Corrupt, "the description of stream %s cannot be read: %v", stream.Name, err)
 	}
 
 	s := Snapshot{Stream: stream, Base: base, LastSequence: header.State.LastSequence, Mirror: header.Config.Mirror != nil}
+	s.FirstSequence = header.State.FirstSequence
+	s.EventLog = header.EventLog
 	for _, source := range header.Config.Sources {
 		s.Sources = append(s.Sources, source.Name)
 	}
@@ -125,9 +132,9 @@ type streamRestore struct {
 	snapshots []Snapshot // in the order of the backup, on which mirrors and sources depend
 	dataDir   string     // it has no streams yet
 
-	moment   time.Time // to which the state has returned
-	lossless bool      // the original was handed over, and wrote nothing after the snapshots
-	warnings *[]string // gets one for each stream that may issue sequences again
+	eventLogs *eventLogSet // may be nil
+	lossless  bool         // the original was handed over, and wrote nothing after the snapshots
+	warnings  *[]string    // gets one for each stream that may issue sequences again
 	// consume removes each file after its use. It is for work that starts from the store again after an interruption.
 	consume bool
 	// onFailure returns nil to go on without a stream that cannot be restored. It may be nil.
@@ -141,10 +148,8 @@ func (r *replayer) restoreStreams(ctx context.Context, job streamRestore) ([]api
 	defer folder.close()
 
 	restored := []api.Stream{}
-	for _, s := range job.snapshots {
-		err := job.from.read(s, func(head []byte, content io.Reader) error {
-			return folder.restore(ctx, head, content)
-		})
+	for _, s := range job.eventLogs.streamsToRestore(job.snapshots) {
+		stream, err := job.eventLogs.restore(ctx, &folder, job.from, s)
 		if err != nil && job.onFailure != nil && ctx.Err() == nil {
 			if err := job.onFailure(s, err); err != nil {
 				return nil, err
@@ -154,7 +159,7 @@ func (r *replayer) restoreStreams(ctx context.Context, job streamRestore) ([]api
 		if err != nil {
 			return nil, err
 		}
-		restored = append(restored, s.Stream)
+		restored = append(restored, stream)
 
 		if job.consume {
 			_ = os.Remove(job.from.path(s)) // or else it goes with its directory

@@ -71,7 +71,12 @@ func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyr
 			}
 			view.Release()
 		}
-		return fn(s)
+
+		s.eventLogs = status.EventLogs
+		return withSpool(filepath.Join(dir, Unpromoted), s.applied(), true /* durable */, func(spool *spool) error {
+			s.spool = spool
+			return fn(s)
+		})
 	})
 }
 
@@ -229,6 +234,7 @@ func (s *standby) publish(hasLog, diverged bool) error {
 			status.HandedOver = state.SiteOf(view).Mode == state.SiteHandedOver
 			status.Continuous = status.Continuous || hasLog
 			status.Diverged = diverged
+			status.EventLogs = s.eventLogs
 		})
 	})
 }

@@ -62,6 +62,9 @@ type Standby struct {
 	// NewestBase names the newest full backup that is known to have been uploaded.
 	NewestBase string `json:"newest_base,omitempty"`
 
+	// EventLogs is nil while the cluster uploads no messages of event logs.
+	EventLogs *EventLogProgress `json:"event_logs,omitempty"`
+
 	Packages      []string `json:"packages,omitempty"` // the hashes of those that the standby has
 	LacksPackages bool     `json:"lacks_packages,omitempty"`
 
@@ -157,6 +160,9 @@ func (s *Standby) Check() error {
 		return errs.New(errs.FailedPrecond, "the backup of the handover is incomplete; `nekoq standby promote` names the losses before it asks")
 	case s.Continuous && !s.HandedOver && silence > maxSilence:
 		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped", silence)
+	}
+	if err := s.EventLogs.check(s.Base); err != nil && !s.HandedOver {
+		return errs.New(errs.FailedPrecond, "%s", errs.From(err).Message)
 	}
 	return nil
 }

@@ -21,24 +21,18 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		}
 		t.warnIfSuperseded(ctx, repo)
 
-		snapshots := snapshotDir(filepath.Join(dir, Unfinished, "snapshots"))
-		if err := r.travel(ctx, rt, snapshots, out); err != nil {
-			return err
-		}
-		streams, err := r.gatherStreams(ctx, rt.streamBases(), snapshots, r.loaded)
+		err = withSpool(filepath.Join(dir, Unfinished), 0, false /* durable */, func(spool *spool) error {
+			r.spool = spool
+			return r.restoreMoment(ctx, rt, snapshotDir(filepath.Join(dir, Unfinished, "snapshots")), staging, out)
+		})
 		if err != nil {
-			return err
-		}
-		out.StreamAges = streams.search.Ages()
-		job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: staging, moment: out.Moment, warnings: &out.Warnings, consume: true}
-		if out.Streams, err = r.restoreStreams(ctx, job); err != nil {
 			return err
 		}
 		lacking, err := r.restorePackages(ctx, staging, map[string]bool{})
 		if err != nil {
 			return err
 		}
-		out.Incomplete = append(backuprepo.StreamOmissions(&streams.manifest), lacking...)
+		out.Incomplete = append(out.Incomplete, lacking...)
 		if at == (Moment{}) {
 			return finish(ctx, m, nil, o, out)
 		}
@@ -57,6 +51,28 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 			return withView(later, func(view *state.View) error { return finish(ctx, m, view, o, out) })
 		})
 	})
+}
+
+// restoreMoment brings the state to the moment of a route, and restores the streams of that moment into dataDir.
+func (r *replayer) restoreMoment(ctx context.Context, rt route, snapshots snapshotDir, dataDir string, out *api.Restored) error {
+	if err := r.travel(ctx, rt, snapshots, out); err != nil {
+		return err
+	}
+	streams, err := r.gatherStreams(ctx, rt.streamBases(), snapshots, r.loaded)
+	if err != nil {
+		return err
+	}
+	logs, err := r.prepareEventLogs(ctx, rt, streams.streamSet, snapshots, dataDir, out)
+	if err != nil {
+		return err
+	}
+
+	out.StreamAges = logs.withoutWhole(streams.search.Ages())
+	out.EventLogs = logs.count()
+	out.Incomplete = append(backuprepo.StreamOmissions(&streams.manifest), logs.missing()...)
+	job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: dataDir, eventLogs: logs, warnings: &out.Warnings, consume: true}
+	out.Streams, err = r.restoreStreams(ctx, job)
+	return err
 }
 
 // WithStateAt calls fn with the state of a past moment, which it builds in a temporary file in scratch.

@@ -51,6 +51,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 			v.note(markerErr),
 			v.note(v.checkNewest(catalog.Newest().Name())),
 			v.note(v.checkLogReaches(ctx, &catalog, catalog.Newest())),
+			v.note(v.eventLogs.check(catalog.Newest().Name())),
 			v.checkPackages(ctx),
 			t.summarize(ctx, m, &v.out),
 		)

@@ -174,6 +174,8 @@ type Restored struct {
 	AtRevision uint64    `json:"at_revision"`
 	// StreamAges says to which time the streams have returned. It is nil for a backup file.
 	StreamAges *StreamAges `json:"stream_ages,omitempty"`
+	// EventLogs counts the streams that have returned to Moment instead, apart from what Incomplete lists.
+	EventLogs int `json:"event_logs,omitempty"`
 	// Held says that the copy waits for `nekoq cluster resume`.
 	Held bool `json:"held"`
 	// KeptCA says that a cluster created in Dir has the original's CA.

@@ -36,8 +36,9 @@ func RestoreCommand(state *invocation.State) *cobra.Command {
 runs it as LocalSwitch or as the first node of a new cluster. The cluster ID is new, so nodes of the
 old cluster cannot connect.
 
-From a URL, all services return to the same moment, by default the newest. JetStream streams return
-to the last full backup before it. The copy is held until "nekoq cluster resume".
+From a URL, all services return to the same moment, by default the newest, and so do the messages of
+event logs. Other JetStream streams return to the last full backup before it. The copy is held until
+"nekoq cluster resume".
 
 Revisions, fencing tokens and IDs resume far above those in the backup, because later ones may have
 been issued. Leases restart with their full TTL, unacknowledged messages are redelivered, and job
@@ -96,7 +97,7 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 // describeStreams says how old the streams of a restore from a URL or of a promotion are.
 func describeStreams(r *api.Restored) []string {
 	ages := cmp.Or(r.StreamAges, &api.StreamAges{AsOf: r.Manifest.Taken}) // an earlier release may have begun the promotion
-	lines := recovery.DescribeStreams(ages, time.Now())
+	lines := append(recovery.DescribeStreams(ages, time.Now()), recovery.DescribeEventLogs(r.EventLogs)...)
 	return append(lines, "The copy has "+output.Count(len(r.Streams), "stream")+". Newer ones are reported as lost.")
 }
 

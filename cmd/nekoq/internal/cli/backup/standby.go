@@ -70,8 +70,9 @@ func (a *app) standbyStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show how current a standby is", Args: cobra.NoArgs,
 		Long: `Show how current a standby is. The command fails if nothing follows the backup, if that meets an
-error, if the standby lacks streams, or if a continuous backup has been silent for two minutes, so it
-can serve as a health check. After a handover, it succeeds once a promotion loses nothing.`,
+error, if the standby lacks streams, if event logs are a minute behind or have a gap, or if a
+continuous backup has been silent for two minutes, so it can serve as a health check. After a
+handover, it succeeds once a promotion loses nothing.`,
 		RunE: func(*cobra.Command, []string) error {
 			a.Offline = true
 			s, err := recovery.ReadStandby(cmp.Or(dir, a.DataDir()))
@@ -95,6 +96,9 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 	}
 	if s.Base != "" {
 		printStreamAges(t, s.Ages())
+	}
+	if logs := s.EventLogs; logs != nil && len(logs.Behind) > 0 {
+		t.Row("event logs behind", strings.Join(logs.Behind, ", ")+" as of "+timeAndAge(logs.Moment))
 	}
 
 	switch {

@@ -1,0 +1,128 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/logtail"
+	"nekoq/services/backup/api"
+	"nekoq/services/state"
+)
+
+// logFolder is a textFolder that writes the messages of an event log's changes after its snapshot.
+type logFolder struct{ textFolder }
+
+func (logFolder) LastAt(context.Context, []byte, io.Reader, time.Time) (uint64, error) {
+	return 0, fmt.Errorf("no snapshot of these tests is later than its moment")
+}
+
+func (logFolder) YieldSubjects(head []byte, _ []logtail.Topic) ([]byte, error) { return head, nil }
+
+func (logFolder) Rebuild(_ context.Context, head []byte, content io.Reader, plan *logtail.Plan, use func([]byte, io.Reader) error) (logtail.Size, error) {
+	snapshot, err := newSnapshot("", api.Stream{}, head)
+	if err != nil {
+		return logtail.Size{}, err
+	}
+	var added string
+	for m := range plan.MessagesAfter(snapshot.LastSequence) {
+		added += fmt.Sprint("+", m.Sequence)
+	}
+	return logtail.Size{}, use(head, io.MultiReader(content, strings.NewReader(added)))
+}
+
+var continuous = api.Manifest{Continuous: true}
+
+// newOriginalWithLog returns a cluster whose full backup at index 2 has the event log "scans" with one message.
+func newOriginalWithLog(t *testing.T) *original {
+	o := newOriginal(t)
+	o.tool.OpenStreams = func(dir string) (StreamFolder, error) { return logFolder{textFolder(dir)}, nil }
+	o.tool.EventLogs = func(*state.View) []logtail.Topic { return []logtail.Topic{{Name: "scans", Number: 1}} }
+	o.uploadStreams(continuous, api.Stream{Name: "scans", Messages: 1})
+	return o
+}
+
+// uploadMessage uploads an entry with the message of a sequence, which was published at a time. The log is behind
+// unless it is current as of the entry.
+func (o *original) uploadMessage(sequence uint64, published, current time.Time) {
+	o.write("x")
+	index := uint64(len(o.entries))
+	change := logtail.Change{
+		Position: logtail.Position{Identity: logtail.Identity{Topic: 1, Created: 1}, First: 1, Last: sequence},
+		ReadAt:   minute(index),
+		After:    sequence - 1,
+		Messages: []logtail.Message{{Sequence: sequence, Time: published.UnixNano()}},
+	}
+	logs := &backuprepo.EventLogs{Changes: []logtail.Change{change}}
+	logs.Moment = current
+	if current.Before(minute(index)) {
+		logs.Behind = []string{"scans"}
+	}
+	content := &backuprepo.Content{Entries: o.entries[index-1:], EventLogs: logs}
+	require.NoError(o.t, o.repo.PutSegment(o.t.Context(), segment(index, index), content))
+}
+
+func (o *original) requireLogAt(at Moment, want string, lacking ...string) {
+	o.t.Helper()
+	restored, err := o.tool.RestoreURL(o.t.Context(), o.repo, at, o.t.TempDir(), Options{})
+	require.NoError(o.t, err)
+	require.Equal(o.t, want, streamsIn(restored.Dir))
+	require.ElementsMatch(o.t, lacking, restored.Incomplete)
+}
+
+func TestARestoreReadsOnForEventLogsThatWereBehind(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, minute(2), minute(2))
+	o.uploadMessage(3, minute(2), minute(2))
+	o.requireLogAt(Moment{}, "scans@2+2+3", "any messages after 2026-01-01T00:02:00.000Z of event log scans")
+	_, err := o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
+	require.ErrorContains(t, err, "event log scans are uploaded only up to")
+	require.ErrorContains(t, o.fetch(o.newStandby(), true /* bulk */).EventLogs.check(""), "event log scans")
+
+	o.uploadMessage(4, minute(3), minute(5))
+	o.uploadMessage(5, minute(6), minute(6))
+	o.requireLogAt(Moment{At: minute(3)}, "scans@2+2+3+4")
+	o.requireLogAt(Moment{}, "scans@2+2+3+4+5")
+
+	o.uploadMessage(9, minute(7), minute(7))
+	o.requireLogAt(Moment{}, "scans@2+2+3+4+5+9", "the positions 6 to 8 of event log scans")
+}
+
+func TestAnEventLogThatAFullBackupLacksContinuesAnOlderSnapshot(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, minute(3), minute(3))
+	lacksLog := api.Manifest{Continuous: true, LeftOut: []string{"scans"}}
+	o.uploadStreams(lacksLog)
+	o.uploadMessage(3, minute(5), minute(5))
+	o.requireLogAt(Moment{}, "scans@2+2+3", lacksLog.Omissions()...)
+
+	dir := o.newStandby()
+	o.fetch(dir, true /* bulk */)
+	spooled := func() (sequences []uint64) {
+		err := o.tool.withStandby(t.Context(), dir, "", nil, func(s *standby) error {
+			for c := range s.spool.changes(1, new(bool)) {
+				sequences = append(sequences, c.Last)
+			}
+			return nil
+		})
+		require.NoError(t, err)
+		return sequences
+	}
+	require.Equal(t, []uint64{2, 3}, spooled())
+
+	// The standby drops what a newer snapshot has.
+	o.uploadStreams(continuous, api.Stream{Name: "scans", Messages: 3})
+	o.uploadMessage(4, minute(7), minute(7))
+	o.fetch(dir, true /* bulk */)
+	require.Equal(t, []uint64{4}, spooled())
+
+	_, err := o.tool.Promote(t.Context(), dir, nil, func([]string) error { return nil })
+	require.NoError(t, err)
+	require.Equal(t, "scans@6+4", streamsIn(dir))
+}

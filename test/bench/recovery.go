@@ -48,7 +48,7 @@ func (s *settings) measureRecovery(ctx context.Context) error {
 		name    string
 		nodes   int
 		measure func(ctx context.Context, neko *nekoqSide, url string) error
-	}{{"writes", 3, b.writes}, {"idle", 3, b.idle}, {"promotion", 1, b.promotion}} {
+	}{{"writes", 3, b.writes}, {"event-logs", 3, b.eventLogs}, {"idle", 3, b.idle}, {"promotion", 1, b.promotion}} {
 		if !s.opSelected(part.name) {
 			continue
 		}
@@ -122,6 +122,71 @@ func (b recoveryBench) writes(ctx context.Context, with *nekoqSide, url string) 
 	n := int64(2 * b.rounds)
 	fmt.Printf("mean memory of the largest node: %d MiB with, %d MiB without\n%s\n%s\n", memory[0]/n>>20, memory[1]/n>>20, replays[0], replays[1])
 	return nil
+}
+
+// eventLogs compares publishes to an event log with and without the backup, singly and in batches.
+func (b recoveryBench) eventLogs(ctx context.Context, with *nekoqSide, _ string) error {
+	const topic = "events"
+	without, err := b.startCluster(ctx, "without-logs", 3)
+	if err != nil {
+		return err
+	}
+	defer without.close()
+
+	sides := [2]*nekoqSide{with, without}
+	for _, neko := range sides {
+		err := process.Until(ctx, time.Minute, func(ctx context.Context) error { // JetStream elects a leader of its own
+			_, err := neko.c.MQ().CreateTopic(ctx, topic, client.TopicSpec{Kind: "log"})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	printHeader("publishes of 256 random bytes to an event log, three nodes; ratio: with the continuous backup to without")
+	for _, row := range []struct {
+		name           string
+		clients, batch int
+	}{{"event log, Go client", 64, 1}, {"event log, batches of 100", 8, 100}} {
+		runs, err := b.alternate(ctx, sides, row.clients, func(ctx context.Context, neko *nekoqSide) error {
+			messages := make([]client.NewMessage, row.batch)
+			for i := range messages {
+				messages[i] = client.NewMessageOf("", randomBytes(256))
+			}
+			_, err := neko.c.MQ().Publish(ctx, topic, messages...)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		printMedians(row.name, row.clients, [2]string{"with", "without"}, runs)
+	}
+
+	// A backup that has fallen behind would cost too little.
+	s, err := client.Call(ctx, with.c, &api.GetStatus, &api.ListRequest{})
+	if err == nil && (s.EventLogs == nil || s.EventLogs.Lag > 0 || s.EventLogs.Gap) {
+		err = fmt.Errorf("the backup of the event log has not kept up: %+v", s.EventLogs)
+	}
+	return err
+}
+
+// alternate runs an operation on two clusters in turns.
+func (b recoveryBench) alternate(
+	ctx context.Context, sides [2]*nekoqSide, clients int, op func(context.Context, *nekoqSide) error,
+) (runs [2][]measurement, _ error) {
+	for round := range 2 * b.rounds {
+		for turn := range 2 {
+			i := (round + turn) % 2
+			m, err := runLoad(ctx, clients, b.duration, func(ctx context.Context, _, _ int) error { return op(ctx, sides[i]) }, sides[i].cpu)
+			if err != nil {
+				return runs, err
+			}
+			runs[i] = append(runs[i], m)
+			pause(ctx, 4*time.Second) // its last upload must not slow the other side
+		}
+	}
+	return runs, nil
 }
 
 func randomBytes(n int) []byte {

@@ -55,8 +55,7 @@ func snapshotOf(topic logtail.Topic, snapshots []Snapshot) *Snapshot {
 type eventLogSet struct {
 	topics  []logtail.Topic
 	byName  map[string]*eventLog
-	cut     time.Time // what happened after it is left out; zero for the newest moment
-	lacking []string  // as in api.Restored.Incomplete
+	lacking []string // as in api.Restored.Incomplete
 }
 
 type eventLog struct {
@@ -69,14 +68,15 @@ type eventLog struct {
 // lastAtFunc returns the last sequence of a snapshot at the cut.
 type lastAtFunc func(*Snapshot) (uint64, error)
 
-// planEventLogs decides what each event log was at a moment. cut is as in eventLogSet, and needs lastAt.
+// planEventLogs decides what each event log was at a moment. What happened after cut is left out,
+// which needs lastAt. For the newest moment, cut is zero.
 func (r *replayer) planEventLogs(streams streamSet, moment, cut time.Time, lastAt lastAtFunc) (*eventLogSet, error) {
 	topics, ok, err := r.eventLogTopics(&streams.manifest)
 	if !ok {
 		return nil, err
 	}
 
-	set := &eventLogSet{topics: topics, byName: map[string]*eventLog{}, cut: cut}
+	set := &eventLogSet{topics: topics, byName: map[string]*eventLog{}}
 	reasons := map[string][]string{}
 	for _, topic := range topics {
 		log := &eventLog{Topic: topic, snapshot: snapshotOf(topic, streams.snapshots)}

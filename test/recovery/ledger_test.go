@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"strconv"
@@ -108,7 +109,8 @@ func askMQTT(s *harness.Cluster, want byte, send func(*mqtt.Client) error) (stri
 
 // ledger raises every account, and remembers when each write began and was acknowledged.
 type ledger struct {
-	t *testing.T
+	t        *testing.T
+	accounts map[string]account
 
 	mu           sync.Mutex
 	began, acked map[string][]time.Time
@@ -128,7 +130,7 @@ func newLedger(site *harness.Cluster) *ledger {
 	require.NoError(t, err)
 	_, err = site.Client.Numgen().Create(ctx, numgen.CreateRequest{Name: "ledger", Kind: "sequence"})
 	require.NoError(t, err)
-	return &ledger{t: t, began: map[string][]time.Time{}, acked: map[string][]time.Time{}}
+	return &ledger{t: t, accounts: maps.Clone(accounts), began: map[string][]time.Time{}, acked: map[string][]time.Time{}}
 }
 
 // writeTo writes until stop is called. It repeats a failed write, also at the next site.
@@ -136,7 +138,7 @@ func (l *ledger) writeTo(site *harness.Cluster) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = connect.Run(ctx, connect.Options{Client: site.Client, Name: "runtime"}) })
-	for name, a := range accounts {
+	for name, a := range l.accounts {
 		wg.Go(func() {
 			for sleep.For(ctx, 40*time.Millisecond) {
 				l.mu.Lock()
@@ -168,7 +170,7 @@ func (l *ledger) countUntil(times map[string][]time.Time, name string, moment ti
 // advance waits for more writes to every account, and takes many IDs. It returns a random moment in between.
 func (l *ledger) advance(site *harness.Cluster) time.Time {
 	start := time.Now()
-	for name := range accounts {
+	for name := range l.accounts {
 		wait.For(l.t, "writes to "+name, func() bool { return l.countUntil(l.acked, name, time.Now()) > l.countUntil(l.acked, name, start)+20 })
 	}
 	l.lastID = l.takeIDs(site)
@@ -188,10 +190,17 @@ func (l *ledger) takeIDs(site *harness.Cluster) (last uint64) {
 	return last
 }
 
-// check requires every write that was acknowledged until from, and none that began after to.
+// check is checkAccounts, and also requires new IDs.
 func (l *ledger) check(site *harness.Cluster, from, to time.Time) {
 	l.t.Helper()
-	for name, a := range accounts {
+	l.checkAccounts(site, from, to)
+	l.takeIDs(site)
+}
+
+// checkAccounts requires every write that was acknowledged until from, and none that began after to.
+func (l *ledger) checkAccounts(site *harness.Cluster, from, to time.Time) {
+	l.t.Helper()
+	for name, a := range l.accounts {
 		var n int
 		site.Eventually("reading "+name, func(ctx context.Context) error {
 			text, err := a.read(ctx, site)
@@ -201,5 +210,4 @@ func (l *ledger) check(site *harness.Cluster, from, to time.Time) {
 		require.GreaterOrEqual(l.t, n, l.countUntil(l.acked, name, from), "%s at %s", name, from)
 		require.LessOrEqual(l.t, n, l.countUntil(l.began, name, to), "%s at %s", name, to)
 	}
-	l.takeIDs(site)
 }

@@ -91,10 +91,3 @@ func TestAMistypedSubcommandNamesNoFile(t *testing.T) {
 		require.NoError(t, cmd.ValidateArgs([]string{file}), file)
 	}
 }
-
-func TestAMissingBackupIsNotFound(t *testing.T) {
-	key := filepath.Join(t.TempDir(), "cluster.key")
-	require.NoError(t, os.WriteFile(key, []byte("nqk_"+strings.Repeat("A", 43)), 0o600))
-	r := run(t, setup{}, "restore", "file://"+t.TempDir(), "--key", key, "--data-dir", t.TempDir())
-	require.Equal(t, exit.NotFound, r.code, r.errOut)
-}

@@ -60,7 +60,7 @@ func (a *app) reportError(cmd *cobra.Command, err error) int {
 	}
 
 	code := exit.For(e.Code)
-	if a.Offline && code != exit.Usage && code != exit.NotFound {
+	if a.Offline && code != exit.Usage {
 		return exit.Error // the other codes describe a server's response
 	}
 	return code

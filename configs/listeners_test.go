@@ -38,10 +38,11 @@ func TestEveryListenSettingIsDeclared(t *testing.T) {
 
 // bindsPort lists the files that open a socket, and where their address comes from.
 var bindsPort = map[string]string{
-	"services/doors/listen.go":              "the declared listeners",
-	"naming/push/push.go":                   "naming.push.listen",
-	"hosts/agent/internal/sidecar/store.go": "always loopback",
-	"cmd/nekoq/internal/demo/http.go":       "always loopback",
+	"services/doors/listen.go":                 "the declared listeners",
+	"naming/push/push.go":                      "naming.push.listen",
+	"hosts/agent/internal/sidecar/store.go":    "always loopback",
+	"cmd/nekoq/internal/demo/http.go":          "always loopback",
+	"cmd/nekoq/internal/cli/backup/monitor.go": "--listen of a standby, which is no node",
 }
 
 func TestNoOtherCodeBindsAPort(t *testing.T) {

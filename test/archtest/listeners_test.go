@@ -21,11 +21,9 @@ func TestHTTPListenersShareOneServeFunction(t *testing.T) {
 		pkg := strings.TrimPrefix(p.ImportPath, Module)
 		// The agent's sidecar and relay and the demo's services are no listeners of a node.
 		// They reject foreign web pages themselves, and test that.
-		// That of a standby has nothing that writes.
-		if pkg == "cmd/nekoq/internal/cli/backup" {
-			continue
-		}
-		if isTestOnly(pkg) || pkg == "services/doors" || under("hosts/agent/internal/sidecar", "hosts/agent/internal/relay", demoPackage)(pkg) {
+		// Nor is that of a standby, which has nothing that writes.
+		isNoNode := under("hosts/agent/internal/sidecar", "hosts/agent/internal/relay", demoPackage, "cmd/nekoq/internal/cli/backup")
+		if isTestOnly(pkg) || pkg == "services/doors" || isNoNode(pkg) {
 			continue
 		}
 		for _, name := range p.GoFiles {

@@ -979,6 +979,8 @@ export interface BackupMessage {
 }
 
 export interface BackupStatus {
+  /** Every object that the periods need was in the store at this time or later. */
+  checked_at?: string;
   /** ID under which the cluster's backups are stored. */
   cluster_id: string;
   /** Whether the log is uploaded between full backups. */
@@ -987,6 +989,12 @@ export interface BackupStatus {
   dir: string;
   /** Why the last upload or backup failed. */
   error?: string;
+  /** How complete the uploaded event logs are; absent unless the node uploads them. */
+  event_logs?: EventLogStatus;
+  /** Steps of the upload whose last attempt failed. */
+  failures?: Failure[];
+  /** Describes the objects that a copy of a server has uploaded under the same cluster ID. */
+  fork?: string;
   /** Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup. */
   gap: boolean;
   /** ID of the cluster key that encrypts new uploads. */
@@ -995,12 +1003,16 @@ export interface BackupStatus {
   lag: string;
   /** Time of the last successful full backup. */
   last_full?: string;
+  /** Which uploaded objects are missing or unusable, and have not expired yet. */
+  lost?: string;
   /** ID of the responding node. */
   node: string;
-  /** Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. */
+  /** Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed. */
   periods: Period[];
   /** Mode of the cluster. A held cluster takes no backups. */
   site: "active" | "held" | "handing_over" | "handed_over" | "replaced";
+  /** How old the JetStream streams are in a restore of the newest moment; absent while no backup is known. */
+  streams?: StreamAges;
   /** Index of the last uploaded log entry. */
   uploaded_index: number;
   /** The node's backup.url; empty if none is configured. */
@@ -2155,6 +2167,17 @@ export interface EnableRequest {
   password?: string;
 }
 
+export interface EventLogStatus {
+  /** Topics of the event logs that are behind; at most 5. */
+  behind?: string[];
+  /** Why an event log cannot be read. */
+  error?: string;
+  /** Whether an event log had messages or deletions that were not uploaded, and no full backup has followed yet. */
+  gap: boolean;
+  /** How far the slowest event log is behind; 0s while all keep up. */
+  lag: string;
+}
+
 export interface Exchange {
   /** An object with the arguments as declared. */
   arguments?: unknown;
@@ -2231,6 +2254,15 @@ export interface Facts {
   memory_bytes?: number;
   /** Operating system, as Go names it: linux. */
   os?: string;
+}
+
+export interface Failure {
+  /** What failed, and why. */
+  message: string;
+  /** When the step began to fail. */
+  since: string;
+  /** The step, such as listing, log, full_backup, read_back, packages, pruning or promotion_marker. */
+  step: string;
 }
 
 export interface Fence {
@@ -4952,6 +4984,13 @@ export interface NumgenUpdateBody {
   min_step?: number;
 }
 
+export interface OlderStream {
+  /** Time of the full backup to which it returns. */
+  as_of: string;
+  /** Name of the stream. */
+  name: string;
+}
+
 export interface OnError {
   /** Topic that receives each bad record, with the reason in the header nekoq-error. */
   topic: string;
@@ -7078,6 +7117,15 @@ export interface Stream {
   bytes: number;
   messages: number;
   name: string;
+}
+
+export interface StreamAges {
+  /** Time of the full backup to which the streams return; absent if no backup has any. */
+  as_of?: string;
+  /** Streams that existed, but that no full backup has; the first 1,000 by name. */
+  missing?: string[];
+  /** Streams that return to an earlier full backup, because the later ones lack them; the first 1,000 by name. */
+  older?: OlderStream[];
 }
 
 export interface Streams {
@@ -10101,7 +10149,7 @@ export type MqJetstreamSyncOutput = SyncedStreams;
 export interface MqLogReadInput {
   /** Name of a topic of kind log. */
   topic: string;
-  /** Position to start at. If from and since are omitted, reading starts at the oldest message. */
+  /** Position to start at. If from and since are omitted, reading starts at the oldest message. A position beyond that of the next message is rejected. */
   from?: number;
   /** Start at the first message published at or after this time. */
   since?: string;

@@ -923,6 +923,8 @@ class BackupMessage(TypedDict):
 
 
 class BackupStatus(TypedDict):
+    checked_at: NotRequired[str]
+    """Every object that the periods need was in the store at this time or later."""
     cluster_id: str
     """ID under which the cluster's backups are stored."""
     continuous: bool
@@ -931,6 +933,12 @@ class BackupStatus(TypedDict):
     """The node's backup.dir; empty if none is configured."""
     error: NotRequired[str]
     """Why the last upload or backup failed."""
+    event_logs: NotRequired[EventLogStatus]
+    """How complete the uploaded event logs are; absent unless the node uploads them."""
+    failures: NotRequired[list[Failure]]
+    """Steps of the upload whose last attempt failed."""
+    fork: NotRequired[str]
+    """Describes the objects that a copy of a server has uploaded under the same cluster ID."""
     gap: bool
     """Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup."""
     key: NotRequired[str]
@@ -939,12 +947,16 @@ class BackupStatus(TypedDict):
     """How long the upload of the log has been behind; 0s while it keeps up."""
     last_full: NotRequired[str]
     """Time of the last successful full backup."""
+    lost: NotRequired[str]
+    """Which uploaded objects are missing or unusable, and have not expired yet."""
     node: str
     """ID of the responding node."""
     periods: list[Period]
-    """Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first."""
+    """Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed."""
     site: Literal["active", "held", "handing_over", "handed_over", "replaced"]
     """Mode of the cluster. A held cluster takes no backups."""
+    streams: NotRequired[StreamAges]
+    """How old the JetStream streams are in a restore of the newest moment; absent while no backup is known."""
     uploaded_index: int
     """Index of the last uploaded log entry."""
     url: str
@@ -2073,6 +2085,17 @@ class EnableRequest(TypedDict):
     """Password for user root, if that user does not exist yet."""
 
 
+class EventLogStatus(TypedDict):
+    behind: NotRequired[list[str]]
+    """Topics of the event logs that are behind; at most 5."""
+    error: NotRequired[str]
+    """Why an event log cannot be read."""
+    gap: bool
+    """Whether an event log had messages or deletions that were not uploaded, and no full backup has followed yet."""
+    lag: str
+    """How far the slowest event log is behind; 0s while all keep up."""
+
+
 class Exchange(TypedDict):
     arguments: NotRequired[Any]
     """An object with the arguments as declared."""
@@ -2139,6 +2162,15 @@ class Facts(TypedDict):
     """Size of the main memory."""
     os: NotRequired[str]
     """Operating system, as Go names it: linux."""
+
+
+class Failure(TypedDict):
+    message: str
+    """What failed, and why."""
+    since: str
+    """When the step began to fail."""
+    step: str
+    """The step, such as listing, log, full_backup, read_back, packages, pruning or promotion_marker."""
 
 
 class Fence(TypedDict):
@@ -4803,6 +4835,13 @@ class NumgenUpdateBody(TypedDict):
     """For segment: minimum count of numbers per lease."""
 
 
+class OlderStream(TypedDict):
+    as_of: str
+    """Time of the full backup to which it returns."""
+    name: str
+    """Name of the stream."""
+
+
 class OnError(TypedDict):
     topic: str
     """Topic that receives each bad record, with the reason in the header nekoq-error."""
@@ -6869,6 +6908,15 @@ Stream = TypedDict("Stream", {  # noqa: RUF100, UP013
     "messages": "int",
     "name": "str",
 })
+
+
+class StreamAges(TypedDict):
+    as_of: NotRequired[str]
+    """Time of the full backup to which the streams return; absent if no backup has any."""
+    missing: NotRequired[list[str]]
+    """Streams that existed, but that no full backup has; the first 1,000 by name."""
+    older: NotRequired[list[OlderStream]]
+    """Streams that return to an earlier full backup, because the later ones lack them; the first 1,000 by name."""
 
 
 class Streams(TypedDict):

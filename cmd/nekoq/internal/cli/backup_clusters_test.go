@@ -14,7 +14,6 @@ import (
 	"nekoq/internal/backup/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
-	"nekoq/services/errs"
 	"nekoq/services/seal"
 )
 
@@ -52,7 +51,7 @@ func TestBackupClustersListsAndDeletes(t *testing.T) {
 	addCluster("new")
 	says(0, "replaced", url)
 	says(rejected, "no promotion has replaced it", "delete", url, "new", "--yes")
-	says(exit.For(errs.NotFound), "no objects of cluster", "delete", url, "..", "--yes", "--force")
+	says(rejected, "no objects of cluster", "delete", url, "..", "--yes", "--force")
 
 	says(rejected, "nothing was deleted", "delete", url, "old")
 	says(0, "would delete 1 object", "delete", url, "old", "--dry-run")

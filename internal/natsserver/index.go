@@ -14,7 +14,8 @@ import (
 type index struct {
 	first, last uint64 // sequences
 	lastFile    uint64
-	hasLive     map[uint64]bool // by the number of a file
+	hasLive     map[uint64]bool   // by the number of a file
+	starts      map[uint64]uint64 // the first sequence, by the number of a file
 }
 
 func indexPath(dir string) string { return filepath.Join(dir, "msgs", "index.db") }
@@ -34,11 +35,12 @@ func readIndex(dir string) index {
 		readNumbers(r, 3)
 	}
 
-	x := index{first: state[2], last: state[4], hasLive: map[uint64]bool{}}
+	x := index{first: state[2], last: state[4], hasLive: map[uint64]bool{}, starts: map[uint64]uint64{}}
 	for range readNumbers(r, 1)[0] {
 		block := readNumbers(r, 9) // number, bytes, first sequence, its time, last sequence, its time, deleted messages, ...
 		x.lastFile = block[0]
 		x.hasLive[block[0]] = block[2] <= block[4]
+		x.starts[block[0]] = block[2]
 		if block[6] > 0 {
 			_, size, _ := avl.Decode(r.Bytes()) // the checksum has matched
 			r.Next(size)

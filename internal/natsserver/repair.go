@@ -8,6 +8,7 @@ import (
 	"hash"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,8 +54,12 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	}
 
 	isOutdated := !changed.Before(indexed) || indexed.After(time.Now()) // the clock may have been set back
-	if isOutdated {
+	r.fatal = r.damagedStarts()
+	if isOutdated || len(r.fatal) > 0 {
 		err = errors.Join(err, r.salvage(keep))
+	}
+	if len(r.fatal) > 0 { // also if the disk was too full for the salvage: without an index, the server survives them
+		err = errors.Join(err, os.RemoveAll(indexPath(dir)))
 	}
 	return r.hasLive && changed.After(indexed), err
 }
@@ -86,6 +91,7 @@ func modTime(path string) time.Time {
 type repair struct {
 	dir       string
 	paths     []string // of the message files
+	fatal     []string // those whose damage the server would not survive
 	isReplica bool
 	index     index
 	hasLive   bool // a single copy has a message
@@ -105,7 +111,7 @@ func (r *repair) open(path string, blocks *blockReader) (content, records []byte
 
 // salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
 // file off at the damage, and use the sequences again. A damaged replica is only reported, since Raft expects every
-// sequence there.
+// sequence there. Only a file that it would lose whole is salvaged, and without marking its missing end as used.
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
 	if !r.isReplica { // Raft may have cut a replica back
@@ -122,12 +128,13 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 			return err
 		}
 
-		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
+		salvagesReplica := r.isReplica && slices.Contains(r.fatal, path)
+		intact, isDamaged := blocks.read(records, i == len(r.paths)-1 && !salvagesReplica)
 		if isDamaged {
 			if err := keep(filepath.Base(path), content); err != nil {
 				return err
 			}
-			if r.isReplica {
+			if r.isReplica && !salvagesReplica {
 				continue
 			}
 		}

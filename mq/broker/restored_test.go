@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	natsd "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/configs"
+	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/server"
 	"nekoq/services/errs"
@@ -62,6 +64,13 @@ func TestARestoredLogSkipsItsLostPositions(t *testing.T) {
 	mirror := jetstream.StreamConfig{Name: "copy", Storage: jetstream.MemoryStorage, Mirror: &jetstream.StreamSource{Name: "events"}}
 	_, err = js.CreateStream(t.Context(), mirror)
 	require.ErrorContains(t, err, "use file storage")
+	var restore natsd.JSApiStreamRestoreRequest
+	require.NoError(t, natsserver.Snapshot{Conn: js.Conn(), Stream: "events"}.Take(t.Context(),
+		func(req *natsd.JSApiStreamRestoreRequest) error { restore = *req; return nil },
+		func([]byte) error { return nil }))
+	restore.Config = natsd.StreamConfig{Name: "copy", Storage: natsd.MemoryStorage}
+	_, err = natsserver.Over(js.Conn()).BeginRestore(t.Context(), &restore)
+	require.ErrorContains(t, err, "storage: the snapshot has")
 
 	// Without a gap, they work.
 	require.NoError(t, stream.Purge(t.Context(), jetstream.WithPurgeKeep(1)))

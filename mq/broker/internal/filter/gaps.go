@@ -13,44 +13,70 @@ import (
 	"nekoq/services/errs"
 )
 
-// A restored stream has skipped trillions of sequences. Two requests make the server spend memory on each of
+// A restored stream has skipped trillions of sequences. Some requests make the server spend memory on each of
 // them (natsserver/gap.go), which would end the node.
 const (
 	maxListedGap   = 10_000_000  // a longer list exceeds what the server buffers for a client
 	maxMirroredGap = 100_000_000 // a few seconds of work
+
+	// maxRestoredGap needs over a gigabyte. A busy bucket in memory may have reached a smaller one by itself.
+	maxRestoredGap int64 = 10_000_000_000
 
 	// maxMirrorDepth limits the origins that are checked in a chain of mirrors, which may be a cycle.
 	maxMirrorDepth = 16
 )
 
 var (
-	infoPrefix   = []byte(server.JSApiPrefix + ".STREAM.INFO.")
-	createPrefix = []byte(server.JSApiPrefix + ".STREAM.CREATE.")
+	infoPrefix    = []byte(server.JSApiPrefix + ".STREAM.INFO.")
+	createPrefix  = []byte(server.JSApiPrefix + ".STREAM.CREATE.")
+	restorePrefix = []byte(server.JSApiPrefix + ".STREAM.RESTORE.")
 )
+
+// storageChoice holds the checked fields of a stream's configuration.
+type storageChoice struct {
+	Storage string               `json:"storage"`
+	Mirror  *server.StreamSource `json:"mirror"`
+}
+
+func (c *storageChoice) isInMemory() bool { return c.Storage == "memory" }
+
+func (c *storageChoice) isLocalMirror() bool { return c.Mirror != nil && c.Mirror.External == nil }
 
 // checkGap rejects a request whose cost grows with a large gap in a stream. It may block.
 func (l *Listener) checkGap(client *embedded.LocalClient, subject, body []byte) error {
 	var request struct {
-		DeletedDetails bool                 `json:"deleted_details"`
-		Storage        string               `json:"storage"`
-		Mirror         *server.StreamSource `json:"mirror"`
+		storageChoice
+		DeletedDetails bool               `json:"deleted_details"`
+		Config         storageChoice      `json:"config"` // of a restore
+		State          server.StreamState `json:"state"`
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // the server reports invalid JSON
 
 	stream, isInfo := bytes.CutPrefix(subject, infoPrefix)
 	listsGap := isInfo && request.DeletedDetails
-	createsMirror := bytes.HasPrefix(subject, createPrefix) && request.Mirror != nil && request.Mirror.External == nil
-	copiesGap := createsMirror && request.Storage == "memory"
+
+	var config storageChoice // of a new stream
+	if bytes.HasPrefix(subject, createPrefix) {
+		config = request.storageChoice
+	} else if bytes.HasPrefix(subject, restorePrefix) {
+		config = request.Config
+	}
 
 	switch {
-	case !listsGap && !copiesGap:
+	case !listsGap && !config.isInMemory():
 		return nil
 	case !client.MayPublish(string(subject)):
 		return nil // the server rejects it, and the client learns nothing about the stream
 	case listsGap:
 		return l.checkListedGap(string(stream))
+	case int64(request.State.NumDeleted) > maxRestoredGap:
+		return errs.New(errs.TooLarge,
+			"storage: the snapshot has %d deleted or skipped sequences, as after a restore, and memory storage holds at most %d; use file storage",
+			request.State.NumDeleted, maxRestoredGap)
+	case config.isLocalMirror():
+		return l.checkMirroredGap(config.Mirror.Name)
 	}
-	return l.checkMirroredGap(request.Mirror.Name)
+	return nil
 }
 
 func (l *Listener) checkListedGap(stream string) error {

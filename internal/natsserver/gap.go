@@ -44,26 +44,6 @@ func SkipInSnapshot(stream string, content io.Reader, newLast func(*server.Strea
 	}), nil
 }
 
-// SkipInFiles makes a stream of a stopped server continue after the sequence that newLast returns for its last one.
-func SkipInFiles(store, stream string, now time.Time, newLast func(last uint64) uint64) error {
-	dir := StreamDir(store, stream)
-	r := repair{dir: dir, paths: blockPaths(dir)}
-
-	blocks := blockReader{last: readIndex(dir).last}
-	if len(r.paths) > 0 { // the index may be outdated
-		_, records, err := r.open(r.paths[len(r.paths)-1], &blocks)
-		if err != nil {
-			return err
-		}
-		blocks.read(records, false /* isLast */)
-	}
-
-	if last := newLast(blocks.last); last > blocks.last {
-		return r.addEnd(last, now)
-	}
-	return nil
-}
-
 // addEnd adds a file that uses up the sequences up to last, as the server does when it skips many.
 func (r *repair) addEnd(last uint64, now time.Time) error {
 	var number uint64

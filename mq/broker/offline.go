@@ -29,9 +29,15 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 func EventLogs(view *state.View) []logtail.Topic { return eventlog.Topics(view) }
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
-// so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
+// so that they have every message that reached it. Call ResumeReplicas and RecoverStreams next. It is idempotent.
 func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg Config, log *slog.Logger) error {
 	return custody.ReplayStreams(ctx, dataDir, nodeID, cfg, log)
+}
+
+// ResumeReplicas makes the stream replicas of a stopped node that has lost its cluster skip the sequences that only
+// other replicas may have had. It logs those that cannot, fails only if ctx ends, and may be repeated.
+func ResumeReplicas(ctx context.Context, dataDir string, log *slog.Logger) error {
+	return custody.ResumeReplicas(ctx, dataDir, log)
 }
 
 // RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.

@@ -55,7 +55,8 @@ func snapshotOf(topic logtail.Topic, snapshots []Snapshot) *Snapshot {
 type eventLogSet struct {
 	topics  []logtail.Topic
 	byName  map[string]*eventLog
-	lacking []string // as in api.Restored.Incomplete
+	moment  time.Time // to which they are restored
+	lacking []string  // as in api.Restored.Incomplete
 }
 
 type eventLog struct {
@@ -76,7 +77,7 @@ func (r *replayer) planEventLogs(streams streamSet, moment, cut time.Time, lastA
 		return nil, err
 	}
 
-	set := &eventLogSet{topics: topics, byName: map[string]*eventLog{}}
+	set := &eventLogSet{topics: topics, byName: map[string]*eventLog{}, moment: moment}
 	reasons := map[string][]string{}
 	for _, topic := range topics {
 		log := &eventLog{Topic: topic, snapshot: snapshotOf(topic, streams.snapshots)}
@@ -214,7 +215,8 @@ func (set *eventLogSet) streamsToRestore(snapshots []Snapshot) []Snapshot {
 
 // restore restores one of streamsToRestore, and describes it.
 func (set *eventLogSet) restore(ctx context.Context, folder *lazyFolder, from snapshotDir, s Snapshot) (api.Stream, error) {
-	restore := func(head []byte, content io.Reader) error { return folder.restore(ctx, head, content) }
+	saved := s.Taken
+	restore := func(head []byte, content io.Reader) error { return folder.restore(ctx, head, content, saved) }
 	if set.count() == 0 {
 		return s.Stream, from.read(s, restore)
 	}
@@ -234,6 +236,7 @@ func (set *eventLogSet) restore(ctx context.Context, folder *lazyFolder, from sn
 		})
 	}
 
+	saved = set.moment
 	var size logtail.Size
 	rebuild := func(head []byte, content io.Reader) (err error) {
 		size, err = rebuilder.Rebuild(ctx, head, content, log.plan, restore)

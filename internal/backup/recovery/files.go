@@ -49,8 +49,9 @@ type StreamFolder interface {
 // ResumingFolder is a StreamFolder that keeps streams from issuing a sequence twice.
 type ResumingFolder interface {
 	// ResumeStream restores a stream that may have lost messages, and skips the sequences that may have been
-	// issued until now. If it cannot skip them, it returns a warning that names the stream.
-	ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error)
+	// issued until now. If it cannot skip them, it returns a warning that names the stream. saved is
+	// the time of the snapshot.
+	ResumeStream(ctx context.Context, head []byte, content io.Reader, saved, now time.Time) (warning string, _ error)
 	// ResumeStored does the same for the streams that the folder already has. Only Close may follow it.
 	ResumeStored(ctx context.Context, now time.Time) (warnings []string, _ error)
 }
@@ -150,7 +151,7 @@ func (f *Files) groupByService(tables []state.TableContents) (all []api.Service)
 // sections says where the sections of a backup go. Without a destination, they are only checked.
 type sections struct {
 	state  func(content io.Reader) error
-	stream func(s api.Stream, head []byte, content io.Reader) error
+	stream func(s api.Stream, taken time.Time, head []byte, content io.Reader) error
 	pkg    func(p api.PackageFile, content io.Reader) error
 }
 
@@ -195,7 +196,7 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 				streams = append(streams, s)
 			}
 			if err == nil && to.stream != nil {
-				err = to.stream(s, section.Head, content)
+				err = to.stream(s, m.Taken, section.Head, content)
 			}
 		case archive.Package:
 			var p api.PackageFile
@@ -233,7 +234,7 @@ func (l *lazyFolder) ensureOpen() (err error) {
 	return err
 }
 
-func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) error {
+func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader, saved time.Time) error {
 	if err := l.ensureOpen(); err != nil {
 		return err
 	}
@@ -242,7 +243,7 @@ func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader
 	if l.lossless || !canResume {
 		return l.folder.RestoreStream(ctx, head, content)
 	}
-	warning, err := resuming.ResumeStream(ctx, head, content, time.Now())
+	warning, err := resuming.ResumeStream(ctx, head, content, saved, time.Now())
 	if err == nil && warning != "" {
 		*l.warnings = append(*l.warnings, warning)
 	}

@@ -82,7 +82,7 @@ func (r *replayer) readBase(
 	ctx context.Context, base string, keep snapshotDir, wanted func(stream string) bool, useState func(io.Reader) error,
 ) (streamSet, error) {
 	set := streamSet{base: base}
-	saveStream := func(stream api.Stream, head []byte, content io.Reader) error {
+	saveStream := func(stream api.Stream, _ time.Time, head []byte, content io.Reader) error {
 		if !wanted(stream.Name) {
 			return nil
 		}

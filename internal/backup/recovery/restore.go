@@ -64,8 +64,8 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 		defer folder.close()
 		to := sections{
 			state: m.Restore,
-			stream: func(_ api.Stream, head []byte, content io.Reader) error {
-				return folder.restore(ctx, head, content)
+			stream: func(_ api.Stream, taken time.Time, head []byte, content io.Reader) error {
+				return folder.restore(ctx, head, content, taken)
 			},
 			pkg: func(p api.PackageFile, content io.Reader) error {
 				return t.RestorePackage(staging, p.Hash, p.Size, content)

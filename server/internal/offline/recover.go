@@ -51,6 +51,9 @@ func (n *Node) Recover(ctx context.Context) (revision uint64, err error) {
 	if err := broker.ReplayStreams(ctx, n.dir.Path, n.cfg.Node.ID, n.cfg.NATS, n.log); err != nil {
 		return 0, err
 	}
+	if err := broker.ResumeReplicas(ctx, n.dir.Path, n.log); err != nil {
+		return 0, err
+	}
 	if err := broker.RecoverStreams(n.dir.Path); err != nil {
 		return 0, err
 	}

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -21,7 +20,7 @@ import (
 )
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
-// so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
+// so that they have every message that reached it. Call ResumeReplicas and RecoverStreams next. It is idempotent.
 func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Config, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, FolderName, ClusterDir)
 	metaDir := natsserver.RaftGroupDir(dir, natsserver.MetaGroup)
@@ -91,7 +90,7 @@ func StartClustered(dir, name, secret, route string, syncAlways bool, log *slog.
 
 // RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.
 // Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
-// the clustered directory to the standalone one. They skip the sequences that only other replicas may have had. It is idempotent.
+// the clustered directory to the standalone one. It is idempotent.
 func RecoverStreams(dataDir string) error {
 	from := filepath.Join(dataDir, FolderName, ClusterDir)
 	kept := false
@@ -106,10 +105,7 @@ func RecoverStreams(dataDir string) error {
 			continue
 		}
 
-		err = resumeReplica(from, filepath.Base(dir), time.Now())
-		if err == nil {
-			err = errors.Join(natsserver.SetSingleReplica(dir), os.MkdirAll(filepath.Dir(to), 0o700))
-		}
+		err = errors.Join(natsserver.SetSingleReplica(dir), os.MkdirAll(filepath.Dir(to), 0o700))
 		if err == nil {
 			err = os.Rename(dir, to)
 		}

@@ -80,6 +80,7 @@ func (p *pair) crashAndRecover(name string) *Folder {
 		return os.CopyFS(dir, os.DirFS(p.dirs[name]))
 	})
 	require.NoError(p.t, ReplayStreams(p.t.Context(), dir, name, settings.Config{}, log))
+	require.NoError(p.t, ResumeReplicas(p.t.Context(), dir, log))
 	require.NoError(p.t, RecoverStreams(dir))
 
 	folder, err := OpenFolder(dir, log)
@@ -157,9 +158,9 @@ func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
 		positions, err := api.Positions(t.Context(), "all")
 		return err == nil && positions.Read["orders > >"] == 2
 	})
-	positions, err := api.Positions(t.Context(), "all") // again, since the server reads AsOf before the positions
-	require.NoError(t, err)
-	require.EqualValues(t, 2, positions.AsOf)
+	var info server.StreamInfo
+	require.NoError(t, api.Call(t.Context(), "STREAM.INFO.all", nil, &info))
+	require.EqualValues(t, 2, info.State.Msgs)
 }
 
 // A follower is current and empty for as long as a restore takes, and then gets the messages outside its log.

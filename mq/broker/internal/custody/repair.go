@@ -25,6 +25,10 @@ const damagedDir = "damaged"
 func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 	var uncertain []string
 	for _, stream := range natsserver.StoredStreams(o.StoreDir) {
+		if err := natsserver.SettleMessages(o.StoreDir, stream); err != nil {
+			return nil, err
+		}
+
 		mayRegain, err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
 			if config := natsserver.StoredConfig(o.StoreDir, stream); isStaged(&config) {
 				return nil // a crash has interrupted its move, which starts again

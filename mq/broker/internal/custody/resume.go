@@ -6,9 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -16,8 +14,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/resume"
 	"nekoq/mq/broker/internal/legacymqtt"
-	"nekoq/mq/broker/internal/replicas"
-	"nekoq/services/errs"
 )
 
 // Readers keep sequences as their positions, so a stream that may have lost messages skips all sequences that
@@ -31,8 +27,9 @@ const (
 )
 
 // resumeSequence returns the last sequence of a stream after a loss. ok is false if another restore may choose the same.
-func resumeSequence(last uint64, now time.Time) (_ uint64, ok bool) {
-	counter := resume.Counter{Created: time.Unix(sequenceEpoch, 0), Known: now, Reached: last}
+// A stream that was above the line when it was saved gets a steeper one, also after the line has passed its sequence.
+func resumeSequence(last uint64, saved, now time.Time) (_ uint64, ok bool) {
+	counter := resume.Counter{Created: time.Unix(sequenceEpoch, 0), Known: saved, Reached: last}
 	return resume.Linear(sequencesPerSecond).Resume(counter, now)
 }
 
@@ -72,17 +69,19 @@ func (m mirrors) follows(mirror, stream string) bool {
 
 const isInMemory = "it has memory storage"
 
+func hasMirrorInMemory(mirror string) string { return "its mirror " + mirror + " has memory storage" }
+
 // planResume returns the last sequence of a restored stream. If it may issue sequences again, obstacle says why.
 // Memory storage cannot hold a large gap after a message (natsserver/gap.go).
-func planResume(config *server.StreamConfig, state *server.StreamState, memoryMirror string, now time.Time) (last uint64, obstacle string) {
+func planResume(config *server.StreamConfig, state *server.StreamState, memoryMirror string, saved, now time.Time) (last uint64, obstacle string) {
 	switch {
 	case config.Storage == server.MemoryStorage && state.Msgs > 0:
 		return state.LastSeq, isInMemory
 	case memoryMirror != "":
-		return state.LastSeq, fmt.Sprintf("its mirror %s has memory storage", memoryMirror)
+		return state.LastSeq, hasMirrorInMemory(memoryMirror)
 	}
 
-	last, ok := resumeSequence(state.LastSeq, now)
+	last, ok := resumeSequence(state.LastSeq, saved, now)
 	if !ok {
 		return last, "its sequences are too high to skip enough"
 	}
@@ -94,8 +93,8 @@ func repeatWarning(stream string, last uint64, obstacle string) string {
 }
 
 // ResumeStream is RestoreStream for a snapshot that may lack messages: the stream skips the sequences that may have
-// been issued until now. If it cannot, warning says so.
-func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reader, now time.Time) (warning string, _ error) {
+// been issued until now. If it cannot, warning says so. saved is the time of the snapshot.
+func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reader, saved, now time.Time) (warning string, _ error) {
 	req, err := parseHead(head)
 	if err != nil {
 		return "", err
@@ -110,7 +109,7 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 
 	err = f.inCurrentFormat(ctx, req, content, func(content io.Reader) error {
 		skipped, err := natsserver.SkipInSnapshot(config.Name, content, func(state *server.StreamState) uint64 {
-			last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), now)
+			last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), saved, now)
 			if obstacle != "" {
 				warning = repeatWarning(config.Name, last, obstacle)
 			}
@@ -175,49 +174,4 @@ func (f *Folder) inCurrentFormat(ctx context.Context, req streamHead, content io
 	_ = converted.Close() // it never fails
 	saver.Wait()
 	return err
-}
-
-// ResumeStored is ResumeStream for the streams that the folder already has. It closes the folder, and may be repeated.
-func (f *Folder) ResumeStored(ctx context.Context, now time.Time) (warnings []string, _ error) {
-	NewParking(filepath.Dir(f.dir), new(atomic.Bool), f.log).Unpark(ctx, f.temporary.conn, true /* forMove */)
-	streams := replicas.LocalStreams(f.temporary.Server, server.JSzOptions{})
-	f.Close()
-
-	for _, s := range streams {
-		if hasLocalOrigin(s.Config) {
-			f.mirrors[s.Name] = *s.Config
-		}
-	}
-
-	for _, s := range streams {
-		if !issuesSequences(s.Name, s.Config.Mirror != nil, s.Config.Sealed) {
-			continue
-		}
-		if s.Config.Storage == server.MemoryStorage {
-			warnings = append(warnings, repeatWarning(s.Name, s.State.LastSeq, isInMemory))
-			continue
-		}
-
-		last, obstacle := planResume(s.Config, &s.State, f.mirrors.inMemory(s.Name), now)
-		if obstacle != "" {
-			warnings = append(warnings, repeatWarning(s.Name, last, obstacle))
-		}
-		if err := natsserver.SkipInFiles(f.dir, s.Name, now, func(uint64) uint64 { return last }); err != nil {
-			return nil, errs.File("stream "+s.Name+" in "+f.dir, err, "")
-		}
-	}
-	slices.Sort(warnings)
-	return warnings, nil
-}
-
-// resumeReplica makes the stored replica of a stream skip the sequences that only its other replicas may have had.
-func resumeReplica(store, stream string, now time.Time) error {
-	config := natsserver.StoredConfig(store, stream)
-	if config.Replicas <= 1 || !issuesSequences(stream, config.Mirror != nil, config.Sealed) {
-		return nil
-	}
-	return natsserver.SkipInFiles(store, stream, now, func(last uint64) uint64 {
-		last, _ = resumeSequence(last, now) // a cluster is recovered only once
-		return last
-	})
 }

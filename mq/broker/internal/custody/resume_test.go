@@ -21,7 +21,7 @@ import (
 var restoredAt = time.Unix(sequenceEpoch, 0).AddDate(10, 0, 0)
 
 func lastAfterLoss(now time.Time) uint64 {
-	last, _ := resumeSequence(0, now)
+	last, _ := resumeSequence(0, now, now)
 	return last
 }
 
@@ -72,7 +72,9 @@ func (f *testFolder) state(name string) jetstream.StreamState {
 func (f *testFolder) read(stream string, config jetstream.ConsumerConfig) (sequences []uint64) {
 	consumer, err := f.js.CreateOrUpdateConsumer(f.t.Context(), stream, config)
 	require.NoError(f.t, err)
-	for range consumer.CachedInfo().NumPending {
+	info, err := consumer.Info(f.t.Context()) // the response to an update may date from the server's start
+	require.NoError(f.t, err)
+	for range info.NumPending {
 		m, err := consumer.Next(jetstream.FetchMaxWait(wait.Timeout))
 		require.NoError(f.t, err)
 		require.NoError(f.t, m.DoubleAck(f.t.Context()))
@@ -81,6 +83,14 @@ func (f *testFolder) read(stream string, config jetstream.ConsumerConfig) (seque
 		sequences = append(sequences, meta.Sequence.Stream)
 	}
 	return sequences
+}
+
+// awaitPending waits for a consumer's count, which follows a publish with a delay.
+func (f *testFolder) awaitPending(stream, name string, count uint64) {
+	wait.For(f.t, "the consumer has counted the messages", func() bool {
+		consumer, err := f.js.Consumer(f.t.Context(), stream, name)
+		return err == nil && consumer.CachedInfo().NumPending == count
+	})
 }
 
 type savedStream struct{ head, content []byte }
@@ -100,7 +110,7 @@ func (f *testFolder) save(name string) (s savedStream) {
 func resumed(t *testing.T, now time.Time, streams ...savedStream) (f *testFolder, warnings []string) {
 	f = openTestFolder(t, t.TempDir())
 	for _, s := range streams {
-		warning, err := f.ResumeStream(t.Context(), s.head, bytes.NewReader(s.content), now)
+		warning, err := f.ResumeStream(t.Context(), s.head, bytes.NewReader(s.content), now, now)
 		require.NoError(t, err)
 		if warning != "" {
 			warnings = append(warnings, warning)
@@ -133,10 +143,18 @@ func TestPlanResume(t *testing.T) {
 		"mirrored":         {storage: server.FileStorage, state: server.StreamState{LastSeq: 5}, memoryMirror: "m", last: 5, obstacle: "its mirror m has memory storage"},
 		"too high":         {storage: server.FileStorage, state: server.StreamState{LastSeq: 1 << 60}, last: 1 << 60, obstacle: "its sequences are too high to skip enough"},
 	} {
-		last, obstacle := planResume(&server.StreamConfig{Storage: c.storage}, &c.state, c.memoryMirror, restoredAt)
+		last, obstacle := planResume(&server.StreamConfig{Storage: c.storage}, &c.state, c.memoryMirror, restoredAt, restoredAt)
 		require.Equal(t, c.last, last, name)
 		require.Equal(t, c.obstacle, obstacle, name)
 	}
+}
+
+func TestAStreamThatWasAboveTheLineStaysOnItsSteeperOne(t *testing.T) {
+	saved := restoredAt
+	last := lastAfterLoss(saved.Add(time.Hour))
+	first, _ := resumeSequence(last, saved, saved.Add(time.Minute))
+	second, _ := resumeSequence(last, saved, saved.Add(2*time.Hour))
+	require.Greater(t, second, first)
 }
 
 func TestEachRestoreContinuesAboveTheEarlierOnes(t *testing.T) {
@@ -169,6 +187,7 @@ func TestAStreamWorksAcrossItsGap(t *testing.T) {
 		}
 		original.read("orders", durable)
 		original.publish("orders")
+		original.awaitPending("orders", "billing", 1)
 		original.read("orders", durable)
 		original.publish("orders")
 
@@ -304,24 +323,6 @@ func TestASnapshotOfAnOlderServerSkipsToo(t *testing.T) {
 	f.publish("orders")
 	require.Equal(t, []uint64{1, lastAfterLoss(restoredAt) + 1}, f.read("orders", jetstream.ConsumerConfig{}))
 	require.NoDirExists(t, filepath.Join(f.dir, conversionDir))
-}
-
-func TestStoredFilesSkip(t *testing.T) {
-	t.Parallel()
-	last := lastAfterLoss(restoredAt)
-	for messages, want := range [][]uint64{{last + 1}, {1, last + 1}} {
-		f := openTestFolder(t, t.TempDir())
-		f.create(jetstream.StreamConfig{Name: "orders", AllowMsgTTL: true}, messages)
-		f.Close()
-		for range 2 {
-			require.NoError(t, natsserver.SkipInFiles(f.dir, "orders", time.Now(), func(uint64) uint64 { return last }))
-		}
-
-		f = openTestFolder(t, f.dataDir)
-		f.publish("orders")
-		since := time.Unix(1, 0)
-		require.Equal(t, want, f.restart("orders").read("orders", jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &since}))
-	}
 }
 
 func TestStreamsThatWereRestoredEarlierSkip(t *testing.T) {

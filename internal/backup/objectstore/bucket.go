@@ -98,7 +98,7 @@ func openBucket(u *url.URL) (Store, error) {
 			Region:       options.Get("region"),
 			BucketLookup: addressingStyles[options.Get("addressing")],
 			Creds:        credentialsOf(options),
-			Transport:    b.transport,
+			Transport:    listingGuard{b.transport},
 			MaxRetries:   3,
 		})
 	}

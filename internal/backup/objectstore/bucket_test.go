@@ -192,3 +192,23 @@ func TestADenialNamesThePermissionOfItsRequest(t *testing.T) {
 		require.ErrorContains(t, err, "lack the permission "+string(want))
 	}
 }
+
+func TestAnotherPageIsNotTheEndOfAListing(t *testing.T) {
+	for _, page := range []string{
+		`<?xml version="1.0" encoding="UTF-8"?> <Error><Code>InternalError</Code></Error>`,
+		"<!DOCTYPE html><html><body>Down for maintenance</body></html>",
+		`{"error": "busy"}`,
+		"",
+	} {
+		s3, store := openStrictS3(t, someEndpoint)
+		s3.with(func() {
+			s3.objects = map[string]string{"x/a": ""}
+			s3.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+				s3.intercept = nil
+				_, _ = io.WriteString(w, page)
+				return true
+			}
+		})
+		require.Equal(t, []string{"x/a"}, list(t, store, "x", ""), page)
+	}
+}

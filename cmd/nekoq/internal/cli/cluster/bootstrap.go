@@ -249,6 +249,11 @@ func (f *Founding) Create(a *invocation.State) (info *NodeInfo, err error) {
 	}
 	info.ByHand = f.founder.SignsByHand()
 	info.Context = a.SaveCluster(&f.settings.Config, info.RootToken)
+
+	if f.settings.Origin("warehouse.compact_mode") == "default" {
+		a.Notef("note: the existing keys keep their whole history, which grows until it is compacted; " +
+			"to compact it as a new cluster does, set warehouse.compact_mode = \"periodic\" before the first start")
+	}
 	return info, nil
 }
 

@@ -40,6 +40,8 @@ type ClusterSummary struct {
 	Usable bool `json:"usable"`
 	// Error says why the marker or that backup cannot be read.
 	Error string `json:"error,omitempty"`
+
+	span span
 }
 
 // Clusters lists all objects of the clusters in a store, and summarizes them in the order of their last uploads.
@@ -154,6 +156,7 @@ func (r *Repo) describeBackups(ctx context.Context, s *ClusterSummary) error {
 		return err
 	}
 	s.Periods = catalog.Periods()
+	s.span = catalog.span()
 
 	complete := slices.DeleteFunc(catalog.Bases, func(b Base) bool { return b.Incomplete })
 	if len(complete) == 0 {

@@ -3,6 +3,8 @@ package backuprepo
 import (
 	"context"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -68,6 +70,9 @@ func TestFindChoosesTheClusterThatWasNotReplaced(t *testing.T) {
 		"all replaced":        {a: "base marker", b: "base marker", c: "log", err: "has not uploaded a full backup"},
 		"restored copy":       {a: "base", b: "base", err: "choose one with --cluster"},
 		"unknown name":        {a: "base marker", b: "log", named: "b", err: `no full backup of cluster "b", only of a (`},
+		"outdated original":   {a: "base", b: "base log marker", err: "; ends before a replaced one), b ("},
+		"beside an outdated":  {a: "base", b: "base log marker", c: "base log", want: "c"},
+		"named and outdated":  {a: "base", b: "base log marker", named: "a", want: "a"},
 		"nothing":             {a: "log", err: "nothing can be restored"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,6 +120,39 @@ func TestClustersSkipsOtherDirectories(t *testing.T) {
 	require.Equal(t, []api.Period{{From: at(1), To: at(2), FullBackups: 1}}, all["third"].Periods)
 	require.True(t, all["third"].Usable)
 	require.False(t, all["fourth"].Usable)
+}
+
+func TestAnOutdatedClusterIsNoStandIn(t *testing.T) {
+	dir := t.TempDir()
+	addCluster(t, dir, "original", "base")
+	r := addCluster(t, dir, "restored", "base log marker")
+	risks := func() []string {
+		all := summaries(t, r)
+		return DeletionRisks(all["restored"], slices.Collect(maps.Values(all)), time.Now().Add(time.Hour))
+	}
+	require.Len(t, risks(), 1)
+	require.Contains(t, risks()[0], "ends after the replaced ones")
+
+	addCluster(t, dir, "promoted", "base log")
+	require.Empty(t, risks())
+}
+
+func TestTheHeartbeatsOfAReplacedClusterDoNotOutdateItsSuccessor(t *testing.T) {
+	hour := func(n int) time.Time { return time.Date(2026, 1, 1, n, 0, 0, 0, time.UTC) }
+	replaced := span{firstFull: hour(2), lastFull: hour(3), end: hour(5)}
+	for name, c := range map[string]struct {
+		first, end time.Time
+		outdated   bool
+	}{
+		"original":               {hour(0), hour(1), true},
+		"original that ran on":   {hour(0), hour(5).Add(-time.Second), true},
+		"original that survives": {hour(0), hour(6), false},
+		"abandoned copy":         {hour(4), hour(4), true},
+		"successor":              {hour(6), hour(7), false},
+		"idle successor":         {hour(4), hour(5).Add(-time.Minute), false},
+	} {
+		require.Equal(t, c.outdated, span{firstFull: c.first, end: c.end}.isOutdatedBy(replaced), name)
+	}
 }
 
 func TestDeletionRisks(t *testing.T) {

@@ -30,11 +30,20 @@ func DeletionRisks(c ClusterSummary, all []ClusterSummary, now time.Time) (risks
 			max(silence, 0).Round(time.Second), quietPeriod))
 	}
 
-	canStandIn := func(other ClusterSummary) bool { return other.ID != c.ID && other.State == Current && other.Usable }
+	canStandIn := func(other ClusterSummary) bool {
+		return other.ID != c.ID && other.State == Current && other.Usable && !other.isOutdated(all)
+	}
 	if len(c.Periods) > 0 && !slices.ContainsFunc(all, canStandIn) {
-		risks = append(risks, "no other current cluster at the URL has a complete full backup that the key opens")
+		risks = append(risks, "no other current cluster at the URL has a complete full backup that the key opens, and ends after the replaced ones")
 	}
 	return risks
+}
+
+// isOutdated reports whether c ended before one of the clusters that have a marker.
+func (c ClusterSummary) isOutdated(all []ClusterSummary) bool {
+	return slices.ContainsFunc(all, func(other ClusterSummary) bool {
+		return other.State != Current && c.span.isOutdatedBy(other.span)
+	})
 }
 
 // DeleteAll deletes the cluster's objects. The marker stays, so that the cluster stops if it ever returns. An

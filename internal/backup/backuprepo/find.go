@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"nekoq/internal/backup/objectstore"
 	"nekoq/services/errs"
@@ -12,7 +11,7 @@ import (
 )
 
 // Find returns the Repo of a cluster. Without its ID, the store must have the full backups of only one cluster, or
-// of only one that has not been replaced.
+// of only one that is neither replaced nor outdated by a replaced one.
 func Find(ctx context.Context, store objectstore.Store, cluster string, keys *seal.Keyring) (*Repo, error) {
 	dirs, err := store.Dirs(ctx)
 	if err != nil {
@@ -41,12 +40,15 @@ func Find(ctx context.Context, store objectstore.Store, cluster string, keys *se
 		return nil, errs.New(errs.NotFound, "the URL has no full backup of cluster %.64q, only of %s", cluster, found)
 	}
 
+	if err := found.markOutdated(ctx); err != nil {
+		return nil, err
+	}
 	if repo.Cluster, err = found.choose(); err != nil {
 		return nil, err
 	}
 	for _, c := range found.restorable {
-		if c.id != repo.Cluster {
-			repo.Others = append(repo.Others, c.id)
+		if c.Cluster != repo.Cluster {
+			repo.Others = append(repo.Others, c.Cluster)
 		}
 	}
 	repo.Pending = found.pending
@@ -61,9 +63,10 @@ type candidates struct {
 
 // candidate is a cluster that has a full backup.
 type candidate struct {
-	id       string
-	lastFull time.Time
+	*Repo
+	bases    []Base
 	replaced bool
+	outdated bool // see span.isOutdatedBy
 }
 
 func (all *candidates) add(ctx context.Context, r *Repo) error {
@@ -77,7 +80,7 @@ func (all *candidates) add(ctx context.Context, r *Repo) error {
 	}
 
 	if len(bases) > 0 {
-		all.restorable = append(all.restorable, candidate{id: r.Cluster, lastFull: bases[len(bases)-1].Time, replaced: replaced})
+		all.restorable = append(all.restorable, candidate{Repo: r, bases: bases, replaced: replaced})
 		return nil
 	}
 	if replaced {
@@ -97,18 +100,43 @@ func (r *Repo) hasLog(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// choose returns the ID of the only cluster, or of the only one that has not been replaced.
+// markOutdated finds the clusters that ended before a replaced one.
+func (all *candidates) markOutdated(ctx context.Context) error {
+	isReplaced := func(c candidate) bool { return c.replaced }
+	if len(all.restorable) == 1 || !slices.ContainsFunc(all.restorable, isReplaced) {
+		return nil
+	}
+
+	spans := make([]span, len(all.restorable))
+	var replaced []span
+	for i, c := range all.restorable {
+		var err error
+		if spans[i], err = c.readSpan(ctx, c.bases); err != nil {
+			return err
+		}
+		if c.replaced {
+			replaced = append(replaced, spans[i])
+		}
+	}
+
+	for i := range all.restorable {
+		all.restorable[i].outdated = slices.ContainsFunc(replaced, spans[i].isOutdatedBy)
+	}
+	return nil
+}
+
+// choose returns the ID of the only cluster, or of the only one that is neither replaced nor outdated.
 func (all candidates) choose() (string, error) {
-	current := slices.DeleteFunc(slices.Clone(all.restorable), func(c candidate) bool { return c.replaced })
+	current := slices.DeleteFunc(slices.Clone(all.restorable), func(c candidate) bool { return c.replaced || c.outdated })
 	switch {
 	case len(all.restorable) == 0:
 		return "", errs.New(errs.NotFound, "the URL has no full backup (CLUSTER-ID/base/…), so nothing can be restored; compare it with backup.url")
 	case len(all.restorable) == 1:
-		return all.restorable[0].id, nil
+		return all.restorable[0].Cluster, nil
 	case len(current) == 1:
-		return current[0].id, nil
+		return current[0].Cluster, nil
 	case len(current) == 0:
-		return "", errs.New(errs.NotFound, "the clusters at the URL were all replaced, and the new cluster has not uploaded a full backup there yet; "+
+		return "", errs.New(errs.NotFound, "the latest cluster at the URL was replaced, and the new cluster has not uploaded a full backup there since; "+
 			"wait for it, or choose an old one with --cluster: %s", all)
 	}
 	return "", errs.New(errs.InvalidArgument, "the URL has the backups of %d clusters; choose one with --cluster: %s", len(all.restorable), all)
@@ -118,11 +146,13 @@ func (all candidates) choose() (string, error) {
 func (all candidates) String() string {
 	var choices []string
 	for _, c := range all.restorable {
-		details := "last full backup at " + FormatTime(c.lastFull)
+		details := "last full backup at " + FormatTime(c.bases[len(c.bases)-1].Time)
 		if c.replaced {
 			details += "; replaced"
+		} else if c.outdated {
+			details += "; ends before a replaced one"
 		}
-		choices = append(choices, c.id+" ("+details+")")
+		choices = append(choices, c.Cluster+" ("+details+")")
 	}
 	return strings.Join(choices, ", ")
 }

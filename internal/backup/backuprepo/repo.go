@@ -33,7 +33,7 @@ type Repo struct {
 	Keys    *seal.Keyring
 	// UsedKeys may be nil. It receives the keys of the objects that are read.
 	UsedKeys *KeyIDs
-	// Others has the IDs of the replaced clusters that Find has passed over.
+	// Others has the IDs of the replaced and outdated clusters that Find has passed over.
 	Others []string
 	// Pending has the IDs of the clusters that Find has passed over because they have no full backup yet.
 	Pending []string

@@ -86,7 +86,7 @@ func (a *app) backupClustersDelete() *cobra.Command {
 		Use: "delete URL ID", Short: "Delete the backups of an old cluster", Args: cobra.ExactArgs(2),
 		Long: `Delete all objects of one cluster at a URL, after a confirmation. Without --force, the cluster must have
 been replaced by a promotion and have uploaded nothing for two minutes, and a current cluster must
-have a complete full backup at the URL.
+have a complete full backup at the URL, and backups that end after those of the replaced clusters.
 
 The marker of the promotion stays, so that the old site stops if it ever returns. If the command is
 interrupted, run it again.`,

@@ -97,13 +97,14 @@ const (
 // Rules returns the console rule that reports backups that are missing, failing or behind.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{{Code: "backup_failed", Judge: func(ctx context.Context) []console.Notice {
-		return slices.Concat(s.dirNotices(), s.progressNotices(ctx), s.predecessorNotices(), s.uncheckedNotices(ctx))
+		return slices.Concat(s.dirNotices(ctx), s.progressNotices(ctx), s.predecessorNotices(), s.uncheckedNotices(ctx))
 	}}}
 }
 
-func (s *Service) dirNotices() []console.Notice {
+func (s *Service) dirNotices(ctx context.Context) []console.Notice {
 	f, cfg := s.lastFailure(), s.cfg.Load()
-	if s.Expected && cfg.Dir == "" && cfg.URL == "" && !cfg.External {
+	hasNone := cfg.Dir == "" && cfg.URL == "" && !cfg.External
+	if s.Expected && hasNone && s.mode(ctx) != state.SiteHeld {
 		return []console.Notice{{
 			Code: "no_backup", Severity: console.Warn, Subject: "backups", Link: clusterPage,
 			Text:   "The cluster takes no backups while node " + s.Replica.NodeID() + " leads, which has neither backup.url nor backup.dir",

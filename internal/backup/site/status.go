@@ -37,7 +37,7 @@ func (g *Guard) Rules() []console.Rule {
 		g.rule(func(m state.SiteMode) bool { return m == state.SiteHeld }, console.Notice{
 			Code: "cluster_held", Severity: console.Warn, Subject: "cluster", Link: console.Link("cluster", ""),
 			Text:   "The cluster is a restored copy, and runs no jobs, webhooks, pipelines, rollouts, alerts or uploads",
-			Remedy: "Stop the original cluster, and then resume this one",
+			Remedy: "If this copy replaces the original cluster, stop that one, and then resume this one. For a drill, leave it held",
 		}),
 		g.rule(func(m state.SiteMode) bool { return !IsServing(m) }, console.Notice{
 			Code: "cluster_handed_over", Severity: console.Bad, Subject: "cluster", Link: console.Link("cluster", ""),

@@ -33,6 +33,7 @@ func LookAtSurvivor(cfg configs.Config, log io.Writer) (*Survivor, error) {
 
 // Recover makes a stopped node the only member of a new cluster. The node keeps its whole log, including entries
 // that may never have been acknowledged. Entries that only other nodes had are lost. After a failure, call it again.
+// It refuses a cluster that was handed over or replaced. LookAtSurvivor warns if a promotion cannot be ruled out.
 func Recover(ctx context.Context, cfg configs.Config, log io.Writer) (revision uint64, err error) {
 	n, err := stoppedNode(cfg, log)
 	if err != nil {

@@ -46,3 +46,16 @@ func (r *Repo) hasMarker(ctx context.Context) (bool, error) {
 	}
 	return standby != "", err
 }
+
+// MarkerExists reports whether there is a marker. It needs no key, and so cannot tell whether that is authentic.
+func (r *Repo) MarkerExists(ctx context.Context) (bool, error) {
+	stored, err := r.Store.Get(ctx, r.Path(promotedMarker))
+	if errs.Has(err, errs.NotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	_ = stored.Close()
+	return true, nil
+}

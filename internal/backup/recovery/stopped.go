@@ -11,6 +11,9 @@ type Survivor struct {
 	Index     uint64    `json:"index"`    // the index of the node's last log entry
 	Revision  uint64    `json:"revision"` // the revision of the state file; the log may be ahead of it
 	Written   time.Time `json:"written"`  // when the state file last changed
+	// Refusal says why the node cannot be recovered, and Warnings what the operator must know if it can.
+	Refusal  string   `json:"refusal,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // LogEntry describes an entry of a stopped node's Raft log.

@@ -10,6 +10,7 @@ import (
 	"nekoq/internal/backup/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/datadir"
+	"nekoq/services/command"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
@@ -28,6 +29,14 @@ func (n *Node) Inspect() (*recovery.Survivor, error) {
 		if out.ClusterID, out.Members, err = peer.MembersIn(view); err != nil || out.ClusterID == "" {
 			return err
 		}
+
+		site, err := n.checkSite(context.Background(), m)
+		if err != nil {
+			return err
+		}
+		out.Refusal = site.refusal()
+		out.Warnings = site.warnings()
+
 		return n.withLog(m, func(r *raftnode.Node) error {
 			out.Index = r.Status().LastLog
 			return nil
@@ -38,7 +47,7 @@ func (n *Node) Inspect() (*recovery.Survivor, error) {
 
 // Recover makes the node the only member of a new cluster, and moves its old Raft log and identity into a
 // subdirectory. A recovery that fails before it has replayed the log changes nothing. One that fails later is
-// completed by the next call.
+// completed by the next call. It refuses a cluster that has given way to its standby, and a held one stays held.
 func (n *Node) Recover(ctx context.Context) (revision uint64, err error) {
 	if revision, err = n.recoverState(ctx); err != nil {
 		return 0, err
@@ -110,14 +119,45 @@ func (n *Node) replayIntoCopy(ctx context.Context, old *state.Machine) (revision
 			return err
 		}
 
+		// The mode may have changed in the log, and a standby may have been promoted since Inspect.
+		site, err := n.checkSite(ctx, m)
+		if err != nil {
+			return err
+		}
+		if refusal := site.refusal(); refusal != "" {
+			return errs.New(errs.FailedPrecond, "%s", refusal)
+		}
+
 		var warnings []string
 		revision, err = recovery.MakeNew(ctx, m, state.Restoration{Now: time.Now(), Warnings: &warnings})
 		for _, warning := range warnings {
 			n.log.Error(warning) // the commands show no lower level
 		}
+		if err != nil || site.mode != state.SiteHeld {
+			return err
+		}
+		revision, err = hold(ctx, m)
 		return err
 	})
 	return revision, err
+}
+
+// hold makes a recovered state held again. Restoration.Held would mark it as a copy, which does not fence the
+// clusters that it has replaced.
+func hold(ctx context.Context, m *state.Machine) (revision uint64, err error) {
+	cmd := state.SetSite(state.SiteActive, state.SiteHeld)
+	cmd.Time = time.Now().UnixNano()
+	cmd.Actor = "internal:restore"
+
+	index, term := m.Applied()
+	results, err := m.ApplyEntry(index+1, term, command.AppendBatch(nil, []command.Command{cmd}))
+	if err != nil {
+		return 0, err
+	}
+	if results[0].Err != nil {
+		return 0, results[0].Err
+	}
+	return results[0].Revision, m.Flush(ctx)
 }
 
 // moveAside moves files of the old cluster into a new subdirectory.

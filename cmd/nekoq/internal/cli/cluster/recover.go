@@ -24,7 +24,10 @@ permanently lost. Pass the node's own settings.
 The command first shows the node's state and what may be lost: acknowledged writes that this node
 never received. If several nodes survive, compare them, and confirm only on the one with the highest
 log index. The others join with empty data directories. Never restart a former node with its old
-data directory.`,
+data directory.
+
+The command refuses a cluster that was handed over or replaced by its standby, and warns if the store
+at backup.url cannot tell. A held cluster stays held.`,
 		Example: `  nekoq cluster recover --config n1.toml
   nekoq cluster recover --config n1.toml --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,6 +39,12 @@ data directory.`,
 			s, err := a.Inspect(loaded.Config, a.Stderr)
 			if err != nil {
 				return err
+			}
+			if s.Refusal != "" {
+				return errs.New(errs.FailedPrecond, "%s", s.Refusal)
+			}
+			for _, warning := range s.Warnings {
+				a.Notef("warning: %s", warning)
 			}
 			if !yes {
 				a.warnOfDataLoss(s)

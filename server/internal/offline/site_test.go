@@ -1,0 +1,24 @@
+package offline
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/state"
+)
+
+func TestOnlyASiteThatServesIsRecovered(t *testing.T) {
+	require.Empty(t, siteStatus{mode: state.SiteActive}.refusal())
+	require.Empty(t, siteStatus{mode: state.SiteHeld}.refusal())
+
+	for status, want := range map[siteStatus]string{
+		{mode: state.SiteReplaced}:                 "To abandon a promotion",
+		{mode: state.SiteActive, marked: true}:     "To abandon a promotion",
+		{mode: state.SiteHandedOver, marked: true}: "To abandon a promotion",
+		{mode: state.SiteHandedOver}:               "promote its standby",
+		{mode: state.SiteHandingOver}:              "promote its standby",
+	} {
+		require.Contains(t, status.refusal(), want)
+	}
+}

@@ -45,6 +45,16 @@ func StreamOmissions(m *api.Manifest) []string {
 	return (&api.Manifest{LeftOut: m.LeftOut, LeftOutOther: other}).Omissions()
 }
 
+// UnfilledOmissions is StreamOmissions without the streams that come from an older backup instead.
+func UnfilledOmissions(m *api.Manifest, ages *api.StreamAges) []string {
+	unfilled := api.Manifest{LeftOut: slices.Clone(m.LeftOut), LeftOutOther: slices.Clone(m.LeftOutOther)}
+	for _, older := range ages.Older {
+		unfilled.LeftOut = slices.DeleteFunc(unfilled.LeftOut, func(entry string) bool { return leftOutName(entry) == older.Name })
+		unfilled.LeftOutOther = slices.DeleteFunc(unfilled.LeftOutOther, func(text string) bool { return text == lacksMessagesOf+older.Name })
+	}
+	return StreamOmissions(&unfilled)
+}
+
 // unnamed says which streams may exist, although no manifest so far has named them.
 type unnamed int
 

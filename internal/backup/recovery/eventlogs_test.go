@@ -100,7 +100,7 @@ func TestAnEventLogThatAFullBackupLacksContinuesAnOlderSnapshot(t *testing.T) {
 	lacksLog := api.Manifest{Continuous: true, LeftOut: []string{"scans"}}
 	o.uploadStreams(lacksLog)
 	o.uploadMessage(3, minute(5), minute(5))
-	o.requireLogAt(Moment{}, "scans@2+2+3", lacksLog.Omissions()...)
+	o.requireLogAt(Moment{}, "scans@2+2+3")
 
 	dir := o.newStandby()
 	o.fetch(dir, true /* bulk */)

@@ -18,7 +18,7 @@ func (t *Tool) warnIfSuperseded(ctx context.Context, repo *backuprepo.Repo) {
 		t.Warnf("cluster %s may have been replaced by its standby: %s", repo.Cluster, errs.From(err).Message)
 	case standby != "":
 		t.Warnf("cluster %s was replaced by its standby, whose writes are not in this backup; "+
-			"the new cluster is chosen by default once it has uploaded a full backup to this URL", repo.Cluster)
+			"`nekoq backup clusters` shows whether the new cluster has backups at this URL", repo.Cluster)
 	}
 	t.warnIfPending(repo)
 }
@@ -37,7 +37,7 @@ func (t *Tool) checkFollowable(ctx context.Context, repo *backuprepo.Repo) error
 	case err != nil:
 		return err
 	case standby != "":
-		return errs.New(errs.NotFound, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
+		return errs.New(errs.NotFound, "cluster %s was replaced by its standby; follow the new cluster, which `nekoq backup clusters` lists if it has backups at this URL", repo.Cluster)
 	}
 	t.warnIfPending(repo)
 	return nil

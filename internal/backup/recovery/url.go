@@ -69,7 +69,7 @@ func (r *replayer) restoreMoment(ctx context.Context, rt route, snapshots snapsh
 
 	out.StreamAges = logs.withoutWhole(streams.search.Ages())
 	out.EventLogs = logs.count()
-	out.Incomplete = append(backuprepo.StreamOmissions(&streams.manifest), logs.missing()...)
+	out.Incomplete = append(backuprepo.UnfilledOmissions(&streams.manifest, streams.search.Ages()), logs.missing()...)
 	job := streamRestore{from: snapshots, snapshots: streams.snapshots, dataDir: dataDir, eventLogs: logs, warnings: &out.Warnings, consume: true}
 	out.Streams, err = r.restoreStreams(ctx, job)
 	return err

@@ -63,7 +63,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 		v.problems = append(v.problems[:maxProblems], fmt.Sprintf("and %d more", n-maxProblems))
 	}
 	if err == nil && len(v.problems) > 0 {
-		err = errs.New(errs.Corrupt, "%s; as it is, %s", strings.Join(v.problems, "; "), describePeriods(v.out.Periods))
+		err = errs.New(v.code(), "%s; as it is, %s", strings.Join(v.problems, "; "), describePeriods(v.out.Periods))
 	}
 	return &v.out, err
 }
@@ -75,6 +75,16 @@ type verifier struct {
 	packages map[string]int64
 	problems []string
 	out      api.Checked
+
+	lacksKey, foundDamage bool
+}
+
+// code returns the error code of the problems. A backup that only needs another key is not corrupt.
+func (v *verifier) code() errs.Code {
+	if v.lacksKey && !v.foundDamage {
+		return errs.FailedPrecond
+	}
+	return errs.Corrupt
 }
 
 // note records an error about an unusable object, and returns any other.
@@ -83,6 +93,8 @@ func (v *verifier) note(err error) error {
 		return err
 	}
 	v.problems = append(v.problems, errs.From(err).Message)
+	v.lacksKey = v.lacksKey || errs.Has(err, errs.FailedPrecond)
+	v.foundDamage = v.foundDamage || errs.Has(err, errs.Corrupt)
 	return nil
 }
 

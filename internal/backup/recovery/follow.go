@@ -119,6 +119,11 @@ func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys
 
 // follow runs until ctx ends or a promotion begins.
 func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error)) error {
+	// A handover may have been undone while nothing followed.
+	if err := s.noteHandoverSeen(time.Time{}); err != nil {
+		return err
+	}
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -136,6 +141,9 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	for ctx.Err() == nil && s.machine.Err() == nil {
 		start := time.Now()
 		logErr := s.catchUp(ctx, false /* thorough */)
+		if logErr == nil {
+			logErr = s.noteHandoverSeen(time.Now())
+		}
 		replacedErr := s.checkNotReplaced(ctx)
 		if err := s.report(ctx, &s.logErr, cmp.Or(replacedErr, logErr)); err != nil {
 			return err
@@ -146,6 +154,15 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 		sleep.For(ctx, followInterval-time.Since(start))
 	}
 	return s.machine.Err()
+}
+
+// noteHandoverSeen records when the standby has reached the end of the log, if that is a handover.
+func (s *standby) noteHandoverSeen(at time.Time) error {
+	return s.update(func(status *Standby) {
+		if status.HandedOver {
+			status.HandoverSeen = at.UTC()
+		}
+	})
 }
 
 func (s *standby) addKeys(readKeys func() (*seal.Keyring, error)) {

@@ -107,6 +107,7 @@ func (o *original) fetch(dir string, bulk bool) *Standby {
 	status, err := ReadStandby(dir)
 	require.NoError(o.t, err)
 	status.Following = true
+	status.LosesNothing = status.losesNothing(status.HandoverSeen)
 	return status
 }
 
@@ -153,8 +154,11 @@ func TestEachStreamComesFromTheNewestBackupThatHasIt(t *testing.T) {
 
 			for moment, want := range map[Moment]string{{}: c.want, {At: minute(2)}: "A@2 B@2"} {
 				restored := t.TempDir()
-				_, err := o.tool.RestoreURL(t.Context(), o.repo, moment, restored, Options{})
+				out, err := o.tool.RestoreURL(t.Context(), o.repo, moment, restored, Options{})
 				require.NoError(t, err)
+				if len(out.StreamAges.Older) > 0 {
+					require.Empty(t, out.Incomplete)
+				}
 				require.Equal(t, want, streamsIn(restored))
 			}
 

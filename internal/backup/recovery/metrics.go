@@ -27,7 +27,7 @@ var standbyGauges = []standbyGauge{
 		func(s *Standby) float64 { return float64(len(s.Ages().Missing)) }),
 	newStandbyGauge("nekoq_standby_handed_over", "1 if the standby's cluster was handed over.",
 		func(s *Standby) float64 { return oneIf(s.HandedOver) }),
-	newStandbyGauge("nekoq_standby_loses_nothing", "1 if the standby has all that its cluster had at a handover.",
+	newStandbyGauge("nekoq_standby_loses_nothing", "1 if the standby has all that its cluster had at a handover, and is current with the store.",
 		func(s *Standby) float64 { return oneIf(s.LosesNothing) }),
 	newStandbyGauge("nekoq_standby_replaced", "1 if another standby has replaced the standby's cluster.",
 		func(s *Standby) float64 { return oneIf(s.Replaced) }),

@@ -97,6 +97,7 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 		return s.recordPromotion(ctx, true /* hold */, a.lacking, confirm)
 	}
 
+	wasHandedOver := s.status.HandedOver
 	if a.storeErr == nil {
 		if err := s.repo.MarkPromoted(ctx, s.status.ID); err != nil {
 			forced = true
@@ -111,7 +112,8 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	}
 
 	// The handover may have been undone before the marker appeared.
-	if !forced && len(a.losses) > 0 {
+	undone := wasHandedOver && !s.status.HandedOver
+	if undone || (!forced && len(a.losses) > 0) {
 		forced = true
 		if err := confirm(a.losses); err != nil {
 			unmarkErr := s.repo.UnmarkPromoted(ctx)
@@ -227,6 +229,7 @@ type findings struct {
 	storeErr        error        // the store cannot be reached
 	readErr         error        // the backup cannot be read to its end
 	promoted        string       // the ID of the standby that the marker names
+	laterClusters   []string     // those at the URL that began after the standby's moment
 	lackingPackages []string     // as in api.Restored.Incomplete
 	eventLogs       *eventLogSet // may be nil
 }
@@ -249,6 +252,7 @@ func (s *standby) assess(ctx context.Context) assessment {
 		f.readErr = s.publish(false /* hasLog */, s.status.Diverged)
 	} else {
 		f.lackingPackages, f.readErr = s.fetchAll(ctx)
+		f.laterClusters, _ = s.repo.LaterClusters(ctx, s.status.Moment) // the credentials may cover only its own cluster
 	}
 	if f.storeErr != nil || isTransient(f.readErr) {
 		lacking, err := s.unfetchedPackages()
@@ -303,6 +307,15 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 		a.losses = append(a.losses, "Another standby may have been promoted: the marker of a promotion is damaged, or needs a key that this one lacks.")
 	} else if f.promoted != "" && f.promoted != status.ID {
 		a.losses = append(a.losses, "Another standby was already promoted. This one lacks its writes, and does not stop it.")
+	} else if len(f.laterClusters) > 0 && !status.HandedOver {
+		a.losses = append(a.losses, "The URL has a later cluster, as after a recovery or a restore: "+firstOf(f.laterClusters)+". "+
+			"This standby lacks its writes, and does not stop it.")
+	}
+
+	if status.HandedOver && (f.storeErr != nil || f.readErr != nil) {
+		a.losses = append(a.losses, fmt.Sprintf("The handover may have been undone, which only the end of the backup shows. "+
+			"Any writes after %s (store revision %d) would then be lost, so the new cluster is held until `nekoq cluster resume`.",
+			backuprepo.FormatTime(status.Moment), status.Revision))
 	}
 
 	ages := f.eventLogs.withoutWhole(status.Ages())
@@ -323,7 +336,7 @@ func newAssessment(status *Standby, f findings, now time.Time) assessment {
 		a.losses = append(a.losses, describeExceptions(status.Ages(), now)...)
 	}
 
-	a.lacking = slices.Concat(backuprepo.StreamOmissions(&status.Manifest), f.eventLogs.missing(), f.lackingPackages)
+	a.lacking = slices.Concat(backuprepo.UnfilledOmissions(&status.Manifest, status.Ages()), f.eventLogs.missing(), f.lackingPackages)
 	for _, what := range a.lacking {
 		a.losses = append(a.losses, "The backup lacks "+what+".")
 	}

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -60,6 +61,53 @@ func TestAPromotionWithLossesNeedsAConfirmation(t *testing.T) {
 	o.requireRestored(dir, "a", state.SiteHeld)
 }
 
+func TestAPromotionAsksAgainIfTheHandoverIsUndoneMeanwhile(t *testing.T) {
+	o := newOriginal(t)
+	dir := o.newStandby()
+	o.handOver()
+	require.NoError(t, o.repo.MarkPromoted(t.Context(), "other")) // a reason to ask
+
+	var questions []string
+	_, err := o.tool.Promote(t.Context(), dir, nil, func(losses []string) error {
+		questions = append(questions, losses[0])
+		if len(questions) == 1 {
+			o.apply(state.SetSite(state.SiteHandedOver, state.SiteActive))
+			o.uploadLog(4, 4)
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.Len(t, questions, 2)
+	require.Contains(t, questions[1], "There was no handover")
+}
+
+func TestAPromotionNamesALaterCluster(t *testing.T) {
+	o := newOriginal(t)
+	dir := o.newStandby()
+	for id, index := range map[string]uint64{"earlier": 0, "recovered": 9} {
+		require.NoError(t, o.repo.Store.Put(t.Context(), id+"/"+baseAt(index).Name(), strings.NewReader("x"), 1))
+	}
+	require.Contains(t, o.promoteAnyway(dir), "as after a recovery or a restore: recovered.")
+}
+
+func TestOnlyACurrentStandbyLosesNothing(t *testing.T) {
+	for want, change := range map[string]func(*Standby){
+		"no process follows":   func(s *Standby) { s.Following = false },
+		"no response":          func(s *Standby) { s.Error = "no response" },
+		"may have been undone": func(s *Standby) { s.HandoverSeen = minute(5) },
+	} {
+		s := Standby{Following: true, Moment: minute(5), HandedOver: true, HandoverSeen: minute(6), Base: baseAt(5).Name()}
+		s.HandedOverAt = minute(5)
+		s.FetchedHandover = minute(5)
+		s.Manifest.Taken = minute(5)
+		require.True(t, s.losesNothing(minute(6)))
+
+		change(&s)
+		require.False(t, s.losesNothing(minute(6)), want)
+		require.ErrorContains(t, s.Check(), want)
+	}
+}
+
 func TestAStandbyPassesAGapWithAFullBackup(t *testing.T) {
 	o := newOriginal(t)
 	dir := o.newStandby()
@@ -96,7 +144,11 @@ func TestAnAssessmentNamesEachLoss(t *testing.T) {
 
 		losses := newAssessment(&status, found, minute(7)).losses
 		require.Contains(t, losses[0], want)
-		if status.hasFetchedHandover() {
+		if found.storeErr != nil || found.readErr != nil {
+			require.Len(t, losses, 2, want)
+			require.Contains(t, losses[1], "may have been undone")
+			require.Contains(t, losses[1], "after 2026-01-01T00:05:00.000Z (store revision 7) would then be lost, so the new cluster is held")
+		} else if status.hasFetchedHandover() {
 			require.Len(t, losses, 1, want)
 		} else {
 			require.Equal(t, []string{"JetStream streams return to the full backup of 2026-01-01T00:04:00.000Z (3m0s old)."}, losses[1:], want)

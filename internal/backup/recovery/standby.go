@@ -98,7 +98,6 @@ func (s *standby) update(change func(*Standby)) error {
 	defer s.mu.Unlock()
 	before := s.status
 	change(&s.status)
-	s.status.LosesNothing = s.status.hasAllOfHandover()
 	if reflect.DeepEqual(before, s.status) {
 		return nil
 	}

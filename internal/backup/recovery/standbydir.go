@@ -47,7 +47,9 @@ type Standby struct {
 	// HandedOverAt tells one handover from the next. FetchedHandover equals it once its streams have arrived.
 	HandedOverAt    time.Time `json:"handed_over_at,omitzero"`
 	FetchedHandover time.Time `json:"fetched_handover,omitzero"`
-	// LosesNothing says that the standby has all that its cluster had at a handover.
+	// HandoverSeen is when the follower last read the log to its end, and found the handover still in force.
+	HandoverSeen time.Time `json:"handover_seen,omitzero"`
+	// LosesNothing says that the standby has all that its cluster had at a handover, and would know if that was undone.
 	LosesNothing bool `json:"loses_nothing"`
 	// Diverged says that a hash differed, so the state must be loaded again.
 	Diverged bool `json:"diverged,omitempty"`
@@ -89,6 +91,7 @@ func ReadStandby(dir string) (*Standby, error) {
 		return nil, errs.File(path, err, "follow the backup in an empty directory")
 	}
 	s.Following = isLocked(dir, followLock)
+	s.LosesNothing = s.losesNothing(time.Now())
 	return s, nil
 }
 
@@ -134,6 +137,14 @@ func (s *Standby) hasAllOfHandover() bool {
 	return s.hasFetchedHandover() && !lacksStreams && !s.LacksPackages && !s.Diverged && !s.Replaced
 }
 
+// maxHandoverUnseen is how long a standby vouches for a handover without reading the store.
+const maxHandoverUnseen = 10 * time.Second
+
+func (s *Standby) losesNothing(now time.Time) bool {
+	isCurrent := s.Following && s.Error == "" && now.Sub(s.HandoverSeen) <= maxHandoverUnseen
+	return isCurrent && s.hasAllOfHandover()
+}
+
 // maxSilence is how long a cluster that uploads a heartbeat each minute may be silent.
 const maxSilence = 2 * time.Minute
 
@@ -156,10 +167,13 @@ func (s *Standby) Check() error {
 		return errs.New(errs.FailedPrecond, "the standby lacks these streams: %s; take a complete backup with `nekoq backup upload`", firstOf(s.Ages().Missing))
 	case s.HandedOver && !s.hasFetchedHandover():
 		return errs.New(errs.FailedPrecond, "the standby is still fetching the streams and packages of the handover")
-	case s.HandedOver && !s.LosesNothing:
+	case s.HandedOver && !s.hasAllOfHandover():
 		return errs.New(errs.FailedPrecond, "the backup of the handover is incomplete; `nekoq standby promote` names the losses before it asks")
+	case s.HandedOver && !s.LosesNothing:
+		return errs.New(errs.FailedPrecond, "the standby is not current with the store, so the handover may have been undone")
 	case s.Continuous && !s.HandedOver && silence > maxSilence:
-		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped", silence)
+		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped; "+
+			"after `nekoq cluster recover` or a restore, follow the new cluster in an empty directory", silence)
 	}
 	if err := s.EventLogs.check(s.Base); err != nil && !s.HandedOver {
 		return errs.New(errs.FailedPrecond, "%s", errs.From(err).Message)

@@ -45,11 +45,12 @@ func (p *promotion) runDrill(cmd *cobra.Command, dir string) error {
 
 	s, err = p.tool("loaded").Drill(cmd.Context(), dir, into, keys, func(losses []string) {
 		fmt.Fprintln(p.Stderr, "A real promotion would report this:\n  "+strings.Join(losses, "\n  "))
+		p.statedLosses = true
 	})
 	if err != nil {
 		return err
 	}
-	return p.found(s, printDrilled)
+	return p.found(s, p.printDrilled)
 }
 
 // drillDirectory returns --drill-dir, or else a directory beside the standby's.
@@ -73,13 +74,11 @@ func sameLocation(a, b string) bool {
 	return location(a) == location(b)
 }
 
-func printDrilled(t *output.Table, s *recovery.Standby) {
+func (p *promotion) printDrilled(t *output.Table, s *recovery.Standby) {
 	r := s.Promoted
 	t.Row(fmt.Sprintf("drill: %s has a copy of cluster %s as of %s, store revision %d", r.Dir, s.Cluster, backuprepo.FormatTime(r.Moment), r.AtRevision))
-	for _, line := range describeStreams(r) {
-		t.Row(line)
-	}
+	p.printStreams(t, r)
 	printRestored(t, r)
 	t.Row("the cluster and its standby are unchanged; the copy has a CA of its own, and by default no backup.url and no outgoing requests")
-	t.Row("")
+	t.Text("\n")
 }

@@ -98,7 +98,11 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 func describeStreams(r *api.Restored) []string {
 	ages := cmp.Or(r.StreamAges, &api.StreamAges{AsOf: r.Manifest.Taken}) // an earlier release may have begun the promotion
 	lines := append(recovery.DescribeStreams(ages, time.Now()), recovery.DescribeEventLogs(r.EventLogs)...)
-	return append(lines, "The copy has "+output.Count(len(r.Streams), "stream")+". Newer ones are reported as lost.")
+	return append(lines, countStreams(r))
+}
+
+func countStreams(r *api.Restored) string {
+	return "The copy has " + output.Count(len(r.Streams), "stream") + ". Newer ones are reported as lost."
 }
 
 func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {

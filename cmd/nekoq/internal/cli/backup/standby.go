@@ -108,16 +108,16 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 		t.Row("state", "promoted")
 	case s.Replaced:
 		t.Row("state", "replaced by another standby")
-	case s.Following && s.Error != "":
+	case !s.Following:
+		t.Row("state", "stopped")
+	case s.Error != "":
 		t.Row("state", "failing")
 	case s.LosesNothing:
 		t.Row("state", "handed over: a promotion loses nothing")
 	case s.HandedOver:
-		t.Row("state", "handed over, but the standby does not have all streams and packages")
-	case s.Following:
-		t.Row("state", "following")
+		t.Row("state", "handed over, but the standby is not current, or lacks streams or packages")
 	default:
-		t.Row("state", "stopped")
+		t.Row("state", "following")
 	}
 }
 
@@ -129,6 +129,8 @@ type promotion struct {
 	yes      bool
 	drill    bool
 	drillDir string
+
+	statedLosses bool
 }
 
 func (a *app) standbyPromote() *cobra.Command {
@@ -139,8 +141,9 @@ func (a *app) standbyPromote() *cobra.Command {
 backs up to the same URL. A running "nekoq standby follow" ends. The old cluster stops serving once it
 sees the promotion in the store.
 
-After "nekoq cluster handover", nothing is lost. Otherwise the command states the loss and asks, and
-the new cluster is held until "nekoq cluster resume". If it is interrupted, run it again.
+After "nekoq cluster handover", nothing is lost, which the command needs the store to confirm.
+Otherwise it states the loss and asks, and the new cluster is held until "nekoq cluster resume". If it
+is interrupted, run it again.
 
 With --drill, the command promotes a copy of the standby in another directory, and does not ask. The
 old cluster keeps serving, and the standby keeps following. The copy is held, has a CA of its own,
@@ -189,7 +192,7 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 	if s, err = p.tool("loaded").Promote(ctx, dir, keys, p.confirm); err != nil {
 		return err
 	}
-	return p.found(s, printPromoted)
+	return p.found(s, p.printPromoted)
 }
 
 // found creates the cluster in the directory of a promoted standby, and prints the result.
@@ -208,19 +211,18 @@ func (p *promotion) found(s *recovery.Standby, printSummary func(*output.Table, 
 
 func (p *promotion) confirm(losses []string) error {
 	fmt.Fprintln(p.Stderr, strings.Join(losses, "\n"))
+	p.statedLosses = true
 	if !p.yes && !p.Confirm("Type yes to promote the standby: ", "yes") {
 		return errs.New(errs.FailedPrecond, "the standby was not promoted; --yes skips the confirmation")
 	}
 	return nil
 }
 
-func printPromoted(t *output.Table, s *recovery.Standby) {
+func (p *promotion) printPromoted(t *output.Table, s *recovery.Standby) {
 	r := s.Promoted
 	if r.Held {
 		t.Row(fmt.Sprintf("promoted: cluster %s as of %s, store revision %d", s.Cluster, backuprepo.FormatTime(r.Moment), r.AtRevision))
-		for _, line := range describeStreams(r) {
-			t.Row(line)
-		}
+		p.printStreams(t, r)
 	} else {
 		t.Row(fmt.Sprintf("promoted: cluster %s was handed over at store revision %d, and no write is lost", s.Cluster, r.AtRevision))
 	}
@@ -228,5 +230,16 @@ func printPromoted(t *output.Table, s *recovery.Standby) {
 	if !r.KeptCA {
 		t.Row("the original had no CA, so clients need the new one, and credentials")
 	}
-	t.Row("")
+	t.Text("\n")
+}
+
+// printStreams says how old the streams are, unless the losses have said so.
+func (p *promotion) printStreams(t *output.Table, r *api.Restored) {
+	if p.statedLosses {
+		t.Row(countStreams(r))
+		return
+	}
+	for _, line := range describeStreams(r) {
+		t.Row(line)
+	}
 }

@@ -55,7 +55,7 @@ func printStatus(t *output.Table, s *api.Status) {
 		t.OptionalRow("error", s.Error)
 	}
 
-	t.Row("")
+	t.Text("\n")
 	if slices.ContainsFunc(s.Failures, func(f api.Failure) bool { return f.Step == api.StepListing }) {
 		t.Row("what can be restored is unknown until the store can be listed")
 		return

@@ -144,6 +144,8 @@ func (r *replayer) findLack(log *eventLog, streams *streamSet, moment time.Time)
 		}
 	case !log.plan.HasChanges && log.Created <= backuprepo.BaseNamed(max(streams.base, r.newestBase)).Revision:
 		return "all messages"
+	case !log.plan.HasChanges && backuprepo.BaseNamed(max(streams.base, r.newestBase)).Index < since: // the spool was lost
+		return "any messages"
 	}
 
 	if p := r.eventLogs; p != nil && !p.MayBeBehind(log.Name) {

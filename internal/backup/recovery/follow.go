@@ -117,7 +117,7 @@ func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys
 	return (&Standby{ID: rand.Text(), URL: url, Cluster: repo.Cluster}).save(dir)
 }
 
-// follow runs until ctx ends or a promotion begins.
+// follow runs until ctx ends, a promotion begins, or the spool must be replaced.
 func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error)) error {
 	// A handover may have been undone while nothing followed.
 	if err := s.noteHandoverSeen(time.Time{}); err != nil {
@@ -138,7 +138,7 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	// Downloading a full backup must not delay the log.
 	wg.Go(func() { s.followBulk(ctx) })
 
-	for ctx.Err() == nil && s.machine.Err() == nil {
+	for ctx.Err() == nil && s.machine.Err() == nil && s.spool.err() == nil {
 		start := time.Now()
 		logErr := s.catchUp(ctx, false /* thorough */)
 		if logErr == nil {

@@ -4,15 +4,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
+	"math"
+	"os"
 	"path/filepath"
-	"time"
+	"sync"
 
 	"github.com/zeebo/xxh3"
 	bolt "go.etcd.io/bbolt"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/logtail"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
@@ -20,7 +21,13 @@ import (
 //
 // It has those of all segments that the state has applied after an index, because each is added before its entries.
 // Each topic is a bucket, whose keys are the index of the segment and the time of the change.
-type spool struct{ db *bolt.DB }
+type spool struct {
+	db   *bolt.DB
+	file *os.File
+
+	mu     sync.Mutex // held during guard
+	damage error      // once it is set, db must not be used
+}
 
 var (
 	metaBucket = []byte("meta") // the names of the others have eight bytes
@@ -30,41 +37,35 @@ var (
 const spoolFile = "eventlogs.db"
 
 // withSpool calls fn with the spool in dir. A new one begins at the index of the state. Unless it is durable, it
-// does not survive a crash.
+// does not survive a crash. A damaged file is replaced by a new one.
 func withSpool(dir string, applied uint64, durable bool, fn func(*spool) error) error {
 	path := filepath.Join(dir, spoolFile)
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second, NoSync: !durable, FreelistType: bolt.FreelistMapType})
-	if err != nil {
-		return errs.File(path, err, "delete it if it is damaged; the standby then fetches the event logs again")
+	s, err := openSpool(path, applied, durable)
+	if errors.Is(err, errSpoolDamaged) {
+		s, err = openSpool(path, applied, durable)
 	}
-	defer func() { _ = db.Close() }() // every transaction has ended
-
-	s := &spool{db}
-	err = s.update(func(tx *bolt.Tx) error {
-		if tx.Bucket(metaBucket) != nil {
-			return nil
-		}
-		meta, err := tx.CreateBucket(metaBucket)
-		if err != nil {
-			return err
-		}
-		return meta.Put(sinceKey, keyOf(applied))
-	})
 	if err != nil {
 		return err
 	}
+	defer s.close() // every transaction has ended
+
 	return fn(s)
 }
 
 func keyOf(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func (s *spool) update(change func(*bolt.Tx) error) error {
-	return dirError(filepath.Dir(s.db.Path()), s.db.Update(change))
+	return dirError(filepath.Dir(s.file.Name()), s.guard(func() error { return s.db.Update(change) }))
+}
+
+func (s *spool) view(read func(*bolt.Tx) error) error {
+	return s.guard(func() error { return s.db.View(read) })
 }
 
 // since returns the index after which the spool has all changes.
 func (s *spool) since() (index uint64) {
-	_ = s.db.View(func(tx *bolt.Tx) error { // it fails only once the spool is closed
+	index = math.MaxUint64
+	_ = s.view(func(tx *bolt.Tx) error { // a damaged spool has no changes
 		index = binary.BigEndian.Uint64(tx.Bucket(metaBucket).Get(sinceKey))
 		return nil
 	})
@@ -116,6 +117,11 @@ func (s *spool) add(segment backuprepo.Segment, logs *backuprepo.EventLogs) erro
 // over a damaged one, and sets damaged.
 func (s *spool) changes(topic uint64, damaged *bool) iter.Seq[*logtail.Change] {
 	return func(yield func(*logtail.Change) bool) {
+		if s.err() != nil {
+			*damaged = true
+			return
+		}
+
 		_ = s.db.View(func(tx *bolt.Tx) error { // it fails only once the spool is closed
 			bucket := tx.Bucket(keyOf(topic))
 			if bucket == nil {

@@ -11,7 +11,6 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
-	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -27,11 +26,12 @@ func (t *Tool) Promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 }
 
 // promote is Promote for a standby, or for the copy of a drill.
-func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, confirm func(losses []string) error) (*Standby, error) {
+func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, confirm func(losses []string) error) (_ *Standby, err error) {
 	status, err := ReadStandby(dir)
 	if err != nil {
 		return nil, err
 	}
+	defer func() { err = status.ExplainFailure(err) }()
 
 	if status.Promoted == nil || status.Promoted.Revision == 0 {
 		promoting, err := lock(dir, promoteLock)
@@ -41,13 +41,13 @@ func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 		defer func() { _ = promoting.Close() }()
 
 		err = t.withStandby(ctx, dir, "", keys, func(s *standby) error {
+			status = &s.status
 			s.retryWhilePromoting()
 			if s.status.Promoted == nil {
 				if err := s.decide(ctx, confirm); err != nil {
 					return err
 				}
 			}
-			status = &s.status
 			return s.makeNew(ctx)
 		})
 		if err != nil {
@@ -61,6 +61,16 @@ func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 		}
 	}
 	return status, dirError(dir, os.RemoveAll(filepath.Join(dir, Unpromoted)))
+}
+
+// ExplainFailure adds to the error of a promotion what has become of the old site. err may be nil.
+func (s *Standby) ExplainFailure(err error) error {
+	if err == nil || !s.Fenced || s.Drill {
+		return err
+	}
+	cause := errs.From(err)
+	return errs.New(cause.Code, "%s. The old site has been stopped, and this one does not serve yet; "+
+		"the command can be repeated to complete the promotion", cause.Message).Wrap(err)
 }
 
 // decide fences the original, takes its last writes and records the promotion.
@@ -79,7 +89,12 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 		return errs.New(errs.FailedPrecond, "the standby has no data yet. %s", a.losses[0])
 	}
 
-	// A missing key must show before the original is stopped. This trial keeps the CA where no cluster finds it.
+	// A lack of space or of a key must show before the original is stopped.
+	if err := s.checkRoom(); err != nil {
+		return err
+	}
+
+	// This trial keeps the CA where no cluster finds it.
 	trial := &api.Restored{Dir: filepath.Join(s.dir, Unpromoted)}
 	if err := keepSecrets(s.machine, Options{KeepCA: true, Keys: s.repo.Keys}, trial); err != nil {
 		return err
@@ -104,6 +119,8 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 			if err := confirm([]string{notFenced(err)}); err != nil {
 				return err
 			}
+		} else if err := s.noteFenced(true); err != nil {
+			return err
 		}
 		a = s.assess(ctx)
 	}
@@ -116,12 +133,23 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	if undone || (!forced && len(a.losses) > 0) {
 		forced = true
 		if err := confirm(a.losses); err != nil {
-			unmarkErr := s.repo.UnmarkPromoted(ctx)
-			return cmp.Or(unmarkErr, err)
+			unfenceErr := s.unfence(ctx)
+			return cmp.Or(unfenceErr, err)
 		}
 	}
 
 	return s.recordPromotion(ctx, forced, a.lacking, confirm)
+}
+
+func (s *standby) noteFenced(fenced bool) error {
+	return s.update(func(status *Standby) { status.Fenced = fenced })
+}
+
+func (s *standby) unfence(ctx context.Context) error {
+	if err := s.repo.UnmarkPromoted(ctx); err != nil {
+		return err
+	}
+	return s.noteFenced(false)
 }
 
 // recordPromotion makes the state durable, and then the promotion, which cannot be withdrawn after that.
@@ -138,7 +166,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 	// One stream that JetStream rejects must not keep the whole site down.
 	var rejected, warnings []string
 	streams, err := s.restoreSnapshots(ctx, logs, !hold, &warnings, func(stream Snapshot, cause error) error {
-		if err := checkRoomFor(s.dir, stream); err != nil {
+		if err := s.checkRoomAfterFailure(stream, cause); err != nil {
 			return err
 		}
 		rejected = append(rejected, stream.Name)
@@ -185,7 +213,7 @@ func (s *standby) restoreSnapshots(
 	if err := os.RemoveAll(dataDir); err != nil {
 		return nil, dirError(s.dir, err)
 	}
-	return s.restoreStreams(ctx, streamRestore{
+	streams, err := s.restoreStreams(ctx, streamRestore{
 		from:      s.snapshotDir(),
 		snapshots: s.status.Streams,
 		dataDir:   dataDir,
@@ -194,6 +222,10 @@ func (s *standby) restoreSnapshots(
 		warnings:  warnings,
 		onFailure: onFailure,
 	})
+	if err != nil {
+		_ = os.RemoveAll(dataDir) // or else the next attempt removes it
+	}
+	return streams, err
 }
 
 // resumeStored makes the streams that an earlier release has restored skip the sequences of their lost messages.
@@ -208,20 +240,6 @@ func (s *standby) resumeStored(ctx context.Context, dataDir string, warnings *[]
 		*warnings, err = resuming.ResumeStored(ctx, time.Now())
 	}
 	return err
-}
-
-// checkRoomFor returns an error if a full disk may be why a stream cannot be restored. JetStream does not say so.
-func checkRoomFor(dir string, stream Snapshot) error {
-	const margin = 64 << 20
-	free, err := disk.Free(dir)
-	if err != nil {
-		return dirError(dir, err)
-	}
-	if need := 2*stream.Bytes + margin; free < need {
-		return errs.New(errs.StorageFull, "stream %s cannot be restored: the disk of %s has %d bytes free, and it may need %d; "+
-			"free some space, and run the command again", stream.Name, dir, free, need)
-	}
-	return nil
 }
 
 // findings is what a standby has learned by fetching all that the store has.

@@ -72,6 +72,17 @@ func (s *spool) since() (index uint64) {
 	return index
 }
 
+// size returns the bytes of the changes of all topics.
+func (s *spool) size() (bytes int64, _ error) {
+	err := s.view(func(tx *bolt.Tx) error {
+		return tx.ForEach(func(_ []byte, bucket *bolt.Bucket) error {
+			bytes += int64(bucket.Stats().LeafInuse)
+			return nil
+		})
+	})
+	return bytes, err
+}
+
 // restart notes that the state leaves out the segments up to an index.
 func (s *spool) restart(index uint64) error {
 	return s.update(func(tx *bolt.Tx) error { return tx.Bucket(metaBucket).Put(sinceKey, keyOf(index)) })

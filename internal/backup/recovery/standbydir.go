@@ -76,6 +76,8 @@ type Standby struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Drill marks the copy that a drill promotes in the place of a standby.
 	Drill bool `json:"drill,omitempty"`
+	// Fenced says that a promotion has written the marker, which stops the original.
+	Fenced bool `json:"fenced,omitempty"`
 	// Promoted is set once a promotion cannot be withdrawn.
 	Promoted *api.Restored `json:"promoted,omitempty"`
 }

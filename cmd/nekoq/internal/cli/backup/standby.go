@@ -202,7 +202,7 @@ func (p *promotion) found(s *recovery.Standby, printSummary func(*output.Table, 
 		*cluster.NodeInfo
 		Restored *api.Restored `json:"restored"`
 	}{node, s.Promoted}
-	return p.PrintResponse(err, result, func(t *output.Table) {
+	return p.PrintResponse(s.ExplainFailure(err), result, func(t *output.Table) {
 		printSummary(t, s)
 		_ = t.Flush()
 		p.founding.Print(p.State, node)

@@ -24,6 +24,8 @@ const (
 	// firstBackupTimeout lets a standby start together with its cluster.
 	firstBackupTimeout = 30 * time.Second
 	lockInterval       = 100 * time.Millisecond
+	// fullDiskInterval is how long a standby waits for free space before it tries again.
+	fullDiskInterval = 5 * time.Second
 )
 
 // Follow keeps the standby in dir current, until ctx ends or it is promoted. The directory remembers its cluster.
@@ -42,6 +44,9 @@ func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys fu
 	}
 	defer func() { _ = following.Close() }()
 
+	full := &fullDisk{dir: dir, warnf: t.Warnf}
+	defer full.end()
+
 	for ; ctx.Err() == nil; sleep.For(ctx, lockInterval) {
 		if isLocked(dir, promoteLock) {
 			continue
@@ -49,12 +54,41 @@ func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys fu
 		if s, err := ReadStandby(dir); err != nil || s.Promoted != nil {
 			return err
 		}
-		err := t.withStandby(ctx, dir, url, keys, func(s *standby) error { return s.follow(ctx, readKeys) })
+		err := t.withStandby(ctx, dir, url, keys, func(s *standby) error { return s.follow(ctx, readKeys, full) })
+		if errs.DiskFull(err) {
+			err = full.wait(ctx, err)
+		}
 		if err != nil && !isLocked(dir, promoteLock) {
 			return err
 		}
 	}
 	return nil
+}
+
+// fullDisk reports a disk that is too full for the status of a standby. It uses a lock, which needs no space.
+type fullDisk struct {
+	dir   string
+	warnf func(format string, args ...any)
+	held  *os.File
+}
+
+// wait reports the disk as full until end is called, and pauses.
+func (d *fullDisk) wait(ctx context.Context, cause error) (err error) {
+	if d.held == nil {
+		d.warnf("%s; retrying", errs.From(cause).Message)
+		if d.held, err = lock(d.dir, fullLock); err != nil {
+			return err
+		}
+	}
+	sleep.For(ctx, fullDiskInterval)
+	return nil
+}
+
+func (d *fullDisk) end() {
+	if d.held != nil {
+		_ = d.held.Close()
+		d.held = nil
+	}
 }
 
 // prepareStandby makes an empty directory that of a standby, or checks that it is one.
@@ -118,7 +152,7 @@ func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys
 }
 
 // follow runs until ctx ends, a promotion begins, or the spool must be replaced.
-func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error)) error {
+func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error), full *fullDisk) error {
 	// A handover may have been undone while nothing followed.
 	if err := s.noteHandoverSeen(time.Time{}); err != nil {
 		return err
@@ -148,6 +182,7 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 		if err := s.report(ctx, &s.logErr, cmp.Or(replacedErr, logErr)); err != nil {
 			return err
 		}
+		full.end()
 		if s.snapshot().Error != "" {
 			s.addKeys(readKeys)
 		}

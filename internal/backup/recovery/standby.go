@@ -32,6 +32,7 @@ type standby struct {
 
 	mu              sync.Mutex
 	status          Standby
+	unsaved         bool // the last attempt to store the status has failed
 	logErr, bulkErr error
 	storeErr        error // is being retried
 }
@@ -98,10 +99,13 @@ func (s *standby) update(change func(*Standby)) error {
 	defer s.mu.Unlock()
 	before := s.status
 	change(&s.status)
-	if reflect.DeepEqual(before, s.status) {
+	if !s.unsaved && reflect.DeepEqual(before, s.status) {
 		return nil
 	}
-	return s.status.save(s.dir)
+
+	err := s.status.save(s.dir)
+	s.unsaved = err != nil
+	return err
 }
 
 func (s *standby) snapshot() Standby {

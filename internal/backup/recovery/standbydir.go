@@ -29,6 +29,7 @@ const (
 	followLock  = Unpromoted + "/follow.lock"  // held by the follower
 	promoteLock = Unpromoted + "/promote.lock" // held by a promotion or a drill, for which the follower pauses
 	stateLock   = Unpromoted + "/state.lock"   // held by whichever of them works
+	fullLock    = Unpromoted                   // held by the follower while the disk is too full for its status
 )
 
 // Standby describes a standby.
@@ -93,6 +94,9 @@ func ReadStandby(dir string) (*Standby, error) {
 		return nil, errs.File(path, err, "follow the backup in an empty directory")
 	}
 	s.Following = isLocked(dir, followLock)
+	if isLocked(dir, fullLock) {
+		s.Error = "the disk of " + dir + " is full; the standby goes on once space is freed"
+	}
 	s.LosesNothing = s.losesNothing(time.Now())
 	return s, nil
 }

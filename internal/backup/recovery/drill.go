@@ -17,12 +17,18 @@ import (
 // CA, and tells nobody that it exists. The standby only pauses while it is copied. report is given what a promotion
 // would lose. keys may be nil. An interrupted call can be repeated.
 func (t *Tool) Drill(ctx context.Context, dir, into string, keys *seal.Keyring, report func(losses []string)) (*Standby, error) {
-	if _, err := readDrillable(dir); err != nil {
+	original, err := readDrillable(dir)
+	if err != nil {
 		return nil, err
 	}
 	if err := checkOutside(into, dir); err != nil {
 		return nil, err
 	}
+	if earlier, err := ReadStandby(into); err == nil && earlier.Drill && earlier.ID == original.ID && earlier.isMovingIntoPlace() {
+		t.Warnf("completing the earlier drill in %s", into)
+		return t.promote(ctx, into, keys, nil /* confirm */)
+	}
+
 	claim, err := claimForDrill(into)
 	if err != nil {
 		return nil, err
@@ -90,7 +96,7 @@ func removeUnfinishedDrill(dir string) error {
 	if err != nil || !status.Drill {
 		return nil
 	}
-	if status.Promoted != nil && status.Promoted.Revision > 0 {
+	if status.isMovingIntoPlace() {
 		return nil
 	}
 	if err := os.RemoveAll(filepath.Join(dir, Unpromoted)); err != nil {

@@ -113,8 +113,32 @@ func TestAnInterruptedDrillIsRepeatedAndNeverFences(t *testing.T) {
 	_, err = o.tool.Drill(t.Context(), dir, repeated, nil, ignore)
 	require.NoError(t, err)
 	require.Equal(t, "A@2", streamsIn(repeated))
-	_, err = o.tool.Drill(t.Context(), dir, repeated, nil, ignore)
+}
+
+func TestADrillThatIsKilledAfterItsLastStepIsCompleted(t *testing.T) {
+	o := newOriginal(t)
+	dir, into := o.newStandby(), t.TempDir()
+	first, err := o.tool.Drill(t.Context(), dir, into, nil, ignore)
+	require.NoError(t, err)
+
+	again, err := o.tool.Drill(t.Context(), dir, into, nil, ignore)
+	require.NoError(t, err)
+	require.Equal(t, first.Promoted.Revision, again.Promoted.Revision)
+	_, err = o.tool.Drill(t.Context(), o.newStandby(), into, nil, ignore)
 	require.ErrorContains(t, err, "delete the copy of an earlier drill")
+}
+
+func TestAStatusThatWasNeverSavedDoesNotOccupyADirectory(t *testing.T) {
+	o := newOriginal(t)
+	interrupted := func() string {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, unsavedStandbyFile), nil, 0o600))
+		return dir
+	}
+
+	require.NoError(t, o.tool.prepareStandby(t.Context(), interrupted(), o.url, "", o.repo.Keys))
+	_, err := o.tool.Drill(t.Context(), o.newStandby(), interrupted(), nil, ignore)
+	require.NoError(t, err)
 }
 
 func gaugesOf(t *testing.T, dir string) map[string]float64 {

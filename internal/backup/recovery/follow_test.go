@@ -26,7 +26,7 @@ func TestAFollowerOutlastsADiskThatIsTooFullForItsStatus(t *testing.T) {
 		require.NoError(t, o.statusAfter(2*time.Second, dir).Check())
 
 		// The report of a gap is the next write, and its failure removes the link.
-		require.NoError(t, os.Symlink(fullDevice, filepath.Join(dir, standbyFile+".new")))
+		require.NoError(t, os.Symlink(fullDevice, filepath.Join(dir, unsavedStandbyFile)))
 		o.write("ab")
 		o.uploadLog(4, 4)
 		require.ErrorContains(t, o.statusAfter(2*followInterval, dir).Check(), "is full")

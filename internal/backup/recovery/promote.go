@@ -33,7 +33,7 @@ func (t *Tool) promote(ctx context.Context, dir string, keys *seal.Keyring, conf
 	}
 	defer func() { err = status.ExplainFailure(err) }()
 
-	if status.Promoted == nil || status.Promoted.Revision == 0 {
+	if !status.isMovingIntoPlace() {
 		promoting, err := lock(dir, promoteLock)
 		if err != nil {
 			return nil, err

@@ -115,7 +115,7 @@ func dirError(dir string, err error) error {
 	return errs.File("the data directory "+dir, err, "")
 }
 
-// claimEmpty locks an empty directory until the result is closed. It removes what an interrupted restore has left.
+// claimEmpty locks an empty directory until the result is closed. It removes what an interrupted command has left.
 func claimEmpty(dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, dirError(dir, err)
@@ -128,7 +128,7 @@ func claimEmpty(dir string) (io.Closer, error) {
 	list, _ := os.ReadFile(filepath.Join(dir, movedList))
 	names, err := claim.Readdirnames(0)
 	for _, name := range names {
-		if slices.Contains(strings.Split(string(list), "\n"), name) {
+		if name == unsavedStandbyFile || slices.Contains(strings.Split(string(list), "\n"), name) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 		} else if !slices.Contains(allowedEntries, name) {
 			err = errs.New(errs.Conflict, "directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, name)

@@ -19,6 +19,8 @@ import (
 // The data directory of a standby has these entries beside the cluster keys.
 const (
 	standbyFile = "standby.json" // a Standby; it stays after the promotion, which can then be repeated
+	// unsavedStandbyFile remains if the process is killed while it saves standbyFile.
+	unsavedStandbyFile = standbyFile + ".new"
 	// Unpromoted holds the data of a standby. A data directory that contains it is not usable yet.
 	Unpromoted = "standby.part"
 
@@ -104,6 +106,9 @@ func ReadStandby(dir string) (*Standby, error) {
 func (s *Standby) save(dir string) error {
 	return dirError(dir, datafile.SaveJSON(filepath.Join(dir, standbyFile), s))
 }
+
+// isMovingIntoPlace reports whether a promotion has at most to move its files into the data directory.
+func (s *Standby) isMovingIntoPlace() bool { return s.Promoted != nil && s.Promoted.Revision > 0 }
 
 // hasRestoredStreams reports whether the standby still has the streams that an earlier release has restored.
 func (s *Standby) hasRestoredStreams() bool { return s.Base != "" && s.Streams == nil }

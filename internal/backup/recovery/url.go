@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -28,6 +29,8 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		if err != nil {
 			return err
 		}
+		_ = os.Remove(filepath.Join(dir, Unfinished, spoolFile)) // an interruption is harmless now, unlike after the last step
+
 		lacking, err := r.restorePackages(ctx, staging, map[string]bool{})
 		if err != nil {
 			return err

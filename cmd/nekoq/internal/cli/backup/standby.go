@@ -19,6 +19,7 @@ import (
 	"nekoq/internal/backup/recovery"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
+	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
 )
 
@@ -185,6 +186,9 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 	}
 	p.founding.Defaults = []string{"backup.url=" + s.URL}
 	p.founding.HasData = true
+	if err := checkNotFounded(s, dir); err != nil {
+		return err
+	}
 	if err := p.founding.Prepare(p.State); err != nil {
 		return err
 	}
@@ -193,6 +197,21 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 		return err
 	}
 	return p.found(s, p.printPromoted)
+}
+
+// checkNotFounded says how to go on if a promotion has created its node. It may have been killed before it printed that.
+func checkNotFounded(s *recovery.Standby, dir string) error {
+	founder := trust.Founder{DataDir: dir}
+	if s.Promoted == nil || s.Drill || founder.Check() == nil {
+		return nil
+	}
+
+	text := "the promotion is complete, and %s already belongs to a node; start it with `nekoq serve --data-dir %[1]s`. " +
+		"Then `nekoq auth recover` on this machine creates a root token, and `nekoq cluster invite` a join token for each other node"
+	if s.Promoted.Held {
+		text += ". The new cluster is held until `nekoq cluster resume`"
+	}
+	return errs.New(errs.Conflict, text, dir)
 }
 
 // found creates the cluster in the directory of a promoted standby, and prints the result.

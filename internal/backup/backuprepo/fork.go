@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"nekoq/services/errs"
 )
 
 // Fork is a range of indexes in which the store has objects of two histories, because a copy of a server has
@@ -72,8 +74,34 @@ func (runs Runs) without(f Fork) (rest Runs) {
 	return rest
 }
 
-// Forks returns the forks that have a marker.
-func (r *Repo) Forks(ctx context.Context) (forks Forks, _ error) {
+// Forks returns the forks that have an authentic marker.
+func (r *Repo) Forks(ctx context.Context) (Forks, error) {
+	forks, _, err := r.CheckForks(ctx)
+	return forks, err
+}
+
+// CheckForks is Forks, and also says what is wrong with each other marker.
+func (r *Repo) CheckForks(ctx context.Context) (forks Forks, damage []string, _ error) {
+	listed, err := r.listForks(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, f := range listed {
+		switch err := r.Check(ctx, f.Name()); {
+		case err == nil, errs.Has(err, errs.NotFound): // the leader may just have replaced it by a wider one
+			forks = append(forks, f)
+		case errs.Has(err, errs.Corrupt), errs.Has(err, errs.FailedPrecond), errs.Has(err, errs.VersionTooOld):
+			damage = append(damage, errs.From(err).Message)
+		default:
+			return nil, nil, err
+		}
+	}
+	return forks, damage, nil
+}
+
+// listForks returns the forks that the names of the markers claim.
+func (r *Repo) listForks(ctx context.Context) (forks Forks, _ error) {
 	for object, err := range r.Store.List(ctx, r.Path("forks"), "") {
 		if err != nil {
 			return nil, err

@@ -51,7 +51,7 @@ func (r *Repo) Prune(ctx context.Context, oldest Base, inUse map[string]int64) e
 }
 
 func (r *Repo) pruneForks(ctx context.Context, oldest Base) error {
-	forks, err := r.Forks(ctx)
+	forks, err := r.listForks(ctx)
 	if err != nil {
 		return err
 	}

@@ -33,3 +33,19 @@ func TestAForkIsNeverRestoredInSilence(t *testing.T) {
 	require.Len(t, o.warnings, 1)
 	require.Contains(t, o.warnings[0], "the data of either")
 }
+
+func TestOnlyAnAuthenticMarkerMakesAFork(t *testing.T) {
+	o := newOriginal(t)
+	o.write("a")
+	o.uploadLog(2, 2)
+	junk := backuprepo.Fork{After: 0, Time: minute(1), Last: 100}.Name()
+	o.damage(junk)
+
+	o.requireTextAt(Moment{}, "a")
+	require.Len(t, o.warnings, 1)
+	require.Contains(t, o.warnings[0], junk)
+
+	_, err := o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
+	require.ErrorContains(t, err, junk)
+	require.NotContains(t, err.Error(), "two servers")
+}

@@ -26,9 +26,12 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		r.Warnf("object %q is no part of a backup, and is ignored", name)
 	}
 
-	forks, err := r.repo.Forks(ctx)
+	forks, damage, err := r.repo.CheckForks(ctx)
 	if err != nil {
 		return route{}, err
+	}
+	for _, text := range damage {
+		r.Warnf("%s; it does not count as the marker of a fork", text)
 	}
 	if err := r.checkEndIsUndisputed(catalog, forks); err != nil && at == (Moment{}) {
 		return route{}, err

@@ -25,7 +25,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 	}
 	t.warnIfSuperseded(ctx, repo)
 
-	forks, err := repo.Forks(ctx)
+	forks, damage, err := repo.CheckForks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -34,6 +34,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 	if text := v.describeFork(forks, 0, math.MaxUint64); text != "" {
 		v.problems = append(v.problems, text)
 	}
+	v.problems = append(v.problems, damage...)
 	for _, name := range catalog.Foreign {
 		v.problems = append(v.problems, fmt.Sprintf("object %q is no part of a backup", name))
 	}

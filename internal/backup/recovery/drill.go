@@ -21,8 +21,11 @@ func (t *Tool) Drill(ctx context.Context, dir, into string, keys *seal.Keyring, 
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOutside(into, dir); err != nil {
+	if err := CheckTarget("--drill-dir", into, original.URL); err != nil {
 		return nil, err
+	}
+	if isWithin(into, dir) {
+		return nil, errs.Invalid("--drill-dir", into, "a directory outside of the standby's, "+dir)
 	}
 	if earlier, err := ReadStandby(into); err == nil && earlier.Drill && earlier.ID == original.ID && earlier.isMovingIntoPlace() {
 		t.Warnf("completing the earlier drill in %s", into)
@@ -47,28 +50,6 @@ func (t *Tool) Drill(ctx context.Context, dir, into string, keys *seal.Keyring, 
 		return nil, err
 	}
 	return status, nil
-}
-
-// checkOutside rejects a directory for a drill that is the standby's, or within it.
-func checkOutside(into, standbyDir string) error {
-	standbyInfo, err := os.Stat(standbyDir)
-	if err != nil {
-		return dirError(standbyDir, err)
-	}
-	path, err := filepath.Abs(into)
-	if err != nil {
-		return dirError(into, err)
-	}
-
-	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		if resolved, err := filepath.EvalSymlinks(path); err == nil {
-			path = resolved
-		}
-		if info, err := os.Stat(path); err == nil && os.SameFile(info, standbyInfo) {
-			return errs.Invalid("--drill-dir", into, "a directory outside of the standby's, "+standbyDir)
-		}
-	}
-	return nil
 }
 
 // claimForDrill is claimEmpty, after it has removed what an interrupted drill has left.

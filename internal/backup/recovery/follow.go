@@ -118,6 +118,9 @@ func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, key
 }
 
 func (t *Tool) createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	if err := CheckTarget("--data-dir", dir, url); err != nil {
+		return err
+	}
 	store, err := t.OpenStore(url)
 	if err != nil {
 		return err

@@ -85,10 +85,18 @@ type Standby struct {
 	Promoted *api.Restored `json:"promoted,omitempty"`
 }
 
+// maxStandbyBytes is the largest standbyFile that is read. A stream takes about 500 bytes of it.
+const maxStandbyBytes = 256 << 20
+
 // ReadStandby describes the standby in a data directory.
 func ReadStandby(dir string) (*Standby, error) {
 	s := &Standby{}
 	path := filepath.Join(dir, standbyFile)
+	if info, err := os.Stat(path); err == nil && info.Size() > maxStandbyBytes {
+		return nil, errs.New(errs.Corrupt, "%s is damaged: it has %d bytes, and the limit is %d; follow the backup in an empty directory",
+			path, info.Size(), maxStandbyBytes)
+	}
+
 	switch err := datafile.LoadJSON(path, s); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, errs.New(errs.NotFound, "%s is not the data directory of a standby; create one with `nekoq standby follow`", dir)

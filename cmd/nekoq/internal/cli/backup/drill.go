@@ -30,6 +30,9 @@ func (p *promotion) runDrill(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
+	if err := recovery.CheckTarget("--drill-dir", into, s.URL); err != nil {
+		return err
+	}
 
 	p.founding.UseDataDir(into)
 	p.founding.Defaults = []string{denyOutgoing}

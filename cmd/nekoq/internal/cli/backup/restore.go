@@ -79,6 +79,9 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 	if err != nil {
 		return err
 	}
+	if err := recovery.CheckTarget("--data-dir", r.dir, url); err != nil {
+		return err
+	}
 
 	ctx, stop := cancelOnTermination(cmd.Context())
 	defer stop()

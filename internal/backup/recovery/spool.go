@@ -24,6 +24,8 @@ import (
 type spool struct {
 	db   *bolt.DB
 	file *os.File
+	// wasDamaged says that opening it has found damage, so that it lacks changes.
+	wasDamaged bool
 
 	mu     sync.Mutex // held during guard
 	damage error      // once it is set, db must not be used
@@ -41,7 +43,8 @@ const spoolFile = "eventlogs.db"
 func withSpool(dir string, applied uint64, durable bool, fn func(*spool) error) error {
 	path := filepath.Join(dir, spoolFile)
 	s, err := openSpool(path, applied, durable)
-	if errors.Is(err, errSpoolDamaged) {
+	wasDiscarded := errors.Is(err, errSpoolDamaged)
+	if wasDiscarded {
 		s, err = openSpool(path, applied, durable)
 	}
 	if err != nil {
@@ -49,6 +52,7 @@ func withSpool(dir string, applied uint64, durable bool, fn func(*spool) error) 
 	}
 	defer s.close() // every transaction has ended
 
+	s.wasDamaged = s.wasDamaged || wasDiscarded
 	return fn(s)
 }
 

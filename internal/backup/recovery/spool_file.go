@@ -76,7 +76,7 @@ func (s *spool) check(tx *bolt.Tx) (isWhole bool, _ error) {
 	}
 
 	meta := tx.Bucket(metaBucket)
-	isWhole = meta != nil && len(meta.Get(sinceKey)) == len(keyOf(0))
+	hasStart := meta != nil && len(meta.Get(sinceKey)) == len(keyOf(0))
 	err = tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
 		if bytes.Equal(name, metaBucket) {
 			return nil
@@ -91,14 +91,14 @@ func (s *spool) check(tx *bolt.Tx) (isWhole bool, _ error) {
 
 			change, err := decodeChange(value)
 			if err != nil {
-				isWhole = false
+				s.wasDamaged = true
 			} else if change.Topic != binary.BigEndian.Uint64(name) {
 				return errors.New("a change is in the bucket of another topic")
 			}
 			return nil
 		})
 	})
-	return isWhole, err
+	return hasStart && !s.wasDamaged, err
 }
 
 // guard calls use, unless the spool is damaged. bbolt panics at a damaged page, and may then keep its locks.

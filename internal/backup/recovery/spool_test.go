@@ -67,6 +67,7 @@ func TestAPromotionFetchesADamagedSpoolAgainOrNamesTheLoss(t *testing.T) {
 			drilled, err := o.tool.Drill(t.Context(), dir, t.TempDir(), nil, ignore)
 			require.NoError(t, err)
 			require.Empty(t, drilled.Promoted.Incomplete)
+			require.Contains(t, o.warnings, "eventlogs.db was damaged; the messages of event logs are fetched again")
 			require.Equal(t, "scans@2+2+3", streamsIn(drilled.Promoted.Dir))
 
 			o.loseStore()

@@ -75,6 +75,9 @@ func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyr
 
 		s.eventLogs = status.EventLogs
 		return withSpool(filepath.Join(dir, Unpromoted), s.applied(), true /* durable */, func(spool *spool) error {
+			if spool.wasDamaged {
+				t.Warnf("%s was damaged; the messages of event logs are fetched again", spoolFile)
+			}
 			s.spool = spool
 			return fn(s)
 		})

@@ -165,6 +165,9 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if full.held != nil { // only the log can show that there is space again
+		s.logErr = errs.New(errs.FailedPrecond, "%s", s.status.Error)
+	}
 	s.retryWhileFollowing(ctx)
 	wg.Go(func() {
 		for !isLocked(s.dir, promoteLock) && sleep.For(ctx, lockInterval) {

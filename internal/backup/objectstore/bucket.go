@@ -114,7 +114,7 @@ func credentialsOf(options url.Values) *credentials.Credentials {
 	case options.Has("cloud_credentials"):
 		return credentials.NewIAM("")
 	case options.Has("credentials_file"):
-		return credentials.NewFileAWSCredentials(options.Get("credentials_file"), "")
+		return newCredentialsFile(options.Get("credentials_file"))
 	}
 	return credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
 }

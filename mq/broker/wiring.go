@@ -199,6 +199,7 @@ func (p *parts) newEventLogs(ctx context.Context) *eventlog.Logs {
 	return eventlog.New(ctx, eventlog.Deps{
 		NodeID:     p.deps.NodeID,
 		MaxPayload: p.deps.MaxPayload,
+		MaxPending: maxPending(p.deps.MaxPayload),
 		Replicas:   func() int { return replicasFor(p.deps.Cluster) },
 		Running:    p.running,
 		Service:    p.deps.Service,

@@ -16,8 +16,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"nekoq/internal/backoff"
-	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
@@ -25,7 +23,6 @@ import (
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
 
@@ -40,6 +37,7 @@ type Logs struct {
 type Deps struct {
 	NodeID     string
 	MaxPayload int64
+	MaxPending int64      // the bytes that the embedded server buffers for a connection
 	Replicas   func() int // of a new stream
 
 	Running embedded.Locator
@@ -210,6 +208,9 @@ func (l *Logs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg
 	encoded := make([]*nats.Msg, len(messages))
 	for i := range messages {
 		m := l.deps.Encoder.Encode(topic, &messages[i])
+		if err := checkHeaders(m, i+1); err != nil {
+			return nil, err
+		}
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
 			return nil, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
@@ -284,7 +285,8 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 
 	maxMessages := cmp.Or(req.Max, defaultReadLimit)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}
-	if err := l.fillPage(ctx, consumer, maxMessages, page); err != nil || len(page.Messages) > 0 {
+	source := l.newPuller(js, consumer)
+	if err := l.fillPage(ctx, source, maxMessages, page); err != nil || len(page.Messages) > 0 {
 		return page, err
 	}
 	if err := checkPosition(ctx, js, req.Topic, req.From); err != nil {
@@ -294,72 +296,21 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 		return page, nil
 	}
 
-	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(req.Wait)))
-	if err != nil {
-		return nil, embedded.StreamError(err)
-	}
-	return page, addToPage(ctx, page, batch)
+	return page, source.fetch(ctx, 1, time.Duration(req.Wait), page)
 }
 
-// maxFetchBytes limits the size of one fetch. FetchNoWait has no byte limit, so fillPage converts this
-// into a message count.
+// maxFetchBytes limits the size of one fetch. fillPage converts it into a message count.
 const maxFetchBytes = 2 * operation.MaxPageBytes
 
 // fillPage adds messages until the page is full or the consumer has no more.
-func (l *Logs) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
+func (l *Logs) fillPage(ctx context.Context, source puller, maxMessages int, page *api.LogPage) error {
 	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
 		prevLen := len(page.Messages)
 		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.deps.MaxPayload, 1)), 1))
-		if err := fetchAvailable(ctx, consumer, n, page); err != nil || len(page.Messages) < prevLen+n {
+		if err := source.fetchAvailable(ctx, n, page); err != nil || len(page.Messages) < prevLen+n {
 			return err
 		}
 	}
 	return nil
-}
-
-// fetchAvailable adds a new consumer's available messages to page. It retries on "no responders", because
-// the consumer's creation can be confirmed before its subscription has propagated to this node.
-func fetchAvailable(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
-	const maxRetries = 10 // about a second in all
-	for retries := 0; ; retries++ {
-		batch, err := consumer.FetchNoWait(maxMessages)
-		if err == nil {
-			err = addToPage(ctx, page, batch)
-		}
-		if !errors.Is(err, nats.ErrNoResponders) || retries == maxRetries {
-			return err
-		}
-		sleep.For(ctx, backoff.Delay(time.Millisecond, 500*time.Millisecond, retries))
-	}
-}
-
-func addToPage(ctx context.Context, page *api.LogPage, batch jetstream.MessageBatch) error {
-	for {
-		var m jetstream.Msg
-		select {
-		case m = <-batch.Messages():
-		case <-ctx.Done():
-			return errs.From(ctx.Err())
-		}
-		if m == nil {
-			return embedded.StreamError(batch.Error())
-		}
-
-		meta, err := m.Metadata()
-		if err != nil {
-			return err
-		}
-		if err := memory.Reserve(ctx, len(m.Data())); err != nil {
-			return err
-		}
-
-		topic, key := protocol.CutTopic(m.Subject())
-		headers, content := protocol.DecodeFromTopic(m.Headers(), m.Data())
-		page.Messages = append(page.Messages, api.Message{
-			ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Headers().Get(protocol.HeaderID),
-			Headers: headers, Published: meta.Timestamp.UTC(), Content: content,
-		})
-		page.Next = meta.Sequence.Stream + 1
-	}
 }

@@ -87,9 +87,10 @@ func (l *Logs) Expire(ctx context.Context, name string) error {
 	// Wrong clocks leave stamps out of order, so a search by time could skip young messages. A message
 	// from the future is at least as old as those after it, and is purged with them.
 	var lastOld uint64
+	source := l.newPuller(current.JetStream, consumer)
 	for more := true; more; {
 		var page api.LogPage
-		if err := fetchAvailable(ctx, consumer, defaultReadLimit, &page); err != nil {
+		if err := source.fetchAvailable(ctx, defaultReadLimit, &page); err != nil {
 			return err
 		}
 		more = len(page.Messages) == defaultReadLimit && page.Next <= info.State.LastSeq

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strings"
 	"sync/atomic"
 
@@ -43,6 +44,9 @@ func (c *tailConn) get(topic string) (*nats.Conn, error) {
 	options.DisconnectedErrCB = nil
 	options.ClosedCB = func(*nats.Conn) { c.onClose() }
 	options.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) {
+		if errors.Is(err, nats.ErrBadHeaderMsg) { // fetchHeader gets those
+			return
+		}
 		c.logs.deps.Log.Warn("nats: error while reading the event logs for the backup", "error", err)
 	}
 	conn, err := options.Connect()

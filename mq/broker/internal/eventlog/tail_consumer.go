@@ -3,6 +3,7 @@ package eventlog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 
 	"nekoq/internal/backup/logtail"
 	"nekoq/internal/natsserver"
-	"nekoq/services/record"
 )
 
 const (
@@ -21,7 +21,10 @@ const (
 	stallTimeout = time.Second
 )
 
-var errStalled = errors.New("its stream sends no messages")
+var (
+	errStalled = errors.New("its stream sends no messages")
+	errRemoved = errors.New("the message has been removed")
+)
 
 // consumer pushes the messages of one log into its buffer. The tail's mutex guards its fields.
 //
@@ -34,6 +37,7 @@ type consumer struct {
 	drained      bool          // it has had no messages left at some time
 	wake         chan struct{} // signaled when a check may be finished
 	awaited      uint64        // the sequence for which a check waits
+	err          error         // why it was closed, if the check must report that
 }
 
 func (c *consumer) signal() {
@@ -128,7 +132,7 @@ func (f *follower) await(ctx context.Context, c *consumer, end uint64, isNew boo
 			return errStalled
 		}
 	}
-	return nil
+	return c.err
 }
 
 // patience returns how long a consumer may be silent. A new one has confirmed that it has messages, which may be large.
@@ -142,7 +146,7 @@ func (c *consumer) patience(isNew bool) time.Duration {
 // openConsumer continues after the last message that has arrived. It returns nil if the buffers are full.
 func (f *follower) openConsumer(ctx context.Context, conn *nats.Conn) (*consumer, error) {
 	c := &consumer{wake: make(chan struct{}, 1), heardAt: time.Now()}
-	subscription, err := conn.Subscribe(conn.NewInbox(), func(m *nats.Msg) { f.receive(c, m) })
+	subscription, err := conn.Subscribe(conn.NewInbox(), func(m *nats.Msg) { f.receive(conn, c, m) })
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +190,7 @@ func (f *follower) openConsumer(ctx context.Context, conn *nats.Conn) (*consumer
 }
 
 // receive handles all that a consumer sends.
-func (f *follower) receive(c *consumer, m *nats.Msg) {
+func (f *follower) receive(conn *nats.Conn, c *consumer, m *nats.Msg) {
 	meta, err := m.Metadata()
 	if err != nil {
 		f.receiveControl(c, m)
@@ -196,8 +200,11 @@ func (f *follower) receive(c *consumer, m *nats.Msg) {
 		Sequence: meta.Sequence.Stream,
 		Time:     meta.Timestamp.UnixNano(),
 		Subject:  m.Subject,
-		Header:   encodeHeader(m.Header),
 		Data:     m.Data,
+	}
+	var isReproduced bool
+	if message.Header, isReproduced = reproduceHeader(m.Header, headerSize(m)); !isReproduced {
+		message.Header, err = f.fetchHeader(conn, &message)
 	}
 
 	f.tail.mu.Lock()
@@ -205,7 +212,10 @@ func (f *follower) receive(c *consumer, m *nats.Msg) {
 	if f.consumer != c {
 		return
 	}
-	if meta.Sequence.Consumer != c.delivered+1 || !f.hasRoom() {
+	if err != nil && !errors.Is(err, errRemoved) { // the next consumer skips a removed message
+		c.err = fmt.Errorf("cannot read the headers of message %d: %w", message.Sequence, err)
+	}
+	if err != nil || meta.Sequence.Consumer != c.delivered+1 || !f.hasRoom() {
 		f.closeConsumer()
 		return
 	}
@@ -224,6 +234,24 @@ func (f *follower) receive(c *consumer, m *nats.Msg) {
 	}
 }
 
+// fetchHeader gets the stored bytes of a message's headers. It runs without the mutex, and delays only its own log.
+func (f *follower) fetchHeader(conn *nats.Conn, m *logtail.Message) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(f.tail.ctx, requestTimeout)
+	defer cancel()
+
+	var stored server.JSApiMsgGetResponse
+	err := natsserver.Over(conn).Call(ctx, "STREAM.MSG.GET."+f.name, server.JSApiMsgGetRequest{Seq: m.Sequence}, &stored)
+	switch {
+	case server.IsNatsErr(err, server.JSNoMessageFoundErr, server.JSStreamNotFoundErr):
+		return nil, errRemoved
+	case err != nil:
+		return nil, err
+	case stored.Message == nil || stored.Message.Time.UnixNano() != m.Time: // the stream is a new one
+		return nil, errRemoved
+	}
+	return stored.Message.Header, nil
+}
+
 // receiveControl handles a request for flow control, or a heartbeat. A response that fails shows as a stall.
 func (f *follower) receiveControl(c *consumer, m *nats.Msg) {
 	if stalled := m.Header.Get(server.JSConsumerStalled); stalled != "" {
@@ -240,22 +268,4 @@ func (f *follower) receiveControl(c *consumer, m *nats.Msg) {
 	if err == nil && sent != c.delivered && f.consumer == c {
 		f.closeConsumer()
 	}
-}
-
-// encodeHeader returns a header in the wire format, or nil. The client has not kept the order of its names.
-func encodeHeader(header nats.Header) []byte {
-	if len(header) == 0 {
-		return nil
-	}
-
-	block := append(make([]byte, 0, 128), "NATS/1.0\r\n"...)
-	for _, name := range record.SortedKeys(nil, header) {
-		for _, value := range header[name] {
-			block = append(block, name...)
-			block = append(block, ": "...)
-			block = append(block, value...)
-			block = append(block, "\r\n"...)
-		}
-	}
-	return append(block, "\r\n"...)
 }

@@ -38,6 +38,9 @@ const (
 var (
 	errNoLeader  = errors.New("its stream has no leader")
 	errRetention = errors.New("a client has changed the retention of its stream, so reading would remove messages; set the topic again")
+
+	// The server does not say that it closes a connection because a message exceeds its buffer.
+	errDisconnected = errors.New("the connection broke while reading; if that lasts, a log has messages that were published with a higher mq.max_message_bytes, so raise that setting")
 )
 
 // follower reads one event log. The tail's mutex guards its fields.
@@ -171,7 +174,12 @@ func (f *follower) check(ctx context.Context, now time.Time) error {
 	if err != nil || info == nil {
 		return err
 	}
-	return f.catchUp(ctx, conn, info, now)
+
+	err = f.catchUp(ctx, conn, info, now)
+	if conn.IsClosed() {
+		return errDisconnected
+	}
+	return err
 }
 
 // fetchInfo returns nil for a missing stream. It lists the deleted sequences unless there are numDeleted, or too many.

@@ -16,21 +16,10 @@ import (
 	"nekoq/mq/broker/internal/legacymqtt"
 )
 
-// Readers keep sequences as their positions, so a stream that may have lost messages skips all sequences that
-// the original or another copy can have issued.
-//
-// All streams share one line, which rises faster than a stream takes messages. It starts at a fixed time, because
-// a backup lacks the creation time of a stream, and each restore or move sets a new one.
-const (
-	sequenceEpoch      = 1_790_000_000 // Unix seconds
-	sequencesPerSecond = 1_000_000
-)
-
-// resumeSequence returns the last sequence of a stream after a loss. ok is false if another restore may choose the same.
-// A stream that was above the line when it was saved gets a steeper one, also after the line has passed its sequence.
+// resumeSequence returns the last sequence of a stream after a loss. Readers keep sequences as their positions, so
+// the stream skips all that the original or another copy can have issued.
 func resumeSequence(last uint64, saved, now time.Time) (_ uint64, ok bool) {
-	counter := resume.Counter{Created: time.Unix(sequenceEpoch, 0), Known: saved, Reached: last}
-	return resume.Linear(sequencesPerSecond).Resume(counter, now)
+	return resume.Sequence(last, saved, now)
 }
 
 // issuesSequences reports whether a stream numbers new messages for its clients. A mirror takes the sequences of

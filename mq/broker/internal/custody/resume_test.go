@@ -18,7 +18,7 @@ import (
 )
 
 // restoredAt makes gaps of hundreds of trillions, so a test hangs on any work that grows with them.
-var restoredAt = time.Unix(sequenceEpoch, 0).AddDate(10, 0, 0)
+var restoredAt = time.Unix(1_790_000_000, 0).AddDate(10, 0, 0)
 
 func lastAfterLoss(now time.Time) uint64 {
 	last, _ := resumeSequence(0, now, now)
@@ -383,5 +383,5 @@ func TestRecoverySkipsWhatOtherReplicasMayHaveIssued(t *testing.T) {
 	require.NoError(t, err)
 	ack, err := js.Publish(t.Context(), "orders", nil)
 	require.NoError(t, err)
-	require.Greater(t, ack.Sequence, uint64(sequencesPerSecond))
+	require.Greater(t, ack.Sequence, uint64(1_000_000))
 }

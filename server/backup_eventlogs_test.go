@@ -158,6 +158,33 @@ func TestEventLogsReturnToTheMomentOfTheKeys(t *testing.T) {
 	s.requireLogs(promoted.Promoted, newest)
 }
 
+func TestAnEventLogThatARestoreHasLostStartsAboveItsOldPositions(t *testing.T) {
+	t.Parallel()
+	s := startLoggingSite(t)
+	call(t, s.c, &api.Upload, &api.SaveRequest{})
+	before := s.awaitUpload()
+	s.createLog("late")
+	s.publish("late", "abc")
+	require.Equal(t, "1", readLog(t, s.c, "late")[0].ID, "the original was never restored")
+	s.awaitUpload()
+
+	restored, err := s.restore(recovery.Moment{At: before})
+	require.NoError(t, err)
+	n := nodes.Local(t, func(cfg *configs.Config) {
+		cfg.Node.ID = "copy"
+		cfg.Node.DataDir = restored.Dir
+		cfg.NATS.Listen = ports.Addr(t)
+	})
+	c := nodes.Connect(t, client.Config{Endpoints: []string{n.Config.Native.Listen}, NoDiscovery: true, Token: s.cluster.Token})
+	copied := loggingSite{&uploading{t: t, c: c}}
+
+	copied.createLog("late")
+	copied.publish("late", "x")
+	copied.changeLog("late", 10)
+	copied.publish("late", "y")
+	require.Len(t, call(t, c, &mq.ReadLog, &mq.LogRequest{Topic: "late", From: 4}).Messages, 2)
+}
+
 func TestEventLogsOfAnExternalClusterAreUploadedAcrossRestarts(t *testing.T) {
 	t.Parallel()
 	far := nodes.Local(t, func(cfg *configs.Config) { cfg.NATS.Listen = ports.Addr(t) })

@@ -78,7 +78,13 @@ func (l *Logs) Set(ctx context.Context, topic *api.Topic) error {
 
 	config := l.configOf(topic)
 	l.takeOverAge(ctx, &config)
+	if config.FirstSeq, err = l.firstPosition(ctx); err != nil {
+		return err
+	}
 	err = setStream(ctx, js, config)
+	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) { // another node has just created it
+		err = setStream(ctx, js, config)
+	}
 
 	// JetStream reports an invalid configuration and a lack of storage with the status 500.
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
@@ -115,24 +121,33 @@ func definedConfig(topic *api.Topic) jetstream.StreamConfig {
 }
 
 // setStream creates or updates a stream. An existing one keeps its replica count, which only the supervisor
-// changes safely, and its other metadata. A new one gets a single replica if there are too few nodes for more.
+// changes safely, and its other metadata. It also keeps its first sequence, since the server would purge the
+// messages before a higher one.
 func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
-	existing, err := js.Stream(ctx, config.Name)
-	if err == nil {
-		metadata := maps.Collect(maps.All(existing.CachedInfo().Config.Metadata))
-		delete(metadata, keepAgeKey)
-		maps.Copy(metadata, config.Metadata)
-		config.Replicas = existing.CachedInfo().Config.Replicas
-		config.Metadata = metadata
-	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
+	stream, err := js.Stream(ctx, config.Name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return createStream(ctx, js, config)
+	} else if err != nil {
 		return err
 	}
 
+	existing := stream.CachedInfo().Config
+	metadata := maps.Collect(maps.All(existing.Metadata))
+	delete(metadata, keepAgeKey)
+	maps.Copy(metadata, config.Metadata)
+	config.Metadata = metadata
+	config.Replicas = existing.Replicas
+	config.FirstSeq = existing.FirstSeq
 	_, err = js.CreateOrUpdateStream(ctx, config)
-	if e, ok := errors.AsType[*jetstream.APIError](err); ok && existing == nil &&
-		(e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
+	return err
+}
+
+// createStream gives the stream a single replica if there are too few nodes for more.
+func createStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+	_, err := js.CreateStream(ctx, config)
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && (e.ErrorCode == codeReplicasUnsupported || e.ErrorCode == codeTooFewNodes) {
 		config.Replicas = 1
-		_, err = js.CreateOrUpdateStream(ctx, config)
+		_, err = js.CreateStream(ctx, config)
 	}
 	return err
 }

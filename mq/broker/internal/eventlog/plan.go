@@ -115,6 +115,7 @@ func (l *Logs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.FieldC
 func normalize(c jetstream.StreamConfig) jetstream.StreamConfig {
 	c.Metadata = nil
 	c.Replicas = 0
+	c.FirstSeq = 0
 
 	const unlimited = -1
 	c.MaxMsgs = cmp.Or(c.MaxMsgs, unlimited)

@@ -13,6 +13,7 @@ func TestDefaultsOfTheServerAreNoChanges(t *testing.T) {
 		MaxMsgs:    -1,
 		MaxBytes:   -1,
 		Replicas:   3,
+		FirstSeq:   1 << 40,
 		Duplicates: time.Minute,
 		Metadata:   map[string]string{keepAgeKey: "1m"},
 	}

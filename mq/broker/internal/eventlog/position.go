@@ -7,9 +7,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/resume"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 const (
@@ -18,6 +21,20 @@ const (
 	// leaderLease is below the 4 s of silence after which JetStream's followers elect another leader.
 	leaderLease = 3 * time.Second
 )
+
+// firstPosition returns the position of the first message of a new log, or 0 for the default.
+//
+// A restore may have lost a log of the same name, whose readers have kept their positions. So after one, a new log
+// starts where a restored log would continue.
+func (l *Logs) firstPosition(ctx context.Context) (uint64, error) {
+	return replica.Read(ctx, l.deps.Service.Streams(), replica.Stale, func(view *state.View) uint64 {
+		if state.LastSkipped(view) == 0 {
+			return 0
+		}
+		last, _ := resume.Sequence(0, time.Unix(0, view.Time()), l.deps.Clock.Now()) // an unused stream has room
+		return last + 1
+	})
+}
 
 // checkPosition rejects a position beyond that of a log's next message. Its reader would silently miss all
 // messages until the log has reached it.

@@ -81,6 +81,7 @@ type streamInfo struct {
 	server.StreamState
 	created int64
 	config  []byte
+	unused  uint64 // the stream has never issued the sequences up to this one
 }
 
 func (f *follower) resume(p logtail.Position) {
@@ -207,7 +208,12 @@ func fetchInfo(ctx context.Context, conn *nats.Conn, stream string, numDeleted u
 	}
 
 	config, err := json.Marshal(info.Config)
-	return &streamInfo{StreamState: info.State, created: createdOf(info.Created, info.Config.Metadata), config: config}, err
+	return &streamInfo{
+		StreamState: info.State,
+		created:     createdOf(info.Created, info.Config.Metadata),
+		config:      config,
+		unused:      max(info.Config.FirstSeq, 1) - 1,
+	}, err
 }
 
 // observe takes a stream's info, or nil. The log had been read up to reached before that was requested.
@@ -223,7 +229,7 @@ func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
 	isOtherStream := info.created != f.created
 	isTooLarge := f.isUnknown && info.Bytes > maxRereadBytes
 	hasLostEnd := !isOtherStream && info.LastSeq < reached
-	unread := max(f.read, f.checkedEnd) + 1
+	unread := max(f.read, f.checkedEnd, info.unused) + 1
 	hasOutrunReader := info.FirstSeq > unread && f.consumer == nil && now.Sub(f.currentAt) > gapTolerance
 	hasManyDeletions := info.NumDeleted > maxDeleted && uint64(info.NumDeleted) > f.taken.NumDeleted
 

@@ -109,3 +109,19 @@ func TestRepeatedRestoresDoNotMultiplyASequence(t *testing.T) {
 		require.Less(t, NextNumber(viewAfterRestore(t, m, state.Restoration{}), 1), first+first/100)
 	}
 }
+
+func TestRestoreNamesAGeneratorThatOutgrowsItsWidth(t *testing.T) {
+	for template, warns := range map[string]bool{"INV-{n:4}": true, "INV-{n:12}": false, "INV-{n}": false} {
+		m := meter.Open(t, Register)
+		m.Apply(KindCreate, record.Encode(&Create{Name: "invoices", Kind: "format", Options: Options{Template: template, Of: "sequence"}}))
+
+		var warnings []string
+		viewAfterRestore(t, m, state.Restoration{Warnings: &warnings})
+		if !warns {
+			require.Empty(t, warnings, template)
+			continue
+		}
+		require.Len(t, warnings, 1)
+		require.Contains(t, warnings[0], `"invoices" has jumped beyond the width`)
+	}
+}

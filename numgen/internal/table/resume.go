@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/binary"
+	"strings"
 	"time"
 
 	"nekoq/internal/resume"
@@ -91,9 +92,24 @@ func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) error {
 	}
 	skipped = skippedNumbers{period: c.period, count: skipped.of(c) + reached - past.Reached}
 	tx.Put(Meta, skippedKey(g.Element), record.Encode(&skipped))
+	warnIfWider(r, g, c.next, c.start+reached)
 	c.next = c.start + reached
 	c.put(tx, g.Element)
 	return nil
+}
+
+// warnIfWider names a generator whose number outgrows the width in its template by a jump.
+func warnIfWider(r *state.Restoration, g *Generator, from, to uint64) {
+	template, err := idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset))
+	if err != nil || strings.Contains(g.Options.Template, "{n}") {
+		return // it has no template, or no width
+	}
+
+	format := func(n uint64) []byte { return template.Append(nil, idgen.Number{Lo: n}, r.Now) }
+	if width := len(format(0)); len(format(from)) == width && len(format(to)) > width {
+		r.Warnf("ID generator %q has jumped beyond the width in its template %s, and continues at about %s; check that such IDs fit where they are stored",
+			g.Name, g.Options.Template, format(to))
+	}
 }
 
 // of returns how many of the numbers that c has passed in its period were skipped.

@@ -2,6 +2,8 @@ package table
 
 import (
 	"bytes"
+	"fmt"
+	"strings"
 
 	"nekoq/internal/resume"
 	"nekoq/internal/statetable"
@@ -37,5 +39,33 @@ func resumeReleases(tx *state.Tx, r *state.Restoration) error {
 		}
 		tx.Put(Items, key, record.Encode(&row))
 	}
+	return warnOfNewerItems(tx, newest, r)
+}
+
+// warnOfNewerItems names the items that only a later state has, since their release numbers are forgotten.
+func warnOfNewerItems(tx *state.Tx, newest state.Reader, r *state.Restoration) error {
+	var paths []string
+	for _, key := range statetable.Keys(newest, Items, nil, nil, bytes.Clone) {
+		if _, exists := tx.Get(Items, key); exists {
+			continue
+		}
+		row, _, err := RowAt(newest, key)
+		if err != nil {
+			return err
+		}
+		if row.LastRelease > 0 {
+			paths = append(paths, row.Path())
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+
+	const maxPaths = 20
+	if n := len(paths); n > maxPaths {
+		paths = append(paths[:maxPaths], fmt.Sprintf("and %d more", n-maxPaths))
+	}
+	r.Warnf("these configuration items are newer than the restored moment, and start at release 1 again if they are created again: %s",
+		strings.Join(paths, ", "))
 	return nil
 }

@@ -27,3 +27,20 @@ func TestEachRestoreResumesAboveTheReleasesOfTheOneBefore(t *testing.T) {
 		highest = s.must(publish, "second").Release.Number
 	}
 }
+
+func TestARestoreNamesTheItemsThatAreNewerThanItsMoment(t *testing.T) {
+	original := open(t)
+	original.must(Op{Verb: DoPublish, Address: address("older")}, "x")
+	original.must(Op{Verb: DoPublish, Address: address("newer")}, "x")
+	later := original.m.View()
+	defer later.Release()
+
+	s := open(t)
+	s.must(Op{Verb: DoPublish, Address: address("older")}, "x")
+	var warnings []string
+	_, err := s.m.FinishRestore(state.Restoration{Taken: s.now, Now: s.now, Later: later, Warnings: &warnings}, 1000)
+	require.NoError(t, err)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "/newer")
+	require.NotContains(t, warnings[0], "/older")
+}

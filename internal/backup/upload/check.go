@@ -151,7 +151,7 @@ func (c *checker) survey(ctx context.Context, in *inspector, isRound bool) error
 		return err
 	}
 	if isRound {
-		if err := c.files.list(ctx, in, c.bases.packages()); err != nil {
+		if err := c.files.list(ctx, in, c.bases.packages(), found.intact.Bases); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -139,6 +140,43 @@ func TestALostPackageIsUploadedAgain(t *testing.T) {
 			require.NoError(t, damage(f.file(backuprepo.PackageName("hash"))))
 			pass(roundInterval + uploadInterval)
 			require.NoError(t, f.uploader.repo().Check(t.Context(), backuprepo.PackageName("hash")))
+		})
+	}
+}
+
+// passingPackage is a onePackage that is in use only at times.
+type passingPackage struct {
+	onePackage
+	inUse atomic.Bool
+}
+
+func (p *passingPackage) Recent(ctx context.Context) (map[string]int64, error) {
+	if !p.inUse.Load() {
+		return nil, nil
+	}
+	return p.onePackage.Recent(ctx)
+}
+
+func TestALostPackageOfAPastMomentIsReported(t *testing.T) {
+	for name, beforeLoss := range map[string]time.Duration{"only uploaded": 0, "listed": roundInterval} {
+		virtual.Run(t, name, func(t *testing.T) {
+			f := newServer(t, t.TempDir(), true /* hasLog */)
+			packages := &passingPackage{}
+			f.packages = packages
+			f.write()
+			f.start()
+			pass(roundInterval + uploadInterval)
+
+			packages.inUse.Store(true)
+			f.writeSegments(2)
+			packages.inUse.Store(false)
+			f.writeSegments(2)
+			pass(beforeLoss)
+			require.Empty(t, f.status().Lost)
+
+			require.NoError(t, os.Remove(f.file(backuprepo.PackageName("hash"))))
+			pass(roundInterval + uploadInterval)
+			require.Contains(t, f.status().Lost, "packages/hash is missing")
 		})
 	}
 }

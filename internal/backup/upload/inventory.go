@@ -230,11 +230,18 @@ func (inv *baseInventory) forgetMissingBefore(oldest backuprepo.Base) {
 // packageInventory tracks the packages.
 type packageInventory struct {
 	verdicts map[fingerprint]verdict // nil before the first listing
-	losses   []string                // of the packages that full backups need
+	storedAt map[string]time.Time    // by hash, of those that were listed or uploaded since the oldest full backup
+	losses   []string                // of the packages that a moment needs
 }
 
-// list lists the packages, and has those that are lost uploaded again if they are in use.
-func (inv *packageInventory) list(ctx context.Context, in *inspector, needed map[string]bool) error {
+// list lists the packages, and has those that are lost uploaded again if they are in use. needed has those
+// of the full backups. The moments between the backups need the packages that were stored after the oldest.
+func (inv *packageInventory) list(ctx context.Context, in *inspector, needed map[string]bool, bases []backuprepo.Base) error {
+	if inv.storedAt == nil {
+		inv.storedAt = map[string]time.Time{}
+	}
+	in.packages.takeUploads(inv.storedAt)
+
 	start := time.Now()
 	objects, err := listAll(ctx, in.repo, "packages")
 	if err != nil {
@@ -251,10 +258,23 @@ func (inv *packageInventory) list(ctx context.Context, in *inspector, needed map
 		if isJudged {
 			verdicts[fingerprintOf(object)] = v
 		}
-		usable[path.Base(object.Name)] = v.fault == nil
+
+		hash := path.Base(object.Name)
+		usable[hash] = v.fault == nil
+		if object.Modified.After(inv.storedAt[hash]) { // the store's clock may be behind that of an upload
+			inv.storedAt[hash] = object.Modified
+		}
 	}
 	inv.verdicts = verdicts
 	in.packages.listing.Store(&packageListing{began: start, usable: usable})
+
+	for hash, at := range inv.storedAt {
+		if len(bases) > 0 && !at.Before(bases[0].Time) {
+			needed[hash] = true
+		} else {
+			delete(inv.storedAt, hash)
+		}
+	}
 
 	inv.losses = nil
 	for _, hash := range slices.Sorted(maps.Keys(needed)) {

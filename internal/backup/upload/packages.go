@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"path"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 type packageUploader struct {
 	*term
 	listing atomic.Pointer[packageListing] // the newest one that step has not compared
+	uploads sync.Map                       // the time of each upload, by hash, until a check takes it
 
 	busy     clock.Mutex          // guards the fields below
 	stored   map[string]time.Time // the packages in use that the store has, and since when; nil before the first listing
@@ -106,6 +108,15 @@ func (p *packageUploader) upload(ctx context.Context, hash string, size int64) e
 	})
 	if err == nil {
 		p.stored[hash] = time.Now()
+		p.uploads.Store(hash, p.Clock.Now())
 	}
 	return err
+}
+
+// takeUploads moves the uploads since the last call into times.
+func (p *packageUploader) takeUploads(times map[string]time.Time) {
+	for hash, at := range p.uploads.Range {
+		p.uploads.CompareAndDelete(hash, at)
+		times[hash.(string)] = at.(time.Time)
+	}
 }

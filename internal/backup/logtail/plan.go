@@ -34,6 +34,8 @@ type Snapshot struct {
 type Rebuilder interface {
 	// LastAt returns the last sequence of a snapshot, without the messages at its end that are later than cut.
 	LastAt(ctx context.Context, head []byte, content io.Reader, cut time.Time) (uint64, error)
+	// EachMessage passes the messages of a snapshot to use, in order. It may keep them.
+	EachMessage(ctx context.Context, head []byte, content io.Reader, use func(*Message) error) error
 	// Rebuild passes the snapshot that a plan describes to use, and returns its size. head and content are nil
 	// unless the plan uses a snapshot.
 	Rebuild(ctx context.Context, head []byte, content io.Reader, plan *Plan, use func(head []byte, content io.Reader) error) (Size, error)
@@ -63,6 +65,9 @@ type Plan struct {
 	created int64
 	changes iter.Seq[*Change]
 	deleted []uint64
+
+	fill     iter.Seq[*Change] // nil without Fill
+	fillFrom uint64            // the first sequence that comes from fill
 }
 
 // NewPlan combines a snapshot, which may be nil, with the changes since its full backup. These are in the order
@@ -99,19 +104,68 @@ func (p *Plan) Has(sequence uint64) bool {
 func (p *Plan) MessagesAfter(sequence uint64) iter.Seq[*Message] {
 	return func(yield func(*Message) bool) {
 		last := sequence
+		offer := func(m *Message) bool {
+			if m.Sequence <= last || !p.Has(m.Sequence) {
+				return true
+			}
+			last = m.Sequence
+			return yield(m)
+		}
+
 		for c := range p.changes {
 			for i := range c.Messages {
 				m := &c.Messages[i]
-				if c.Created != p.created || m.Sequence <= last || !p.Has(m.Sequence) {
-					continue
-				}
-				if !yield(m) {
+				isFilled := p.fill != nil && m.Sequence >= p.fillFrom
+				if c.Created == p.created && !isFilled && !offer(m) {
 					return
 				}
-				last = m.Sequence
+			}
+		}
+		if p.fill == nil {
+			return
+		}
+
+		for c := range p.fill {
+			for i := range c.Messages {
+				if !offer(&c.Messages[i]) {
+					return
+				}
 			}
 		}
 	}
+}
+
+// Fill takes what the plan lacks from a snapshot that is later than its moment, as far as the log still had it then.
+// The caller must make messages yield those of the snapshot in the range needed. If ok is false, the snapshot
+// says nothing about the moment, and the plan is unchanged.
+func (p *Plan) Fill(later *Snapshot, messages iter.Seq[*Change]) (needed Range, ok bool) {
+	kept := max(later.First, 1) // the log had removed the sequences before it
+	isOtherStream := p.created != 0 && later.Created != 0 && later.Created != p.created
+	hasEarlyMessages := later.LastAtCut >= kept
+	if isOtherStream || (!hasEarlyMessages && kept > p.Last+1) {
+		return Range{}, false
+	}
+
+	gaps := append(slices.Clone(p.Lacking), Range{First: p.Last + 1, Last: later.LastAtCut})
+	p.fill = messages
+	p.fillFrom = max(gaps[0].First, kept)
+
+	p.Lacking = nil
+	for _, gap := range gaps {
+		gap.Last = min(gap.Last, kept-1)
+		if n := len(p.Lacking); n > 0 && gap.First <= p.Lacking[n-1].Last+1 {
+			p.Lacking[n-1].Last = max(p.Lacking[n-1].Last, gap.Last)
+		} else if gap.First <= gap.Last {
+			p.Lacking = append(p.Lacking, gap)
+		}
+	}
+
+	// A gap may have reached beyond the moment. What precedes the first gap stays.
+	p.Last = max(later.LastAtCut, gaps[0].First-1)
+	if p.First == 0 && p.Last > 0 {
+		p.First = kept
+	}
+	return Range{First: p.fillFrom, Last: p.Last}, true
 }
 
 // planner builds a Plan.
@@ -202,6 +256,9 @@ func (b *planner) addEarlyMessages(c *Change) {
 		if b.isLate(time.Unix(0, c.Messages[i].Time)) {
 			b.passed = true
 			return
+		}
+		if b.Last == 0 { // a new log need not start at 1
+			b.First = c.Messages[i].Sequence
 		}
 		b.Last = max(b.Last, c.Messages[i].Sequence)
 	}

@@ -131,3 +131,38 @@ func TestAPlanHasTheConfigurationOfItsMoment(t *testing.T) {
 	require.Empty(t, configAt(1, second(4)), "the snapshot's")
 	require.Equal(t, "defined", configAt(4, second(5)), "the stream has not followed its topic yet")
 }
+
+func TestFillTakesWhatALaterSnapshotStillHas(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, lastAtCut uint64 // of the later snapshot
+		ok               bool
+		needed           Range
+		lacking          []Range
+	}{
+		"all messages":              {first: 1, lastAtCut: 7, ok: true, needed: Range{4, 7}},
+		"old messages removed":      {first: 3, lastAtCut: 7, ok: true, needed: Range{4, 7}},
+		"a part of the gap removed": {first: 6, lastAtCut: 7, ok: true, needed: Range{6, 7}, lacking: []Range{{4, 5}}},
+		"a gap after the moment":    {first: 1, lastAtCut: 3, ok: true, needed: Range{4, 3}},
+		"more than the gap":         {first: 12, lastAtCut: 13, ok: true, needed: Range{12, 13}, lacking: []Range{{4, 11}}},
+		"all messages removed":      {first: 20, lastAtCut: 19, lacking: []Range{{4, 9}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			plan := &Plan{Range: Range{1, 9}, Lacking: []Range{{4, 9}}}
+			needed, ok := plan.Fill(&Snapshot{First: c.first, Last: 30, LastAtCut: c.lastAtCut}, slices.Values([]*Change{}))
+			require.Equal(t, c.ok, ok)
+			require.Equal(t, c.needed, needed)
+			require.Equal(t, c.lacking, plan.Lacking)
+		})
+	}
+}
+
+func TestANewLogStartsAtItsFirstMessage(t *testing.T) {
+	const first = 1 << 40
+	cut := time.Unix(100, 0)
+	change := &Change{ReadAt: cut.Add(time.Second), Messages: []Message{{Sequence: first, Time: cut.UnixNano()}}}
+	change.Position = Position{Identity: Identity{Topic: 1, Created: 1}, First: first, Last: first}
+
+	plan := NewPlan(Topic{}, nil, slices.Values([]*Change{change}), cut)
+	require.Equal(t, Range{first, first}, plan.Range)
+	require.Empty(t, plan.Lacking)
+}

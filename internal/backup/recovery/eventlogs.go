@@ -53,17 +53,16 @@ func snapshotOf(topic logtail.Topic, snapshots []Snapshot) *Snapshot {
 // eventLogSet is the event logs of a restored state, with what the backup has of them. The nil set leaves all
 // snapshots as they are.
 type eventLogSet struct {
-	topics  []logtail.Topic
-	byName  map[string]*eventLog
-	moment  time.Time // to which they are restored
-	lacking []string  // as in api.Restored.Incomplete
+	topics []logtail.Topic
+	byName map[string]*eventLog
+	moment time.Time // to which they are restored
 }
 
 type eventLog struct {
 	logtail.Topic
 	snapshot *Snapshot // nil if no full backup has it
 	plan     *logtail.Plan
-	isWhole  bool // it has all its messages
+	lack     string // the messages that it lacks, or ""
 }
 
 // lastAtFunc returns the last sequence of a snapshot at the cut.
@@ -78,7 +77,6 @@ func (r *replayer) planEventLogs(streams streamSet, moment, cut time.Time, lastA
 	}
 
 	set := &eventLogSet{topics: topics, byName: map[string]*eventLog{}, moment: moment}
-	reasons := map[string][]string{}
 	for _, topic := range topics {
 		log := &eventLog{Topic: topic, snapshot: snapshotOf(topic, streams.snapshots)}
 		snapshot, err := describeSnapshot(log.snapshot, cut, lastAt)
@@ -90,19 +88,11 @@ func (r *replayer) planEventLogs(streams streamSet, moment, cut time.Time, lastA
 		log.plan = logtail.NewPlan(topic, snapshot, r.spool.changes(topic.Number, &damaged), cut)
 		set.byName[topic.Name] = log
 
-		what := r.findLack(log, &streams, moment)
+		log.lack = r.findLack(log, &streams, moment)
 		if damaged {
-			what = "the messages that are damaged in " + spoolFile
-		}
-		if log.isWhole = what == ""; !log.isWhole {
-			reasons[what] = append(reasons[what], topic.Name)
+			log.lack = "the messages that are damaged in " + spoolFile
 		}
 	}
-
-	for what, names := range reasons {
-		set.lacking = append(set.lacking, what+" of event log "+firstOf(names))
-	}
-	slices.Sort(set.lacking)
 	return set, nil
 }
 
@@ -125,12 +115,8 @@ func describeSnapshot(s *Snapshot, cut time.Time, lastAt lastAtFunc) (_ *logtail
 
 // findLack says which messages an event log lacks at a moment, or returns "".
 func (r *replayer) findLack(log *eventLog, streams *streamSet, moment time.Time) string {
-	if lacking := log.plan.Lacking; len(lacking) > 0 {
-		text := fmt.Sprintf("the positions %d to %d", lacking[0].First, lacking[0].Last)
-		if len(lacking) > 1 {
-			text += fmt.Sprintf(", and others up to %d,", lacking[len(lacking)-1].Last)
-		}
-		return text
+	if len(log.plan.Lacking) > 0 {
+		return describePositions(log.plan.Lacking)
 	}
 
 	// The log is current as of its snapshot or its creation, or later if the changes follow that without a gap.
@@ -156,6 +142,19 @@ func (r *replayer) findLack(log *eventLog, streams *streamSet, moment time.Time)
 	return lackAfter(current, moment)
 }
 
+// describePositions returns "" for no ranges.
+func describePositions(ranges []logtail.Range) string {
+	if len(ranges) == 0 {
+		return ""
+	}
+
+	text := fmt.Sprintf("the positions %d to %d", ranges[0].First, ranges[0].Last)
+	if len(ranges) > 1 {
+		text += fmt.Sprintf(", and others up to %d,", ranges[len(ranges)-1].Last)
+	}
+	return text
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
@@ -170,12 +169,23 @@ func lackAfter(current, moment time.Time) string {
 	return "any messages after " + backuprepo.FormatTime(current)
 }
 
-// missing returns what the event logs lack.
-func (set *eventLogSet) missing() []string {
+// missing returns what the event logs lack, as in api.Restored.Incomplete.
+func (set *eventLogSet) missing() (lacking []string) {
 	if set == nil {
 		return nil
 	}
-	return set.lacking
+
+	names := map[string][]string{}
+	for _, topic := range set.topics {
+		if lack := set.byName[topic.Name].lack; lack != "" {
+			names[lack] = append(names[lack], topic.Name)
+		}
+	}
+	for lack, logs := range names {
+		lacking = append(lacking, lack+" of event log "+firstOf(logs))
+	}
+	slices.Sort(lacking)
+	return lacking
 }
 
 // count returns the number of event logs that continue their snapshots.
@@ -191,7 +201,7 @@ func (set *eventLogSet) withoutWhole(ages *api.StreamAges) *api.StreamAges {
 	if set == nil {
 		return ages
 	}
-	isWhole := func(name string) bool { return set.byName[name] != nil && set.byName[name].isWhole }
+	isWhole := func(name string) bool { return set.byName[name] != nil && set.byName[name].lack == "" }
 	return &api.StreamAges{
 		AsOf:    ages.AsOf,
 		Older:   slices.DeleteFunc(slices.Clone(ages.Older), func(s api.OlderStream) bool { return isWhole(s.Name) }),
@@ -272,8 +282,9 @@ func (r *replayer) prepareEventLogs(ctx context.Context, rt route, streams strea
 		return nil, err
 	}
 
+	laterBases := rt.basesAfter(streams.base)
 	if r.eventLogs.hasGapAfter(streams.base) {
-		r.Warnf("%s", gapText)
+		r.Warnf("%s", describeGap(r.eventLogs.GapAt, laterBases))
 	}
 
 	var cut time.Time
@@ -281,22 +292,22 @@ func (r *replayer) prepareEventLogs(ctx context.Context, rt route, streams strea
 		if err := r.fetchEarlierChanges(ctx, topics, streams, rt.catalog.Bases); err != nil {
 			return nil, err
 		}
-		if cut, err = r.fetchLaterChanges(ctx, rt.Moment, out); err != nil {
+		if cut, err = r.findCut(ctx, rt.Moment, out.AtRevision, dataDir); err != nil {
 			return nil, err
+		}
+		if !cut.IsZero() || !r.stoppedAt.IsZero() {
+			if err := r.fetchLaterChanges(ctx, cut); err != nil {
+				return nil, err
+			}
 		}
 	}
 
-	folder := lazyFolder{open: r.OpenStreams, dir: dataDir}
-	defer folder.close()
-	return r.planEventLogs(streams, later(out.Moment, cut), cut, func(s *Snapshot) (last uint64, _ error) {
-		rebuilder, err := folder.rebuilder()
-		if err != nil {
-			return 0, err
-		}
-		err = from.read(*s, func(head []byte, content io.Reader) (err error) {
-			last, err = rebuilder.LastAt(ctx, head, content, cut)
-			return err
-		})
-		return last, err
-	})
+	snapshots := &snapshotReader{folder: lazyFolder{open: r.OpenStreams, dir: dataDir}, from: from, cut: cut}
+	defer snapshots.folder.close()
+	lastAt := func(s *Snapshot) (uint64, error) { return snapshots.lastAtCut(ctx, s) }
+	set, err := r.planEventLogs(streams, later(out.Moment, cut), cut, lastAt)
+	if err != nil || cut.IsZero() {
+		return set, err
+	}
+	return set, r.fillGaps(ctx, set, laterBases, snapshots)
 }

@@ -7,9 +7,9 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/logtail"
-	"nekoq/services/backup/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/state"
 )
 
 // EventLogProgress says how complete the event logs are as of a segment.
@@ -107,51 +107,75 @@ func changesNeededAfter(topic logtail.Topic, streams streamSet, bases []backupre
 	return index
 }
 
-// fetchLaterChanges reads on after the replay to a past moment, until the event logs have reached that too. It
-// returns the time after which their messages are cut, which is zero for the end of the backup.
-func (r *replayer) fetchLaterChanges(ctx context.Context, at Moment, out *api.Restored) (cut time.Time, _ error) {
-	cut = at.At
-	if cut.IsZero() && r.stoppedAt.IsZero() {
-		return cut, nil
+// findCut returns the time after which the messages of event logs are left out, or zero to keep all. The replay has
+// reached the moment at, and the store revision reached. scratch is a directory for a temporary state.
+func (r *replayer) findCut(ctx context.Context, at Moment, reached uint64, scratch string) (cut time.Time, _ error) {
+	if !at.At.IsZero() || r.stoppedAt.IsZero() {
+		return at.At, nil
 	}
 
+	// The replay has stopped at the first command after the last write, but that command may have written nothing.
+	// Only applying the commands shows which one is the excluded write, and a state cannot go back.
+	err := r.withScratchState(scratch, func(m *state.Machine) (err error) {
+		probe := &replayer{Tool: r.Tool, repo: r.repo, machine: m, ignored: r.ignored}
+		if _, _, err := probe.load(ctx, backuprepo.BaseNamed(r.loaded.base), ""); err != nil {
+			return err
+		}
+		cut, err = probe.replayNextWrite(ctx, reached)
+		return err
+	})
+	if err != nil || cut.IsZero() {
+		return cut, err
+	}
+	return later(cut, r.stoppedAt), nil
+}
+
+// replayNextWrite replays the log up to the first write after a store revision, and returns the time of that write.
+// It returns zero if the log ends without one, and the last known moment if the log is damaged before it.
+func (r *replayer) replayNextWrite(ctx context.Context, revision uint64) (time.Time, error) {
+	var lastCommand time.Time
+	stop := func(cmd *command.Command, _, current uint64) bool {
+		if current > revision {
+			return true
+		}
+		lastCommand = time.Unix(0, cmd.Time)
+		return false
+	}
+	err := r.replay(ctx, limit{last: wholeLog.last, stop: stop})
+
+	_, reached := r.machine.Written()
+	switch {
+	case reached > revision:
+		return lastCommand, nil
+	case isUnusable(err):
+		return r.moment, nil
+	default:
+		return time.Time{}, err
+	}
+}
+
+// fetchLaterChanges reads on after the replay to a past moment, until the event logs have reached cut too.
+// If that is zero, it reads to the end of the log.
+func (r *replayer) fetchLaterChanges(ctx context.Context, cut time.Time) error {
 	for d := range r.downloads(ctx, r.applied()-1) {
 		if isUnusable(d.err) {
 			break
 		} else if d.err != nil {
-			return cut, d.err
+			return d.err
 		}
 		if err := r.keepEventLogs(d); err != nil {
-			return cut, err
+			return err
 		}
 
-		logs := d.content.EventLogs
-		if cut.IsZero() && (logs == nil || logs.Revision > out.AtRevision) {
-			cut = r.timeOfNextWrite(d)
+		reached := d.Time
+		if logs := d.content.EventLogs; logs != nil {
+			reached = logs.Moment
 		}
-		if !cut.IsZero() && (logs == nil || !logs.Moment.Before(cut)) {
+		if !cut.IsZero() && !reached.Before(cut) {
 			break
 		}
 	}
-	return cut, nil
-}
-
-// timeOfNextWrite returns the time of the write that a route to a revision excludes, given the segment that has it.
-// The replay has stopped at the first command after the write before, which may be housekeeping long before.
-func (r *replayer) timeOfNextWrite(d *download) time.Time {
-	next := d.Time
-	for _, e := range d.content.Entries {
-		if r.machine.IsPeriodic(e.Data) {
-			continue
-		}
-		_ = command.ParseBatch(e.Data, func(cmd *command.Command) error { // the replay rejects a damaged entry
-			if t := time.Unix(0, cmd.Time); !t.Before(r.stoppedAt) && t.Before(next) {
-				next = t
-			}
-			return nil
-		})
-	}
-	return later(next, r.stoppedAt)
+	return nil
 }
 
 // downloads yields the segments with the entries after an index, up to the end of the log. It ends with an error

@@ -14,13 +14,31 @@ import (
 	"nekoq/internal/backup/logtail"
 	"nekoq/services/backup/api"
 	"nekoq/services/state"
+	"nekoq/services/testkit/register"
 )
 
 // logFolder is a textFolder that writes the messages of an event log's changes after its snapshot.
 type logFolder struct{ textFolder }
 
-func (logFolder) LastAt(context.Context, []byte, io.Reader, time.Time) (uint64, error) {
-	return 0, fmt.Errorf("no snapshot of these tests is later than its moment")
+// publishedAt returns the time of a message in a snapshot.
+func publishedAt(sequence uint64) time.Time { return minute(sequence + 1) }
+
+func (f logFolder) LastAt(ctx context.Context, head []byte, content io.Reader, cut time.Time) (last uint64, _ error) {
+	err := f.EachMessage(ctx, head, content, func(m *logtail.Message) error {
+		if m.Time <= cut.UnixNano() {
+			last = m.Sequence
+		}
+		return nil
+	})
+	return last, err
+}
+
+func (logFolder) EachMessage(_ context.Context, head []byte, _ io.Reader, use func(*logtail.Message) error) error {
+	snapshot, err := newSnapshot("", api.Stream{}, head)
+	for sequence := uint64(1); err == nil && sequence <= snapshot.LastSequence; sequence++ {
+		err = use(&logtail.Message{Sequence: sequence, Time: publishedAt(sequence).UnixNano()})
+	}
+	return err
 }
 
 func (logFolder) YieldSubjects(head []byte, _ []logtail.Topic) ([]byte, error) { return head, nil }
@@ -52,6 +70,10 @@ func newOriginalWithLog(t *testing.T) *original {
 // unless it is current as of the entry.
 func (o *original) uploadMessage(sequence uint64, published, current time.Time) {
 	o.write("x")
+	o.uploadMessageWithLastEntry(sequence, published, current)
+}
+
+func (o *original) uploadMessageWithLastEntry(sequence uint64, published, current time.Time) {
 	index := uint64(len(o.entries))
 	change := logtail.Change{
 		Position: logtail.Position{Identity: logtail.Identity{Topic: 1, Created: 1}, First: 1, Last: sequence},
@@ -125,4 +147,55 @@ func TestAnEventLogThatAFullBackupLacksContinuesAnOlderSnapshot(t *testing.T) {
 	_, err := o.tool.Promote(t.Context(), dir, nil, func([]string) error { return nil })
 	require.NoError(t, err)
 	require.Equal(t, "scans@6+4", streamsIn(dir))
+}
+
+func TestARestoreBeforeARevisionKeepsTheMessagesUpToThatWrite(t *testing.T) {
+	o := newOriginalWithLog(t)
+	before := o.write("a")
+	o.uploadLog(3, 3)
+	rejected := o.propose(register.Fail())
+	require.Error(t, rejected.Err)
+	o.uploadMessageWithLastEntry(2, minute(4), minute(4))
+	o.uploadMessage(3, minute(5).Add(-time.Second), minute(5))
+	o.uploadMessage(4, minute(5).Add(time.Second), minute(6))
+
+	o.requireLogAt(Moment{BeforeRevision: before + 1}, "scans@2+2+3")
+	o.requireLogAt(Moment{BeforeRevision: before + 2}, "scans@2+2+3+4")
+}
+
+func TestTheNextFullBackupFillsAGapInAnEventLog(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, publishedAt(2), minute(3))
+	o.write("xxx")
+	o.uploadLog(4, 6)
+	o.uploadMessage(6, publishedAt(6), minute(7))
+	o.requireLogAt(Moment{At: minute(5)}, "scans@2+2", "any messages after 2026-01-01T00:03:00.000Z of event log scans")
+
+	o.uploadStreams(continuous, api.Stream{Name: "scans", Messages: 7})
+	o.requireLogAt(Moment{At: minute(5)}, "scans@2+2+3+4")
+	o.requireLogAt(Moment{At: minute(7)}, "scans@2+2+3+4+5+6")
+}
+
+func TestTheWarningOfAGapNamesTheBackupThatClosesIt(t *testing.T) {
+	bases := []backuprepo.Base{{Index: 5, Time: minute(5)}, {Index: 9, Time: minute(9)}}
+	require.Contains(t, describeGap(6, bases), "the full backup of 2026-01-01T00:09:00.000Z")
+	require.Equal(t, gapText, describeGap(10, bases))
+}
+
+func TestVerifySaysHowFarEventLogsCanBeRestored(t *testing.T) {
+	o := newOriginalWithLog(t)
+	requireVerified := func(last uint64, lacking ...string) {
+		t.Helper()
+		checked, err := o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
+		require.NoError(t, err)
+		require.Equal(t, []api.EventLogRange{{Name: "scans", First: 1, Last: last}}, checked.EventLogs)
+		require.ElementsMatch(t, lacking, checked.Incomplete)
+	}
+
+	o.uploadMessage(2, minute(3), minute(3))
+	requireVerified(2)
+	o.uploadMessage(5, minute(4), minute(4))
+	requireVerified(5, "the positions 3 to 4 of event log scans")
+	o.uploadStreams(continuous, api.Stream{Name: "scans", Messages: 6})
+	requireVerified(6)
 }

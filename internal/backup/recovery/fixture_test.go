@@ -67,6 +67,13 @@ func newOriginal(t *testing.T) *original {
 
 // apply adds one entry, and returns the store revision after it.
 func (o *original) apply(cmd command.Command) uint64 {
+	result := o.propose(cmd)
+	require.NoError(o.t, result.Err)
+	return result.Revision
+}
+
+// propose adds one entry, whose command may be rejected.
+func (o *original) propose(cmd command.Command) state.Result {
 	index := uint64(len(o.entries) + 1)
 	cmd.Time = minute(index).UnixNano()
 	data := command.AppendBatch(nil, []command.Command{cmd})
@@ -74,8 +81,7 @@ func (o *original) apply(cmd command.Command) uint64 {
 
 	results, err := o.machine.ApplyEntry(index, 1, data)
 	require.NoError(o.t, err)
-	require.NoError(o.t, results[0].Err)
-	return results[0].Revision
+	return results[0]
 }
 
 // write adds an entry for each letter, and returns the store revision after the last.

@@ -61,19 +61,22 @@ var (
 // load replaces the state with that of a full backup. It saves the streams in keep, unless that is "".
 func (r *replayer) load(ctx context.Context, b backuprepo.Base, keep snapshotDir) (api.Manifest, []Snapshot, error) {
 	wanted := func(string) bool { return keep != "" }
-	set, err := r.readBase(ctx, b.Name(), keep, wanted, func(snapshot io.Reader) error {
-		if r.spool != nil {
-			if err := r.spool.restart(b.Index); err != nil {
-				return err
-			}
-		}
-		if err := r.machine.Restore(snapshot); err != nil {
+	set, err := r.readBase(ctx, b.Name(), keep, wanted, func(snapshot io.Reader) error { return r.loadState(b, snapshot) })
+	return set.manifest, set.snapshots, err
+}
+
+// loadState replaces the state with the snapshot in a full backup.
+func (r *replayer) loadState(b backuprepo.Base, snapshot io.Reader) error {
+	if r.spool != nil {
+		if err := r.spool.restart(b.Index); err != nil {
 			return err
 		}
-		r.moment = b.Time
-		return nil
-	})
-	return set.manifest, set.snapshots, err
+	}
+	if err := r.machine.Restore(snapshot); err != nil {
+		return err
+	}
+	r.moment = b.Time
+	return nil
 }
 
 // readBase reads a full backup, and saves the wanted streams in keep. After an error, it returns those that it has

@@ -102,6 +102,16 @@ func (rt *route) streamBases() []backuprepo.Base {
 	return append(earlier.Without(rt.forks).Bases, rt.bases[0])
 }
 
+// basesAfter returns the full backups after the one with this name, oldest first, without those in a fork.
+func (rt *route) basesAfter(name string) (bases []backuprepo.Base) {
+	for _, b := range rt.catalog.Without(rt.forks).Bases {
+		if b.Name() > name {
+			bases = append(bases, b)
+		}
+	}
+	return bases
+}
+
 // fitToLog checks that the log leads from the route's full backup to its moment. Where there is no log, as for
 // LocalSwitch, it moves the moment back to that backup. lostLog is the result of checkLogReaches.
 func (rt *route) fitToLog(log *logScan, lostLog error, now time.Time) (movedBack bool, err error) {

@@ -26,6 +26,8 @@ type spool struct {
 	file *os.File
 	// wasDamaged says that opening it has found damage, so that it lacks changes.
 	wasDamaged bool
+	// omitsMessages is for a spool that only tells which messages the backup has.
+	omitsMessages bool
 
 	mu     sync.Mutex // held during guard
 	damage error      // once it is set, db must not be used
@@ -54,6 +56,21 @@ func withSpool(dir string, applied uint64, durable bool, fn func(*spool) error) 
 
 	s.wasDamaged = s.wasDamaged || wasDiscarded
 	return fn(s)
+}
+
+// withScratchSpool calls fn with a spool that omits the messages, in a temporary file in scratch.
+func withScratchSpool(scratch string, fn func(*spool) error) error {
+	dir, err := os.MkdirTemp(scratch, "nekoq-scratch-")
+	if err != nil {
+		return dirError(scratch, err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }() // it has no messages
+
+	return withSpool(dir, 0, false /* durable */, func(s *spool) error {
+		_ = os.RemoveAll(dir) // where an open file can be unlinked, not even a crash leaves it
+		s.omitsMessages = true
+		return fn(s)
+	})
 }
 
 func keyOf(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
@@ -111,14 +128,17 @@ func (s *spool) add(segment backuprepo.Segment, logs *backuprepo.EventLogs) erro
 
 	return s.update(func(tx *bolt.Tx) error {
 		for i := range logs.Changes {
-			change := &logs.Changes[i]
+			change := logs.Changes[i]
+			if s.omitsMessages {
+				change.Messages = nil
+			}
 			bucket, err := tx.CreateBucketIfNotExists(keyOf(change.Topic))
 			if err != nil {
 				return err
 			}
 
 			key := append(keyOf(segment.Last), keyOf(uint64(change.ReadAt.UnixNano()))...)
-			value := record.Append(make([]byte, 0, change.Size()+128), change)
+			value := record.Append(make([]byte, 0, change.Size()+128), &change)
 			value = binary.BigEndian.AppendUint64(value, xxh3.Hash(value))
 			if err := bucket.Put(key, value); err != nil {
 				return err

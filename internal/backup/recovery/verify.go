@@ -7,7 +7,9 @@ import (
 	"io"
 	"maps"
 	"math"
+	"slices"
 	"strings"
+	"time"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
@@ -30,7 +32,7 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 		return nil, err
 	}
 
-	v := &verifier{replayer: replayer{Tool: t, repo: repo}, catalog: catalog, packages: map[string]int64{}}
+	v := &verifier{replayer: replayer{Tool: t, repo: repo}, catalog: catalog, packages: map[string]int64{}, snapshots: map[string]Snapshot{}}
 	if text := v.describeFork(forks, 0, math.MaxUint64); text != "" {
 		v.problems = append(v.problems, text)
 	}
@@ -41,21 +43,10 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 
 	err = t.withScratchState(scratch, func(m *state.Machine) error {
 		v.machine = m
-		for _, b := range catalog.Bases {
-			if err := v.note(v.checkBase(ctx, b)); err != nil {
-				return err
-			}
-		}
-		v.problems = append(v.problems, v.ignored...)
-		_, markerErr := repo.PromotedStandby(ctx)
-		return errors.Join(
-			v.note(markerErr),
-			v.note(v.checkNewest(catalog.Newest().Name())),
-			v.note(v.checkLogReaches(ctx, &catalog, catalog.Newest())),
-			v.note(v.eventLogs.check(catalog.Newest().Name())),
-			v.checkPackages(ctx),
-			t.summarize(ctx, m, &v.out),
-		)
+		return withScratchSpool(scratch, func(s *spool) error {
+			v.spool = s
+			return v.checkAll(ctx)
+		})
 	})
 	v.out.ClusterKeys = repo.UsedKeys.List()
 
@@ -73,9 +64,14 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 type verifier struct {
 	replayer
 	catalog  backuprepo.Catalog
-	packages map[string]int64
 	problems []string
 	out      api.Checked
+
+	packages   map[string]int64 // that any replayed moment needs
+	packagesAt uint64           // the store revision at which they were last collected
+
+	newest    streamSet           // of the newest usable full backup, without snapshots
+	snapshots map[string]Snapshot // the newest of each stream; they have no files
 
 	lacksKey, foundDamage bool
 }
@@ -86,6 +82,27 @@ func (v *verifier) code() errs.Code {
 		return errs.FailedPrecond
 	}
 	return errs.Corrupt
+}
+
+func (v *verifier) checkAll(ctx context.Context) error {
+	for _, b := range v.catalog.Bases {
+		if err := v.note(v.checkBase(ctx, b)); err != nil {
+			return err
+		}
+	}
+	v.problems = append(v.problems, v.ignored...)
+
+	newest := v.catalog.Newest()
+	_, markerErr := v.repo.PromotedStandby(ctx)
+	return errors.Join(
+		v.note(markerErr),
+		v.note(v.checkNewest(newest.Name())),
+		v.note(v.checkLogReaches(ctx, &v.catalog, newest)),
+		v.note(v.eventLogs.check(newest.Name())),
+		v.checkPackages(ctx),
+		v.summarize(ctx, v.machine, &v.out),
+		v.summarizeEventLogs(),
+	)
 }
 
 // note records an error about an unusable object, and returns any other.
@@ -118,18 +135,15 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 		if b.Index == v.applied() && b.Time.After(p.To) {
 			p.To = b.Time
 		}
-		return v.repo.Read(ctx, b.Name(), func(content io.Reader) error {
-			_, _, err := v.readSections(ctx, content, sections{})
-			return err
-		})
+		return v.readStreams(ctx, b, nil /* useState */)
 	}
-	if _, _, err := v.load(ctx, b, ""); err != nil {
+	if err := v.readStreams(ctx, b, func(snapshot io.Reader) error { return v.loadState(b, snapshot) }); err != nil {
 		return err
 	}
 
 	to := limit{last: max(b.Index, v.catalog.Runs.End())}
 	v.reportProgress(to.last)
-	err = v.replay(ctx, to)
+	err = v.replayWithPackages(ctx, to)
 	v.out.Periods = append(v.out.Periods, api.Period{From: b.Time, To: v.moment, FullBackups: 1})
 	if errors.Is(err, errGap) && v.catalog.Newest().Index > v.applied() {
 		return nil // a later full backup has healed it
@@ -137,16 +151,84 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 	return err
 }
 
-func (v *verifier) checkPackages(ctx context.Context) error {
-	err := withView(v.machine, func(view *state.View) error {
+// readStreams reads a whole full backup, and notes which streams it has.
+func (v *verifier) readStreams(ctx context.Context, b backuprepo.Base, useState func(io.Reader) error) error {
+	describe := func(stream api.Stream, taken time.Time, head []byte, content io.Reader) error {
+		s, err := newSnapshot(b.Name(), stream, head)
+		if err != nil {
+			return err
+		}
+		if _, err := io.Copy(io.Discard, content); err != nil {
+			return err
+		}
+		s.Taken = taken
+		v.snapshots[s.Name] = s
+		return nil
+	}
+
+	return v.repo.Read(ctx, b.Name(), func(content io.Reader) error {
+		m, _, err := v.readSections(ctx, content, sections{state: useState, stream: describe})
+		if err == nil {
+			v.newest = streamSet{base: b.Name(), manifest: m}
+		}
+		return err
+	})
+}
+
+// replayWithPackages replays the log, and collects the packages that the state needs after each segment.
+func (v *verifier) replayWithPackages(ctx context.Context, to limit) error {
+	var collectErr error
+	report := v.onSegment
+	v.onSegment = func(s backuprepo.Segment) {
+		report(s)
+		if collectErr == nil {
+			collectErr = v.collectPackages()
+		}
+	}
+
+	if err := v.replay(ctx, to); collectErr == nil {
+		return err
+	}
+	return collectErr
+}
+
+func (v *verifier) collectPackages() error {
+	return withView(v.machine, func(view *state.View) error {
+		if v.packagesAt != 0 && view.Revision() == v.packagesAt {
+			return nil
+		}
+		v.packagesAt = view.Revision()
 		recent, err := v.RecentPackages(view)
 		maps.Copy(v.packages, recent)
 		return err
 	})
-	for hash := range v.packages {
+}
+
+func (v *verifier) checkPackages(ctx context.Context) error {
+	if err := v.collectPackages(); err != nil {
+		return err
+	}
+	for _, hash := range slices.Sorted(maps.Keys(v.packages)) {
 		if err := v.note(v.repo.Check(ctx, backuprepo.PackageName(hash))); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
+}
+
+// summarizeEventLogs plans the event logs as a restore of the newest moment does, and adds them to the summary.
+func (v *verifier) summarizeEventLogs() error {
+	streams := v.newest
+	streams.snapshots = slices.Collect(maps.Values(v.snapshots))
+	set, err := v.planEventLogs(streams, v.moment, time.Time{} /* cut */, nil /* lastAt */)
+	if set == nil {
+		return err
+	}
+
+	for _, topic := range set.topics {
+		plan := set.byName[topic.Name].plan
+		v.out.EventLogs = append(v.out.EventLogs, api.EventLogRange{Name: topic.Name, First: max(plan.First, 1), Last: plan.Last})
+	}
+	v.out.Incomplete = append(v.out.Incomplete, set.missing()...)
+	return nil
 }

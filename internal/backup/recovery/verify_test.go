@@ -7,6 +7,8 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/seal"
+	"nekoq/services/state"
+	"nekoq/services/testkit/register"
 )
 
 func TestVerifyNamesAKeyThatOnlyTheLogUses(t *testing.T) {
@@ -33,4 +35,20 @@ func TestVerifyTellsAWrongKeyFromDamage(t *testing.T) {
 	o.damage(newest.Name())
 	_, err = o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
 	require.Equal(t, errs.Corrupt, errs.From(err).Code, err)
+}
+
+func TestVerifyChecksAPackageThatOnlyAPastMomentNeeds(t *testing.T) {
+	o := newOriginal(t)
+	o.tool.RecentPackages = func(view *state.View) (map[string]int64, error) {
+		if register.Get(view, "text") == "a" {
+			return map[string]int64{"cafe": 1}, nil
+		}
+		return nil, nil
+	}
+	o.write("ab")
+	o.uploadLog(2, 2)
+	o.uploadLog(3, 3)
+
+	_, err := o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
+	require.ErrorContains(t, err, "packages/cafe")
 }

@@ -141,6 +141,16 @@ type Checked struct {
 	Periods []Period `json:"periods,omitempty"`
 	// ClusterKeys lists the IDs of the keys with which the secrets and the objects at a URL are encrypted.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// EventLogs lists the event logs that a continuous backup restores to the end of the last period, apart from
+	// what Incomplete lists. Streams has them only as of the last full backup.
+	EventLogs []EventLogRange `json:"event_logs,omitempty"`
+}
+
+// EventLogRange is the positions of an event log in a backup. Last is below First if the log is empty.
+type EventLogRange struct {
+	Name  string `json:"name"`
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
 }
 
 // Service summarizes one service's data in a backup.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,23 @@ func (f *Folder) LastAt(ctx context.Context, head []byte, content io.Reader, cut
 		return err
 	})
 	return last, err
+}
+
+// EachMessage implements logtail.Rebuilder.
+func (f *Folder) EachMessage(ctx context.Context, head []byte, content io.Reader, use func(*logtail.Message) error) error {
+	req, err := parseHead(head)
+	if err != nil {
+		return err
+	}
+	return f.inCurrentFormat(ctx, req, content, func(content io.Reader) error {
+		snapshot, err := natsserver.ReadSnapshot(req.Config.Name, content, math.MaxInt)
+		if err != nil {
+			return err
+		}
+		return snapshot.EachMessage(func(e *natsserver.Entry) error {
+			return use(&logtail.Message{Sequence: e.Sequence, Time: e.Time, Subject: e.Subject, Header: slices.Clone(e.Header), Data: slices.Clone(e.Data)})
+		})
+	})
 }
 
 // Rebuild implements logtail.Rebuilder.

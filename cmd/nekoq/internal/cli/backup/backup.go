@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -233,6 +234,9 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 		t.Row(fmt.Sprintf("%s is intact: the backups of cluster %s", path, m.ClusterID))
 		printPeriods(t, c.Periods)
 		t.Row("the streams are those of the last full backup, taken " + output.UTC(m.Taken))
+		if len(c.EventLogs) > 0 {
+			t.Row("event logs can be restored to the same moments as keys, up to " + output.UTC(c.Periods[len(c.Periods)-1].To))
+		}
 		printOmissions(t, c.Incomplete)
 		t.Row("the backups need cluster key " + strings.Join(c.ClusterKeys, ", ") + "; store every one of them separately")
 	} else {
@@ -247,17 +251,36 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 			t.Row(s.Name, s.Rows, bytesize.Format(int64(s.Bytes)))
 		}
 	}
-	if len(c.Streams) > 0 {
-		t.Row("STREAM", "MESSAGES", "SIZE")
-	}
-	for _, s := range c.Streams {
-		t.Row(s.Name, s.Messages, bytesize.Format(s.Bytes))
-	}
+	printStreams(t, c)
 	if len(m.Packages) > 0 {
 		t.Row("PACKAGE", "", "SIZE")
 	}
 	for _, p := range m.Packages {
 		t.Row(fmt.Sprintf("%.12s", p.Hash), "", bytesize.Format(p.Size))
+	}
+}
+
+// printStreams lists the event logs as of the newest moment, and the other streams as of the last full backup.
+func printStreams(t *output.Table, c *api.Checked) {
+	isEventLog := map[string]bool{}
+	if len(c.EventLogs) > 0 {
+		t.Row("EVENT LOG", "FIRST", "LAST")
+	}
+	for _, log := range c.EventLogs {
+		isEventLog[log.Name] = true
+		if log.Last < log.First {
+			t.Row(log.Name, "-", "-")
+		} else {
+			t.Row(log.Name, log.First, log.Last)
+		}
+	}
+
+	streams := slices.DeleteFunc(slices.Clone(c.Streams), func(s api.Stream) bool { return isEventLog[s.Name] })
+	if len(streams) > 0 {
+		t.Row("STREAM", "MESSAGES", "SIZE")
+	}
+	for _, s := range streams {
+		t.Row(s.Name, s.Messages, bytesize.Format(s.Bytes))
 	}
 }
 

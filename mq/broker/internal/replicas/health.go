@@ -90,6 +90,9 @@ func (e *evidence) judgeCopies(name string) stream {
 
 	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
 	s.supervised = allowsSupervision(best.Config) && (e.logs[name] || s.row.Keep > 0)
+	if s.supervised && slices.ContainsFunc(copies, func(c streamCopy) bool { return isBeforeGap(c, best.StreamDetail) }) {
+		s.row.Keep = max(s.row.Keep, best.Config.Replicas) // its replacement may lower the count
+	}
 
 	s.Wanted = best.Config.Replicas
 	if s.supervised {

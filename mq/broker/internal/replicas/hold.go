@@ -114,6 +114,9 @@ func (h *Holds) beforeRaise(ctx context.Context, srv *Server, all *survey, strea
 	if err != nil || count <= info.Config.Replicas {
 		return func(bool) {}, err
 	}
+	if err := renewSnapshot(ctx, srv, info); err != nil {
+		return func(bool) {}, err
+	}
 	if err := SuspendInterest(ctx, srv, info.Config); err != nil || info.Config.Replicas > 1 || info.Config.Storage != server.FileStorage {
 		return func(bool) {}, err
 	}

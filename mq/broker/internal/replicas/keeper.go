@@ -27,8 +27,9 @@ type Keeper struct {
 	Holds *Holds
 	Log   *slog.Logger
 
-	snapshots Snapshotter
-	failures  map[string]failure // by stream
+	snapshots   Snapshotter
+	failures    map[string]failure // by stream
+	standstills map[standstill]int // for how many rounds each has lasted
 }
 
 // failure delays the next attempt to resize a stream, because each holds its publishes.
@@ -86,6 +87,7 @@ func (k *Keeper) round(ctx context.Context, srv *Server) error {
 		k.suspendAffected(ctx, srv, e, streams)
 		return k.removePeer(srv, former[0])
 	}
+	k.replaceStranded(ctx, srv, e, streams)
 	k.resize(ctx, srv, e, streams)
 	return nil
 }

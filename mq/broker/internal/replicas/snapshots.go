@@ -19,7 +19,8 @@ import (
 
 // Snapshotter takes the snapshots of this server's new replicas.
 type Snapshotter struct {
-	left map[string]int // by Raft group, the snapshots still to take
+	left  map[string]int    // by Raft group, the snapshots still to take
+	first map[string]uint64 // likewise, the first sequence at the previous round
 }
 
 // snapshotRounds is for how many rounds a new replica is snapshotted once it is current. One is not enough,
@@ -29,11 +30,13 @@ const snapshotRounds = 5
 // SecureNewGroups takes the snapshots of one round, and returns the number of local streams.
 func (s *Snapshotter) SecureNewGroups(srv *server.Server) (streams int) {
 	local := LocalStreams(srv, server.JSzOptions{})
-	left := map[string]int{}
+	left, first := map[string]int{}, map[string]uint64{}
 	for _, stream := range local {
 		group := stream.Cluster.RaftGroup
 		rounds, known := s.left[group]
-		if !known || stream.Cluster.Desired != nil {
+		first[group] = stream.State.FirstSeq
+		hasPassedGap := first[group] > s.first[group]+maxWalk // so its last snapshot would strand a new replica
+		if !known || stream.Cluster.Desired != nil || hasPassedGap {
 			rounds = snapshotRounds
 		}
 		// Until its first message, a follower may be waiting for a restore or an election, however long that takes.
@@ -43,7 +46,7 @@ func (s *Snapshotter) SecureNewGroups(srv *server.Server) (streams int) {
 		}
 		left[group] = rounds
 	}
-	s.left = left
+	s.left, s.first = left, first
 	return len(local)
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
@@ -262,7 +264,10 @@ func appendError(appended int, err error) error {
 		appended, err).Wrap(err)
 }
 
-const defaultReadLimit = 100
+const (
+	defaultReadLimit = 100
+	maxReadAttempts  = 16
+)
 
 // Read returns a page of an event log.
 func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
@@ -273,7 +278,19 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.Wait)+embedded.StreamTimeout)
 	defer cancel()
 
-	// Each request uses its own temporary consumer.
+	// JetStream puts each consumer on a random replica.
+	for attempt := range maxReadAttempts {
+		page, err := l.readReplica(ctx, js, req)
+		if !errors.Is(err, errReplicaBehind) {
+			return page, err
+		}
+		sleep.For(ctx, backoff.Delay(time.Millisecond, 200*time.Millisecond, attempt))
+	}
+	return nil, errs.New(errs.Unavailable, "the replicas of event log %q that were asked lack its newest messages; try again", req.Topic)
+}
+
+// readReplica reads through a temporary consumer. It fails with errReplicaBehind instead of returning a wrong empty page.
+func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api.LogRequest) (*api.LogPage, error) {
 	config := jetstream.ConsumerConfig{
 		AckPolicy:         jetstream.AckNonePolicy,
 		MemoryStorage:     true,
@@ -307,11 +324,17 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 	if err := checkPosition(ctx, js, req.Topic, req.From); err != nil {
 		return nil, err
 	}
+	if err := checkReplica(ctx, js, consumer.CachedInfo()); err != nil {
+		return nil, err
+	}
 	if req.Wait == 0 {
 		return page, nil
 	}
 
-	return page, source.fetch(ctx, 1, time.Duration(req.Wait), page)
+	if err := source.fetch(ctx, 1, time.Duration(req.Wait), page); err != nil || len(page.Messages) > 0 {
+		return page, err
+	}
+	return page, checkReplica(ctx, js, consumer.CachedInfo())
 }
 
 // maxFetchBytes limits the size of one fetch. fillPage converts it into a message count.

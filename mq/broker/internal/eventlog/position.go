@@ -1,7 +1,9 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -75,6 +77,47 @@ func judgePosition(info *jetstream.StreamInfo, from uint64) error {
 		"from: position %d is beyond the end of event log %q, whose next message gets position %d; the log has probably lost messages in a restore, "+
 			"or was deleted and created again; read from its start, or from a time with since", from, topic, end).
 		With(errs.Detail{Field: "from", Value: strconv.FormatUint(from, 10), Limit: strconv.FormatUint(end, 10)})
+}
+
+var errReplicaBehind = errors.New("the replica lacks a message")
+
+// checkReplica fails with errReplicaBehind if the log's leader has a message for a consumer that has delivered none.
+func checkReplica(ctx context.Context, js jetstream.JetStream, consumer *jetstream.ConsumerInfo) error {
+	if consumer.Cluster == nil {
+		return nil
+	}
+	stream, err := js.Stream(ctx, consumer.Stream)
+	if err != nil {
+		return embedded.StreamError(err)
+	}
+
+	switch info := stream.CachedInfo(); {
+	case info.Cluster == nil || len(info.Cluster.Replicas) == 0:
+		return nil
+	case info.Cluster.Leader == "":
+		return errs.New(errs.Unavailable, "event log %q has no leader that can confirm its end; try again", consumer.Stream)
+	case info.Cluster.Leader == consumer.Cluster.Leader, info.State.Msgs == 0, !selects(&consumer.Config, info.State.LastSeq, info.State.LastTime):
+		return nil
+	}
+
+	last, err := stream.GetLastMsgForSubject(ctx, cmp.Or(consumer.Config.FilterSubject, ">"))
+	switch {
+	case errors.Is(err, jetstream.ErrMsgNotFound):
+		return nil
+	case err != nil:
+		return embedded.StreamError(err)
+	case selects(&consumer.Config, last.Sequence, last.Time):
+		return errReplicaBehind
+	}
+	return nil
+}
+
+// selects reports whether a message is at or after the start of a consumer.
+func selects(c *jetstream.ConsumerConfig, sequence uint64, published time.Time) bool {
+	if c.OptStartTime != nil {
+		return !published.Before(*c.OptStartTime)
+	}
+	return sequence >= c.OptStartSeq
 }
 
 // isFromLeader reports whether info comes from a leader that cannot have been replaced without knowing it.

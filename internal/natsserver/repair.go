@@ -64,6 +64,14 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	return r.hasLive && changed.After(indexed), err
 }
 
+// Salvage removes the damaged records from all files of a stream that has lost its other replicas, whatever its index
+// says. keep is as for Repair.
+func Salvage(store, stream string, keep func(file string, content []byte) error) error {
+	dir := StreamDir(store, stream)
+	r := repair{dir: dir, paths: blockPaths(dir), isReplica: StoredConfig(store, stream).Replicas > 1, isLastCopy: true}
+	return r.salvage(keep)
+}
+
 // lastResort says how to start a node whose consumer cannot be repaired. A replica that started without the consumer
 // would delete messages that the other replicas keep.
 func lastResort(config *server.StreamConfig) string {
@@ -89,12 +97,13 @@ func modTime(path string) time.Time {
 }
 
 type repair struct {
-	dir       string
-	paths     []string // of the message files
-	fatal     []string // those whose damage the server would not survive
-	isReplica bool
-	index     index
-	hasLive   bool // a single copy has a message
+	dir        string
+	paths      []string // of the message files
+	fatal      []string // those whose damage the server would not survive
+	isReplica  bool
+	isLastCopy bool // no other replica has its messages
+	index      index
+	hasLive    bool // a single copy has a message
 }
 
 func (r *repair) hashOf(path string) hash.Hash64 {
@@ -111,7 +120,8 @@ func (r *repair) open(path string, blocks *blockReader) (content, records []byte
 
 // salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
 // file off at the damage, and use the sequences again. A damaged replica is only reported, since Raft expects every
-// sequence there. Only a file that it would lose whole is salvaged, and without marking its missing end as used.
+// sequence there. Only the last copy and a file that it would lose whole are salvaged, and without marking a missing
+// end as used, which the Raft log may still have.
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
 	if !r.isReplica { // Raft may have cut a replica back
@@ -128,7 +138,7 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 			return err
 		}
 
-		salvagesReplica := r.isReplica && slices.Contains(r.fatal, path)
+		salvagesReplica := r.isReplica && (r.isLastCopy || slices.Contains(r.fatal, path))
 		intact, isDamaged := blocks.read(records, i == len(r.paths)-1 && !salvagesReplica)
 		if isDamaged {
 			if err := keep(filepath.Base(path), content); err != nil {

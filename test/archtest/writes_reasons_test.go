@@ -125,6 +125,7 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/custody.Folder.restore":           offline,
 	"mq/broker/internal/custody.Folder.inCurrentFormat":   "the first write goes to a temporary directory",
 	"mq/broker/internal/custody.Folder.ResumeStored":      offline,
+	"mq/broker/internal/custody.ReplayStreams":            offline,
 	"mq/broker/internal/custody.ResumeReplicas":           offline,
 	"mq/broker/internal/custody.messageCopy.run":          offline,
 	"mq/broker/internal/custody.messageCopy.openOriginal": offline,

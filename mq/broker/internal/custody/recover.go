@@ -32,6 +32,13 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Con
 		return nil
 	}
 
+	// The server would cut a replica's file off at its first damaged record, and expect the rest from its leader.
+	for _, stream := range streams {
+		if err := natsserver.Salvage(dir, stream, keepDamaged(dir, stream, log)); err != nil {
+			return errs.File("the stream in "+natsserver.StreamDir(dir, stream), err, "")
+		}
+	}
+
 	srv, err := startWithoutPeers(dir, nodeID, cfg.SyncInterval == 0, log)
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)

@@ -101,6 +101,37 @@ func TestRecoveryAppliesTheLastEntryOfAFollower(t *testing.T) {
 	require.EqualValues(t, 1, info.Messages)
 }
 
+func TestRecoveryKeepsTheIntactMessagesOfADamagedReplica(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	p := startPair(t)
+	follower := p.create(jetstream.StreamConfig{Name: "orders"})
+	for _, id := range []string{"1", "2", "3"} {
+		p.publish(id)
+	}
+	srv := p.servers[follower]
+	wait.For(t, "only the files have the messages", func() bool {
+		local := replicas.LocalStreams(srv.Server, server.JSzOptions{})[0]
+		return local.State.Msgs == 3 && replicas.Snapshot(srv.Server, "orders", local.Cluster.RaftGroup)
+	})
+	srv.Close()
+
+	store := filepath.Join(p.dirs[follower], FolderName, ClusterDir)
+	path := filepath.Join(natsserver.StreamDir(store, "orders"), "msgs", "1.blk")
+	intact, err := os.ReadFile(path)
+	require.NoError(t, err)
+	for record, want := range [][]uint64{{2, 3}, {1, 3}} {
+		require.NoError(t, os.WriteFile(path, intact, 0o600))
+		flipByte(t, path, record*len(intact)/3+25)
+
+		folder := p.crashAndRecover(follower)
+		folder.Close()
+		f := openTestFolder(t, filepath.Dir(filepath.Dir(folder.dir)))
+		require.Equal(t, want, f.read("orders", jetstream.ConsumerConfig{}))
+		require.FileExists(t, filepath.Join(f.dataDir, FolderName, damagedDir, "orders", "1.blk"))
+	}
+}
+
 func TestRecoveryAppliesTheLastAcksOfConsumers(t *testing.T) {
 	slow.Test(t, "JetStream's elections take real time")
 	t.Parallel()

@@ -29,18 +29,7 @@ func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 			return nil, err
 		}
 
-		mayRegain, err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
-			if config := natsserver.StoredConfig(o.StoreDir, stream); isStaged(&config) {
-				return nil // a crash has interrupted its move, which starts again
-			}
-
-			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
-			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
-			if err := os.MkdirAll(filepath.Dir(kept), 0o700); err != nil {
-				return err
-			}
-			return datafile.Replace(kept, content)
-		})
+		mayRegain, err := natsserver.Repair(o.StoreDir, stream, keepDamaged(o.StoreDir, stream, log))
 		if errors.Is(err, natsserver.ErrConsumerAtRisk) {
 			return nil, err
 		}
@@ -59,6 +48,22 @@ func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 		log.Warn("nats: streams with one replica were in use at a crash, and may regain messages that were removed just before it", "streams", uncertain)
 	}
 	return server.NewServer(o)
+}
+
+// keepDamaged returns a function that keeps the original of a stream's damaged file, which raises a notice.
+func keepDamaged(store, stream string, log *slog.Logger) func(file string, content []byte) error {
+	return func(file string, content []byte) error {
+		if config := natsserver.StoredConfig(store, stream); isStaged(&config) {
+			return nil // a crash has interrupted its move, which starts again
+		}
+
+		kept := filepath.Join(filepath.Dir(store), damagedDir, stream, file)
+		log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
+		if err := os.MkdirAll(filepath.Dir(kept), 0o700); err != nil {
+			return err
+		}
+		return datafile.Replace(kept, content)
+	}
 }
 
 // NotLoaded returns those of the stored streams that srv lacks. A standalone server only logs that it skips one.

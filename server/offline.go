@@ -71,7 +71,13 @@ func RestoreBackup(
 
 // Recovery returns the machinery of the commands that work on backups. log and report are as for VerifyBackup.
 func Recovery(log io.Writer, report func(done, total int64), warnf func(format string, args ...any)) *recovery.Tool {
-	return &recovery.Tool{Files: *backupFiles(log, report), RecentPackages: hosts.RecentPackages, EventLogs: broker.EventLogs, Warnf: warnf}
+	return &recovery.Tool{
+		Files:          *backupFiles(log, report),
+		RecentPackages: hosts.RecentPackages,
+		EventLogs:      broker.EventLogs,
+		KnownStreams:   broker.KnownStreams,
+		Warnf:          warnf,
+	}
 }
 
 // A restore skips the sequences of streams only if their folder has this method.

@@ -7,6 +7,8 @@ import (
 	"nekoq/internal/backup/logtail"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/mq/broker/internal/table"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -27,6 +29,17 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 
 // EventLogs returns the event logs of a state, for a restore.
 func EventLogs(view *state.View) []logtail.Topic { return eventlog.Topics(view) }
+
+// KnownStreams returns the sorted streams in the inventory of a state, without those that were already lost.
+func KnownStreams(view *state.View) (names []string, _ error) {
+	rows, err := table.Read(view)
+	for _, name := range record.SortedKeys(nil, rows) {
+		if rows[name].Lost == 0 {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
 // so that they have every message that reached it. Call ResumeReplicas and RecoverStreams next. It is idempotent.

@@ -187,6 +187,9 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 		EventLogs:  logs.count(),
 		Incomplete: lacking,
 	}
+	if out.LostStreams, err = s.lostStreams(s.machine, streams); err != nil {
+		return err
+	}
 	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: !s.status.Drill}, out); err != nil {
 		return err
 	}

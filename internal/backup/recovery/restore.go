@@ -39,6 +39,8 @@ type Tool struct {
 	RecentPackages func(*state.View) (map[string]int64, error)
 	// EventLogs returns the event logs of a state. If it is nil, they return to their full backups as other streams do.
 	EventLogs func(*state.View) []logtail.Topic
+	// KnownStreams returns the sorted streams that existed at the moment of a state. It may be nil.
+	KnownStreams func(*state.View) ([]string, error)
 	// Warnf reports what the user should know, although the work goes on.
 	Warnf func(format string, args ...any)
 }
@@ -76,8 +78,29 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 		}
 		out.Moment = out.Manifest.Taken
 		out.Incomplete = out.Manifest.Omissions()
+		if out.LostStreams, err = t.lostStreams(m, out.Streams); err != nil {
+			return err
+		}
 		return finish(ctx, m, nil, o, out)
 	})
+}
+
+// lostStreams returns the streams that a state knows, and that are not among the restored ones.
+func (t *Tool) lostStreams(m *state.Machine, restored []api.Stream) (lost []string, _ error) {
+	if t.KnownStreams == nil {
+		return nil, nil
+	}
+	isRestored := map[string]bool{}
+	for _, s := range restored {
+		isRestored[s.Name] = true
+	}
+
+	err := withView(m, func(view *state.View) error {
+		known, err := t.KnownStreams(view)
+		lost = slices.DeleteFunc(known, func(name string) bool { return isRestored[name] })
+		return err
+	})
+	return lost, err
 }
 
 // stage lets fill restore into a staging directory, and moves the result into the empty directory dir.

@@ -31,6 +31,9 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		}
 		_ = os.Remove(filepath.Join(dir, Unfinished, spoolFile)) // an interruption is harmless now, unlike after the last step
 
+		if out.LostStreams, err = t.lostStreams(m, out.Streams); err != nil {
+			return err
+		}
 		lacking, err := r.restorePackages(ctx, staging, map[string]bool{})
 		if err != nil {
 			return err

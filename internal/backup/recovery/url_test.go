@@ -122,3 +122,16 @@ func TestARestoreFillsOnlyAnEmptyDirectory(t *testing.T) {
 	require.ErrorContains(t, err, "is not empty")
 	o.requireRestored(dir, "a", state.SiteHeld)
 }
+
+func TestARestoreAndAPromotionNameTheStreamsThatTheyLack(t *testing.T) {
+	o := newOriginal(t)
+	o.tool.KnownStreams = func(*state.View) ([]string, error) { return []string{"newer"}, nil }
+
+	restored, err := o.tool.RestoreURL(t.Context(), o.repo, Moment{}, t.TempDir(), Options{})
+	require.NoError(t, err)
+	require.Equal(t, []string{"newer"}, restored.LostStreams)
+
+	status, err := o.tool.Promote(t.Context(), o.newStandby(), nil, func([]string) error { return nil })
+	require.NoError(t, err)
+	require.Equal(t, []string{"newer"}, status.Promoted.LostStreams)
+}

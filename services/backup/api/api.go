@@ -186,6 +186,8 @@ type Restored struct {
 	StreamAges *StreamAges `json:"stream_ages,omitempty"`
 	// EventLogs counts the streams that have returned to Moment instead, apart from what Incomplete lists.
 	EventLogs int `json:"event_logs,omitempty"`
+	// LostStreams names the streams that the restored state knows and the copy lacks. Only a cluster records its streams.
+	LostStreams []string `json:"lost_streams,omitempty"`
 	// Held says that the copy waits for `nekoq cluster resume`.
 	Held bool `json:"held"`
 	// KeptCA says that a cluster created in Dir has the original's CA.

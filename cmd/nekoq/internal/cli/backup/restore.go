@@ -105,7 +105,7 @@ func describeStreams(r *api.Restored) []string {
 }
 
 func countStreams(r *api.Restored) string {
-	return "The copy has " + output.Count(len(r.Streams), "stream") + ". Newer ones are reported as lost."
+	return "The copy has " + output.Count(len(r.Streams), "stream") + ". It lacks any that were created after their last backup."
 }
 
 func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {
@@ -158,6 +158,9 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 
 func printRestored(t *output.Table, r *api.Restored) {
 	printOmissions(t, r.Incomplete)
+	for _, name := range r.LostStreams {
+		t.Row("warning: stream " + name + " is lost: it existed at that moment, but the copy lacks it")
+	}
 	for _, warning := range r.Warnings {
 		t.Row("warning: " + warning)
 	}

@@ -207,8 +207,8 @@ func (l *Logs) Publish(ctx context.Context, topic string, messages []api.NewMess
 				out.DuplicatesAt = append(out.DuplicatesAt, i)
 			}
 		case err := <-future.Err():
-			if i == 0 && embedded.IsOutOfSpace(err) && allOutOfSpace(ctx, futures[1:]) {
-				return nil, embedded.StreamError(err)
+			if rejection := rejectionOf(err); i == 0 && rejection != nil && allRejected(ctx, futures[1:]) {
+				return nil, rejection
 			}
 			return nil, appendError(i, err)
 		case <-ctx.Done():
@@ -241,12 +241,30 @@ func (l *Logs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg
 	return encoded, nil
 }
 
-// allOutOfSpace reports whether every publish was rejected for lack of space, so that none was stored.
-func allOutOfSpace(ctx context.Context, futures []jetstream.PubAckFuture) bool {
+// rejectionOf returns the error for a publish that has certainly stored nothing, or nil if that is unknown.
+func rejectionOf(err error) error {
+	e, ok := errors.AsType[*jetstream.APIError](err)
+	switch {
+	case !ok:
+		return nil
+	case embedded.IsOutOfSpace(err):
+		return embedded.StreamError(err)
+	case e.Code == 400, e.ErrorCode == codeRollupRejected: // such as for the header Nats-TTL
+		return embedded.ErrRejected(e)
+	default:
+		return nil
+	}
+}
+
+// codeRollupRejected is JetStream's error code for the header Nats-Rollup, which comes with the status 500.
+const codeRollupRejected = 10111
+
+// allRejected reports whether every publish was rejected, so that none was stored.
+func allRejected(ctx context.Context, futures []jetstream.PubAckFuture) bool {
 	return !slices.ContainsFunc(futures, func(future jetstream.PubAckFuture) bool {
 		select {
 		case err := <-future.Err():
-			return !embedded.IsOutOfSpace(err)
+			return rejectionOf(err) == nil
 		case <-future.Ok():
 		case <-ctx.Done():
 		}

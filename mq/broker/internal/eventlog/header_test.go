@@ -67,3 +67,12 @@ func TestCheckHeadersAgreesWithJetStream(t *testing.T) {
 	require.Equal(t, errs.InvalidArgument, errs.CodeOf(err))
 	require.ErrorContains(t, err, `at most 65535; move the largest, "big"`)
 }
+
+func TestAHeaderThatTheStreamRejectsHasAKnownOutcome(t *testing.T) {
+	log := newPlainLog(t)
+	for name, value := range map[string]string{"Nats-Rollup": "all", "Nats-TTL": "1s", "Nats-Expected-Stream": "other"} {
+		_, err := log.js.PublishMsg(t.Context(), &nats.Msg{Subject: "log", Header: nats.Header{name: {value}}})
+		require.Equal(t, errs.FailedPrecond, errs.CodeOf(rejectionOf(err)), name)
+	}
+	require.NoError(t, rejectionOf(nats.ErrTimeout))
+}

@@ -32,6 +32,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/hashicorp/hcl", "cmd/nekoq/internal/migrate/accounts", "decodePolicy"},
 	{"github.com/aymanbagabas/go-udiff", "warehouse/config", "unifiedDiff reserves for each line"},
 	{"github.com/aymanbagabas/go-udiff", "scheduling", "the size of a definition"},
+	{"encoding/xml", "internal/backup/objectstore", "maxPrologBytes"},
 
 	{"github.com/BurntSushi/toml", "warehouse/config/format", "admitTOML"},
 	{"github.com/pelletier/go-toml", "warehouse/config/format", "admitTOML"},

@@ -444,7 +444,7 @@ func TestBackupsHoldTheCurrentAndPreviousPackages(t *testing.T) {
 
 	assert.Contains(t, c.MustNekoq("backup", file, "--allow-incomplete"), "incomplete: it lacks packages of which no intact copy could be reached: "+lost.Hash)
 	var checked backupapi.Checked
-	require.NoError(t, json.Unmarshal([]byte(c.MustNekoq("backup", "verify", file, "--output", "json")), &checked))
+	require.NoError(t, json.Unmarshal([]byte(c.MustNekoq("backup", "verify", file, "--allow-incomplete", "--output", "json")), &checked))
 	assert.ElementsMatch(t, []backupapi.PackageFile{backupapi.PackageFile(previous.Package), backupapi.PackageFile(current.Package)}, checked.Manifest.Packages)
 
 	node.Kill()

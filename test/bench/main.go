@@ -167,7 +167,7 @@ func parseFlags() (*settings, error) {
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file; the part zones adds .zones to the name")
 	flag.StringVar(&s.serverProfile, "server-profile", "",
-		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones, isolation and capacity")
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones, isolation and capacity, and of the event logs of recovery")
 	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()

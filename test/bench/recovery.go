@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"nekoq/client"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/backup/recovery"
@@ -142,6 +144,9 @@ func (b recoveryBench) eventLogs(ctx context.Context, with *nekoqSide, _ string)
 		if err != nil {
 			return err
 		}
+		if err := process.Until(ctx, time.Minute, func(ctx context.Context) error { return neko.placeLeaders(ctx, topic) }); err != nil {
+			return err
+		}
 	}
 
 	printHeader("publishes of 256 random bytes to an event log, three nodes; ratio: with the continuous backup to without")
@@ -149,7 +154,10 @@ func (b recoveryBench) eventLogs(ctx context.Context, with *nekoqSide, _ string)
 		name           string
 		clients, batch int
 	}{{"event log, Go client", 64, 1}, {"event log, batches of 100", 8, 100}} {
-		runs, err := b.alternate(ctx, sides, row.clients, func(ctx context.Context, neko *nekoqSide) error {
+		if !b.opSelected("event-logs " + row.name) {
+			continue
+		}
+		runs, err := b.alternate(ctx, sides, row.name, row.clients, func(ctx context.Context, neko *nekoqSide) error {
 			messages := make([]client.NewMessage, row.batch)
 			for i := range messages {
 				messages[i] = client.NewMessageOf("", randomBytes(256))
@@ -171,14 +179,43 @@ func (b recoveryBench) eventLogs(ctx context.Context, with *nekoqSide, _ string)
 	return err
 }
 
+// placeLeaders makes the first node lead the cluster, and the second an event log. Each hop between them costs
+// more than the backup, so both sides need the same.
+func (s *nekoqSide) placeLeaders(ctx context.Context, topic string) error {
+	if err := s.leadAtFirst(ctx); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	conn, err := dialNATS(ctx, s.nodes[0].NATS)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	if err != nil {
+		return err
+	}
+
+	stream, err := js.Stream(ctx, topic)
+	if err != nil || leaderName(stream.CachedInfo().Cluster) == s.nodes[1].ID {
+		return err
+	}
+	_, err = conn.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN."+topic, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, s.nodes[1].ID))
+	return errors.Join(errOtherLeader, err)
+}
+
 // alternate runs an operation on two clusters in turns.
 func (b recoveryBench) alternate(
-	ctx context.Context, sides [2]*nekoqSide, clients int, op func(context.Context, *nekoqSide) error,
+	ctx context.Context, sides [2]*nekoqSide, row string, clients int, op func(context.Context, *nekoqSide) error,
 ) (runs [2][]measurement, _ error) {
+	observers := [2]observer{b.serverProfiler(ctx, sides[0], row), unobserved}
 	for round := range 2 * b.rounds {
 		for turn := range 2 {
 			i := (round + turn) % 2
-			m, err := runLoad(ctx, clients, b.duration, func(ctx context.Context, _, _ int) error { return op(ctx, sides[i]) }, sides[i].cpu)
+			call := func(ctx context.Context, _, _ int) error { return op(ctx, sides[i]) }
+			m, err := runObservedLoad(ctx, clients, b.duration, call, sides[i].cpu, observers[i])
 			if err != nil {
 				return runs, err
 			}

@@ -142,8 +142,8 @@ func (s *settings) checkClients() error {
 	switch {
 	case s.chart != "" && !standard:
 		return errors.New("-chart needs the part clients: add it to -parts")
-	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["isolation"] && !s.parts["capacity"]:
-		return errors.New("-server-profile needs the part clients, secure, zones, isolation or capacity: add one to -parts")
+	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["isolation"] && !s.parts["capacity"] && !s.parts["recovery"]:
+		return errors.New("-server-profile needs the part clients, secure, zones, isolation, capacity or recovery: add one to -parts")
 	case s.chart != "" && s.only != "":
 		return fmt.Errorf("-chart needs both sides: leave out -only %s", s.only)
 	case s.serverProfile != "" && !s.sideSelected("nekoq"):

@@ -147,7 +147,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
 	"mq.clientSession.submitOnce":                   "the client session deduplicates the retries",
 	"mq/internal/session.Manager.Join":              retry,
-	"mq/broker/internal/eventlog.setStream":         retry,
+	"mq/broker/internal/eventlog.createStream":      retry,
 	"services/peer.securityAdmin.changeAsLeader":    retry,
 	"services/reseal.ChangeRow":                     retry,
 	"warehouse/etcd.Door.DeleteRange":               retry,

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -186,10 +187,8 @@ func (v *verifier) replayWithPackages(ctx context.Context, to limit) error {
 		}
 	}
 
-	if err := v.replay(ctx, to); collectErr == nil {
-		return err
-	}
-	return collectErr
+	err := v.replay(ctx, to)
+	return cmp.Or(collectErr, err)
 }
 
 func (v *verifier) collectPackages() error {

@@ -154,9 +154,6 @@ func (b recoveryBench) eventLogs(ctx context.Context, with *nekoqSide, _ string)
 		name           string
 		clients, batch int
 	}{{"event log, Go client", 64, 1}, {"event log, batches of 100", 8, 100}} {
-		if !b.opSelected("event-logs " + row.name) {
-			continue
-		}
 		runs, err := b.alternate(ctx, sides, row.name, row.clients, func(ctx context.Context, neko *nekoqSide) error {
 			messages := make([]client.NewMessage, row.batch)
 			for i := range messages {

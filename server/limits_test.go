@@ -160,9 +160,7 @@ func checkPartialRequestsAreBounded(t *testing.T, a *server.App) {
 		{"etcd's gateway", a.EtcdAddr().String(), post("/v3/kv/put")},
 		{"dns", a.DNSAddr().String(), string(binary.BigEndian.AppendUint16(nil, 0xffff)) + body[:0xfffe]},
 	} {
-		runtime.GC()
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
+		before := heapAfterGC()
 		var open []net.Conn
 		for range partialConns {
 			conn, err := net.Dial("tcp", door.addr)
@@ -171,9 +169,14 @@ func checkPartialRequestsAreBounded(t *testing.T, a *server.App) {
 			_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond)) // the server does not read a rejected request to its end
 			_, _ = io.WriteString(conn, door.half)
 		}
-		runtime.GC()
-		runtime.ReadMemStats(&after)
-		require.Less(t, int64(after.HeapAlloc)-int64(before.HeapAlloc), int64(64<<20), door.name)
+
+		// What a collection counts includes the garbage that the server makes meanwhile, as it reads and rejects requests.
+		const maxGrowth, maxCollections = 64 << 20, 20
+		growth := heapAfterGC() - before
+		for i := 1; i < maxCollections && growth >= maxGrowth; i++ {
+			growth = heapAfterGC() - before
+		}
+		require.Less(t, growth, int64(maxGrowth), door.name)
 
 		code, _ := request(t, "GET", a.HTTPAddr().String(), "/v1/warehouse/kv/a", "")
 		require.Equal(t, 200, code, "%s: others are served", door.name)
@@ -181,4 +184,11 @@ func checkPartialRequestsAreBounded(t *testing.T, a *server.App) {
 			_ = conn.Close()
 		}
 	}
+}
+
+func heapAfterGC() int64 {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
 }

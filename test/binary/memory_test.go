@@ -93,6 +93,9 @@ func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
 			if res.StatusCode < 300 || res.StatusCode == 429 || res.StatusCode == 503 || res.StatusCode == 504 {
 				return "", res.StatusCode < 300
 			}
+			if res.StatusCode == 499 && ctx.Err() != nil {
+				return "", false // the load has ended, and cancelled the request
+			}
 			return fmt.Sprint(res.StatusCode, " ", string(begin)), false
 		}
 	}

@@ -110,11 +110,17 @@ const (
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 
 	// Messaging.
-	HeldForwards      = 5 // dead letters wait for their exchange while the disk has no room for messages
-	RetainedLimit     = 5 // MQTT's retained messages have a total limit
-	VirtualHostLimits = 5 // a virtual host has limits for bytes, queues and connections
+	HeldForwards       = 5 // dead letters wait for their exchange while the disk has no room for messages
+	PrefetchedMessages = 5 // a message that was lost with its consumer before any handler saw it is not blamed
+	RetainedLimit      = 5 // MQTT's retained messages have a total limit
+	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections
 
 	// The other services.
+	ConfigDependants = 5 // a change of a configuration item is checked against the items that refer to it
 	KeyHistoryShares = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
+	LateResults      = 5 // a host's result replaces the outcome that a timeout has assumed
 	ResumedCounters  = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
+	SpreadIDs        = 5 // the options of generators whose lowest bits vary, or whose time has another unit
+	StaleDrafts      = 5 // a draft records the release that it was prepared from
+	StartDeadlines   = 5 // a run that has waited too long for its start ends as missed
 )

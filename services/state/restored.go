@@ -31,8 +31,36 @@ type Restoration struct {
 	// Later is the newest known state of the original, after a restore to an earlier moment, and otherwise nil.
 	// Counters must continue above its values.
 	Later *View
+	// Copies has the newest known states of the clusters that may be other copies of the original, unless it is nil.
+	// Counters must continue above their values too.
+	Copies *[]Copy
 	// Replaces is the original of a promoted standby, and otherwise zero. It joins the state's Lineage.
 	Replaces Predecessor
+}
+
+// Copy is a state of another cluster than the restored one.
+type Copy struct {
+	Cluster string
+	State   *View
+}
+
+// OtherCopies returns the elements of Copies.
+func (r *Restoration) OtherCopies() []Copy {
+	if r.Copies == nil {
+		return nil
+	}
+	return *r.Copies
+}
+
+// LaterStates returns all states apart from the restored one whose counters the restore must pass.
+func (r *Restoration) LaterStates() (states []*View) {
+	if r.Later != nil {
+		states = append(states, r.Later)
+	}
+	for _, c := range r.OtherCopies() {
+		states = append(states, c.State)
+	}
+	return states
 }
 
 // Gap returns the length of the period whose changes may be lost.

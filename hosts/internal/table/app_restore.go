@@ -31,22 +31,29 @@ func skipReleases(tx *state.Tx, r *state.Restoration) error {
 		return nil
 	}
 
-	newest, known := statetable.Newest(tx, r)
-	earlier, _, err := statetable.Read[skippedReleases](tx, AppRestores, lastRestoreKey)
+	reached, err := statetable.Furthest(tx, r, highestRelease)
 	if err != nil {
 		return err
 	}
-	reached := earlier.Through
-	if err := statetable.Each(newest, Apps, nil, nil, func(app *App) { reached = max(reached, app.Latest) }); err != nil {
-		return err
-	}
 
-	through, ok := resume.Serial(reached, known, r.Now)
+	through, ok := resume.Serial(reached.Value, reached.Time, r.Now)
 	if !ok {
 		r.Warnf("the release numbers of apps have no room to jump, and may repeat")
 	}
 	tx.Put(AppRestores, lastRestoreKey, record.Encode(&skippedReleases{Revision: tx.Next(), Through: through}))
 	return nil
+}
+
+// highestRelease returns the highest number that a release of any app has, or that a restore has skipped.
+func highestRelease(s state.Reader) (uint64, error) {
+	skipped, _, err := statetable.Read[skippedReleases](s, AppRestores, lastRestoreKey)
+	if err != nil {
+		return 0, err
+	}
+
+	highest := skipped.Through
+	err = statetable.Each(s, Apps, nil, nil, func(app *App) { highest = max(highest, app.Latest) })
+	return highest, err
 }
 
 // lastSkippedRelease returns the number that the next release of an app must exceed because of a restore, or 0.

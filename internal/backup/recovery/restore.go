@@ -81,7 +81,7 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 		if out.LostStreams, err = t.lostStreams(m, out.Streams); err != nil {
 			return err
 		}
-		return finish(ctx, m, nil, o, out)
+		return finish(ctx, m, laterStates{}, o, out)
 	})
 }
 
@@ -189,15 +189,17 @@ func moveIntoPlace(dir, staging string) error {
 	return errors.Join(os.Remove(staging), datafile.SyncDir(dir))
 }
 
-// finish applies the options, and makes the state that of a new cluster. later is as in state.Restoration.
-func finish(ctx context.Context, m *state.Machine, later *state.View, o Options, out *api.Restored) (err error) {
+// finish applies the options, and makes the state that of a new cluster.
+func finish(ctx context.Context, m *state.Machine, later laterStates, o Options, out *api.Restored) (err error) {
 	if err := keepSecrets(m, o, out); err != nil {
 		return err
 	}
 	if o.KeepCA && !out.KeptCA {
 		return errs.New(errs.FailedPrecond, "the backup has no CA, because it is of a LocalSwitch or an insecure cluster; omit --keep-ca")
 	}
-	out.Revision, err = MakeNew(ctx, m, state.Restoration{Now: time.Now(), Held: o.Hold, Later: later, Warnings: &out.Warnings})
+
+	r := state.Restoration{Now: time.Now(), Held: o.Hold, Later: later.end, Copies: &later.copies, Warnings: &out.Warnings}
+	out.Revision, err = MakeNew(ctx, m, r)
 	return err
 }
 
@@ -261,8 +263,10 @@ func revisionsToSkip(restored *state.View, r state.Restoration) uint64 {
 	}
 
 	revision, known := restored.Revision(), r.Taken
-	if r.Later != nil && r.Later.Revision() >= revision {
-		revision, known = r.Later.Revision(), time.Unix(0, r.Later.Time())
+	for _, later := range r.LaterStates() {
+		if later.Revision() >= revision {
+			revision, known = later.Revision(), time.Unix(0, later.Time())
+		}
 	}
 	if r.Now.Before(known) {
 		r.Warnf("this machine's clock is %s behind the backup, so revisions, fencing tokens, IDs and other counters may repeat values; "+

@@ -8,7 +8,6 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
-	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
@@ -39,23 +38,9 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 			return err
 		}
 		out.Incomplete = append(out.Incomplete, lacking...)
-		if at == (Moment{}) {
-			return finish(ctx, m, nil, o, out)
-		}
 
-		// Other systems have seen the IDs of later moments too.
-		return t.withScratchState(staging, func(later *state.Machine) error {
-			r := &replayer{Tool: t, repo: repo, machine: later}
-			if err := r.travel(ctx, routeToEnd(rt.catalog), "", &api.Restored{}); isUnusable(err) {
-				t.Warnf("IDs resume by an estimate, because the end of the backup cannot be read: %s", errs.From(err).Message)
-			} else if err != nil {
-				return err
-			}
-			if r.moment.IsZero() {
-				return finish(ctx, m, nil, o, out)
-			}
-			return withView(later, func(view *state.View) error { return finish(ctx, m, view, o, out) })
-		})
+		reader := laterReader{Tool: t, own: repo, scratch: staging, out: out}
+		return reader.read(ctx, reader.sources(ctx, rt.catalog, at), func(later laterStates) error { return finish(ctx, m, later, o, out) })
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"time"
 
@@ -59,6 +60,12 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 		}
 	}
 
+	for _, other := range r.OtherCopies() {
+		if err := passCopy(tx, r, other); err != nil {
+			return err
+		}
+	}
+
 	high := r.Now.Add(restoreTimeMargin).UnixMilli()
 	tx.Put(Meta, restoredKey, record.AppendUints(nil, uint64(r.Now.Unix()), uint64(high)))
 
@@ -81,15 +88,50 @@ func skipElements(tx *state.Tx, r *state.Restoration) error {
 	}
 
 	if tx.AtLeastVersion(clusterversion.Sites) {
-		_, known := statetable.Newest(tx, r)
+		reached, err := statetable.Furthest(tx, r, lastElement)
+		if err != nil {
+			return err
+		}
 		var ok bool
-		if e.last, ok = resume.Serial(e.last, known, r.Now); !ok {
+		if e.last, ok = resume.Serial(reached.Value, reached.Time, r.Now); !ok {
 			r.Warnf("the element numbers of ID generators have no room to jump, so another restore may assign the same ones")
 		}
 	} else {
 		e.last = min(e.last+minSkipped, math.MaxUint32)
 	}
 	tx.Put(Meta, elementsKey, record.Encode(&e))
+	return nil
+}
+
+func lastElement(r state.Reader) (uint64, error) {
+	e, err := readElementCounts(r)
+	return e.last, err
+}
+
+// passCopy raises the counters to those of another cluster. Its other generators are only named, because it may be
+// no copy at all.
+func passCopy(tx *state.Tx, r *state.Restoration, other state.Copy) error {
+	generators, err := listAll(other.State)
+	if err != nil {
+		return err
+	}
+
+	var lacking []string
+	for i := range generators {
+		g := &generators[i]
+		if _, exists := tx.Get(Generators, []byte(g.Name)); exists {
+			if err := adoptCounter(tx, other.State, g); err != nil {
+				return err
+			}
+		} else if next := NextNumber(other.State, g.Element); next != 0 {
+			lacking = append(lacking, fmt.Sprintf("%s (%d)", g.Name, next))
+		}
+	}
+
+	if len(lacking) > 0 {
+		r.Warnf("cluster %s has ID generators that this copy lacks; if you create them again, start above these numbers: %s",
+			other.Cluster, statetable.Abridge(lacking))
+	}
 	return nil
 }
 

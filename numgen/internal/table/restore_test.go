@@ -125,3 +125,34 @@ func TestRestoreNamesAGeneratorThatOutgrowsItsWidth(t *testing.T) {
 		require.Contains(t, warnings[0], `"invoices" has jumped beyond the width`)
 	}
 }
+
+func TestRestorePassesAnotherCopyWithoutMultiplyingItsJump(t *testing.T) {
+	other := withSequences(t)
+	other.Now += uint64(24 * time.Hour.Milliseconds())
+	jumpedTo := NextNumber(viewAfterRestore(t, other, state.Restoration{}), 1)
+	other.Apply(KindCreate, record.Encode(&Create{Name: "newer", Kind: "sequence", Options: Options{Start: 70}}))
+
+	restoreBeside := func() (next uint64, warnings []string) {
+		view := other.View()
+		defer view.Release()
+		m := withSequences(t)
+		m.Now = other.Now
+		v := viewAfterRestore(t, m, state.Restoration{Copies: &[]state.Copy{{Cluster: "other", State: view}}, Warnings: &warnings})
+		_, isAdopted, err := Get(v, "newer")
+		require.NoError(t, err)
+		require.False(t, isAdopted)
+		return NextNumber(v, 1), warnings
+	}
+
+	other.Now += uint64(time.Hour.Milliseconds())
+	other.Apply(KindAllocate, (&Allocation{Element: 1, N: 5}).Encode())
+	next, warnings := restoreBeside()
+	require.Greater(t, next, jumpedTo+5)
+	require.Less(t, next, jumpedTo+jumpedTo/10)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "newer (70)")
+
+	other.Apply(KindAllocate, (&Allocation{Element: 1, N: 1e9}).Encode())
+	next, _ = restoreBeside()
+	require.Greater(t, next, jumpedTo+5+1e9)
+}

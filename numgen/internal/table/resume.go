@@ -22,16 +22,23 @@ const (
 )
 
 // skippedNumbers is a row of Meta. It tells the numbers that restores have skipped from those that were issued.
-// Only restores read it.
+// No applier but the restore reads it.
 type skippedNumbers struct {
 	period uint64 // as in counter
 	count  uint64
+	// past is what the last restore knew, and so what another restore of the same backup will know.
+	past resume.Counter
 }
 
 // Fields defines the binary encoding.
 func (s *skippedNumbers) Fields(c *record.Codec) {
 	c.Uint(&s.period)
 	c.Uint(&s.count)
+	c.Time(&s.past.Created)
+	c.Time(&s.past.Known)
+	c.Uint(&s.past.Reached)
+	c.Uint(&s.past.Used)
+	c.Uint(&s.past.Limit)
 }
 
 const skippedPrefix, skippedEnd = "skipped/", "skipped0"
@@ -68,14 +75,14 @@ func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) error {
 	} else if err != nil {
 		return err
 	}
-	skipped, _, err := statetable.Read[skippedNumbers](tx, Meta, skippedKey(g.Element))
+	known, skipped, err := originOf(tx, r, g, c)
 	if err != nil {
 		return err
 	}
 
 	past := resume.Counter{
 		Created: time.Unix(0, g.Created),
-		Known:   counterKnownUntil(g, r),
+		Known:   known,
 		Used:    c.next - c.start - skipped.of(c),
 		Limit:   MaxNumber - c.start + 1,
 	}
@@ -90,7 +97,7 @@ func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) error {
 	if !ok {
 		r.Warnf("ID generator %q has too few numbers left to jump as far as it should, so it may repeat numbers", g.Name)
 	}
-	skipped = skippedNumbers{period: c.period, count: skipped.of(c) + reached - past.Reached}
+	skipped = skippedNumbers{period: c.period, count: skipped.of(c) + reached - past.Reached, past: past}
 	tx.Put(Meta, skippedKey(g.Element), record.Encode(&skipped))
 	warnIfWider(r, g, c.next, c.start+reached)
 	c.next = c.start + reached
@@ -152,10 +159,28 @@ func enterPresentPeriod(tx *state.Tx, g *Generator, c *counter, past *resume.Cou
 	return nil
 }
 
-// counterKnownUntil returns the time of the newest state that has the counter of g.
-func counterKnownUntil(g *Generator, r *state.Restoration) time.Time {
-	if r.Later != nil && NextNumber(r.Later, g.Element) != 0 {
-		return time.Unix(0, max(r.Later.Time(), r.Taken.UnixNano()))
+// originOf finds the newest state from which a generator has its counter c. It returns the time of that state, and
+// what restores had skipped by then.
+func originOf(tx *state.Tx, r *state.Restoration, g *Generator, c counter) (known time.Time, _ skippedNumbers, _ error) {
+	var origin state.Reader = tx
+	element := g.Element
+	known = r.Taken
+
+	for _, later := range r.LaterStates() {
+		namesake, _, err := Get(later, g.Name)
+		if err != nil {
+			return known, skippedNumbers{}, err
+		}
+		if theirs, err := getCounter(later, namesake.Element); err != nil || theirs.period != c.period || theirs.next != c.next {
+			continue
+		}
+
+		origin, element = later, namesake.Element
+		if at := time.Unix(0, later.Time()); at.After(known) {
+			known = at
+		}
 	}
-	return r.Taken
+
+	skipped, _, err := statetable.Read[skippedNumbers](origin, Meta, skippedKey(element))
+	return known, skipped, err
 }

@@ -51,16 +51,18 @@ func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
 const runsPerSecond = 10
 
 func skipRunNumbers(tx *state.Tx, r *state.Restoration, head *Head, plan *Plan, job uint32) error {
-	newest, known := statetable.Newest(tx, r)
-	later, _, err := statetable.Read[Plan](newest, Plans, key32(job))
+	reached, err := statetable.Furthest(tx, r, func(s state.Reader) (uint64, error) {
+		stored, _, err := statetable.Read[Plan](s, Plans, key32(job))
+		return stored.Seq, err
+	})
 	if err != nil || !tx.AtLeastVersion(clusterversion.Sites) {
 		return err
 	}
 
 	past := resume.Counter{
 		Created: time.UnixMilli(int64(head.Created)),
-		Known:   known,
-		Reached: max(plan.Seq, later.Seq),
+		Known:   reached.Time,
+		Reached: max(plan.Seq, reached.Value),
 		Limit:   math.MaxUint32 * runsPerBlock,
 	}
 	var ok bool
@@ -72,16 +74,21 @@ func skipRunNumbers(tx *state.Tx, r *state.Restoration, head *Head, plan *Plan, 
 
 // skipJobNumbers advances the numbers of jobs and of their notifications.
 func skipJobNumbers(tx *state.Tx, r *state.Restoration) {
-	newest, known := statetable.Newest(tx, r)
-
-	job, ok := resume.Serial(lastNumber(newest, "job"), known, r.Now)
+	jobs := furthestNumber(tx, r, "job")
+	job, ok := resume.Serial(jobs.Value, jobs.Time, r.Now)
 	if !ok {
 		r.Warnf("the numbers of jobs have no room to jump, so new jobs may repeat the run IDs of lost ones")
 	}
 	tx.Put(Numbers, []byte("job"), key64(job))
 
-	notice := resume.Revision(lastNumber(newest, "notice"), known, r.Now)
-	tx.Put(Numbers, []byte("notice"), key64(notice))
+	notices := furthestNumber(tx, r, "notice")
+	tx.Put(Numbers, []byte("notice"), key64(resume.Revision(notices.Value, notices.Time, r.Now)))
+}
+
+func furthestNumber(tx *state.Tx, r *state.Restoration, name string) statetable.Reach {
+	read := func(s state.Reader) (uint64, error) { return lastNumber(s, name), nil }
+	reached, _ := statetable.Furthest(tx, r, read) // read never fails
+	return reached
 }
 
 // skipAfterHold skips the times that were due while the cluster was held.

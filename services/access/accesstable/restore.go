@@ -18,12 +18,14 @@ func resumeRevision(tx *state.Tx, r *state.Restoration) error {
 		return nil // the state has no key that could have signed a login
 	}
 
-	newest, known := statetable.Newest(tx, r)
-	later, err := ReadMeta(newest)
+	reached, err := statetable.Furthest(tx, r, func(s state.Reader) (uint64, error) {
+		meta, err := ReadMeta(s)
+		return meta.Revision, err
+	})
 	if err != nil {
 		return err
 	}
-	m.Revision = resume.Revision(max(m.Revision, later.Revision), known, r.Now)
+	m.Revision = resume.Revision(reached.Value, reached.Time, r.Now)
 	tx.Put(Meta, MetaKey, record.Encode(&m))
 	return nil
 }

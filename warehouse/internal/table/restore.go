@@ -64,15 +64,15 @@ func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 }
 
 // revisionsToSkip returns how far the key revision from must advance. It keeps at least the distance from
-// r.Later that the store revision has, also if a migration has made it grow faster than that.
+// each later state that the store revision has, also if a migration has made it grow faster than that.
 func revisionsToSkip(tx *state.Tx, r *state.Restoration, from uint64) (uint64, error) {
 	to := from + tx.Revision() - r.Revision
-	if r.Later != nil {
-		later, err := ReadMeta(r.Later)
+	for _, view := range r.LaterStates() {
+		later, err := ReadMeta(view)
 		if err != nil {
 			return 0, err
 		}
-		distance := tx.Revision() - min(r.Later.Revision(), tx.Revision())
+		distance := tx.Revision() - min(view.Revision(), tx.Revision())
 		to = max(to, later.Revision+distance)
 	}
 

@@ -18,15 +18,17 @@ func skipLines(tx *state.Tx, r *state.Restoration) error {
 		return nil
 	}
 
-	newest, known := statetable.Newest(tx, r)
-	extent, err := Measure(newest)
+	last, err := statetable.Furthest(tx, r, func(s state.Reader) (uint64, error) {
+		extent, err := Measure(s)
+		return extent.Last, err
+	})
 	if err != nil {
 		return err
 	}
 
 	t := tx.Index(indexTail).(*tail)
 	skippedFrom := t.next
-	t.next = resume.Revision(max(extent.Last, t.next), known, r.Now)
+	t.next = resume.Revision(max(last.Value, t.next), last.Time, r.Now)
 	t.startBlock(tx)
 	t.add(tx, &Line{
 		Revision: tx.Next(), Time: tx.Time() / 1e6, Actor: "internal:restore", Kind: skipKind, Name: skipName, Action: skipAction,

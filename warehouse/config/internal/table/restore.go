@@ -2,8 +2,7 @@ package table
 
 import (
 	"bytes"
-	"fmt"
-	"strings"
+	"slices"
 
 	"nekoq/internal/resume"
 	"nekoq/internal/statetable"
@@ -21,51 +20,53 @@ func resumeReleases(tx *state.Tx, r *state.Restoration) error {
 		return nil
 	}
 
-	newest, known := statetable.Newest(tx, r)
 	for _, key := range statetable.Keys(tx, Items, nil, nil, bytes.Clone) {
 		row, _, err := RowAt(tx, key)
 		if err != nil {
 			return err
 		}
-		later, _, err := RowAt(newest, key)
+		reached, err := statetable.Furthest(tx, r, func(s state.Reader) (uint64, error) {
+			stored, _, err := RowAt(s, key)
+			return stored.LastRelease, err
+		})
 		if err != nil {
 			return err
 		}
 
-		past := resume.Counter{Created: row.Created.Time, Known: known, Reached: max(row.LastRelease, later.LastRelease)}
+		past := resume.Counter{Created: row.Created.Time, Known: reached.Time, Reached: reached.Value}
 		var ok bool
 		if row.LastRelease, ok = resume.Root(releaseScale).Resume(past, r.Now); !ok {
 			r.Warnf("the release numbers of configuration item %s have no room to jump, and may repeat", row.Path())
 		}
 		tx.Put(Items, key, record.Encode(&row))
 	}
-	return warnOfNewerItems(tx, newest, r)
+	return warnOfNewerItems(tx, r)
 }
 
 // warnOfNewerItems names the items that only a later state has, since their release numbers are forgotten.
-func warnOfNewerItems(tx *state.Tx, newest state.Reader, r *state.Restoration) error {
+func warnOfNewerItems(tx *state.Tx, r *state.Restoration) error {
 	var paths []string
-	for _, key := range statetable.Keys(newest, Items, nil, nil, bytes.Clone) {
-		if _, exists := tx.Get(Items, key); exists {
-			continue
-		}
-		row, _, err := RowAt(newest, key)
-		if err != nil {
-			return err
-		}
-		if row.LastRelease > 0 {
-			paths = append(paths, row.Path())
+	for _, later := range r.LaterStates() {
+		for _, key := range statetable.Keys(later, Items, nil, nil, bytes.Clone) {
+			if _, exists := tx.Get(Items, key); exists {
+				continue
+			}
+			row, _, err := RowAt(later, key)
+			if err != nil {
+				return err
+			}
+			if row.LastRelease > 0 {
+				paths = append(paths, row.Path())
+			}
 		}
 	}
+	slices.Sort(paths)
+	paths = slices.Compact(paths)
 	if len(paths) == 0 {
 		return nil
 	}
 
-	const maxPaths = 20
-	if n := len(paths); n > maxPaths {
-		paths = append(paths[:maxPaths], fmt.Sprintf("and %d more", n-maxPaths))
-	}
 	r.Warnf("these configuration items are newer than the restored moment, and start at release 1 again if they are created again: %s",
-		strings.Join(paths, ", "))
+		statetable.Abridge(paths))
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"nekoq/internal/share"
+	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
 	"nekoq/services/console"
@@ -26,6 +27,7 @@ func (s *Service) Rules() []console.Rule {
 	}
 	return []console.Rule{
 		{Code: "clock_behind_ids", Judge: s.checkClock},
+		{Code: "ids_ahead_of_restore", Judge: s.checkHeldCopy},
 		generators.Rule(),
 		s.workerRule(idgen.DefaultSnowflake().WorkerBits),
 		s.workerRule(idgen.WideWorkerBits),
@@ -67,5 +69,33 @@ func (s *Service) checkClock(context.Context) []console.Notice {
 			s.replica.NodeID(), behind),
 		Remedy: "If the clock is wrong, synchronise it with NTP. If it was corrected, the next request takes another worker number",
 		Link:   "/portal/ids",
+	}}
+}
+
+// checkHeldCopy names the generators whose numbers another restore would repeat. A held copy has no backups, so
+// only its operator can carry that over.
+func (s *Service) checkHeldCopy(ctx context.Context) []console.Notice {
+	var names []string
+	err := replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) error {
+		if state.SiteOf(v).Mode != state.SiteHeld {
+			return nil
+		}
+		overtakings, err := table.Overtakings(v, s.clock.Now())
+		for _, o := range overtakings {
+			names = append(names, fmt.Sprintf("%s (%d)", o.Name, o.Next))
+		}
+		return err
+	})
+	if err != nil || len(names) == 0 {
+		return nil
+	}
+
+	return []console.Notice{{
+		Code: "ids_ahead_of_restore", Severity: console.Warn, Subject: "ID generators",
+		Text: "This held copy has issued IDs so fast that another restore would repeat them. These generators have reached: " +
+			statetable.Abridge(names),
+		Remedy: "If you keep the copy, resume it. If you restore again, wait until this notice has ended, " +
+			"or create these generators again there with a higher start",
+		Link: "/portal/ids",
 	}}
 }

@@ -72,6 +72,9 @@ func dataDirFlag(cmd *cobra.Command, dir *string, usage string) {
 const (
 	heldWork   = "jobs, webhooks, pipelines, rollouts, alerts or backups"
 	heldNotice = "the copy is held: it runs no " + heldWork + " until `nekoq cluster resume`"
+
+	countersNotice = "counters have jumped ahead by the clock; after a burst of IDs that is in no backup, " +
+		"check that `nekoq id next` is above the highest ID in use"
 )
 
 func (r *restore) fromURL(cmd *cobra.Command, url string) error {
@@ -144,6 +147,7 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 			t.Row(line)
 		}
 		printRestored(t, restored)
+		t.Row(countersNotice)
 		if keys := restored.Manifest.ClusterKeys; len(keys) > 0 && r.options.Keys == nil && !restored.KeptCA {
 			t.Row("the secrets need cluster key " + strings.Join(keys, ", ") + " in " + filepath.Join(r.dir, "secrets", "cluster.key") +
 				"; copy it there now, before another command generates a new key")

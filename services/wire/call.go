@@ -36,6 +36,15 @@ type call struct {
 // requestIDKey is package command's unexported context key for the request ID.
 var requestIDKey = link.KeyOf(func(ctx context.Context) { command.RequestIDFrom(ctx) })
 
+type messagesKey struct{}
+
+// ClientPredates reports whether ctx belongs to a request on the client port whose client has older payload formats
+// than a version, such as MessagesWithStartWithin.
+func ClientPredates(ctx context.Context, version int) bool {
+	messages, ok := ctx.Value(messagesKey{}).(int)
+	return ok && messages < version
+}
+
 func (c *call) Value(key any) any {
 	switch key {
 	case auth.ContextKey:
@@ -44,6 +53,8 @@ func (c *call) Value(key any) any {
 		return &c.account
 	case latency.ContextKey:
 		return &c.wait
+	case messagesKey{}:
+		return c.sc.messages
 	case requestIDKey:
 		if c.requestID == (command.RequestID{}) {
 			return nil

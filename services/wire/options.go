@@ -181,7 +181,10 @@ type clientHello struct {
 }
 
 // messagesVersion is the version of the methods' payload formats. It lets a server recognize older clients.
-const messagesVersion = 1
+const messagesVersion = MessagesWithStartWithin
+
+// MessagesWithStartWithin is the first version of the payload formats in which a job has start_within.
+const MessagesWithStartWithin = 2
 
 type serverHello struct {
 	MaxFrame    int        `json:"max_frame"`

@@ -39,6 +39,7 @@ type serverConn struct {
 	rateLimit     *limits.Caller
 	window        int64 // initial credit of each stream, chosen by the client
 	maxOut        int   // longest frame that the client accepts
+	messages      int   // the client's messagesVersion
 
 	// For ServerOptions.Screen; only the reading goroutine uses them.
 	agent       string
@@ -173,6 +174,7 @@ func (sc *serverConn) handshake() error {
 	}
 	sc.window = min(max(h.Window, 1), 1<<30)
 	sc.maxOut = max(h.MaxFrame, maxHelloBytes)
+	sc.messages = h.Messages
 	sc.agent, sc.unversioned = h.Agent, h.Messages == 0 && opts.Screen != nil
 
 	hello := serverHello{

@@ -40,6 +40,13 @@ func (a *agenda) set(job uint32, at uint64) {
 	}
 }
 
+// advance moves a job to a time, unless it is already at an earlier one.
+func (a *agenda) advance(job uint32, at uint64) {
+	if old, ok := a.byJob[job]; !ok || at < old {
+		a.set(job, at)
+	}
+}
+
 // load extends the agenda to the end of the next hour. With reset it rebuilds the agenda, including overdue jobs.
 func (a *agenda) load(v *state.View, now uint64, reset bool) error {
 	next := table.HourOf(now) + 1

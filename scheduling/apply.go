@@ -55,6 +55,9 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		}
 		j := &req.Jobs[i]
 		area := api.AreaOf(j.Area)
+		if err := keepStartWithin(ctx, view, area, j.Name, &j.JobSpec); err != nil {
+			return nil, err
+		}
 		d, err := s.buildDefinition(ctx, view, area, j.Name, &j.JobSpec, &work)
 		if err != nil {
 			e := *errs.From(err)

@@ -124,8 +124,8 @@ func addDueTimes(f *table.Firing, periods []period, misfires uint64) {
 	f.Missed = append(f.Missed, rows...)
 }
 
-// countMisfires applies a job's misfire policy, and returns how many of the oldest due times are
-// skipped. countTo returns the number of undecided due times up to and including a time.
+// countMisfires applies a job's misfire policy and start_within, and returns how many of the oldest due times
+// are skipped. countTo returns the number of undecided due times up to and including a time.
 func countMisfires(now uint64, rules *table.Rules, countTo func(until uint64) uint64) uint64 {
 	olderThan := func(age uint64) uint64 { return countTo(now - min(now, age+1)) }
 	total, late := countTo(math.MaxUint64), olderThan(rules.Grace)
@@ -137,6 +137,9 @@ func countMisfires(now uint64, rules *table.Rules, countTo func(until uint64) ui
 		skipped--
 	case rules.Missed == table.MissedAll:
 		skipped = max(min(olderThan(rules.MissedWindow), late), late-min(late, rules.MaxMissed))
+	}
+	if rules.StartWithin > 0 {
+		skipped = max(skipped, olderThan(rules.StartWithin))
 	}
 	return max(skipped, total-min(total, maxRunsPerDecision))
 }

@@ -21,6 +21,7 @@ const (
 
 // updateBacklog follows the changes of waiting runs, and of what they wait for.
 func (sc *scheduler) updateBacklog(events []watch.Event, missed bool) {
+	sc.updateChecks(events, missed)
 	sc.dispatchNeeded = true
 	if missed {
 		sc.backlog = nil

@@ -253,6 +253,9 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	if err == nil {
 		err = ex.checkRunOwner(v, a)
 	}
+	if err == nil && a.spec.Target.Hosts != nil {
+		a.deadline, err = hostDeadline(v, k, run)
+	}
 	var timeout time.Duration
 	if err != nil {
 		a = &assignment{key: k, run: new(*run)}

@@ -113,6 +113,8 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	target := *a.spec.Target.Hosts
 	target.Args, target.Input = texts.args, texts.body
 	target.Timeout = cmp.Or(target.Timeout, operation.Duration(min(max(timeout, time.Second), maxHostTimeout)))
+	expire, isShortened := limitExpire(time.Duration(target.Expire), a.deadline, millis(ex.clock.Now()))
+	target.Expire = operation.Duration(expire)
 
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
 	key := fmt.Sprintf("run %s, attempt %d", a.vars.Run, a.run.Attempt-a.run.Losses)
@@ -146,6 +148,9 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	results := hostResults{seen: map[string]bool{}, log: log}
 	err = ex.retryTransient(ctx, func() error { return hosts.Follow(asJob(ctx), command, results.add) })
 	end := results.ending(command)
+	if err == nil && isShortened && results.allOffline() {
+		end.Outcome, end.Reason = table.Skipped, a.deadline.Reason()
+	}
 	if err == nil {
 		return end
 	}
@@ -179,10 +184,16 @@ func isTransient(err error) bool {
 
 // hostResults collects the results of a command and writes them to the run's log.
 type hostResults struct {
-	seen   map[string]bool
-	failed []string
-	log    *lineWriter
+	seen    map[string]bool
+	failed  []string
+	offline int
+	log     *lineWriter
 }
+
+// hostOffline is the outcome of a host that was never sent the command, because it was offline.
+const hostOffline = "offline"
+
+func (h *hostResults) allOffline() bool { return h.offline > 0 && h.offline == len(h.seen) }
 
 func (h *hostResults) add(r HostResult) {
 	if h.seen[r.Host] {
@@ -191,6 +202,9 @@ func (h *hostResults) add(r HostResult) {
 	h.seen[r.Host] = true
 	if !r.OK {
 		h.failed = append(h.failed, r.Host+" ("+r.Outcome+")")
+	}
+	if r.Outcome == hostOffline {
+		h.offline++
 	}
 
 	fmt.Fprintln(h.log, strings.TrimSuffix(r.Host+": "+r.Outcome+": "+r.Error, ": "))

@@ -128,6 +128,24 @@ func (s *Service) GetJob(ctx context.Context, req *api.JobRequest) (*api.Job, er
 
 // SetJob creates or changes a job.
 func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
+	if !dropsStartWithin(ctx) {
+		return s.setJob(ctx, req)
+	}
+
+	view, err := s.view(ctx, false /* stale */)
+	if err != nil {
+		return nil, err
+	}
+	err = keepStartWithin(ctx, view, api.AreaOf(req.Area), req.Job, &req.JobSpec)
+	view.Release()
+	if err != nil {
+		return nil, err
+	}
+	return s.setJob(ctx, req)
+}
+
+// setJob stores exactly the definition in req.
+func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
 	area := api.AreaOf(req.Area)
 	view, err := s.view(ctx, !hasSecrets(&req.JobSpec)) // secrets are compared with the newest version
 	if err != nil {
@@ -377,7 +395,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 		return nil, err
 	}
 
-	job, err := s.SetJob(ctx, &api.SetJobRequest{Area: area, Job: req.Job, JobSpec: *spec, IfRevision: req.IfRevision})
+	job, err := s.setJob(ctx, &api.SetJobRequest{Area: area, Job: req.Job, JobSpec: *spec, IfRevision: req.IfRevision})
 	if err == nil && !s.mayReadJob(ctx, area, req.Job) {
 		job.JobSpec = api.JobSpec{}
 	}

@@ -22,7 +22,7 @@ func (s *Service) initMetrics(reg prometheus.Registerer) {
 	s.metrics = metrics{
 		due: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "nekoq_jobs_due_total",
-			Help: "Scheduled times that this node processed as leader, by result: run or missed. Those skipped by a job's concurrency policy count as run.",
+			Help: "Scheduled times that this node processed as leader, by result: run or missed. Those skipped by a job's concurrency policy count as run. A run that misses its start counts as both.",
 		}, []string{"as"}),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "nekoq_jobs_results_total", Help: "Attempt results that this node received and accepted, by outcome.",

@@ -24,6 +24,7 @@ type scheduler struct {
 	*Service
 	agenda            *agenda
 	backlog           *backlog.Backlog // nil if it must be loaded
+	checks            *agenda          // when to look for missed runs of each job; nil if it must be loaded
 	agendaStale       bool             // the agenda must be reloaded
 	dispatchNeeded    bool             // a waiting run may have become dispatchable, or a holder may have died
 	waiting           bool             // runs are waiting, so try to dispatch on every tick
@@ -84,6 +85,7 @@ func (sc *scheduler) step(ctx context.Context) (more bool) {
 		sc.agendaStale = false
 	}
 
+	expired := sc.expireRuns(ctx, now)
 	fired := sc.fireDueJobs(ctx, now)
 	if sc.dispatchNeeded {
 		sc.dispatchNeeded = false
@@ -94,7 +96,7 @@ func (sc *scheduler) step(ctx context.Context) (more bool) {
 	if since := sc.clock.Now().Sub(sc.lastTimeoutCheck); since < 0 || since >= max(sc.timeoutCheckDelay, time.Second) {
 		sc.enforceTimeouts(ctx)
 	}
-	return fired || sc.dispatchNeeded || sc.parseAhead(ctx, now)
+	return expired || fired || sc.dispatchNeeded || sc.parseAhead(ctx, now)
 }
 
 const (

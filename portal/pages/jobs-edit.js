@@ -101,6 +101,8 @@ function Care({spec, set}) {
 			${Object.entries(overlaps()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
 		<${Field} name="misfire" label=${t`If runs were missed (misfire policy)`}><select value=${spec.misfire?.policy || 'once'} onChange=${(e) => set({misfire: {...spec.misfire, policy: e.target.value}})}>
 			${Object.entries(misses()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
+		<${Field} name="start_within" label=${t`Start deadline`} hint=${t`A run that has not started within this time, such as 10m, is skipped.`}>
+			<input class="mono" value=${spec.start_within ?? ''} onInput=${(e) => set({start_within: value(e.target.value)})} /><//>
 		<${Field} name="timeout" label=${t`Timeout`}><input class="mono" value=${spec.timeout ?? ''} placeholder="1h" onInput=${(e) => set({timeout: value(e.target.value)})} /><//>
 		<${Field} name="retry.most" label=${t`Maximum retries`}><input type="number" min="0" max="100" value=${spec.retry?.most ?? ''} placeholder="0"
 			onInput=${(e) => set({retry: {...spec.retry, most: Number(e.target.value) || undefined}})} /><//>

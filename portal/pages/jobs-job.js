@@ -50,7 +50,8 @@ function Health({job}) {
 		${state.failures > 1 && html`<strong>${many(state.failures, 'failed once', 'failed {} times in a row')}</strong>`}
 		${state.running > 0 && html`<span class="soft">· ${activityOf(state)}</span>`}
 		${state.unmet?.length > 0 && html`<span class="soft">· ${t`waiting for ${state.unmet.join(', ')}`}</span>`}
-		${job.schedule && html`<span class="soft">· ${t`Time zone: ${zoneOf(job)}`}</span>`}</p>`;
+		${job.schedule && html`<span class="soft">· ${t`Time zone: ${zoneOf(job)}`}</span>`}
+		${job.start_within && html`<span class="soft">· ${t`Start deadline: ${tookText(secondsOf(job.start_within))}`}</span>`}</p>`;
 }
 
 const stripRuns = 60;

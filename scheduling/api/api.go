@@ -38,6 +38,12 @@ const (
 // every client and node can store and compare it. Job files write it as "none".
 const NoTimeout = operation.Duration(100 * 365 * 24 * time.Hour)
 
+// The bounds of JobSpec.StartWithin.
+const (
+	MinStartWithin = time.Second
+	MaxStartWithin = 10 * 365 * 24 * time.Hour
+)
+
 // RootArea is the area of a job that specifies none.
 const RootArea = "default"
 
@@ -79,8 +85,8 @@ type Dependency struct {
 	On   string `json:"on,omitempty" enum:"success,failure,end" doc:"Required outcome of the upstream job. Default success."`
 }
 
-// Misfire is the policy for scheduled times that the scheduler missed, for example because no node was
-// running. The run history records missed times under every policy.
+// Misfire is the policy for scheduled times that were missed, because no node was running or their runs had to
+// wait. The run history records missed times under every policy.
 type Misfire struct {
 	Policy string             `json:"policy,omitempty" enum:"once,skip,all" doc:"Handling of missed scheduled times: once runs only the latest, skip runs none, and all runs each of them, limited by window and most. Default once."`
 	Grace  operation.Duration `json:"grace,omitempty" doc:"A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."`
@@ -172,6 +178,7 @@ type JobSpec struct {
 	Concurrency string             `json:"concurrency,omitempty" enum:"allow,forbid,replace,queue" doc:"Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."`
 	QueueMost   int                `json:"queue_most,omitempty" minimum:"1" maximum:"1000" doc:"With the concurrency policy queue: the maximum number of waiting runs. Default 1."`
 	Misfire     Misfire            `json:"misfire,omitzero" doc:"Handling of missed scheduled times."`
+	StartWithin operation.Duration `json:"start_within,omitempty" doc:"Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."`
 	Timeout     operation.Duration `json:"timeout,omitempty" doc:"Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."`
 	Retry       Retry              `json:"retry,omitzero" doc:"Retry policy for failed runs."`
 	OnLost      string             `json:"on_lost,omitempty" enum:"retry,fail" doc:"Action if the outcome of an attempt is unknown, because its node or worker disappeared or a request or publish got no response. retry: repeat the attempt, so the work may be done twice. fail: end the run as lost, so the work may be incomplete. Default retry."`

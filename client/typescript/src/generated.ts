@@ -3250,6 +3250,8 @@ export interface Job {
   routing?: Routing;
   /** Schedule of the job. A job with neither schedule nor after runs only on demand. */
   schedule?: Schedule;
+  /** Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none. */
+  start_within?: string;
   /** Current state of the job. */
   state: JobState;
   /** Action that each run performs. */
@@ -3339,6 +3341,8 @@ export interface JobSpec {
   routing?: Routing;
   /** Schedule of the job. A job with neither schedule nor after runs only on demand. */
   schedule?: Schedule;
+  /** Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none. */
+  start_within?: string;
   /** Action that each run performs. */
   target: Target;
   /** Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout. */
@@ -4783,6 +4787,8 @@ export interface NamedSpec {
   routing?: Routing;
   /** Schedule of the job. A job with neither schedule nor after runs only on demand. */
   schedule?: Schedule;
+  /** Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none. */
+  start_within?: string;
   /** Action that each run performs. */
   target: Target;
   /** Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout. */
@@ -6491,6 +6497,8 @@ export interface SchedulingJobSetBody {
   routing?: Routing;
   /** Schedule of the job. A job with neither schedule nor after runs only on demand. */
   schedule?: Schedule;
+  /** Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none. */
+  start_within?: string;
   /** Action that each run performs. */
   target: Target;
   /** Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout. */
@@ -11860,6 +11868,8 @@ export interface SchedulingJobSetInput {
   routing?: Routing;
   /** Schedule of the job. A job with neither schedule nor after runs only on demand. */
   schedule?: Schedule;
+  /** Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none. */
+  start_within?: string;
   /** Action that each run performs. */
   target: Target;
   /** Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout. */
@@ -14197,7 +14207,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "MessageTarget": { "content": "", "headers": "", "key": "", "topic": "" },
   "WorkerTarget": { "input": "", "queue": "" },
   "Target": { "command": "CommandTarget", "hosts": "HostsTarget", "http": "HTTPTarget", "message": "MessageTarget", "worker": "WorkerTarget" },
-  "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "target": "Target", "timeout": "" },
+  "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "start_within": "", "target": "Target", "timeout": "" },
   "Choice": { "area": "", "labels": "", "prefix": "" },
   "scheduling-apply": { "dry_run": "", "jobs": "NamedSpec", "prune": "Choice" },
   "scheduling-backfill": { "area": "", "job": "", "dry_run": "", "from": "", "params": "", "until": "" },
@@ -14208,7 +14218,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "scheduling-job-delete": { "area": "", "job": "", "if_revision": "" },
   "scheduling-job-get": { "area": "", "job": "", "stale": "", "consistency": "" },
   "scheduling-job-list": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "only": "", "stale": "", "consistency": "" },
-  "scheduling-job-set": { "area": "", "job": "", "if_revision": "", "after": "Dependency", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "target": "Target", "timeout": "" },
+  "scheduling-job-set": { "area": "", "job": "", "if_revision": "", "after": "Dependency", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "start_within": "", "target": "Target", "timeout": "" },
   "scheduling-limit-delete": { "limit": "" },
   "scheduling-limit-list": {  },
   "scheduling-limit-set": { "limit": "", "new": "", "if_revision": "", "actor": "", "description": "", "most": "", "revision": "", "running": "", "updated": "" },

@@ -39,6 +39,7 @@ export function formatDuration(name: string, value: Duration | undefined): strin
 const DURATION_SETTINGS = [
   ...(["dedupe_window", "keep_age", "ttl", "ack_wait", "back_off", "dead_retention"] as const),
   ...(["every", "after_end", "jitter", "grace", "window", "wait", "max_wait", "timeout", "late_after"] as const),
+  ...(["start_within"] as const),
 ];
 
 type OrMilliseconds<T> = T extends string[] ? (string | number)[] : T | number;

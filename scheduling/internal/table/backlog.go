@@ -11,6 +11,15 @@ type BacklogEvent struct {
 	Runs  []WaitingRun // the changes of Waiting, in order
 	Jobs  []uint32     // jobs with open runs that have new rules
 	Freed []string     // limits and lanes that may admit other runs than before
+
+	Checks []JobCheck // when runs may have missed their start
+	Missed uint64     // the number of runs that have ended as missed
+}
+
+// JobCheck asks the leader to look for missed runs of a job at a time.
+type JobCheck struct {
+	Job uint32
+	At  uint64
 }
 
 // WaitingRun is a row of Waiting that was added or removed.
@@ -20,7 +29,9 @@ type WaitingRun struct {
 	Removed   bool
 }
 
-func (e *BacklogEvent) isEmpty() bool { return len(e.Runs)+len(e.Jobs)+len(e.Freed) == 0 }
+func (e *BacklogEvent) isEmpty() bool {
+	return len(e.Runs)+len(e.Jobs)+len(e.Freed)+len(e.Checks) == 0 && e.Missed == 0
+}
 
 // emitFreed announces a change of limits or lanes. The command must have written a row, because an event
 // counts as a change, and earlier releases do not emit this one.

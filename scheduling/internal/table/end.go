@@ -248,6 +248,11 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 	}
 	putEntry(rt.tx, k.Job, head.Rules.KeepRuns, &e)
 	rt.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
+	if result.Outcome == Skipped { // like a skipped due time, it is not the job's last run
+		rt.backlog.Missed++
+		rt.reportTrouble(head, plan, TroubleSkipped, k.Job, k.Run, run.Due, result.Reason)
+		return
+	}
 	if head.SendsEmail {
 		queueEmail(rt.tx, k.Job, k.Run, result)
 	}
@@ -347,5 +352,5 @@ func outcomeMatches(on, outcome uint8) bool {
 	case OnFailure:
 		return outcome == Failed || outcome == TimedOut || outcome == Lost
 	}
-	return true
+	return outcome != Skipped
 }

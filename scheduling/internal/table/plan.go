@@ -178,7 +178,7 @@ func applyFire(tx *state.Tx, p Fire) ([]byte, error) {
 // fire applies one Firing, unless the job has changed since the leader read it or the budget is used up.
 func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 	stored, ok := rt.tx.Get(Plans, key32(f.Job))
-	if !ok || rt.tx.OverBudget() {
+	if !ok || rt.isSpent() {
 		return false, nil
 	}
 	plan, err := record.Decode[Plan](stored)
@@ -198,20 +198,42 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 	for _, m := range f.Missed {
 		rt.recordMissed(&head, &plan, f.Job, m)
 	}
+	if err := rt.startDueRuns(&head, &plan, f, holders); err != nil {
+		return false, err
+	}
+	putPlan(rt.tx, f.Job, &plan)
+	return true, nil
+}
+
+// startDueRuns starts the runs of a Firing. The misfire policy comes before the concurrency policy, which would
+// otherwise skip them in favour of an older run that still waits.
+func (rt *runTx) startDueRuns(head *Head, plan *Plan, f *Firing, holders []uint64) (err error) {
+	place := Never
+	alwaysQueue := false
+	meetsOpenRuns := len(f.Runs) > 0 && plan.Active > 0
+
+	switch policy := head.Rules.Missed; {
+	case policy == MissedAll && len(f.Runs) > 1:
+		alwaysQueue = true
+	case policy == MissedAll && meetsOpenRuns:
+		alwaysQueue, err = rt.isCatchingUp(&head.Rules, f.Job)
+	case policy == MissedOnce && meetsOpenRuns && rt.hasDeadlines():
+		place, err = rt.endMissed(head, plan, f.Job, true /* isDueAgain */)
+	}
+	if err != nil {
+		return err
+	}
+
 	for _, r := range f.Runs {
 		if rt.tx.AtLeastVersion(clusterversion.ClockSteps) {
 			plan.Ran = addRun(plan.Ran, r.Due)
 		}
 		run := Run{Due: r.Due, Moved: r.Moved, Cause: BySchedule, Version: r.Version}
-		// With MissedAll, the runs queue behind each other. Otherwise the concurrency policy would skip
-		// all but the first.
-		alwaysQueue := head.Rules.Missed == MissedAll && len(f.Runs) > 1
-		if err := rt.startRun(&head, &plan, f.Job, run, resolvePicks(r.Picks, holders), alwaysQueue); err != nil {
-			return false, err
+		if err := rt.startRun(head, plan, f.Job, run, resolvePicks(r.Picks, holders), alwaysQueue); err != nil {
+			return err
 		}
 	}
-	putPlan(rt.tx, f.Job, &plan)
-	return true, nil
+	return rt.inheritPlace(head, f.Job, place)
 }
 
 func (rt *runTx) recordMissed(head *Head, plan *Plan, job uint32, m Missed) {
@@ -442,10 +464,15 @@ func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 			continue
 		}
 
-		head, _, err := readExistingJob(tx, g.Key.Job)
+		head, plan, err := readExistingJob(tx, g.Key.Job)
 		if err != nil {
 			return nil, err
 		}
+		startsNow := run.Attempt == 0 && g.Key.Part == 0 && !rt.isOverdue(&head.Rules, &run)
+		if startsNow && rt.hasDeadlines() && rt.reportIfLate(head, plan, g.Key, &run) {
+			putPlan(tx, g.Key.Job, plan)
+		}
+
 		rt.release(head.Rules.Lane, g.Key, &run, false /* unresponsive */)
 		rt.dispatch(head, g.Key, &run, resolvePicks(g.Picks, p.Holders))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
@@ -70,6 +71,22 @@ func TestReplay(t *testing.T) {
 	for range 100 {
 		w.now += uint64(w.r.IntN(5000))
 		w.step()
+	}
+	w.checkCounts()
+
+	// Runs now miss their start.
+	upgrade := state.SetClusterVersion(clusterversion.StartDeadlines)
+	w.do(upgrade.Kind, upgrade.Payload)
+	for i := range set.Jobs {
+		set.Jobs[i].Definition = []byte{byte(i), 2}
+		set.Jobs[i].Rules.Missed = uint8(i % 3)
+		set.Jobs[i].Rules.StartWithin = uint64(i%2) * 20_000
+	}
+	w.do(KindSet, record.Encode(&set))
+	for range 200 {
+		w.now += uint64(w.r.IntN(5000))
+		w.step()
+		w.do(KindExpire, record.Encode(&Expire{Jobs: []uint32{uint32(1 + w.r.IntN(12))}}))
 	}
 	w.checkCounts()
 	require.NoError(t, m.Close()) // the replays change the time zone, which its goroutines read

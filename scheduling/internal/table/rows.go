@@ -93,6 +93,17 @@ type Rules struct {
 	Grace        uint64
 	MissedWindow uint64
 	MaxMissed    uint64
+
+	// Fields does not include these, because they were added after the rules had become part of other records.
+	StartWithin uint64 // 0 for no deadline
+	OnceInQueue bool   // the job has the policy Queue, and names MissedOnce itself
+}
+
+func (r *Rules) hasStartFields() bool { return r.StartWithin != 0 || r.OnceInQueue }
+
+func (r *Rules) startFields(c *record.Codec) {
+	c.Uint(&r.StartWithin)
+	c.Bool(&r.OnceInQueue)
 }
 
 // Fields defines the stored encoding.
@@ -143,8 +154,11 @@ func (h *Head) Fields(c *record.Codec) {
 	c.Uint(&h.Created)
 	h.Stamp.Fields(c)
 	h.Rules.Fields(c)
-	if c.More(h.SendsEmail) {
+	if c.More(h.SendsEmail || h.Rules.hasStartFields()) {
 		c.Bool(&h.SendsEmail)
+	}
+	if c.More(h.Rules.hasStartFields()) {
+		h.Rules.startFields(c)
 	}
 }
 

@@ -38,6 +38,7 @@ type runTx struct {
 	backlog    BacklogEvent
 	wakeLeader bool // flush must emit TopicWork
 	hasAlarms  *bool
+	scanned    int // rows that were read in search of missed runs
 }
 
 func newRunTx(tx *state.Tx) *runTx {
@@ -86,8 +87,11 @@ func (rt *runTx) eventFor(holder uint64) *HolderEvent {
 }
 
 // dispatch assigns a run to the holders that the leader picked, splitting it if the job requires that.
-// Without picks, the run waits in its lane.
+// Without picks, the run waits in its lane. So does an overdue run, until the leader ends it.
 func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
+	if rt.isOverdue(&head.Rules, run) {
+		picks = nil
+	}
 	if !head.Rules.Split || run.Shards > 0 || len(picks) == 0 {
 		pick := uint64(0)
 		if len(picks) > 0 {
@@ -259,14 +263,26 @@ func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []u
 		run.State = Blocked
 		plan.Blocked++
 		rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
-		return nil
+	} else {
+		plan.Active++
+		rt.dispatch(head, k, &run, picks)
+		rt.reportIfLate(head, plan, k, &run)
 	}
-	plan.Active++
-	rt.dispatch(head, k, &run, picks)
-	if late := rt.now - min(run.Due, rt.now); head.Rules.LateAfter > 0 && late >= head.Rules.LateAfter && run.Cause == BySchedule {
-		rt.reportTrouble(head, plan, TroubleLate, job, k.Run, run.Due, "late by "+(time.Duration(late)*time.Millisecond).String())
+
+	if run.State != Running {
+		rt.requestCheck(job, head.Rules.nextCheck(&run, run.Due))
 	}
 	return nil
+}
+
+// reportIfLate reports a scheduled run that is at least Rules.LateAfter behind its due time.
+func (rt *runTx) reportIfLate(head *Head, plan *Plan, k RunKey, run *Run) (isLate bool) {
+	late := rt.now - min(run.Due, rt.now)
+	if head.Rules.LateAfter == 0 || late < head.Rules.LateAfter || run.Cause != BySchedule {
+		return false
+	}
+	rt.reportTrouble(head, plan, TroubleLate, k.Job, k.Run, run.Due, "late by "+(time.Duration(late)*time.Millisecond).String())
+	return true
 }
 
 // describeActive describes a job's oldest open run, as the reason why another run cannot start.

@@ -51,11 +51,12 @@ func (s *Set) Fields(c *record.Codec) {
 		record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
 	})
 
-	sendsEmail := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
-	if c.Since(clusterversion.Owners, !s.Owner.IsZero() || sendsEmail) {
+	hasStartFields := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.Rules.hasStartFields() })
+	hasEmailFlags := hasStartFields || slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
+	if c.Since(clusterversion.Owners, !s.Owner.IsZero() || hasEmailFlags) {
 		s.Owner.Fields(c)
 	}
-	if c.Since(clusterversion.AlertDelivery, sendsEmail) {
+	if c.Since(clusterversion.AlertDelivery, hasEmailFlags) {
 		flags := uint64(len(s.Jobs))
 		c.Uint(&flags)
 		if flags != uint64(len(s.Jobs)) {
@@ -63,6 +64,11 @@ func (s *Set) Fields(c *record.Codec) {
 		}
 		for i := range s.Jobs {
 			c.Bool(&s.Jobs[i].SendsEmail)
+		}
+	}
+	if c.Since(clusterversion.StartDeadlines, hasStartFields) {
+		for i := range s.Jobs {
+			s.Jobs[i].Rules.startFields(c)
 		}
 	}
 }
@@ -378,6 +384,7 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	}
 	if plan.Active > 0 {
 		rt.backlog.Jobs = append(rt.backlog.Jobs, job)
+		rt.requestCheck(job, rt.now)
 	}
 
 	tx.Put(Heads, key32(job), record.Encode(&head))

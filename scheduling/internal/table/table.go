@@ -89,6 +89,7 @@ const (
 	KindRemind         command.Kind = 0x4019 // repeats the notices of open alerts
 	KindEmailed        command.Kind = 0x401a // deletes the Email of a RunKey
 	KindRewind         command.Kind = 0x401b // follows the clock back; no payload
+	KindExpire         command.Kind = 0x401c // ends waiting runs that have missed their start
 )
 
 // The topics of events.
@@ -185,6 +186,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindRemind, "jobs_remind", clusterversion.AlertDelivery, statetable.Decoded(applyRemind))
 	reg.Handle(KindEmailed, "jobs_emailed", clusterversion.AlertDelivery, statetable.Decoded(applyEmailed))
 	reg.Handle(KindRewind, "jobs_rewind", clusterversion.ClockSteps, applyRewind)
+	reg.Handle(KindExpire, "jobs_expire", clusterversion.StartDeadlines, statetable.Decoded(applyExpire))
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Join](reg, KindJoin)
@@ -194,10 +196,10 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
-	reg.Essential(KindPause, KindEnd, KindCancel, KindLose, KindRetire, KindSent, KindEmailed, KindRewind)
+	reg.Essential(KindPause, KindEnd, KindCancel, KindLose, KindRetire, KindSent, KindEmailed, KindRewind, KindExpire)
 	reg.Essential(KindDeleteCalendar, KindDeleteLimit, KindDeleteAlarm)
 	state.EssentialIf(reg, KindSet, func(_ *state.View, s *Set) bool { return len(s.Jobs) == 0 })
-	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
+	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing, KindExpire)
 	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 

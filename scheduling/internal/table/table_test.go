@@ -108,6 +108,12 @@ func TestFormats(t *testing.T) {
 			Start: Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20}, Trace: tracecontext.Trace{Parent: "parent"},
 		})},
 		{Kind: KindRewind},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.StartDeadlines).Payload},
+		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{{
+			Area: "default", Name: "e", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.StartWithin, r.OnceInQueue = 1, true }),
+		}}})},
+		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "e", Cause: ByHand})},
+		{Kind: KindExpire, Payload: record.Encode(&Expire{Jobs: []uint32{5, 9}})},
 	})
 }
 

@@ -3148,6 +3148,8 @@ class Job(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
+    start_within: NotRequired[str]
+    """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     state: JobState
     """Current state of the job."""
     target: Target
@@ -3237,6 +3239,8 @@ class JobSpec(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
+    start_within: NotRequired[str]
+    """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
     timeout: NotRequired[str]
@@ -4634,6 +4638,8 @@ class NamedSpec(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
+    start_within: NotRequired[str]
+    """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
     timeout: NotRequired[str]
@@ -6296,6 +6302,8 @@ class SchedulingJobSetBody(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
+    start_within: NotRequired[str]
+    """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
     timeout: NotRequired[str]
@@ -11834,6 +11842,8 @@ class SchedulingJobSetInput(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
+    start_within: NotRequired[str]
+    """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
     timeout: NotRequired[str]

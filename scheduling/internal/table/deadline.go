@@ -1,0 +1,122 @@
+package table
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+// The decisions about runs that wait too long are pure functions. Appliers store their texts, which must not change.
+
+// Never is the deadline of a run that may start at any time.
+const Never uint64 = math.MaxUint64
+
+// Deadline is the last time at which a run may start, and the reason that is recorded if it does not.
+type Deadline struct {
+	At     uint64
+	option string
+	within uint64
+}
+
+// Reason describes a run that has missed the deadline.
+func (d Deadline) Reason() string {
+	return fmt.Sprintf("missed: not started within %s (%s)", time.Duration(d.within)*time.Millisecond, d.option)
+}
+
+// StartDeadline returns the earliest deadline that a run has by its age alone. A backfill has none, because its
+// times are old on purpose.
+func (r *Rules) StartDeadline(run *Run) Deadline {
+	deadline := Deadline{At: Never}
+	limit := func(option string, within uint64) {
+		if run.Due+within < deadline.At {
+			deadline = Deadline{At: run.Due + within, option: option, within: within}
+		}
+	}
+
+	if r.StartWithin > 0 && run.Cause != ByBackfill {
+		limit("start_within", r.StartWithin)
+	}
+	switch {
+	case !r.canMisfire(run):
+	case r.Missed == MissedSkip:
+		limit("misfire.grace", r.Grace)
+	case r.Missed == MissedAll:
+		limit("misfire.window", max(r.MissedWindow, r.Grace))
+	}
+	return deadline
+}
+
+// HostDeadline is StartDeadline for a run that waits for offline hosts, where later runs cannot supersede it. next
+// is the job's next due time, or 0.
+func (r *Rules) HostDeadline(run *Run, next uint64) Deadline {
+	deadline := r.StartDeadline(run)
+	pilesUp := r.Missed == MissedOnce && r.Concurrency == Allow && r.canMisfire(run)
+	if !pilesUp || next == 0 {
+		return deadline
+	}
+
+	if superseded := max(next, run.Due+r.Grace); superseded < deadline.At {
+		return Deadline{At: superseded, option: "misfire policy once", within: superseded - run.Due}
+	}
+	return deadline
+}
+
+// canMisfire reports whether the misfire policy applies to a waiting run. A job with the policy Queue has asked
+// to keep its waiting runs, which outranks a misfire policy that it has only by default.
+func (r *Rules) canMisfire(run *Run) bool {
+	keepsQueue := r.Concurrency == Queue && r.Missed == MissedOnce && !r.OnceInQueue
+	return run.Cause == BySchedule && !keepsQueue
+}
+
+// isMisfire reports whether a waiting run has outlasted the grace period.
+func (r *Rules) isMisfire(run *Run, now uint64) bool {
+	return r.canMisfire(run) && now > run.Due+r.Grace
+}
+
+// nextCheck returns the first time after now at which a waiting run becomes a misfire or misses its deadline.
+func (r *Rules) nextCheck(run *Run, now uint64) uint64 {
+	last := r.StartDeadline(run).At
+	if r.canMisfire(run) && !r.isMisfire(run, now) {
+		last = min(last, run.Due+r.Grace)
+	}
+	if last == Never {
+		return Never
+	}
+	return last + 1
+}
+
+// missedRun is a waiting run that must not start any more.
+type missedRun struct {
+	OpenRun
+	reason string
+}
+
+// findMissed applies start_within and the misfire policy to a job's unstarted runs, which are ordered oldest first.
+// It returns the missed ones, newest first, and when to check the others again. isDueAgain says that a newer
+// scheduled run is about to be added.
+func (r *Rules) findMissed(unstarted []OpenRun, now uint64, isDueAgain bool) (missed []missedRun, next uint64) {
+	next = Never
+	superseded := isDueAgain
+	keptMisfires := uint64(0)
+
+	for i := len(unstarted) - 1; i >= 0; i-- {
+		run := &unstarted[i].Run
+		isMisfire := r.isMisfire(run, now)
+
+		switch deadline := r.StartDeadline(run); {
+		case now > deadline.At:
+			missed = append(missed, missedRun{unstarted[i], deadline.Reason()})
+		case isMisfire && r.Missed == MissedOnce && superseded:
+			missed = append(missed, missedRun{unstarted[i], "missed: a later time runs in its place (misfire policy once)"})
+		case isMisfire && r.Missed == MissedAll && keptMisfires >= r.MaxMissed:
+			missed = append(missed, missedRun{unstarted[i], fmt.Sprintf("missed: %d later missed times wait (misfire.most)", keptMisfires)})
+		default:
+			next = min(next, r.nextCheck(run, now))
+			superseded = superseded || run.Cause == BySchedule
+			if isMisfire {
+				keptMisfires++
+			}
+		}
+	}
+	return missed, next
+}

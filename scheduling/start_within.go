@@ -1,0 +1,81 @@
+package scheduling
+
+import (
+	"context"
+	"time"
+
+	"nekoq/internal/clusterversion"
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/state"
+	"nekoq/services/wire"
+)
+
+// setStartRules validates start_within, and sets the rules that judge a run while it waits.
+func setStartRules(rules *table.Rules, spec *api.JobSpec, version uint32) error {
+	if version >= clusterversion.StartDeadlines {
+		rules.OnceInQueue = rules.Concurrency == table.Queue && spec.Misfire.Policy == "once"
+	}
+	if spec.StartWithin == 0 {
+		return nil
+	}
+
+	var problems errs.Limits
+	rules.StartWithin = boundedMillis(&problems, "start_within", spec.StartWithin, 0, api.MinStartWithin, api.MaxStartWithin)
+	if len(problems) > 0 {
+		return problems[0]
+	}
+	if version < clusterversion.StartDeadlines {
+		return state.ErrVersionTooOld("start_within", clusterversion.StartDeadlines, version)
+	}
+	return nil
+}
+
+// dropsStartWithin reports whether the caller is a Go client or CLI that does not know start_within. It loses the
+// field when it reads a job, and would delete it when it writes the job back.
+func dropsStartWithin(ctx context.Context) bool {
+	return wire.ClientPredates(ctx, wire.MessagesWithStartWithin)
+}
+
+// keepStartWithin copies start_within from the stored job to a definition, if the caller cannot send it.
+func keepStartWithin(ctx context.Context, r state.Reader, area, name string, spec *api.JobSpec) error {
+	if spec.StartWithin != 0 || !dropsStartWithin(ctx) {
+		return nil
+	}
+	job, exists := table.FindJob(r, area, name)
+	if !exists {
+		return nil
+	}
+
+	head, _, err := table.ReadHead(r, job)
+	spec.StartWithin = durationOf(head.Rules.StartWithin)
+	return err
+}
+
+// hostDeadline returns until when an attempt may wait for offline hosts. Retries have no deadline.
+func hostDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
+	none := table.Deadline{At: table.Never}
+	if run.Attempt-run.Losses > 1 || v.ClusterVersion() < clusterversion.StartDeadlines {
+		return none, nil
+	}
+	head, plan, exists, err := table.ReadJob(v, k.Job)
+	if err != nil || !exists {
+		return none, err
+	}
+
+	next := plan.Next
+	if plan.Replan { // Next is no due time
+		next = 0
+	}
+	return head.Rules.HostDeadline(run, next), nil
+}
+
+// limitExpire returns how long a command waits for offline hosts, and whether the deadline has shortened that.
+func limitExpire(expire time.Duration, deadline table.Deadline, now uint64) (limited time.Duration, isShortened bool) {
+	left := deadline.At - min(deadline.At, now)
+	if left >= uint64(expire.Milliseconds()) {
+		return expire, false
+	}
+	return time.Duration(left) * time.Millisecond, true
+}

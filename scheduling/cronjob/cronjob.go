@@ -117,9 +117,7 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 		job.Concurrency) {
 		policy.rejectValue("Allow, Forbid or Replace")
 	}
-	if deadline := spec.get("startingDeadlineSeconds").seconds(); deadline > 0 { // run the last missed time, within the deadline
-		job.Misfire = api.Misfire{Policy: "all", Window: deadline, Most: 1}
-	}
+	job.StartWithin = convertDeadline(spec.get("startingDeadlineSeconds"))
 	job.KeepRuns = max(spec.get("successfulJobsHistoryLimit").number(0, 100_000), spec.get("failedJobsHistoryLimit").number(0, 100_000))
 
 	job.Timeout = min(cmp.Or(jobSpec.get("activeDeadlineSeconds").seconds(), api.NoTimeout),
@@ -131,6 +129,17 @@ func convert(root value, o crontab.Options) api.NamedSpec {
 		}
 	}
 	return job
+}
+
+// convertDeadline returns the start_within of a CronJob. Within the deadline, Kubernetes starts only the last missed
+// time, as the default misfire policy does.
+func convertDeadline(deadline value) operation.Duration {
+	within := deadline.seconds()
+	if deadline.isSet() && within == 0 { // Kubernetes takes 0 as a deadline too
+		deadline.note(deadline.path + " is raised to the minimum of 1")
+		return operation.Duration(api.MinStartWithin)
+	}
+	return within
 }
 
 // convertLabels returns the namespace label, the extra labels, and as many of the manifest's validly

@@ -72,7 +72,7 @@ func TestParse(t *testing.T) {
 		Schedule:    &api.Schedule{Cron: "0 3 1-31/2 * mon", Zone: "Europe/Berlin"},
 		Target:      first.Target,
 		Concurrency: api.Replace,
-		Misfire:     api.Misfire{Policy: "all", Window: operation.Duration(200 * time.Second), Most: 1},
+		StartWithin: operation.Duration(200 * time.Second),
 		Timeout:     operation.Duration(10 * time.Minute),
 		KeepRuns:    3,
 	}}, first)
@@ -99,4 +99,14 @@ func TestParse(t *testing.T) {
 	require.NoError(t, result.Reconcile([]api.Job{{Name: "report"}, {Name: second.Name, JobSpec: second.JobSpec}}))
 	require.Equal(t, "report.shop", result.Jobs[0].Name, "the job of that name is not from this CronJob")
 	require.Equal(t, "report.default", result.Jobs[1].Name)
+}
+
+func TestDeadlineOfZeroIsNotAbsent(t *testing.T) {
+	text := strings.Replace(manifests, "startingDeadlineSeconds: 200", "startingDeadlineSeconds: 0", 1)
+	result, err := cronjob.Parse([]byte(text), crontab.Options{Queue: "cron"})
+	require.NoError(t, err)
+
+	require.Equal(t, operation.Duration(time.Second), result.Jobs[0].StartWithin)
+	require.Contains(t, result.Notes[0], "spec.startingDeadlineSeconds is raised to the minimum of 1")
+	require.Zero(t, result.Jobs[1].StartWithin)
 }

@@ -54,6 +54,7 @@ type Registered struct {
 	reg     *registrar
 	desired Registration // guarded by reg.mu
 	key     instanceKey
+	client  string // the client ID under which the servers have the instance; "" if they have recorded none
 	token   string // guarded by reg.mu
 	closed  bool   // guarded by reg.mu
 }
@@ -95,12 +96,9 @@ func (reg *registrar) unlockSend() { <-reg.sendLock }
 
 // send registers instances, and returns their IDs and tokens. The caller holds sendLock.
 func (reg *registrar) send(ctx context.Context, instances []Registration) ([]api.RegisteredInstance, error) {
-	times, id := reg.c.cfg.Naming, reg.id
-	if instances[0].Persistent {
-		id = "" // a persistent instance belongs to no client
-	}
+	times := reg.c.cfg.Naming
 	resp, err := Call(ctx, reg.c, &api.Register, &api.RegisterRequest{
-		Client: id, Instances: instances,
+		Client: reg.id, Instances: instances,
 		Times: api.Times{UnhealthyAfter: operation.Duration(times.UnhealthyAfter), RemoveAfter: operation.Duration(times.RemoveAfter)},
 	})
 	if err != nil {
@@ -132,7 +130,7 @@ func (reg *registrar) register(ctx context.Context, desired Registration) (*Regi
 
 	// Keep the ID that the server chose, even if the instance's address changes later.
 	desired.ID, desired.Area = resp[0].ID, resp[0].Area
-	r := &Registered{reg: reg, desired: desired, key: keyOf(&desired), token: resp[0].Token}
+	r := &Registered{reg: reg, desired: desired, key: keyOf(&desired), client: resp[0].Client, token: resp[0].Token}
 	if desired.Persistent {
 		return r, nil
 	}
@@ -287,7 +285,7 @@ func (reg *registrar) deregisterStale() {
 	keys := slices.Collect(maps.Keys(reg.deregistered))
 	reg.mu.Unlock()
 	for _, key := range keys {
-		if reg.deregister(ctx, key) != nil {
+		if reg.deregister(ctx, reg.id, key) != nil {
 			return // the next heartbeat triggers a retry
 		}
 	}
@@ -317,14 +315,20 @@ func (reg *registrar) deregisterOrphans(ctx context.Context) {
 		}
 		for _, instance := range list.Instances {
 			if key := (instanceKey{s.area, strings.ToLower(s.service), instance.ID}); instance.Client == reg.id && !active[key] {
-				_ = reg.deregister(ctx, key)
+				_ = reg.deregister(ctx, reg.id, key)
 			}
 		}
 	}
 }
 
-func (reg *registrar) deregister(ctx context.Context, key instanceKey) error {
-	_, err := Call(ctx, reg.c, &api.Deregister, &api.DeregisterRequest{Area: key.area, Service: key.service, ID: key.id})
+// deregister removes an instance, unless another client than the given one has registered it since.
+func (reg *registrar) deregister(ctx context.Context, client string, key instanceKey) error {
+	req := &api.DeregisterRequest{Area: key.area, Service: key.service, ID: key.id, Client: client}
+	_, err := Call(ctx, reg.c, &api.Deregister, req)
+	if errs.Has(err, errs.UnknownField) { // an older server
+		req.Client = ""
+		_, err = Call(ctx, reg.c, &api.Deregister, req)
+	}
 	return err
 }
 
@@ -359,7 +363,27 @@ func (r *Registered) Err() error {
 	return r.reg.err
 }
 
-// Update changes the instance's registration, such as its weight or tags.
+// hasLocalSuccessor reports whether the same client has registered the instance again, with another handle.
+func (r *Registered) hasLocalSuccessor() bool {
+	r.reg.mu.Lock()
+	defer r.reg.mu.Unlock()
+	return slices.ContainsFunc(r.reg.active, func(other *Registered) bool { return other != r && other.key == r.key })
+}
+
+// checkNotReplaced returns a conflict if an ephemeral instance was registered again since it got the token.
+func (r *Registered) checkNotReplaced(ctx context.Context, token string) error {
+	if r.hasLocalSuccessor() {
+		return errs.New(errs.Conflict, "instance %s was registered again; use the handle of the later registration", r.key.id)
+	}
+	_, err := Call(ctx, r.reg.c, &api.Heartbeat, &api.HeartbeatRequest{Client: r.reg.id, Tokens: []string{token}})
+	if errs.Has(err, errs.RegisterAgain) {
+		return nil
+	}
+	return err
+}
+
+// Update changes the instance's registration, such as its weight or tags. It fails with the code conflict if another
+// process has since registered the ephemeral instance.
 func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) error {
 	if err := r.reg.lockSend(ctx); err != nil {
 		return err
@@ -367,11 +391,17 @@ func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) err
 	defer r.reg.unlockSend()
 
 	r.reg.mu.Lock()
-	next, closed := r.desired, r.closed
+	next, token, closed := r.desired, r.token, r.closed
 	r.reg.mu.Unlock()
 	if closed {
 		return errs.New(errs.Canceled, "instance %s is deregistered", r.key.id)
 	}
+	if !next.Persistent {
+		if err := r.checkNotReplaced(ctx, token); err != nil {
+			return err
+		}
+	}
+
 	change(&next.InstanceSpec)
 	next.ID = r.key.id
 	resp, err := r.reg.send(ctx, []Registration{next})
@@ -386,15 +416,22 @@ func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) err
 }
 
 // Report sends the status of a TTL health check: "passing", "warning" or "critical". check is the check's
-// name, and may be empty if there is only one.
+// name, and may be empty if there is only one. It fails with the code conflict if another process has since
+// registered the instance.
 func (r *Registered) Report(ctx context.Context, check, status, output string) error {
-	_, err := Call(ctx, r.reg.c, &api.Report, &api.ReportRequest{
-		Service: r.key.service, Area: r.key.area, ID: r.key.id, Check: check, Status: status, Output: output,
-	})
+	req := &api.ReportRequest{
+		Service: r.key.service, Area: r.key.area, ID: r.key.id, Check: check, Status: status, Output: output, Client: r.client,
+	}
+	_, err := Call(ctx, r.reg.c, &api.Report, req)
+	if errs.Has(err, errs.UnknownField) { // an older server
+		req.Client = ""
+		_, err = Call(ctx, r.reg.c, &api.Report, req)
+	}
 	return err
 }
 
-// Close deregisters the instance. Its heartbeats stop even if no server responds.
+// Close deregisters the instance, unless a successor has registered it since. Its heartbeats stop even if no
+// server responds.
 func (r *Registered) Close(ctx context.Context) error {
 	reg := r.reg
 	reg.mu.Lock()
@@ -407,5 +444,8 @@ func (r *Registered) Close(ctx context.Context) error {
 		return err
 	}
 	defer reg.unlockSend()
-	return reg.deregister(ctx, r.key)
+	if r.hasLocalSuccessor() {
+		return nil
+	}
+	return reg.deregister(ctx, r.client, r.key)
 }

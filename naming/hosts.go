@@ -170,7 +170,7 @@ func (s *Service) deregisterOrphans(ctx context.Context) {
 		if !s.deps.Hosts.WasRemoved(ctx, x.Actor, x.Revision) {
 			return
 		}
-		if _, err := s.deregisterPersistent(ctx, area, lower, x.ID); err != nil && ctx.Err() == nil {
+		if _, err := s.deregisterPersistent(ctx, "" /* any client */, area, lower, x.ID); err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot deregister an instance of a removed host; the leader will retry",
 				"area", area, "service", lower, "id", x.ID, "error", err)
 		}

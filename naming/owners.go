@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -17,9 +18,14 @@ import (
 const consulClientPrefix = "consul/"
 
 // isUpgraded reports whether every node can read owners and encrypted checks.
-func (s *Service) isUpgraded() bool {
+func (s *Service) isUpgraded() bool { return s.hasVersion(clusterversion.InstanceOwners) }
+
+// recordsPersistentClients reports whether every node can store the client of a persistent instance.
+func (s *Service) recordsPersistentClients() bool { return s.hasVersion(table.ClientsVersion) }
+
+func (s *Service) hasVersion(wanted uint32) bool {
 	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	return err == nil && version >= clusterversion.InstanceOwners
+	return err == nil && version >= wanted
 }
 
 // ownerFor returns the owner of the client under which the caller registers. A client from before the

@@ -73,6 +73,10 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 			resp.Instances[i].Client = registry.OwnClient(x.Area, x.Service, x.Spec.ID)
 		}
 	}
+	if persistent == 0 {
+		s.clients.recordConnection(ctx, client)
+		s.clients.markRestores(ctx, s.clock, client, list)
+	}
 	if host != "" {
 		return resp, s.registerForHost(ctx, host, req.Times, list, resp)
 	}
@@ -88,7 +92,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	defer release()
 
 	if persistent != 0 {
-		return resp, s.registerPersistent(ctx, list, req.New, resp)
+		return resp, s.registerPersistent(ctx, client, list, req.New, resp)
 	}
 	if err := s.registerEphemeral(ctx, client, list, req.KeptChecks, resp); err != nil {
 		return nil, err
@@ -114,12 +118,17 @@ func (s *Service) registerEphemeral(
 	}
 
 	s.forceNewVersionsIfPartitioned(list)
+	client = s.registryClient(client, list)
 	for i := range list {
-		s.dropStaleResults(ctx, &list[i])
+		if !s.registry.IsSuperseded(client, &list[i]) {
+			s.dropStaleResults(ctx, &list[i])
+		}
 	}
-	for i, v := range s.registry.Register(s.registryClient(client, list), list) {
+	for i, v := range s.registry.Register(client, list) {
 		out.Instances[i].Token = v.String()
-		s.startTTLs(&list[i], keptChecks)
+		if !s.registry.IsSuperseded(client, &list[i]) {
+			s.startTTLs(&list[i], keptChecks)
+		}
 	}
 
 	if s.leaving.Load() { // checked last, so that HandOver sees whatever is confirmed
@@ -223,6 +232,7 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 		versions[i] = v
 	}
 
+	s.clients.recordConnection(ctx, host.client(req.Client))
 	beat := s.registry.Heartbeat(client, versions)
 	switch {
 	case beat.ReplacedBy != "":
@@ -231,6 +241,7 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 			beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:
+		s.clients.expectRestore(ctx, s.clock, host.client(req.Client), versions)
 		return nil, errRegisterAgain(req.Client)
 	}
 	interval := s.cfg.Load().HeartbeatInterval
@@ -260,7 +271,7 @@ func errRegisterAgain(client string) error {
 		With(errs.Detail{Field: "client", Value: client, Help: "POST /v1/naming/instances"})
 }
 
-// Deregister removes an instance. A missing instance is not an error.
+// Deregister removes an instance. It is not an error if the instance is missing, or has passed to another client.
 func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*api.Deregistered, error) {
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
@@ -270,8 +281,11 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 		return nil, err
 	}
 
+	if client := s.actingClient(ctx, req.Client, area, lower, req.ID); client != "" {
+		return s.deregisterOwn(ctx, client, area, lower, req.ID)
+	}
 	if s.catalog.directory().Instance(area, lower, req.ID) != nil {
-		return s.deregisterPersistent(ctx, area, lower, req.ID)
+		return s.deregisterPersistent(ctx, "" /* any client */, area, lower, req.ID)
 	}
 	if _, err := s.authorizeInstance(ctx, area, lower, req.ID); err != nil {
 		return nil, err
@@ -307,6 +321,9 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 
 	area, lower := cmp.Or(req.Area, rootArea), strings.ToLower(req.Service)
 	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, req.ID); err != nil {
+		return nil, err
+	}
+	if err := s.rejectReplaced(s.actingClient(ctx, req.Client, area, lower, req.ID), area, lower, req.ID); err != nil {
 		return nil, err
 	}
 	owner, err := s.authorizeInstance(ctx, area, lower, req.ID)

@@ -136,8 +136,12 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 }
 
 // registerPersistent stores instances in the replicated state, and sets their tokens in out.
-func (s *Service) registerPersistent(ctx context.Context, list []registry.Registration, isNew bool, out *api.Registered) error {
+func (s *Service) registerPersistent(ctx context.Context, client string, list []registry.Registration, isNew bool, out *api.Registered) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
+	if s.recordsPersistentClients() {
+		p.Client = client
+	}
+
 	rows := make([]state.NamedRow, len(list))
 	for i, x := range list {
 		p.Instances[i] = table.RegisterOne{Area: x.Area, Instance: storedInstance(x.Service, x.Spec)}
@@ -157,14 +161,15 @@ func (s *Service) registerPersistent(ctx context.Context, list []registry.Regist
 		return err
 	}
 	for i := range out.Instances {
-		out.Instances[i].Client = ""
+		out.Instances[i].Client = p.Client
 		out.Instances[i].Token = "r" + itoa(int(changed.Revisions[i]))
 	}
 	return nil
 }
 
-func (s *Service) deregisterPersistent(ctx context.Context, area, lower, id string) (*api.Deregistered, error) {
-	changed, err := submit[table.Changed](ctx, s, table.KindDeregister, &table.Name{Area: area, Service: lower, ID: id})
+func (s *Service) deregisterPersistent(ctx context.Context, client, area, lower, id string) (*api.Deregistered, error) {
+	p := &table.Deregister{Name: table.Name{Area: area, Service: lower, ID: id}, Client: client}
+	changed, err := submit[table.Changed](ctx, s, table.KindDeregister, p)
 	if err != nil {
 		return nil, err
 	}

@@ -98,6 +98,7 @@ type Service struct {
 	saver   *instanceSaver
 
 	instanceLimit *instanceLimit
+	clients       clientMemory
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	watchers    share.Counter // open watches, by user

@@ -169,7 +169,7 @@ type RegisteredInstance struct {
 	Service string `json:"service" doc:"Service name."`
 	Area    string `json:"area" doc:"Area of the service."`
 	ID      string `json:"id" doc:"Instance ID."`
-	Client  string `json:"client" doc:"ID of the client whose heartbeats keep the instance alive."`
+	Client  string `json:"client" doc:"ID of the client to which the instance belongs. Its heartbeats keep an ephemeral instance alive."`
 	Token   string `json:"token,omitempty" doc:"Token that identifies this registration in heartbeats."`
 }
 
@@ -194,6 +194,7 @@ type ReportRequest struct {
 	Check   string `json:"check,omitempty" maxBytes:"255" doc:"Check name. Default: ttl."`
 	Status  string `json:"status" enum:"passing,warning,critical" doc:"Result of the check."`
 	Output  string `json:"output,omitempty" maxBytes:"1048576" doc:"Output of the check. The first 8 KiB are kept."`
+	Client  string `json:"client,omitempty" maxBytes:"255" doc:"Client ID that the registration returned. If set, the report is rejected once another client has registered the instance."`
 }
 
 // DeregisterRequest deregisters an instance.
@@ -201,6 +202,7 @@ type DeregisterRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ID      string `json:"id" maxBytes:"255" doc:"Instance ID."`
+	Client  string `json:"client,omitempty" maxBytes:"255" doc:"Client ID that the registration returned. If set, the instance stays once another client has registered it."`
 }
 
 // DeregisterClientRequest deregisters all instances of a client process.

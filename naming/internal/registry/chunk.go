@@ -379,7 +379,7 @@ func (m *merger) merge(x *wireEntry) bool {
 	alive := found && !s.entries[i].dead
 	e.slot = r.sessionFor(m.client(x), s, i, alive)
 	if alive {
-		r.recordConflict(&s.entries[i], r.sessions.list[e.slot].client)
+		r.recordConflict(s, i, r.sessions.list[e.slot].client)
 	}
 	r.put(s, i, found, e, m.from)
 	return true

@@ -1,41 +1,110 @@
 package registry
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // conflicts records the registrations that another client has replaced. If two processes use the same
 // instance ID, the earlier one learns of the conflict instead of registering again forever.
 type conflicts struct {
-	byVersion map[uint64]string // hash of the replaced version → the newer client
-	createdAt uint32            // when byVersion was last reset, in tenths of a second
+	byClient  map[string]map[Version]instanceName // the earlier client's ID → its replaced versions
+	count     int
+	createdAt uint32 // when byClient was last reset, in tenths of a second
 }
+
+type instanceName struct{ area, lower, id string }
 
 const (
 	maxConflicts      = 10_000
 	conflictRetention = 10 * 600 // 10 minutes, in tenths of a second
 )
 
-// recordConflict records that client replaces the instance old, if old belongs to a different named client.
-func (r *Registry) recordConflict(old *entry, client string) {
-	prevClient := r.sessions.list[old.slot].client
-	if prevClient == "" || client == "" || prevClient == client {
-		return
+// recordConflict records that client replaces the instance at i, if that belongs to a different named client.
+func (r *Registry) recordConflict(s *set, i int, client string) {
+	old := &s.entries[i]
+	if prevClient := r.sessions.list[old.slot].client; prevClient != "" && prevClient != client {
+		r.recordReplaced(prevClient, r.version(old), instanceName{s.area, s.name.lower, old.id()})
 	}
-	c := &r.sessions.conflicts
-	if c.byVersion == nil || len(c.byVersion) >= maxConflicts || r.now.tenths-c.createdAt > conflictRetention {
-		c.byVersion, c.createdAt = map[uint64]string{}, r.now.tenths
-	}
-	c.byVersion[r.version(old).hash()] = client
 }
 
-// replacedBy returns a client that has replaced one of the versions and still has a session, or "".
-func (r *Registry) replacedBy(versions []Version) string {
+func (r *Registry) recordReplaced(key string, v Version, name instanceName) {
+	client, _ := SplitKey(key)
+	c := &r.sessions.conflicts
+	if c.byClient == nil || c.count >= maxConflicts || r.now.tenths-c.createdAt > conflictRetention {
+		*c = conflicts{byClient: map[string]map[Version]instanceName{}, createdAt: r.now.tenths}
+	}
+	if c.byClient[client] == nil {
+		c.byClient[client] = map[Version]instanceName{}
+	}
+
+	name.id = strings.Clone(name.id) // or it would keep the whole record in memory
+	c.byClient[client][v] = name
+	c.count++
+}
+
+// replacedBy returns a client that holds an instance in place of the given client, if all of the versions were
+// replaced. Otherwise it returns "", because the client has something to register again.
+func (r *Registry) replacedBy(key string, versions []Version) (successor string) {
+	client, _ := SplitKey(key) // a client without a session has no known owner
 	for _, v := range versions {
-		if client, ok := r.sessions.conflicts.byVersion[v.hash()]; ok && r.sessions.slotOf(client) != 0 {
-			client, _ = SplitKey(client)
-			return client
+		name, replaced := r.sessions.conflicts.byClient[client][v]
+		if !replaced {
+			return ""
+		}
+		s, i := r.seekAlive(name.area, name.lower, name.id)
+		if s == nil || r.sessions.list[s.entries[i].slot].client == key {
+			return ""
+		}
+		successor = r.clientOf(s, i)
+	}
+	return successor
+}
+
+// WasReplaced reports whether another client has recently registered an instance in place of the client with the given ID.
+func (r *Registry) WasReplaced(client, area, lower, id string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, name := range r.sessions.conflicts.byClient[client] {
+		if name == (instanceName{area, lower, id}) {
+			return true
 		}
 	}
-	return ""
+	return false
+}
+
+// IsSuperseded reports whether x restores an instance that another client has registered since. Register ignores it.
+func (r *Registry) IsSuperseded(client string, x *Registration) bool {
+	if x.Restores == 0 {
+		return false
+	}
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, i := r.seekAlive(x.Area, lower(x.Service), x.Spec.ID)
+	return s != nil && r.supersedes(&s.entries[i], x.sessionKey(client), x)
+}
+
+// supersedes reports whether the live entry e is another client's, and later than the registration that x restores.
+func (r *Registry) supersedes(e *entry, client string, x *Registration) bool {
+	return x.Restores != 0 && e.clock > x.Restores && r.sessions.list[e.slot].client != client
+}
+
+// clientOf returns the ID of the client that holds the live instance at i.
+func (r *Registry) clientOf(s *set, i int) string {
+	e := &s.entries[i]
+	client, _ := SplitKey(r.sessions.list[e.slot].client)
+	return cmp.Or(client, OwnClient(s.area, s.name.lower, e.id()))
+}
+
+// ClientOf returns the ID of the client that holds an instance, or "" if there is no such instance.
+func (r *Registry) ClientOf(area, lower, id string) string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, i := r.seekAlive(area, lower, id)
+	if s == nil {
+		return ""
+	}
+	return r.clientOf(s, i)
 }
 
 // SplitClient parses a name that OwnClient returned.

@@ -17,6 +17,8 @@ type Registration struct {
 	// ForceNewVersion forces a new version even if nothing has changed, so that the registration wins against a
 	// tombstone that has not reached this node yet.
 	ForceNewVersion bool
+	// Restores is the clock of an earlier registration that this one repeats because a node has lost it, or 0.
+	Restores uint64
 }
 
 // sessionKey returns the key of the session to which a client's registration belongs.
@@ -60,11 +62,24 @@ func (r *Registry) register(client string, x *Registration, enc *encoded) Versio
 		return r.version(&e)
 	}
 
+	if alive && r.supersedes(&s.entries[i], client, x) {
+		replaced := Version{Clock: x.Restores} // no instance has it, so the next heartbeat reports the conflict
+		r.recordReplaced(client, replaced, instanceName{s.area, s.name.lower, x.Spec.ID})
+		return replaced
+	}
+
+	// A restored version directly follows the lost one, so that it loses against any later registration.
+	clock := r.nextClock()
+	hasLater := found && s.entries[i].clock > x.Restores
+	if x.Restores != 0 && !hasLater && !x.ForceNewVersion {
+		clock = min(clock, x.Restores+1)
+	}
+
 	slot := r.sessionFor(client, s, i, alive)
 	r.recordHeartbeat(slot)
-	e := entry{rec: enc.rec, clock: r.nextClock(), head: r.heads.intern(enc.head), slot: slot}
+	e := entry{rec: enc.rec, clock: clock, head: r.heads.intern(enc.head), slot: slot}
 	if alive {
-		r.recordConflict(&s.entries[i], client)
+		r.recordConflict(s, i, client)
 	}
 	r.put(s, i, found, e, source{})
 	return r.version(&e)
@@ -156,7 +171,7 @@ type HeartbeatResult struct {
 	Instances int // 0 if the client is unknown and must register again
 	// Missing means that the client or one of its versions is unknown, so the client must register again.
 	Missing bool
-	// ReplacedBy names another client that has since registered one of the instances.
+	// ReplacedBy names another client that has since registered one of the instances, unless others are missing too.
 	ReplacedBy string
 	// Timeout is the time without a heartbeat after which an instance turns critical or expires. Zero means never.
 	Timeout time.Duration
@@ -169,7 +184,7 @@ func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult 
 	defer r.mu.Unlock()
 	slot := r.clientSlot(client)
 	if slot == 0 {
-		return HeartbeatResult{Missing: true, ReplacedBy: r.replacedBy(versions)}
+		return HeartbeatResult{Missing: true, ReplacedBy: r.replacedBy(client, versions)}
 	}
 
 	r.recordHeartbeat(slot)
@@ -187,7 +202,7 @@ func (r *Registry) Heartbeat(client string, versions []Version) HeartbeatResult 
 		beat.Timeout = time.Duration(due) * 100 * time.Millisecond
 	}
 	if missing := r.missingVersions(slot, versions); len(missing) > 0 {
-		beat.Missing, beat.ReplacedBy = true, r.replacedBy(missing)
+		beat.Missing, beat.ReplacedBy = true, r.replacedBy(client, missing)
 	}
 	return beat
 }
@@ -265,10 +280,15 @@ func (r *Registry) WasDeregistered(area, lower, id string) bool {
 // Deregister replaces an instance with a tombstone, and returns a chunk that carries the tombstone to
 // peers. The chunk is nil if the instance does not exist.
 func (r *Registry) Deregister(area, lower, id string) (chunk []byte, removed int) {
+	return r.DeregisterOwn("", area, lower, id)
+}
+
+// DeregisterOwn is Deregister for an instance that the client with the given ID holds. "" matches any client.
+func (r *Registry) DeregisterOwn(client, area, lower, id string) (chunk []byte, removed int) {
 	r.lock()
 	defer r.mu.Unlock()
 	s, i := r.seekAlive(area, lower, id)
-	if s == nil {
+	if s == nil || (client != "" && r.clientOf(s, i) != client) {
 		return nil, 0
 	}
 	w := r.newChunkWriter()

@@ -104,6 +104,9 @@ func (n *Name) audit(tx *state.Tx, action, detail string) {
 type InstanceEvent struct{ ID, Status, Actor string }
 
 func applyRegister(tx *state.Tx, cmd *command.Command, p RegisterAll) ([]byte, error) {
+	for i := range p.Instances {
+		p.Instances[i].Instance.Client = p.Client
+	}
 	result, err := register(tx, cmd, p.Instances)
 	if err != nil {
 		return nil, err
@@ -111,7 +114,8 @@ func applyRegister(tx *state.Tx, cmd *command.Command, p RegisterAll) ([]byte, e
 	return record.Encode(&result), nil
 }
 
-// register stores persistent instances. An unchanged instance keeps its revision and emits no event.
+// register stores persistent instances. An unchanged instance keeps its revision and emits no event, even if
+// it passes to another client.
 func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Changed, err error) {
 	for i := range list {
 		item := &list[i]
@@ -123,7 +127,12 @@ func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Ch
 				return result, err
 			}
 			item.Instance.Change = old.Change
-			if bytes.Equal(b, record.Encode(&item.Instance)) {
+			sameClient := old.Client == item.Instance.Client
+			old.Client = item.Instance.Client
+			if row := record.Encode(&item.Instance); bytes.Equal(row, record.Encode(&old)) {
+				if !sameClient {
+					tx.Put(Instances, name.instanceKey(), row)
+				}
 				result.Revisions = append(result.Revisions, old.Revision)
 				continue
 			}
@@ -138,8 +147,17 @@ func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Ch
 	return result, nil
 }
 
-func applyDeregister(tx *state.Tx, cmd *command.Command, name Name) ([]byte, error) {
-	return record.Encode(&Changed{Count: deregister(tx, cmd, &name)}), nil
+func applyDeregister(tx *state.Tx, cmd *command.Command, p Deregister) ([]byte, error) {
+	if p.Client != "" {
+		row, _, err := statetable.Read[Instance](tx, Instances, p.instanceKey())
+		if err != nil {
+			return nil, err
+		}
+		if row.Client != p.Client {
+			return record.Encode(&Changed{}), nil
+		}
+	}
+	return record.Encode(&Changed{Count: deregister(tx, cmd, &p.Name)}), nil
 }
 
 // deregister deletes a persistent instance, and returns how many it has deleted.

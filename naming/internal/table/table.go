@@ -34,9 +34,12 @@ const (
 	KindDeleteEdit    command.Kind = 0x3003 // Name → the deleted Edit
 	KindNoteEdits     command.Kind = 0x3004 // SweepEdits → nothing
 	KindRegister      command.Kind = 0x3005 // RegisterAll → Changed
-	KindDeregister    command.Kind = 0x3006 // Name → Changed
+	KindDeregister    command.Kind = 0x3006 // Deregister → Changed
 	KindChangeGroup   command.Kind = 0x3007 // ChangeGroup → Changed
 )
+
+// ClientsVersion is the cluster version from which a persistent instance records its client.
+const ClientsVersion = clusterversion.LateResults
 
 // Register declares tables, appliers and the directory.
 func Register(reg *state.Registry) {
@@ -54,6 +57,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindDeregister, "naming_deregister", 1, statetable.WithCommand(applyDeregister))
 	reg.Handle(KindChangeGroup, "naming_change_group", clusterversion.ChangeServiceGroup, statetable.WithCommand(applyChangeGroup))
 	state.Payload[RegisterAll](reg, KindRegister)
+	state.Payload[Deregister](reg, KindDeregister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
 	reg.Essential(KindDeleteService, KindDeleteEdit, KindNoteEdits, KindDeregister)
 	state.EssentialIf(reg, KindChangeGroup, func(_ *state.View, c *ChangeGroup) bool { return len(c.Register) == 0 })
@@ -243,11 +247,20 @@ type Instance struct {
 	Metadata            map[string]string
 	Disabled            bool
 	Checks              []Check
-	Change              // the last write that changed the contents
+	Change                     // the last write that changed the contents
+	Client              string // that has registered it last, or ""
 }
 
 // Fields defines the binary encoding.
 func (x *Instance) Fields(c *record.Codec) {
+	x.contentFields(c)
+	if c.More(x.Client != "") {
+		c.String(&x.Client)
+	}
+}
+
+// contentFields leaves out the optional fields, which an element of a list cannot have.
+func (x *Instance) contentFields(c *record.Codec) {
 	c.String(&x.Service)
 	c.String(&x.ID)
 	record.List(c, &x.Addresses, (*record.Codec).String)
@@ -264,7 +277,7 @@ func (x *Instance) Fields(c *record.Codec) {
 	x.Change.fields(c)
 }
 
-// RegisterOne is one instance of RegisterAll. Its Change is left empty for the applier to set.
+// RegisterOne is one instance of RegisterAll. Its Change and Client are left empty for the applier to set.
 type RegisterOne struct {
 	Area     string
 	Instance Instance
@@ -273,7 +286,7 @@ type RegisterOne struct {
 // Fields defines the binary encoding.
 func (x *RegisterOne) Fields(c *record.Codec) {
 	c.String(&x.Area)
-	x.Instance.Fields(c)
+	x.Instance.contentFields(c)
 }
 
 // RegisterAll is the payload that registers persistent instances.
@@ -281,13 +294,33 @@ type RegisterAll struct {
 	Instances []RegisterOne
 	// NewCheckType is set to a type of check in Instances that older releases do not know, and would try to run.
 	NewCheckType string
+	// Client is the ID of the registering client, or "".
+	Client string
 }
 
 // Fields defines the binary encoding.
 func (x *RegisterAll) Fields(c *record.Codec) {
 	record.List(c, &x.Instances, record.Struct)
-	if c.Since(clusterversion.StaticChecks, x.NewCheckType != "") {
+	if c.Since(clusterversion.StaticChecks, x.NewCheckType != "" || x.Client != "") {
 		c.String(&x.NewCheckType)
+	}
+	if c.Since(ClientsVersion, x.Client != "") {
+		c.String(&x.Client)
+	}
+}
+
+// Deregister is the payload that deletes a persistent instance.
+type Deregister struct {
+	Name
+	// Client, if set, keeps an instance that another client has registered.
+	Client string
+}
+
+// Fields defines the binary encoding.
+func (x *Deregister) Fields(c *record.Codec) {
+	x.Name.Fields(c)
+	if c.Since(ClientsVersion, x.Client != "") {
+		c.String(&x.Client)
 	}
 }
 

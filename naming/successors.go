@@ -1,0 +1,166 @@
+package naming
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"nekoq/naming/api"
+	"nekoq/naming/internal/registry"
+	"nekoq/services/auth"
+	"nekoq/services/clock"
+	"nekoq/services/errs"
+)
+
+// An instance belongs to the client that registered it last. This file keeps the process that it has replaced
+// from changing it.
+
+const (
+	// restoreWindow is how long after register_again a client's registration counts as its response.
+	restoreWindow = time.Minute
+	// recentCapacity is the number of entries that a recentMap keeps at least.
+	recentCapacity = 20_000
+)
+
+// clientMemory holds what a request does not say about its client, but earlier requests to this node did.
+type clientMemory struct {
+	mu           sync.Mutex
+	restores     recentMap[restore] // by client ID and user
+	byConnection recentMap[string]  // the client ID that a connection to the client port has used last
+}
+
+// restore is a register_again that this node has returned.
+type restore struct {
+	latest uint64 // the clock of the client's latest registration
+	at     time.Time
+}
+
+// expectRestore records that a client with the given versions was told to register again.
+func (m *clientMemory) expectRestore(ctx context.Context, c clock.Clock, client string, versions []registry.Version) {
+	asked := restore{at: c.Now()}
+	for _, v := range versions {
+		if v.String() != withheldToken {
+			asked.latest = max(asked.latest, min(v.Clock, math.MaxInt64))
+		}
+	}
+	if asked.latest == 0 {
+		return
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.restores.put(registry.ClientKey(client, auth.FromContext(ctx).Name), asked)
+}
+
+// markRestores sets Restores in a client's registrations, if they are its response to register_again.
+func (m *clientMemory) markRestores(ctx context.Context, c clock.Clock, client string, list []registry.Registration) {
+	key := registry.ClientKey(client, auth.FromContext(ctx).Name)
+	m.mu.Lock()
+	asked, ok := m.restores.get(key)
+	m.restores.delete(key)
+	m.mu.Unlock()
+	if !ok || c.Now().Sub(asked.at).Abs() > restoreWindow {
+		return
+	}
+
+	for i := range list {
+		list[i].Restores = asked.latest + uint64(i) // the versions of a client must differ
+	}
+}
+
+// recordConnection remembers the client of a connection to the client port. Proxies share HTTP connections.
+func (m *clientMemory) recordConnection(ctx context.Context, client string) {
+	if p := auth.FromContext(ctx); p.Door == nativeDoor && client != "" {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.byConnection.put(p.Addr, client)
+	}
+}
+
+// clientOfConnection returns the client ID that the caller's connection has used, or "".
+func (m *clientMemory) clientOfConnection(ctx context.Context) string {
+	p := auth.FromContext(ctx)
+	if p.Door != nativeDoor {
+		return ""
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	client, _ := m.byConnection.get(p.Addr)
+	return client
+}
+
+const nativeDoor = "native"
+
+// actingClient returns the client on whose behalf a request changes an instance, or "" if it is an operator's.
+// Older Go SDKs name no client, so their connection identifies a process whose instance was replaced.
+func (s *Service) actingClient(ctx context.Context, named, area, lower, id string) string {
+	if named != "" {
+		return s.callingHost(ctx).client(named)
+	}
+
+	if client := s.clients.clientOfConnection(ctx); client != "" && s.registry.WasReplaced(client, area, lower, id) {
+		return client
+	}
+	return ""
+}
+
+// deregisterOwn removes an instance if it still belongs to the client.
+func (s *Service) deregisterOwn(ctx context.Context, client, area, lower, id string) (*api.Deregistered, error) {
+	if s.registry.ClientOf(area, lower, id) == client {
+		if _, err := s.authorizeInstance(ctx, area, lower, id); err != nil {
+			return nil, err
+		}
+		chunk, removed := s.registry.DeregisterOwn(client, area, lower, id)
+		s.catalog.pushTombstones(ctx, chunk)
+		return &api.Deregistered{Instances: removed}, nil
+	}
+
+	// This node may be behind, so the applier compares the clients.
+	if x := s.catalog.directory().Instance(area, lower, id); x != nil && s.recordsPersistentClients() {
+		return s.deregisterPersistent(ctx, client, area, lower, id)
+	}
+	return &api.Deregistered{}, nil
+}
+
+// rejectReplaced returns a conflict if an instance exists, and belongs to another client than the given one.
+func (s *Service) rejectReplaced(client, area, lower, id string) error {
+	if client == "" {
+		return nil
+	}
+
+	holder := s.registry.ClientOf(area, lower, id)
+	exists := holder != ""
+	if x := s.catalog.directory().Instance(area, lower, id); x != nil {
+		holder, exists = x.Client, true
+	}
+	if !exists || holder == client {
+		return nil
+	}
+	return errs.New(errs.Conflict,
+		"client: another process has registered instance %q of service %q after %q; give each process unique instance IDs", id, lower, client).
+		With(errs.Detail{Field: "client", Value: client, Help: "register again only if this process should own the instance"})
+}
+
+// recentMap is a map of bounded size, which forgets the entries that were not stored for longest.
+type recentMap[V any] struct{ current, previous map[string]V }
+
+func (m *recentMap[V]) put(key string, value V) {
+	if m.current == nil || len(m.current) >= recentCapacity {
+		m.previous, m.current = m.current, map[string]V{}
+	}
+	m.current[key] = value
+}
+
+func (m *recentMap[V]) get(key string) (V, bool) {
+	if value, ok := m.current[key]; ok {
+		return value, true
+	}
+	value, ok := m.previous[key]
+	return value, ok
+}
+
+func (m *recentMap[V]) delete(key string) {
+	delete(m.current, key)
+	delete(m.previous, key)
+}

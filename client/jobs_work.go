@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
@@ -23,7 +24,8 @@ type JobWorker struct {
 	Area   string
 	Queues []string
 	// Do executes one run. An error or a panic fails the run, which is retried if its job says so. ctx is
-	// canceled if the run is killed, times out, or is reassigned because this worker was disconnected.
+	// canceled if the run is killed or times out, and before it is reassigned because this worker is
+	// disconnected. Do must then return within [JobRun.StopTime].
 	Do func(ctx context.Context, run *JobRun) error
 	// Slots is the maximum number of concurrent runs. Default 1.
 	Slots int
@@ -147,15 +149,19 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	}
 }
 
-// workSession is one registration of a worker. A worker that is disconnected for longer than its lease
-// starts a new session, and the results of the old session's runs are discarded.
+// workSession is one registration of a worker. A worker that has lost or given up its lease starts a new
+// session, and the results of the old session's interrupted runs are discarded.
 type workSession struct {
 	c      *Client
 	worker JobWorker
 	id     string
 	lease  time.Duration
 
-	traced bool // the cluster can send the traces of runs
+	traced   bool          // the cluster can send the traces of runs
+	stopTime time.Duration // see JobRun.StopTime
+
+	deadlineTimer *time.Timer // calls enforceLease
+	givenUp       atomic.Bool // the deadline has interrupted runs
 
 	reportNow  chan struct{} // a run has finished, or more is left to report
 	reportSoon chan struct{} // a run has new output or progress
@@ -165,6 +171,8 @@ type workSession struct {
 	lastFullReport time.Time   // when a report last listed all runs
 
 	mu                 sync.Mutex
+	deadline           time.Time // until which runs may continue without another report
+	givenUpAt          time.Time
 	runs               map[string]*JobRun // by run ID
 	done               []api.DoneRun
 	log                pendingLog
@@ -173,6 +181,7 @@ type workSession struct {
 }
 
 func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup) (*workSession, error) {
+	sent := time.Now()
 	r, err := Call(ctx, j.c, &api.Register, &api.RegisterRequest{
 		Area:   w.Area,
 		Queues: w.Queues,
@@ -184,11 +193,15 @@ func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup
 	if err != nil {
 		return nil, err
 	}
-	return &workSession{
+
+	s := &workSession{
 		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
-		finishedTokens: map[string]uint64{},
-	}, nil
+		finishedTokens: map[string]uint64{}, stopTime: stopTime(r),
+	}
+	s.deadlineTimer = time.AfterFunc(s.lease, s.enforceLease)
+	s.extendLease(sent)
+	return s, nil
 }
 
 // serve executes runs and reports on them until the lease is lost, or until ctx has ended and all runs have finished.
@@ -198,16 +211,21 @@ func (s *workSession) serve(ctx context.Context) error {
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	var streamLoop sync.WaitGroup
 	defer func() {
+		s.deadlineTimer.Stop()
 		cancelRuns(errRunEnded)
 		stopReporting()
 		streamLoop.Wait()
 	}()
 	streamLoop.Go(func() { s.streamAssignments(reportCtx, runCtx) })
+	streamLoop.Go(func() { // not in the loop below, where a report may hang
+		if wake.Wait(reportCtx, ctx.Done()) && sleep.For(reportCtx, s.worker.Grace) {
+			cancelRuns(context.Cause(ctx))
+		}
+	})
 
-	lastContact := time.Now()
 	timer := time.NewTimer(s.lease / 3)
 	defer timer.Stop()
-	leaving, grace, batching := ctx.Done(), (<-chan time.Time)(nil), false
+	leaving, batching := ctx.Done(), false
 	for {
 		select {
 		case <-s.reportNow:
@@ -219,31 +237,25 @@ func (s *workSession) serve(ctx context.Context) error {
 			continue
 		case <-timer.C:
 		case <-leaving:
-			leaving, grace = nil, time.After(s.worker.Grace)
-		case <-grace:
-			cancelRuns(context.Cause(ctx))
-			grace = nil
-			continue
+			leaving = nil
 		}
 
 		batching = false
-		idle, err := s.report(reportCtx, runCtx, ctx.Err() != nil)
+		ending := ctx.Err() != nil || s.givenUp.Load()
+		idle, err := s.report(reportCtx, runCtx, ending)
 		s.worker.OnContact(err)
 		switch {
-		case err == nil:
-			lastContact = time.Now()
-		case errs.CodeOf(err) == errs.LeaseNotFound || (!errs.From(err).Retryable() && !isTransient(err)):
+		case idle && ending:
+			_, _ = Call(reportCtx, s.c, &api.Leave, &api.WorkerRequest{Worker: s.id}) // on failure, the lease expires
+			return errLeaseGivenUp
+		case err != nil && !errs.From(err).Retryable() && !isTransient(err):
 			s.c.reportDenial(err) // Work returns only when the runs have ended
 			return err
-		case time.Since(lastContact) > s.lease:
-			return errs.New(errs.LeaseNotFound, "no server was reachable for %v, so the runs have passed to other workers", s.lease)
-		}
-		if idle && ctx.Err() != nil {
-			_, _ = Call(reportCtx, s.c, &api.Leave, &api.WorkerRequest{Worker: s.id}) // on failure, the lease expires
-			return nil
+		case s.isOver(err, ctx.Err() != nil):
+			return errLeaseGivenUp
 		}
 
-		next := s.lease / 3
+		next := s.reportInterval(idle)
 		if err != nil {
 			next = backoff.Jitter(min(retryMin*4, next))
 		}
@@ -307,16 +319,19 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 })
 	}
 
+	sent := time.Now()
 	resp, err := Call(ctx, s.c, &api.Poll, req)
 	if err != nil {
 		return false, err
 	}
+	s.extendLease(sent)
 	for _, rejected := range resp.Refused {
 		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
-	if !leaving {
-		s.applyAssignments(runCtx, resp)
+	if leaving {
+		resp.Runs = nil
 	}
+	s.applyAssignments(runCtx, resp)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -339,6 +354,9 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 		}
 	}
 
+	if !s.mayStartRuns() {
+		return // the response to a later report has the runs again, if they are still this worker's
+	}
 	for _, a := range p.Runs {
 		old := s.runs[a.Run]
 		if a.Token <= max(s.finishedTokens[a.Run], s.prevFinishedTokens[a.Run]) || (old != nil && a.Token <= old.Token) {
@@ -358,6 +376,9 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 // execute calls the worker's Do function.
 func (s *workSession) execute(ctx context.Context, run *JobRun) {
 	defer run.cancel(nil)
+	ctx, stop := withRunTimeout(ctx, &run.Assignment)
+	defer stop()
+
 	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
 	s.c.runHandler(func() error { return s.worker.Do(ctx, run) }, func(err error) { s.finish(ctx, run, err) })
 }
@@ -386,7 +407,9 @@ func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
 	}
 	s.finishedTokens[run.Run] = run.Token
 	// An interrupted run counts as lost when the worker leaves.
-	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted {
+	cause := context.Cause(ctx)
+	interrupted := done.Outcome == api.Failed && cause != nil && cause != errRunTimedOut
+	if !interrupted && cause != errLeaseEnding {
 		s.done = append(s.done, done)
 	}
 	wake.Notify(s.reportNow)

@@ -12,6 +12,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/limits"
 	"nekoq/services/replica"
@@ -32,12 +33,16 @@ type executor struct {
 	active   map[table.RunKey]*activeRun
 	runners  runnerPool
 	outcomes chan table.AttemptResult // results that reportOutcomes has yet to submit
+
+	leaseTimers chan clock.Timer // one for each successful renewal; see enforceLease
 }
 
 // activeRun is an attempt whose result has not been committed yet.
 type activeRun struct {
 	token uint64
 	stop  context.CancelCauseFunc
+	// actsOutside is false for messages and hosts. Those take effect through the log, which drops repetitions.
+	actsOutside bool
 }
 
 var errRunCancelled = errors.New("the run was cancelled")
@@ -89,6 +94,8 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		TTL:    uint64(cfg.NodeLease.Milliseconds()),
 	}
 	requestedAt := s.clock.Now()
+	leaseEnd := leaseTimer(s.clock, cfg.NodeLease)
+	defer leaseEnd.Stop()
 	joined, err := propose[table.Joined](ctx, s.replica, table.KindJoin, &join)
 	if err != nil {
 		return err
@@ -102,11 +109,14 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		ttl:      cfg.NodeLease,
 		active:   map[table.RunKey]*activeRun{},
 		outcomes: make(chan table.AttemptResult, table.MaxEnd),
+
+		leaseTimers: make(chan clock.Timer),
 	}
 	ex.renewed.Store(&requestedAt)
 
 	var background sync.WaitGroup
 	background.Go(ex.reportOutcomes)
+	background.Go(func() { ex.enforceLease(leaseEnd) })
 	background.Go(func() {
 		ex.keepLeaseAlive()
 		stop()
@@ -166,11 +176,19 @@ func (ex *executor) renewLease() error {
 	defer stop()
 
 	requestedAt := ex.clock.Now()
-	_, err := ex.leases.KeepAlive(ctx, ex.id)
-	if err == nil {
-		ex.renewed.Store(&requestedAt)
+	leaseEnd := leaseTimer(ex.clock, ex.ttl)
+	if _, err := ex.leases.KeepAlive(ctx, ex.id); err != nil {
+		leaseEnd.Stop()
+		return err
 	}
-	return err
+
+	select {
+	case ex.leaseTimers <- leaseEnd:
+	case <-ex.ctx.Done():
+		leaseEnd.Stop()
+	}
+	ex.renewed.Store(&requestedAt)
+	return nil
 }
 
 // confirmLease reports whether the node still holds its lease. If the last renewal is older than half the
@@ -257,16 +275,18 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		a.deadline, err = hostDeadline(v, k, run)
 	}
 	var timeout time.Duration
+	actsOutside := false
 	if err != nil {
 		a = &assignment{key: k, run: new(*run)}
 	} else {
 		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
+		actsOutside = a.spec.Target.HTTP != nil || a.spec.Target.Command != nil
 		a.dropLargeDefinition()
 	}
 
 	ex.observeDispatchDelay(run)
 	ctx, stop := context.WithCancelCause(ex.ctx)
-	ex.active[k] = &activeRun{run.Token, stop}
+	ex.active[k] = &activeRun{token: run.Token, stop: stop, actsOutside: actsOutside}
 	ex.runners.start(func() {
 		defer stop(nil)
 		end := table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
@@ -308,6 +328,8 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	switch {
 	case errors.Is(context.Cause(ctx), errRunCancelled):
 		end.Outcome, end.Reason = table.Killed, "cancelled"
+	case errors.Is(context.Cause(ctx), errLeaseEnding):
+		end.Outcome, end.Reason = table.Lost, errLeaseEnding.Error()
 	case errors.Is(timeoutCtx.Err(), context.DeadlineExceeded):
 		end.Outcome, end.Reason = table.TimedOut, "timed out after "+timeout.String()
 		if lost {

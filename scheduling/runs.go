@@ -364,6 +364,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 	if err := s.authorizeComplete(ctx, req.Run, &end); err != nil {
 		return nil, err
 	}
+	s.markTimedOut(ctx, &end)
 
 	statuses, err := s.results.submit(ctx, []table.AttemptResult{end})
 	if err != nil {

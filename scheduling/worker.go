@@ -64,6 +64,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	return &api.Registered{
 		Worker:       api.FormatWorker(joined.Holder, area),
 		Lease:        operation.Duration(lease),
+		KillGrace:    operation.Duration(s.cfg.Load().KillGrace),
 		TraceContext: s.hasVersion(ctx, clusterversion.TracedRuns),
 	}, nil
 }
@@ -213,6 +214,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		if err != nil {
 			return err
 		}
+		s.markTimedOut(ctx, &end)
 		ends = append(ends, end)
 	}
 	for _, run := range req.Running {

@@ -44,8 +44,11 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 
 	s.observeDispatchDelay(run)
 	assigned := api.Assignment{
-		Run: a.vars.Run, Token: run.Token, Area: a.vars.Area, Job: a.vars.Job, Due: a.vars.Due, Attempt: run.Attempt, Timeout: a.spec.Timeout,
+		Run: a.vars.Run, Token: run.Token, Area: a.vars.Area, Job: a.vars.Job, Due: a.vars.Due, Attempt: run.Attempt,
 		Params: a.vars.Params, Input: texts.input,
+	}
+	if head, ok, _ := table.ReadHead(v, k.Job); ok {
+		assigned.Timeout = timeLeft(head.Rules.Timeout, run.Started, millis(s.clock.Now()))
 	}
 	if resp.traced {
 		assigned.Traceparent = run.Trace.Parent

@@ -24,6 +24,8 @@ type Registered struct {
 	Worker string             `json:"worker" doc:"ID of the worker."`
 	Lease  operation.Duration `json:"lease" doc:"Lease duration. If the worker does not poll for this long, its runs are lost."`
 
+	KillGrace operation.Duration `json:"kill_grace,omitempty" doc:"Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on."`
+
 	TraceContext bool `json:"trace_context,omitempty" doc:"Whether all nodes accept trace_context in polls and in the stream of runs."`
 }
 
@@ -93,7 +95,7 @@ type Assignment struct {
 	Attempt uint64             `json:"attempt" doc:"Attempt number, starting at 1."`
 	Shard   int                `json:"shard,omitempty" doc:"Shard number, starting at 0."`
 	Shards  int                `json:"shards,omitempty" doc:"Number of shards of the run."`
-	Timeout operation.Duration `json:"timeout,omitempty" doc:"Timeout of the attempt."`
+	Timeout operation.Duration `json:"timeout,omitempty" doc:"Time that the attempt has left until its timeout. The worker must then stop it, even without contact to a server."`
 	Params  map[string]string  `json:"params,omitempty" doc:"Parameters of the run."`
 	Input   string             `json:"input,omitempty" doc:"Worker input rendered from the job's definition."`
 

@@ -108,7 +108,10 @@ func pollOfWorker(w *jobSite) {
 	second := mw.poll(time.Second, running).Runs[0]
 	require.Equal(w.t, 40, call(w, &api.GetRun, &api.RunRequest{Run: first.Run}).Percent)
 	require.Empty(w.t, mw.poll(50*time.Millisecond, append(running, api.RunningRun{Run: second.Run, Token: second.Token})).Runs, "it has two slots")
-	require.Equal(w.t, first, mw.poll(0, []api.RunningRun{{Run: second.Run, Token: second.Token}}).Runs[0], "an answer was lost")
+	again := mw.poll(0, []api.RunningRun{{Run: second.Run, Token: second.Token}}).Runs[0]
+	require.LessOrEqual(w.t, again.Timeout, first.Timeout, "it has what is left of its timeout")
+	again.Timeout = first.Timeout
+	require.Equal(w.t, first, again, "an answer was lost")
 
 	// A worker is notified when its run is killed. If the worker does not respond, the run ends anyway.
 	call(w, &api.KillRun, &api.KillRequest{Run: first.Run})

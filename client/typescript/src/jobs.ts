@@ -8,7 +8,7 @@ import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
-import { type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
+import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, sleep, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
 const MAX_TEXT_BYTES = 32 << 10; // of one result or log entry
@@ -16,6 +16,10 @@ const MAX_PENDING_CHARS = 1 << 20;
 const MAX_REPORT_CHARS = 128 << 10;
 const MAX_REPORT_ENTRIES = 1000;
 const MAX_POLL_WAIT = 10_000;
+// Runs are cancelled after this part of the lease. The rest is for stopping them, and for the fifteenth
+// by which a server may postpone a renewal.
+const SAFE_LEASE = 3 / 4;
+const STOP_TIME = 1 / 6;
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
 type JobOptions<Name extends OperationName> = AnyCase<Omit<WithDurations<Input<Name>>, "job">> & Abortable;
@@ -42,7 +46,7 @@ export interface Run {
   readonly shards: number;
   /** A fencing token that increases with each attempt. */
   readonly token: number;
-  /** Aborts when the handler should stop. */
+  /** Aborts when the run is killed or times out, and before it can pass on because no node responds. */
   readonly signal: AbortSignal;
   /** Adds lines to the run's log. It never blocks: a backlog over 1 MiB is dropped. */
   readonly log: (text: string) => void;
@@ -57,6 +61,8 @@ interface Execution {
   readonly cancel: AbortController;
   /** Whether the server asked to cancel it. */
   killed: boolean;
+  /** Whether its timeout has passed by this process's clock. */
+  timedOut: boolean;
   droppedChars: number;
 }
 
@@ -126,7 +132,11 @@ export class Worker extends Background {
 
   #id = "";
   #lease = 0;
-  #lastContact = 0;
+  /** Until when runs may continue without another poll. */
+  #deadline = 0;
+  readonly #deadlineAlarm = new Alarm(() => this.#giveUp());
+  /** When that deadline has interrupted runs. */
+  #givenUpAt: number | undefined;
 
   readonly #running = new Set<Execution>();
   /** In order, so that a log precedes its result. */
@@ -143,24 +153,35 @@ export class Worker extends Background {
 
   /** @internal */
   async register(signal?: AbortSignal): Promise<void> {
+    const sent = performance.now();
     const { worker, lease } = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
     this.#id = worker;
     this.#lease = parseDuration(lease);
-    this.#lastContact = performance.now();
+    this.#givenUpAt = undefined;
+    this.#extendLease(sent);
   }
 
   protected async run(): Promise<void> {
     void this.#report();
     for (;;) {
       try {
-        await this.persist(() => this.#poll(false));
+        await this.#serve();
       } catch (error) {
         if (!hasCode(error, "lease_not_found")) throw error;
-        this.warn("the lease has expired; registering again");
-        this.#abandonRunning();
-        await this.persist(() => this.register(this.stopping));
       }
+      this.warn("the lease has expired; registering again");
+      this.#abandonRunning();
+      await this.persist(() => this.register(this.stopping));
     }
+  }
+
+  /** Polls until the lease is given up, and then ends it, or the same attempts would return. */
+  async #serve(): Promise<void> {
+    while (this.#givenUpAt === undefined) await this.persist(() => this.#poll(false));
+
+    await sleep(this.#givenUpAt + this.#lease * STOP_TIME - performance.now(), [this.stopping]);
+    await this.state.until(() => this.stopping.aborted || this.#reports.length === 0);
+    await this.persist(() => this.#leave(this.stopping));
   }
 
   protected override async cleanUp(): Promise<void> {
@@ -172,11 +193,37 @@ export class Worker extends Background {
       await this.state.until(() => this.#running.size === 0, pause);
     } while (this.#running.size > 0 && performance.now() < deadline);
     this.#abandonRunning();
+    this.#deadlineAlarm.clear();
 
     await this.state.until(() => this.#reports.length === 0, this.transport.settings.timeout);
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
-    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout() });
+    await this.#leave();
+  }
+
+  async #leave(signal?: AbortSignal): Promise<void> {
+    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout(), signal });
+  }
+
+  /** Moves the deadline of the runs after a successful request, which was sent at the given time. */
+  #extendLease(sent: number): void {
+    this.#deadline = sent + this.#lease * SAFE_LEASE;
+    this.#deadlineAlarm.set(this.#deadline);
+  }
+
+  /** Cancels the runs by this process's clock: a worker that is cut off gets no cancellation. */
+  #giveUp(): void {
+    if (this.#running.size === 0) return;
+    this.warn("cannot renew the lease; cancelling the runs");
+    this.#givenUpAt = performance.now();
+    this.#abandonRunning();
+    this.state.notify();
+  }
+
+  /** Only a response confirms a renewal, so a poll is shorter when runs depend on it. */
+  #pollWait(): number {
+    if (this.#deadline - performance.now() < this.#lease / 3) return 0;
+    return Math.min(this.#lease / (this.#running.size > 0 ? 6 : 3), MAX_POLL_WAIT);
   }
 
   /** A frozen node must be abandoned before the lease expires. */
@@ -199,33 +246,36 @@ export class Worker extends Background {
     // A killed run is left out, or each poll would return at once to cancel it.
     const finished = this.#reports.filter(({ outcome }) => outcome).map(({ execution }) => execution);
     const listed = [...this.#running, ...finished].filter(({ killed }) => !killed);
-    const wait = formatDuration("wait", leaving ? 0 : Math.min(this.#lease / 3, MAX_POLL_WAIT));
+    const wait = formatDuration("wait", leaving ? 0 : this.#pollWait());
+    const input = { running: listed.map(({ ref }) => ref), wait, leaving: leaving || this.#givenUpAt !== undefined };
 
-    let polled: Polled;
-    try {
-      const signal = leaving ? undefined : this.stopping;
-      polled = await this.#request({ running: listed.map(({ ref }) => ref), wait, leaving }, { key: false, signal });
-    } catch (error) {
-      // After the lease, the runs may have passed to other workers.
-      if (performance.now() - this.#lastContact > this.#lease) for (const { cancel } of listed) cancel.abort();
-      throw error;
-    }
-    this.#lastContact = performance.now();
+    const sent = performance.now();
+    const polled = await this.#request(input, { key: false, signal: leaving ? undefined : this.stopping });
+    this.#extendLease(sent);
 
     for (const execution of listed.filter(({ ref }) => polled.cancel?.includes(ref.run))) {
       execution.killed = true;
       execution.cancel.abort();
     }
+
+    // A later poll has the runs again, if they are still this worker's.
+    if (this.#givenUpAt !== undefined || performance.now() >= this.#deadline) return;
     for (const assignment of polled.runs ?? []) void this.#execute(assignment);
   }
 
   async #execute(assignment: Assignment): Promise<void> {
     const { run: id, job, input = "", params = {}, attempt, due, shard = 0, shards = 0, token } = assignment;
-    const execution: Execution = { ref: { run: id, token }, cancel: new AbortController(), killed: false, droppedChars: 0 };
+    const execution: Execution = { ref: { run: id, token }, cancel: new AbortController(), killed: false, timedOut: false, droppedChars: 0 };
     const { signal } = execution.cancel;
     const log = (text: string) => this.#log(execution, text);
     const progress = (percent: number) => this.#setProgress(execution, percent);
     this.#running.add(execution);
+
+    const timeout = new Alarm(() => {
+      execution.timedOut = true;
+      execution.cancel.abort();
+    });
+    if (assignment.timeout) timeout.set(performance.now() + parseDuration(assignment.timeout));
 
     let outcome: Report["outcome"] = "succeeded";
     let output: string;
@@ -240,10 +290,16 @@ export class Worker extends Background {
       log(describe(error, { stack: true }));
     }
 
-    // A run that this worker interrupted has no result: the job's on_lost applies.
-    if (this.#running.delete(execution) && (execution.killed || !signal.aborted)) {
-      this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome: execution.killed ? "killed" : outcome });
+    timeout.clear();
+    if (execution.killed) {
+      outcome = "killed";
+    } else if (execution.timedOut) {
+      outcome = "failed";
+      output = "the run has timed out";
     }
+
+    // A run that this worker has abandoned has no result: the job's on_lost applies.
+    if (this.#running.delete(execution)) this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome });
     this.state.notify();
   }
 

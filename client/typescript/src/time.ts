@@ -64,6 +64,24 @@ export function startTimer(ms: number, callback: () => void): NodeJS.Timeout {
   return setTimeout(callback, Math.max(0, Math.min(Math.ceil(ms), MAX_TIMER)));
 }
 
+/** Calls a function at a time of `performance.now`, however distant. It does not keep the process alive. */
+export class Alarm {
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(private readonly callback: () => void) {}
+
+  /** Replaces the earlier time. */
+  set(time: number): void {
+    this.clear();
+    const check = () => (performance.now() < time ? this.set(time) : this.callback());
+    this.#timer = startTimer(time - performance.now(), check).unref();
+  }
+
+  clear(): void {
+    clearTimeout(this.#timer);
+  }
+}
+
 /** Rejects with the reason of the first signal that aborts. With `unref`, the process may exit meanwhile. */
 export async function sleep(ms: number, signals: (AbortSignal | undefined)[], unref = false): Promise<void> {
   await race(undefined, ms, signals, unref);

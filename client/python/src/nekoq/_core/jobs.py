@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 import time
 import traceback
@@ -17,7 +18,7 @@ from ..errors import Error
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration, parse_time
 from .job_output import encode_output
-from .runtime import Handler
+from .runtime import Handler, sleep
 from .transport import Transport, log
 
 if TYPE_CHECKING:
@@ -28,6 +29,10 @@ _MAX_PENDING_CHARS = 1 << 20
 _MAX_REPORT_CHARS = 128 << 10
 _MAX_REPORT_ENTRIES = 1000
 _MAX_POLL_WAIT = 10.0
+# Runs are cancelled after this part of the lease. The rest is for stopping them, and for the
+# fifteenth by which a server may postpone a renewal.
+_SAFE_LEASE = 3 / 4
+_STOP_TIME = 1 / 6
 
 
 class Run:
@@ -50,6 +55,10 @@ class Run:
         self._worker = worker
         self._scope = worker._runtime.scope()
         self._killed = False  # by the server
+        self._timed_out = False  # by this worker's clock
+        self._deadline = math.inf
+        if timeout := assignment.get("timeout"):
+            self._deadline = time.monotonic() + parse_duration(timeout)
         self._dropped = 0
 
     def __repr__(self) -> str:
@@ -137,6 +146,7 @@ class Jobs:
 
         What the handler returns is the run's output, up to 32 KiB: a string as it is, and other
         values as JSON. An exception fails the run.
+        A run is cancelled at its timeout, and before it can pass on because no node responds.
         At shutdown, running handlers have `grace` seconds to finish.
         """
         if concurrency < 1:
@@ -166,10 +176,13 @@ class Worker(Background):
         self._handler = handler
         self._grace = grace
         self._reporter = self._runtime.scope()
+        self._watchdog = self._runtime.scope()
 
         self._id = ""
         self._lease = 0.0
-        self._last_contact = 0.0
+        self._deadline = 0.0  # until which runs may continue without another poll
+        self._given_up_at: float | None = None  # when that deadline has interrupted runs
+        self._has_new_runs = False  # wakes the watchdog
 
         self._running: set[Run] = set()
         self._reports: deque[_Report] = deque()  # in order, so that a log precedes its result
@@ -180,33 +193,47 @@ class Worker(Background):
         await self._register()
         self._start()
         self._spawn(self._reporter.run(self._report()))
+        self._spawn(self._watchdog.run(self._enforce_deadlines()))
         return self
 
     async def _register(self) -> None:
+        sent = time.monotonic()
         registered = await self._transport.call("scheduling-worker-register", self._profile)
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
-        self._last_contact = time.monotonic()
+        self._deadline = sent + self._lease * _SAFE_LEASE
+        self._given_up_at = None
 
     async def _run(self) -> None:
         while True:
             try:
-                await self._persist(lambda: self._poll(min(self._lease / 3, _MAX_POLL_WAIT)))
+                await self._serve()
             except Error as error:
                 if error.code != "lease_not_found":
                     raise
-                log.warning("the lease of the %s has expired; registering again", self._name)
-                self._abandon_running()
-                await self._persist(self._register)
+            log.warning("the lease of the %s has expired; registering again", self._name)
+            self._abandon_running()
+            await self._persist(self._register)
+
+    async def _serve(self) -> None:
+        """Poll until the lease is given up, and then end it, or the same attempts would return."""
+        while (given_up_at := self._given_up_at) is None:
+            await self._persist(lambda: self._poll(self._poll_wait()))
+
+        await sleep(self._runtime, given_up_at + self._lease * _STOP_TIME - time.monotonic())
+        await self._state.until(lambda: not self._reports)
+        await self._persist(lambda: self._request("scheduling-worker-leave", {}, key=False))
 
     async def _clean_up(self) -> None:
         try:
             await self._drain()
             self._abandon_running()
+            self._watchdog.cancel()
             await self._state.until(
                 lambda: not self._reports or not self._helpers, self._transport.settings.timeout
             )
         finally:
             self._abandon_running()
+            self._watchdog.cancel()
             self._reporter.cancel()
         await self._request("scheduling-worker-leave", {}, key=False)
 
@@ -233,7 +260,38 @@ class Worker(Background):
         request = {"worker": self._id, **members}
         return await self._transport.call(operation, request, key=key, timeout=timeout)
 
+    # Deadlines
+
+    async def _enforce_deadlines(self) -> None:
+        """Cancel runs by this process's clock: a worker that is cut off gets no cancellation."""
+        while True:
+            with self._state:
+                self._has_new_runs = False
+                self._cancel_overdue(time.monotonic())
+                deadlines = [run._deadline for run in self._running if not run._timed_out]
+                due = min([self._deadline, *deadlines]) if self._running else None
+
+            pause = None if due is None else due - time.monotonic()
+            await self._state.until(lambda: self._has_new_runs, pause)
+
+    def _cancel_overdue(self, now: float) -> None:
+        if self._running and now >= self._deadline:
+            log.warning("the %s cannot renew its lease; cancelling its runs", self._name)
+            self._given_up_at = now
+            self._abandon_running()
+
+        for run in self._running:
+            if now >= run._deadline and not run._timed_out:
+                run._timed_out = True
+                run._cancel()
+
     # Polling
+
+    def _poll_wait(self) -> float:
+        """Only a response confirms a renewal, so a poll is shorter when runs depend on it."""
+        if self._deadline - time.monotonic() < self._lease / 3:
+            return 0
+        return min(self._lease / (6 if self._running else 3), _MAX_POLL_WAIT)
 
     async def _poll(self, wait: float, *, leaving: bool = False) -> None:
         # A run that is not listed is assigned again, so it stays listed until its result has
@@ -243,15 +301,11 @@ class Worker(Background):
             listed = [run for run in self._running | finished if not run._killed]
 
         running = [run._entry() for run in listed]
+        leaving = leaving or self._given_up_at is not None
         request = {"running": running, "wait": duration(wait), "leaving": leaving}
-        try:
-            polled = await self._request("scheduling-worker-poll", request, key=False)
-        except Error:
-            if time.monotonic() - self._last_contact > self._lease:
-                for run in listed:  # they may have passed to other workers
-                    run._cancel()
-            raise
-        self._last_contact = time.monotonic()
+        sent = time.monotonic()
+        polled = await self._request("scheduling-worker-poll", request, key=False)
+        self._deadline = sent + self._lease * _SAFE_LEASE
 
         cancelled = set(polled.get("cancel") or ())
         for run in listed:
@@ -262,7 +316,10 @@ class Worker(Background):
         for assignment in polled.get("runs") or ():
             run = Run(self, assignment)
             with self._state:
+                if self._given_up_at is not None or time.monotonic() >= self._deadline:
+                    return  # a later poll has the run again, if it is still this worker's
                 self._running.add(run)
+                self._has_new_runs = True
             self._spawn(self._execute(run))
 
     async def _execute(self, run: Run) -> None:
@@ -282,10 +339,13 @@ class Worker(Background):
             await run._scope.run(handle())
         finally:
             with self._state:
-                # A run that this worker interrupted has no result: the job's on_lost applies.
-                if run in self._running and (run._killed or not run.cancelled.is_set()):
+                # A run that this worker has abandoned has no result: the job's on_lost applies.
+                if run in self._running:
                     self._note_dropped(run)
-                    outcome = "killed" if run._killed else outcome
+                    if run._killed:
+                        outcome = "killed"
+                    elif run._timed_out:
+                        outcome, output = "failed", "the run has timed out"
                     self._enqueue(_Report(run, clip(output, _MAX_TEXT_BYTES), outcome))
                 self._running.discard(run)
 

@@ -53,7 +53,8 @@ func (a *app) jobWork() *cobra.Command {
 		Args: syntax.ArgsThenCommand(1, "QUEUE"),
 		Long: `Start a worker that executes a command for each run in a queue, until interrupted. The command
 receives the job's input on standard input. Its output becomes the run's log, and its exit code
-decides the outcome. It is terminated if the run is killed or times out.
+decides the outcome. It is terminated if the run is killed or times out, and before the run can pass
+to another worker because this one reaches no server.
 
 Its environment has NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_FENCING_TOKEN,
 NEKOQ_SHARD, NEKOQ_SHARDS, and NEKOQ_PARAM_NAME for each parameter.
@@ -105,7 +106,7 @@ func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []stri
 	for name, value := range run.Params {
 		c.Env = append(c.Env, "NEKOQ_PARAM_"+strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))+"="+value)
 	}
-	c.WaitDelay = 5 * time.Second
+	c.WaitDelay = run.StopTime()
 
 	err := child.Run(c)
 	if err != nil {

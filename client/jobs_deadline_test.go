@@ -1,0 +1,111 @@
+package client_test
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/scheduling/api"
+	"nekoq/services/operation"
+	"nekoq/services/testkit/faultproxy"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
+)
+
+// cutOffWorker is a worker behind a proxy, which has started a run and waits for its cancellation.
+type cutOffWorker struct {
+	t       *testing.T
+	direct  *client.Client
+	link    *faultproxy.Link
+	run     string
+	started chan *client.JobRun
+	stopped chan struct{}
+}
+
+func startCutOffWorker(t *testing.T, spec client.JobSpec) *cutOffWorker {
+	node := nodes.Local(t)
+	w := &cutOffWorker{t: t, direct: node.Client(), started: make(chan *client.JobRun, 10), stopped: make(chan struct{}, 10)}
+	w.link = faultproxy.New(func(ctx context.Context) (net.Conn, error) {
+		return loopback.For(t).Dial(ctx, node.Config.Native.Listen)
+	})
+	t.Cleanup(w.link.Close)
+	proxied := nodes.Connect(t, client.Config{Endpoints: []string{"proxy"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
+		near, far := net.Pipe()
+		return near, w.link.Carry(ctx, far)
+	}})
+
+	spec.Target = client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}
+	require.NoError(t, second(w.direct.Jobs().Set(t.Context(), "", "report", spec)))
+	runUntilCleanup(t, proxied.Jobs().Work, client.JobWorker{Queues: []string{"work"}, Do: func(ctx context.Context, run *client.JobRun) error {
+		w.started <- run
+		<-ctx.Done()
+		w.stopped <- struct{}{}
+		return ctx.Err()
+	}})
+
+	run, err := w.direct.Jobs().Run(t.Context(), "", "report", nil)
+	require.NoError(t, err)
+	w.run = run.ID
+	return w
+}
+
+func (w *cutOffWorker) state() string {
+	run, err := w.direct.Jobs().GetRun(w.t.Context(), w.run)
+	require.NoError(w.t, err)
+	return run.State
+}
+
+func TestCutOffWorkerStopsBeforeItsRunPassesOn(t *testing.T) {
+	for name, spec := range map[string]client.JobSpec{
+		"lease":   {OnLost: "fail"},
+		"timeout": {OnLost: "fail", Timeout: operation.Duration(3 * time.Second)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				w := startCutOffWorker(t, spec)
+				run := <-w.started
+				w.link.Stall(faultproxy.Out)
+				w.link.Stall(faultproxy.Back)
+
+				<-w.stopped
+				time.Sleep(run.StopTime())
+				require.Equal(t, api.Running, w.state())
+
+				w.link.Heal()
+				time.Sleep(time.Minute)
+				require.NotEqual(t, api.Running, w.state())
+				require.Empty(t, w.started, "the interrupted attempt is not delivered again")
+
+				require.NoError(t, second(w.direct.Jobs().Run(t.Context(), "", "report", nil)))
+				<-w.started
+			})
+		})
+	}
+}
+
+func TestShortCutDoesNotStopARun(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startCutOffWorker(t, client.JobSpec{})
+		<-w.started
+		w.link.Stall(faultproxy.Back)
+		time.Sleep(12 * time.Second)
+		w.link.Heal()
+
+		time.Sleep(time.Minute)
+		require.Empty(t, w.stopped)
+	})
+}
+
+func TestRunThatItsWorkerStopsHasTimedOut(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startCutOffWorker(t, client.JobSpec{Timeout: operation.Duration(2500 * time.Millisecond)})
+		<-w.stopped
+		time.Sleep(time.Second)
+		require.Equal(t, api.TimedOut, w.state())
+	})
+}

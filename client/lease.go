@@ -4,9 +4,10 @@ import (
 	"context"
 	"iter"
 	"strconv"
+	"sync/atomic"
 	"time"
 
-	"nekoq/internal/wake"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
@@ -98,6 +99,7 @@ type Session struct {
 	loopDone chan struct{} // closed when keepAlive returns
 	alive    context.Context
 	end      context.CancelCauseFunc // ends alive; the first reason counts
+	deadline atomic.Pointer[time.Time]
 }
 
 // Session grants a lease and keeps it alive.
@@ -110,6 +112,7 @@ func (l *Leases) Session(ctx context.Context, ttl time.Duration) (*Session, erro
 	loopCtx, stop := context.WithCancel(context.Background())
 	s := &Session{leases: l, id: lease.ID, ttl: time.Duration(lease.TTL), stop: stop, loopDone: make(chan struct{})}
 	s.alive, s.end = context.WithCancelCause(context.Background())
+	s.deadline.Store(new(start.Add(s.ttl)))
 	go s.keepAlive(loopCtx, start)
 	return s, nil
 }
@@ -124,17 +127,19 @@ func (s *Session) Done() <-chan struct{} { return s.alive.Done() }
 // Err returns the reason why the session ended, or nil while it is alive.
 func (s *Session) Err() error { return context.Cause(s.alive) }
 
-// keepAlive renews the lease three times per TTL. lastRenewal is when the last successful renewal was
-// sent. One TTL later the lease may have expired, so the session ends even if no server has said so.
-func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
+// Deadline returns the time at which the session ends unless its lease is renewed, by this process's monotonic
+// clock. Work that needs time to stop must begin to do so earlier.
+func (s *Session) Deadline() time.Time { return *s.deadline.Load() }
+
+// keepAlive renews the lease three times per TTL. sent is when the lease was requested. One TTL after the last
+// successful request the lease may have expired, so the session ends even if no server has said so.
+func (s *Session) keepAlive(ctx context.Context, sent time.Time) {
 	defer close(s.loopDone)
-	tick := time.NewTicker(s.ttl / 3)
-	defer tick.Stop()
 
 	var cause error
-	for wake.Wait(ctx, tick.C) {
-		sent := time.Now()
-		attemptCtx, stop := context.WithDeadline(ctx, lastRenewal.Add(s.ttl))
+	for sleep.For(ctx, min(time.Until(sent.Add(s.ttl/3)), time.Until(s.Deadline()))) {
+		sent = time.Now()
+		attemptCtx, stop := context.WithDeadline(ctx, s.Deadline())
 		_, err := s.leases.KeepAlive(attemptCtx, s.id)
 		stop()
 		(*Client)(s.leases).reportDenial(err)
@@ -144,10 +149,10 @@ func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
 
 		switch {
 		case err == nil:
-			lastRenewal = sent
+			s.deadline.Store(new(sent.Add(s.ttl)))
 		case ctx.Err() != nil:
 			return
-		case errs.Has(err, errs.LeaseNotFound), time.Since(lastRenewal) >= s.ttl:
+		case errs.Has(err, errs.LeaseNotFound), !time.Now().Before(s.Deadline()):
 			s.end(errs.New(errs.LeaseNotFound, "lease %d could not be kept alive: %s", s.id, errs.From(cause).Message).Wrap(cause))
 			return
 		}

@@ -2,7 +2,10 @@
 
 package child
 
-import "os/exec"
+import (
+	"context"
+	"os/exec"
+)
 
 // runTree runs a command. On this platform, its cancellation kills only the command itself.
-func runTree(c *exec.Cmd) error { return c.Run() }
+func runTree(limit context.Context, c *exec.Cmd) error { return runProcess(limit, c) }

@@ -3,15 +3,18 @@
 package child
 
 import (
+	"bufio"
 	"context"
 	"io"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/services/testkit/wait"
 )
 
@@ -38,6 +41,27 @@ func TestCancelStopsTheProcessGroup(t *testing.T) {
 	require.NoError(t, held.SetReadDeadline(time.Now().Add(wait.Timeout)))
 	_, err = held.Read(up)
 	require.ErrorIs(t, err, io.EOF)
+}
+
+func TestLimitCutsTheGracePeriodShort(t *testing.T) {
+	ctx, terminate := context.WithCancel(t.Context())
+	limit, kill := context.WithCancel(t.Context())
+	defer kill()
+	output, input := io.Pipe()
+	defer output.Close()
+	c := exec.CommandContext(ctx, "sh", "-c", `trap "echo term" TERM; echo up; while :; do sleep 0.05; done`)
+	c.Stdout, c.WaitDelay = input, time.Hour
+	ended := make(chan error, 1)
+	go func() { ended <- RunUntil(limit, c) }()
+
+	lines := bufio.NewScanner(output)
+	require.True(t, lines.Scan())
+	terminate()
+	require.True(t, lines.Scan())
+	require.Equal(t, "term", lines.Text())
+
+	kill()
+	require.Equal(t, exit.Status(128+syscall.SIGKILL), wait.Receive(t, "the command is killed", ended))
 }
 
 func TestBackgroundProcessDoesNotFailTheCommand(t *testing.T) {

@@ -4,6 +4,7 @@ package child
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"os"
 	"os/exec"
@@ -17,14 +18,23 @@ import (
 //
 // A command that may read from a terminal stays in the terminal's process group, so that Ctrl-C and
 // Ctrl-Z reach it. Only the command itself is signalled then.
-func runTree(c *exec.Cmd) error {
+func runTree(limit context.Context, c *exec.Cmd) error {
 	if _, isFile := c.Stdin.(*os.File); isFile && hasTerminal() {
 		c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-		return c.Run()
+		return runProcess(limit, c)
 	}
 
 	const unlimited = math.MaxInt64 / 2 // what a WaitDelay of zero means
-	return proctree.Run(c, cmp.Or(c.WaitDelay, unlimited))
+	tree, err := proctree.StartOwned(c, cmp.Or(c.WaitDelay, unlimited))
+	if err != nil {
+		return err
+	}
+	defer tree.Release()
+
+	// A tree is not safe for concurrent use, and this one may be in its grace period.
+	id := tree.Identity()
+	defer context.AfterFunc(limit, func() { proctree.Find(id).Kill() })()
+	return c.Wait()
 }
 
 // hasTerminal reports whether this process has a controlling terminal.

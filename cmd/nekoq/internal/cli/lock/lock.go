@@ -3,11 +3,13 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -54,7 +56,8 @@ func (f *holdFlags) add(cmd *cobra.Command) {
 		"lease TTL: time without contact after which the next waiter takes over, at least 1s")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait for the current holder (0 is unlimited)")
 	cmd.Flags().BoolVar(&f.try, "try", false, "exit with code 4 instead of waiting for the current holder")
-	cmd.Flags().DurationVar(&f.grace, "grace", 5*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
+	cmd.Flags().DurationVar(&f.grace, "grace", 5*time.Second,
+		"time between SIGTERM and SIGKILL when the command is stopped; at most a fifth of --ttl if renewal fails")
 }
 
 func (f *holdFlags) validate() error {
@@ -85,7 +88,7 @@ func Command(state *invocation.State) *cobra.Command {
 		Use: "lock NAME [-- COMMAND [ARG...]]", Short: "Hold a distributed lock while a command runs",
 		Long: `Acquire a lock, run the command, release the lock, and exit with the command's exit code. Without a
 command, hold the lock until interrupted. The lease is renewed across server failures. If renewal
-fails for --ttl, the lock is lost: the command is terminated and the exit code is 4.
+keeps failing, the command is stopped before --ttl has passed, and the exit code is 4.
 
 ` + fmt.Sprintf(environmentHelp, "LOCK") + `
 
@@ -109,7 +112,7 @@ func ElectCommand(state *invocation.State) *cobra.Command {
 		Use: "elect NAME VALUE [-- COMMAND [ARG...]]", Short: "Campaign in a leader election, and lead while a command runs",
 		Long: `Campaign with VALUE, run the command as leader, resign, and exit with the command's exit code.
 Without a command, lead until interrupted. The lease is renewed across server failures. If renewal
-fails for --ttl, leadership is lost: the command is terminated and the exit code is 4.
+keeps failing, the command is stopped before --ttl has passed, and the exit code is 4.
 
 ` + fmt.Sprintf(environmentHelp, "ELECTION") + `
 
@@ -246,6 +249,9 @@ func (a *app) runAndRelease(
 		if wake.IsClosed(l.Done()) {
 			return lostErr()
 		}
+		if errors.Is(runErr, errLeaseEnding) {
+			return errs.New(errs.NotLeader, "%s %s was lost: %v", kind.noun, name, runErr)
+		}
 	}
 
 	releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), child.CleanupTimeout)
@@ -258,25 +264,45 @@ func (a *app) runAndRelease(
 	return runErr
 }
 
-// runCommand runs the command, and terminates it when ctx ends or the lock is lost.
+var errLeaseEnding = errors.New("its lease could not be kept alive")
+
+// runCommand runs the command, and terminates it when ctx ends or the lock is lost. If it does so because the
+// lease is about to end, it returns errLeaseEnding.
 func (a *app) runCommand(
 	ctx context.Context, kind *lockKind, f *holdFlags, l *client.Lock, session *client.Session, name string, command []string,
 ) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	limit, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	ctx, terminate := context.WithCancelCause(ctx)
+	defer terminate(nil)
+
+	terminateLead, killLead := stopLeads(f.ttl, f.grace)
+	watchers.Go(func() {
 		wake.Wait(ctx, l.Done())
-		cancel()
-	}()
+		terminate(nil)
+	})
+	watchers.Go(func() {
+		if awaitDeadline(ctx, session, terminateLead) {
+			terminate(errLeaseEnding)
+		}
+		awaitDeadline(limit, session, killLead)
+		kill()
+	})
+
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr
 	c.Env = append(append([]string{}, a.Environ...),
 		kind.envVar+"="+name, "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(l.Token, 10), "NEKOQ_LEASE="+strconv.FormatUint(session.ID(), 10))
 	c.WaitDelay = f.grace
 
-	if err := child.Run(c); invocation.HasErrorCode(err) && ctx.Err() != nil {
+	err := child.RunUntil(limit, c)
+	switch {
+	case context.Cause(ctx) == errLeaseEnding || limit.Err() != nil:
+		return errLeaseEnding
+	case invocation.HasErrorCode(err) && ctx.Err() != nil:
 		return nil // cancelled before the command started
-	} else {
-		return err
 	}
+	return err
 }

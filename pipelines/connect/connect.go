@@ -83,8 +83,7 @@ type runtime struct {
 
 	version  uint64
 	interval time.Duration
-	// leaseEnd fires before the cluster may give the tasks to another runtime. It is nil without a lease.
-	leaseEnd <-chan time.Time
+	lease    runtimeLease
 }
 
 // Run runs tasks until the context ends, and then hands them over. It waits for a cluster that is
@@ -199,22 +198,19 @@ func (r *runtime) poll(ctx context.Context) (*api.Assignment, error) {
 		return assignment, err
 	case <-ctx.Done():
 	case <-r.news:
-	case <-r.leaseEnd:
+	case <-r.lease.ending():
 		r.abandon()
 	}
 	r.version = 0 // the next poll returns at once, so frequent news cannot starve the lease
 	return nil, errInterrupted
 }
 
-// abandon ends all tasks at once, because other runtimes may be about to run them.
+// abandon gives up the lease. That ends all tasks at once, because other runtimes may be about to run them.
 func (r *runtime) abandon() {
 	if len(r.tasks) > 0 {
 		r.env.Logger.Warn("the lease is ending without a heartbeat; stopping all tasks")
 	}
-	for _, t := range r.tasks {
-		t.abort()
-	}
-	r.leaseEnd = nil
+	r.lease.drop()
 }
 
 // assign renews the lease, and makes the tasks and probes those of the assignment.
@@ -223,12 +219,11 @@ func (r *runtime) assign(a *api.Assignment, sent time.Time) {
 	lease := time.Duration(a.Lease)
 	r.interval = time.Duration(a.Interval)
 	left := time.Until(sent.Add(lease - lease/10))
-	if left <= 0 { // this process was suspended
+	if !r.lease.extend(left) { // this process was suspended, or the response has come too late
 		r.abandon()
 		r.version = 0
 		return
 	}
-	r.leaseEnd = time.After(left)
 	if a.Version == r.version {
 		return
 	}
@@ -257,9 +252,10 @@ func (r *runtime) leave(ctx context.Context) {
 	}
 	r.assignProbes(nil)
 	r.running.Wait()
-	if r.leaseEnd == nil {
+	if !r.lease.isHeld() {
 		return
 	}
+	defer r.lease.drop()
 
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()

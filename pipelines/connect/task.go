@@ -62,7 +62,7 @@ func (r *runtime) start(spec api.Task, ttl time.Duration, previous *task) *task 
 	}
 	t.spec.Store(&spec)
 	t.status.set(api.Starting, "")
-	t.writing, t.abort = context.WithCancel(context.Background())
+	t.writing, t.abort = context.WithCancel(r.lease.context())
 	t.reading, t.stopReading = context.WithCancel(t.writing)
 	committing, giveUp := context.WithCancel(context.Background())
 	t.committing = committing

@@ -16,6 +16,7 @@ import (
 	"nekoq/internal/proctree"
 	"nekoq/internal/sleep"
 	"nekoq/pipelines/internal/quota"
+	"nekoq/services/errs"
 )
 
 const (
@@ -163,7 +164,7 @@ func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) 
 			p.stop(0)
 			return nil, fmt.Errorf("no response within %v: it must write one line for each request and flush it%s", responseTimeout, p.lastOutput())
 		case <-ctx.Done():
-			p.stop(exitTimeout)
+			p.stop(exitTimeAfter(context.Cause(ctx)))
 			return nil, ctx.Err()
 		}
 	}
@@ -201,6 +202,15 @@ func (p *process) lastOutput() string {
 		return ""
 	}
 	return "; its last output: " + tail
+}
+
+// exitTimeAfter returns the time that a plug-in has to exit after a request was cancelled. It has none when its
+// runtime's lease ends, because another runtime may be about to repeat the request.
+func exitTimeAfter(cause error) time.Duration {
+	if errs.Has(cause, errs.LeaseNotFound) {
+		return 0
+	}
+	return exitTimeout
 }
 
 // stop closes standard input, and kills all processes once the program has exited or the grace period

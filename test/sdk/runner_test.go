@@ -23,6 +23,8 @@ type goRunner struct {
 	name    string
 	loops   sync.WaitGroup
 	closers []func(context.Context) error
+
+	registered *client.Registered // by the last command "register"
 }
 
 func runGoRunner() error {
@@ -93,10 +95,7 @@ func (r *goRunner) start(ctx context.Context) error {
 	})
 	r.loop(ctx, func() error { return r.watch(ctx) })
 	r.loop(ctx, func() error {
-		return r.c.Jobs().Work(ctx, client.JobWorker{Queues: []string{r.name}, Do: func(_ context.Context, run *client.JobRun) error {
-			fmt.Println("run", run.Job)
-			return nil
-		}})
+		return r.c.Jobs().Work(ctx, client.JobWorker{Queues: []string{r.name}, Do: r.handleRun})
 	})
 
 	report := func(_, now *client.ConfSet) { fmt.Println("config", now.Text("value", "")) }
@@ -113,6 +112,16 @@ func (r *goRunner) start(ctx context.Context) error {
 	}
 	r.closers = append(r.closers, registered.Close)
 	return nil
+}
+
+func (r *goRunner) handleRun(ctx context.Context, run *client.JobRun) error {
+	fmt.Println("run", run.Job)
+	if !strings.HasSuffix(run.Job, "-endless") {
+		return nil
+	}
+	<-ctx.Done()
+	fmt.Println("cancelled", run.Job)
+	return ctx.Err()
 }
 
 func (r *goRunner) watch(ctx context.Context) error {
@@ -153,6 +162,13 @@ func (r *goRunner) execute(ctx context.Context, command string, args []string) (
 			return "", err
 		}
 		return strconv.Itoa(len(found.Instances)), nil
+	case "register":
+		var err error
+		instance := client.InstanceSpec{Addresses: []string{"127.0.0.1"}, Port: 8080}
+		r.registered, err = r.c.Naming().Register(ctx, client.Registration{Service: args[0], InstanceSpec: instance})
+		return args[0], err
+	case "deregister":
+		return args[0], r.registered.Close(ctx)
 	case "lock":
 		return args[0], r.lock(ctx, args[0], args[1])
 	}

@@ -60,11 +60,14 @@ var scenarios = []struct {
 	{"token-expired", (*stage).expireTokens},
 	{"response-lost", (*stage).loseResponses},
 	{"cut-off", (*stage).cutOff},
+	{"worker-cut-off", (*stage).cutOffWorkers},
+	{"run-timed-out", (*stage).timeOutRuns},
+	{"process-replaced", (*stage).replaceProcesses},
 }
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
-	s := &stage{Cluster: harness.StartCluster(t, bin, "naming.ready_after=1s")}
+	s := &stage{Cluster: harness.StartCluster(t, bin, "naming.ready_after=1s", "scheduling.worker_lease=10s")}
 	s.MustNekoq("auth", "role", "set", "application", "--rule", "allow read,write *")
 	for name := range strings.SplitSeq(*runnerNames, ",") {
 		s.runners = append(s.runners, startRunner(s.Cluster, name, runnerCommand(t, name)))

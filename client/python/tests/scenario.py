@@ -28,6 +28,26 @@ def say_config(values: nekoq.ConfigValues) -> None:
     say("config", values["value"])
 
 
+registrations: dict[str, nekoq.Registration] = {}
+async_registrations: dict[str, nekoq.aio.Registration] = {}
+
+
+def handle_run(run: nekoq.Run) -> None:
+    say("run", run.job)
+    if run.job.endswith("-endless"):
+        run.cancelled.wait()
+        say("cancelled", run.job)
+
+
+async def handle_run_async(run: nekoq.Run) -> None:
+    say("run", run.job)
+    if run.job.endswith("-endless"):
+        try:
+            await asyncio.Event().wait()
+        finally:
+            say("cancelled", run.job)
+
+
 def execute(client: nekoq.Client, command: list[str]) -> object:
     match command:
         case ["invoice"]:
@@ -39,6 +59,12 @@ def execute(client: nekoq.Client, command: list[str]) -> object:
             return key
         case ["lookup"]:
             return len(client.discovery.lookup(NAME))
+        case ["register", service]:
+            registrations[service] = client.discovery.register(service, 8080, host="127.0.0.1")
+            return service
+        case ["deregister", service]:
+            registrations.pop(service).close()
+            return service
         case ["lock", name, seconds]:
             on_lost = functools.partial(say, "lost", name)
             client.lock(name, ttl=float(seconds), on_lost=on_lost).acquire()
@@ -58,7 +84,7 @@ def main() -> None:
         consumer = client.mq.consume(NAME, lambda message: say("message", message.text))
         say_config(client.config.listen(NAME, say_config, cache_file=CACHE).current)
         client.discovery.register(NAME, 8080, host="127.0.0.1")
-        worker = client.jobs.work(NAME, lambda run: say("run", run.job))
+        worker = client.jobs.work(NAME, handle_run)
         say("ready", NAME)
 
         for command in map(str.split, sys.stdin):
@@ -79,6 +105,13 @@ async def execute_async(client: nekoq.aio.Client, command: list[str]) -> object:
             return key
         case ["lookup"]:
             return len(await client.discovery.lookup(NAME))
+        case ["register", service]:
+            registration = await client.discovery.register(service, 8080, host="127.0.0.1")
+            async_registrations[service] = registration
+            return service
+        case ["deregister", service]:
+            await async_registrations.pop(service).close()
+            return service
         case ["lock", name, seconds]:
             on_lost = functools.partial(say, "lost", name)
             await client.lock(name, ttl=float(seconds), on_lost=on_lost).acquire()
@@ -98,7 +131,7 @@ async def main_async() -> None:
         consumer = await client.mq.consume(NAME, lambda message: say("message", message.text))
         say_config((await client.config.listen(NAME, say_config, cache_file=CACHE)).current)
         await client.discovery.register(NAME, 8080, host="127.0.0.1")
-        worker = await client.jobs.work(NAME, lambda run: say("run", run.job))
+        worker = await client.jobs.work(NAME, handle_run_async)
         say("ready", NAME)
 
         while command := (await asyncio.to_thread(sys.stdin.readline)).split():

@@ -88,6 +88,21 @@ func TestCutOffWorkerStopsBeforeItsRunPassesOn(t *testing.T) {
 	}
 }
 
+func TestNewerRunWaitsForACutOffWorker(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startCutOffWorker(t, client.JobSpec{Concurrency: api.Replace})
+		run := <-w.started
+		w.link.Stall(faultproxy.Out)
+		w.link.Stall(faultproxy.Back)
+		require.NoError(t, second(w.direct.Jobs().Run(t.Context(), "", "report", nil)))
+
+		<-w.stopped
+		time.Sleep(run.StopTime())
+		require.Equal(t, api.Running, w.state())
+		w.link.Heal()
+	})
+}
+
 func TestShortCutDoesNotStopARun(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startCutOffWorker(t, client.JobSpec{})

@@ -45,6 +45,22 @@ func (s *Service) markTimedOut(ctx context.Context, end *table.AttemptResult) {
 	})
 }
 
+// mayBeUnaware reports whether the holder of a cancelled attempt could be cut off and still working, while a newer
+// run waits to replace it. The attempt then needs the holder's confirmation, or the time of a whole lease.
+func (sc *scheduler) mayBeUnaware(v *state.View, k table.RunKey, run *table.Run, now uint64) bool {
+	head, ok, _ := table.ReadHead(v, k.Job)
+	if !ok || head.Rules.Concurrency != table.Replace || run.CancelOutcome != table.Killed {
+		return false
+	}
+
+	cfg := sc.cfg.Load()
+	lease := cfg.WorkerLease
+	if h := table.GetHolder(v, run.Holder); h != nil && h.Node != "" {
+		lease = cfg.NodeLease
+	}
+	return now < run.Cancelled+uint64(lease.Milliseconds())
+}
+
 var errLeaseEnding = errors.New("the node could not renew its lease")
 
 // leaseTimer returns a timer that fires shortly before a lease ends that is requested now.

@@ -311,7 +311,7 @@ func (sc *scheduler) enforceTimeouts(ctx context.Context) {
 
 		return table.EachHeld(v, 0, func(k table.RunKey, run *table.Run) bool {
 			if run.Cancelled > 0 {
-				if run.Cancelled+grace <= now {
+				if run.Cancelled+grace <= now && !sc.mayBeUnaware(v, k, run, now) {
 					outcome := run.CancelOutcome
 					if head, ok, _ := table.ReadHead(v, k.Job); ok && outcome == table.TimedOut {
 						outcome = timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0)

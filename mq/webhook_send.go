@@ -43,6 +43,10 @@ type sender struct {
 // writeTimeout limits the commands that store an outcome or a status. They continue after their sender is stopped.
 const writeTimeout = 10 * time.Second
 
+// maxHoldAge is how much of a hold may have passed when a request starts. The request then times out before
+// another leader can send the message, even if this one is cut off.
+const maxHoldAge = writeTimeout / 2
+
 // drainTimeout is how long the running requests of a changed or deleted webhook may still take.
 const drainTimeout = 10 * time.Second
 
@@ -98,6 +102,7 @@ func (w *sender) run(replaced *sender) {
 			return
 		}
 
+		requested := time.Now()
 		taken, err := w.hooks.service.take(w.ctx, c, maxTakeBytes, &api.TakeRequest{
 			Queue: w.key.queue, Group: w.key.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: protocolWebhook,
 			AckWait: w.ackWait(),
@@ -117,7 +122,7 @@ func (w *sender) run(replaced *sender) {
 			slots--
 			requests.Go(func() {
 				defer w.releaseSlots(1)
-				w.sendLane(lane)
+				w.sendLane(lane, requested)
 			})
 		}
 		w.releaseSlots(slots)
@@ -228,7 +233,13 @@ func splitIntoLanes(messages []api.Message) (lanes [][]api.Message) {
 
 // sendLane sends the messages of a lane in order. The caller has already admitted the first. It stops at
 // a message that is not acknowledged, and requeues the rest.
-func (w *sender) sendLane(lane []api.Message) {
+// Their holds began at some time after requested.
+func (w *sender) sendLane(lane []api.Message, requested time.Time) {
+	if time.Since(requested) > maxHoldAge && !w.extend(lane) {
+		w.returnMessages(lane)
+		return
+	}
+
 	for {
 		acked := w.send(&lane[0])
 		if lane = lane[1:]; len(lane) == 0 {
@@ -284,10 +295,13 @@ func (w *sender) ackWait() operation.Duration {
 	return operation.Duration(duration(w.hook.Timeout) + writeTimeout)
 }
 
-// extend restarts the acknowledgement timeout of messages that have waited in a lane, and reports whether
+// extend restarts the acknowledgement timeout of messages that may have waited, and reports whether
 // the sender still holds all of them.
 func (w *sender) extend(messages []api.Message) bool {
-	settled, err := w.hooks.service.Settle(w.ctx, &api.SettleRequest{
+	ctx, cancel := context.WithTimeout(w.ctx, maxHoldAge)
+	defer cancel()
+
+	settled, err := w.hooks.service.Settle(ctx, &api.SettleRequest{
 		Queue:    w.key.queue,
 		Action:   api.Extend,
 		Delay:    w.ackWait(),

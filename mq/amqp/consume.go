@@ -229,7 +229,7 @@ func (ch *channel) closeConsuming() {
 	for _, c := range consumers {
 		ch.consuming.stop(c)
 	}
-	ch.requeueUnacked(0)
+	ch.requeueUnacked(0, queuetable.ReasonDisconnected)
 
 	var numbers []uint64
 	for _, c := range consumers {
@@ -260,7 +260,7 @@ func (c *connection) unregister(numbers ...uint64) {
 }
 
 // getterName stands for the consumer tag in the deliveries of basic.get.
-const getterName = "basic.get"
+const getterName = queuetable.GetMember
 
 type consumerName struct{ queue, tag string }
 

@@ -146,16 +146,23 @@ func (ch *channel) basicRecover(requeue, async bool) error {
 	if !requeue {
 		return frame.NotImplemented.Errorf("requeue=false")
 	}
-	ch.requeueUnacked(len(ch.consuming.settling)) // an open transaction keeps its settlements
+	ch.requeueUnacked(len(ch.consuming.settling), "" /* reason */) // an open transaction keeps its settlements
 	return ch.reply(async, &frame.BasicRecoverOk{})
 }
 
 // requeueUnacked requeues all unacknowledged deliveries, and applies the buffered settlements from index start on.
-func (ch *channel) requeueUnacked(start int) {
+// The reason is that of the unacknowledged ones.
+func (ch *channel) requeueUnacked(start int, reason string) {
 	s := &ch.consuming
+	buffered := len(s.settling)
 	s.beginSettling(0, true /* multiple */, queuetable.Retry)
-	for _, settle := range groupByAction(s.settling[start:]) {
-		ch.conn.listener.endHolds(ch.conn.session, settle.Action, settle.Receipts)
+
+	for _, settle := range groupByAction(s.settling[start:buffered]) {
+		ch.conn.listener.submitSettle(ch.conn.session, settle)
+	}
+	for _, settle := range groupByAction(s.settling[buffered:]) {
+		settle.Reason = reason
+		ch.conn.listener.submitSettle(ch.conn.session, settle)
 	}
 
 	s.restore(s.settling[start:])
@@ -165,8 +172,14 @@ func (ch *channel) requeueUnacked(start int) {
 // endHolds settles messages on the node's behalf. Only the end of the lease would release them otherwise,
 // so it retries until then.
 func (l *Listener) endHolds(s *session.Session, action queuetable.Action, receipts []queuetable.Receipt) {
+	l.submitSettle(s, queuetable.Settle{Action: action, Receipts: receipts})
+}
+
+// submitSettle is endHolds for a settlement of any size that may have a reason.
+func (l *Listener) submitSettle(s *session.Session, settle queuetable.Settle) {
+	receipts := settle.Receipts
 	for batch := queuetable.MaxSettle; len(receipts) > 0; {
-		settle := queuetable.Settle{Action: action, Receipts: receipts[:min(batch, len(receipts))]}
+		settle.Receipts = receipts[:min(batch, len(receipts))]
 		_, err := s.Submit(l.asNode(), queuetable.KindSettle, record.Encode(&settle))
 		if err == nil {
 			receipts = receipts[len(settle.Receipts):]

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
@@ -96,7 +97,7 @@ func (d *delivery) stop() (unsent uint64) {
 	defer d.mu.Unlock()
 
 	d.stopped = true
-	d.settleAll(api.Retry, "the client disconnected")
+	d.settleAll(api.Retry, queuetable.ReasonDisconnected)
 	wake.Notify(d.settled)
 	if d.flights == nil { // the handshake failed
 		return math.MaxUint64

@@ -55,6 +55,9 @@ var otherCounters = []struct {
 	{"it labels a definition in the history that is restored with it, and no write is conditional on it", []string{
 		"scheduling/internal/table.Head.Version",
 	}},
+	{"it counts the lost deliveries of one message, which are repeated after a restore", []string{
+		"mq/internal/table/queuetable.Hold.SharedLosses",
+	}},
 	{"it numbers the deliveries to a consumer, which are repeated after a restore; acknowledgements name the message", []string{
 		"mq/internal/table/queuetable.Count.Taken", "mq/internal/table/queuetable.Hold.Delivery", "mq/internal/table/queuetable.Position.Undone",
 	}},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -110,8 +111,8 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		q := newOrderedQueue(t, topology.QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})
 		q.keep()
-		if seed%3 > 0 {
-			q.Upgrade()
+		if seed%3 > 0 { // TestReplayOfIsolation covers the later version, in which a suspect holds workers back
+			q.Apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.PrefetchedMessages-1).Payload)
 		}
 
 		var held [][]queuetable.Receipt

@@ -29,6 +29,7 @@ const (
 	dueDead                  // trim a group's dead letters
 	dueAlias                 // delete a row of Aliases
 	dueReview                // review the timers after the clock went back; key: the timer below which it continues
+	dueIsolation             // wake the consumers that an isolated message may keep waiting; key: the group
 )
 
 // The kinds of timer for streams.
@@ -215,6 +216,9 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 		return true, nil
 	case dueReview:
 		return true, r.review(key)
+	case dueIsolation:
+		EmitReady(r.tx, stored.ReadGroup(key))
+		return true, nil
 	case dueForward:
 		return true, nil // the command ends with forwardDeadLetters
 	case dueOverflow:

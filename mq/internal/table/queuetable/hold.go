@@ -13,7 +13,7 @@ type Hold struct {
 	Attempts      uint64
 	Member        string // name of the consumer
 	Requeued      bool   // requeued by the consumer; deliverable again at the deadline
-	Final         bool   // this is the last allowed delivery
+	Final         bool   // the loss of this delivery makes a dead letter
 	Order         uint64 // hash of the ordering key
 	Since         uint64 // delivery time in Unix milliseconds
 	Acked         bool   // acknowledged (exactly_once) or evicted; kept so that acknowledgements succeed
@@ -29,6 +29,11 @@ type Hold struct {
 
 	// FirstToken is the Token of the first delivery, once there has been another one (acknowledge.go).
 	FirstToken uint64
+
+	// These keep a message from being blamed for another one (isolation.go).
+	SharedLosses uint64 // deliveries that were lost while the group had other holds
+	Suspect      bool   // the last failed delivery may have been lost beside others
+	Isolated     bool   // the message is with a consumer that gets nothing else, or waits for one
 }
 
 // Attempt records a failed delivery.
@@ -57,18 +62,25 @@ func (h *Hold) Fields(c *record.Codec) {
 	c.Uint(&h.Since)
 	c.Bool(&h.Acked)
 	record.List(c, &h.History, record.Struct[Attempt])
-	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0) {
+
+	hasLosses := h.SharedLosses != 0 || h.Suspect || h.Isolated
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
 		c.Uint(&h.WallDeadline)
 	}
-	if c.More(h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0) {
+	if c.More(h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
 		c.Uint(&h.Delivery)
 		c.Uint(&h.FirstDelivery)
 	}
-	if c.More(h.Lease != 0 || h.FirstToken != 0) {
+	if c.More(h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
 		c.Uint(&h.Lease)
 	}
-	if c.More(h.FirstToken != 0) {
+	if c.More(h.FirstToken != 0 || hasLosses) {
 		c.Uint(&h.FirstToken)
+	}
+	if c.More(hasLosses) {
+		c.Uint(&h.SharedLosses)
+		c.Bool(&h.Suspect)
+		c.Bool(&h.Isolated)
 	}
 }
 

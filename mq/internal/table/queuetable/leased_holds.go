@@ -63,7 +63,7 @@ func (w *workIndex) firstLeased(lease uint64) (at location, ok bool) {
 
 // ReleaseHolds requeues a batch of the messages that an ended lease held, and reports whether none is left.
 func ReleaseHolds(tx *state.Tx, lease uint64) (done bool, err error) {
-	s := beginSettle(tx, &Settle{Action: Retry, Reason: "the consumer's node was lost"}, stored.WallOf(tx))
+	s := beginSettle(tx, &Settle{Action: Retry, Reason: reasonNodeLost}, stored.WallOf(tx))
 	defer s.close()
 
 	for released := 0; ; released++ {
@@ -135,6 +135,7 @@ func TakeLeased(tx *state.Tx, cmd *command.Command, queue *topology.Queue, group
 	t := beginTake(tx, cmd, queue, group.Number)
 	t.lease = lease
 	t.consumer = beginConsumerTake(tx, group)
+	t.beginIsolation(group)
 	take := func(receivers []Receiver, limit uint64) (uint64, bool, error) {
 		drained, err := t.serveRoundRobin(receivers, limit)
 		return uint64(len(t.taken.Slots)), drained, err
@@ -161,6 +162,7 @@ func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bo
 
 	t.worker = &Worker{MaxMessages: 1}
 	t.workerKeys = map[uint64]bool{}
+	withheld := false
 	for previous := -1; len(waiting) > 0; {
 		for _, i := range waiting {
 			if uint64(len(t.taken.Slots)) == limit {
@@ -174,13 +176,19 @@ func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bo
 			t.worker.Name = r.Name
 			t.bytes = 0
 			previous = i
+			served := len(t.taken.Slots)
 			if more, err := t.serve(uint64(i)); !more || err != nil {
 				return true, err
+			}
+			if len(t.taken.Slots) == served { // a suspect keeps it waiting
+				withheld = true
+				r.MaxMessages = 0
+				continue
 			}
 			r.MaxMessages--
 			r.MaxBytes -= min(r.MaxBytes, t.bytes)
 		}
 		waiting = slices.DeleteFunc(waiting, func(i int) bool { return receivers[i].MaxMessages == 0 || receivers[i].MaxBytes == 0 })
 	}
-	return false, nil
+	return withheld && len(t.taken.Slots) == 0, nil
 }

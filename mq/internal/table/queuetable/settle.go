@@ -218,6 +218,9 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	g := &s.group
 	if g.Number != r.Group {
 		*g, _ = topology.Of(s.tx).GetGroupByNumber(r.Group)
+		if len(s.work.isolatedHolds(s.tx, r.Group)) > 0 { // a consumer may become idle
+			EmitReady(s.tx, r.Group)
+		}
 	}
 	if g.Number == 0 || (s.p.Queue != "" && g.Queue != s.p.Queue) {
 		return Gone, false, nil
@@ -273,7 +276,6 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 
 func (s *settleOp) requeueUnused(at location, key []byte, hold *Hold, entry *Entry) {
 	hold.Attempts--
-	hold.Final = false
 	s.requeueAfter(at, key, hold, entry, 0)
 }
 
@@ -385,6 +387,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 	if !hold.Requeued {
 		hold.recordFailure(reason)
 	}
+	hold.Final = s.blame(at, hold)
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter
 		if hold.Lease != 0 {
@@ -409,6 +412,8 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 // requeueAfter makes a held message deliverable again after delay milliseconds.
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
 	hold.Requeued = true
+	hold.Final = false
+	hold.Isolated = false
 	hold.LeaseDeadline = s.now.lease
 	hold.WallDeadline = 0
 	hold.Lease = 0

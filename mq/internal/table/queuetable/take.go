@@ -95,6 +95,7 @@ func applyTake(tx *state.Tx, cmd *command.Command, p Take) ([]byte, error) {
 
 	t := beginTake(tx, cmd, &queue, group.Number)
 	t.consumer = beginConsumerTake(tx, &group)
+	t.beginIsolation(&group)
 	if err := t.run(p.Workers); err != nil {
 		return nil, err
 	}
@@ -113,7 +114,8 @@ type takeOp struct {
 	count Count
 	lease uint64 // the lease of the new holds; 0 gives them a deadline
 
-	consumer *consumerTake // nil for a group without a Consumer, and in a sweep
+	consumer  *consumerTake // nil for a group without a Consumer, and in a sweep
+	isolation isolation
 
 	now          instant
 	wall         uint64 // Unix milliseconds
@@ -220,6 +222,10 @@ func (t *takeOp) overBudget() bool { return t.deadLettered >= MaxRowsPerCommand 
 
 // serve delivers messages to the current worker, and reports whether any may remain for the next worker.
 func (t *takeOp) serve(worker uint64) (more bool, err error) {
+	if t.worker != nil && t.isolation.occupied[t.worker.Name] {
+		return true, nil
+	}
+
 	for delivered := uint64(0); !t.overBudget(); {
 		if t.worker != nil && (delivered == t.worker.MaxMessages || len(t.taken.Slots) == MaxTake) {
 			return len(t.taken.Slots) < MaxTake, nil
@@ -250,8 +256,12 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 			return t.worker != nil, nil
 		}
 
-		if err := t.deliver(at, entry, worker); err != nil {
+		admitted, err := t.offer(location{t.group, at}, entry, worker, delivered)
+		if err != nil {
 			return false, err
+		}
+		if admitted == admitIsolated || admitted == admitLater {
+			return len(t.taken.Slots) < MaxTake, nil
 		}
 		delivered++
 	}
@@ -271,25 +281,51 @@ func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
 	return false
 }
 
-// deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
-func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
-	key := t.arena.entryKey(location{t.group, at})
+// offer delivers a message to the current worker, unless it has to wait for an idle one.
+func (t *takeOp) offer(at location, entry *Entry, worker, delivered uint64) (admission, error) {
+	key := t.arena.entryKey(at)
 	hold := &t.scratchHold
 	redelivery := false
 	*hold = Hold{}
-	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
+	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.slot.less(*t.unheldFrom) {
 		var err error
 		if *hold, redelivery, err = statetable.Read[Hold](t.tx, Held, key); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	if redelivery && !hold.Requeued {
 		hold.recordFailure("not acknowledged in time")
+		if t.isolation.enabled {
+			hold.noteTimeout(t.count.Held)
+		}
 	}
+
+	admitted := t.admit(hold, delivered)
+	if admitted == admitLater {
+		t.awaitIdleConsumer(at)
+		return admitted, nil
+	}
+
 	if redelivery && hold.FirstToken == 0 && t.tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
 		hold.FirstToken = hold.Token
 	}
+	if !redelivery {
+		t.count.Held++
+	}
+	hold.Final = admitted != admitOrdinary
+	hold.Isolated = admitted == admitIsolated
+	t.deliver(at.slot, key, hold, entry, worker)
 
+	t.isolation.noteHold(hold)
+	if hold.Isolated {
+		t.isolation.occupy(hold.Member)
+		t.trackIsolated(at)
+	}
+	return admitted, nil
+}
+
+// deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
+func (t *takeOp) deliver(at slot, key []byte, hold *Hold, entry *Entry, worker uint64) {
 	hold.Attempts++
 	t.recordDelivery(at, hold)
 	hold.Token = t.taken.Token
@@ -297,7 +333,6 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	hold.Since = t.wall
 	hold.Requeued = false
 	hold.Order = entry.Order
-	hold.Final = t.isFinal(hold.Attempts)
 	timeout := t.startHold(location{t.group, at}, hold)
 	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)
 	t.tx.Put(Held, key, t.arena.clone(t.scratchRow))
@@ -307,9 +342,6 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 		t.work.unblockNext(orderingKey{t.group, entry.Order}) // the same worker may have the next one too
 	}
 
-	if !redelivery {
-		t.count.Held++
-	}
 	t.count.Taken++
 	t.taken.Slots = append(t.taken.Slots, Delivery{
 		Priority: at.priority(),
@@ -318,7 +350,6 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 		Worker:   worker,
 		HeldFor:  timeout,
 	})
-	return nil
 }
 
 // startHold sets the end of a new hold and adds it to the index. It returns the acknowledgement timeout,
@@ -356,9 +387,10 @@ func (t *takeOp) flushTimer() {
 	}
 }
 
-func (t *takeOp) isFinal(attempt uint64) bool {
-	return attempt >= cmp.Or(t.queue.MaxDeliveries, MaxDeliveries) ||
-		(attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(clusterversion.AMQPManagement) && t.queue.HasDefaultLimit())
+// isLastDelivery reports whether an attempt reaches the queue's limit.
+func isLastDelivery(tx *state.Tx, queue *topology.Queue, attempt uint64) bool {
+	return attempt >= cmp.Or(queue.MaxDeliveries, MaxDeliveries) ||
+		(attempt >= topology.QuorumDeliveries && tx.AtLeastVersion(clusterversion.AMQPManagement) && queue.HasDefaultLimit())
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

@@ -35,6 +35,8 @@ type workIndex struct {
 	busy *btree.BTreeG[busyKey]
 	// blocked holds the messages that wait for their ordering key. The first message of a key may also be in free.
 	blocked *btree.BTreeG[blockedMessage]
+	// isolated holds the messages whose holds have Isolated set, and some that had.
+	isolated *btree.BTreeG[location]
 	// spans holds the ranges of rows that the scan skips.
 	spans *btree.BTreeG[span]
 	// backlogs counts the messages of recently seen ordering keys. It may lose entries at any time.
@@ -161,6 +163,7 @@ func (w *workIndex) clear() {
 	w.leasedCounts = newTree(func(a, b leasedCount) bool { return a.group < b.group })
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
 	w.blocked = newTree(blockedMessage.less)
+	w.isolated = newTree(location.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
 	w.cursors = newTree(func(a, b cursor) bool { return a.less(&b) })
 	w.backlogs = nil
@@ -181,6 +184,9 @@ func (w *workIndex) Rebuild(r state.Reader) {
 			w.addLeased(at, &hold)
 		} else {
 			w.addTimer(timerOf(at, &hold))
+		}
+		if hold.Isolated {
+			w.isolated.Set(at)
 		}
 
 		cur, _ := w.cursors.Get(cursor{group: at.group, rank: at.rank})
@@ -215,7 +221,7 @@ func (w *workIndex) Save() func() {
 	saved := workIndex{
 		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		busy: w.busy.Copy(), blocked: w.blocked.Copy(), spans: w.spans.Copy(), cursors: w.cursors.Copy(),
-		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(), writes: w.writes,
+		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(), isolated: w.isolated.Copy(), writes: w.writes,
 	}
 	return func() {
 		if w.writes != saved.writes {
@@ -388,6 +394,7 @@ func (w *workIndex) addEntry(r state.Reader, at location, hash uint64) {
 // removeEntry removes a deleted row from the index. The message must not have a timer.
 func (w *workIndex) removeEntry(at location, hash uint64) {
 	w.drop(at, hash)
+	w.isolated.Delete(at)
 	if key := (orderingKey{at.group, hash}); hash != 0 && w.backlogs[key].last == at.slot {
 		delete(w.backlogs, key)
 	}

@@ -191,7 +191,7 @@ func (a *attempt) pump(ctx context.Context) error {
 		}
 
 		began := time.Now()
-		err = a.deliver(ctx, b)
+		err = a.deliverInTime(ctx, b)
 		a.blocked = err != nil
 		if err != nil {
 			return err

@@ -44,6 +44,8 @@ type queueSource struct {
 	mayHaveOrphans bool
 	// lostAt is when a take last ended without a response. The server may carry it out later.
 	lostAt time.Time
+	// takenAt is when the last take was requested.
+	takenAt time.Time
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
@@ -56,8 +58,11 @@ type queueSource struct {
 	orphaned bool // Read waits for orphans
 }
 
-// heldBatch describes the messages of one take. It does not change.
-type heldBatch struct{ ids, receipts, orders []string }
+// heldBatch describes the messages of one take. Only its start changes.
+type heldBatch struct {
+	ids, receipts, orders []string
+	start                 *holdStart
+}
 
 // newQueueSource holds messages for ackWait at a time, so that those of a dead runtime are free when its task moves.
 func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait time.Duration) *queueSource {
@@ -119,6 +124,7 @@ func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error)
 	call, cancel := context.WithTimeout(q.ctx, takeTimeout)
 	defer cancel()
 
+	q.takenAt = time.Now()
 	taken, err := client.Call(call, q.client, &once, &q.take)
 	q.mayHaveOrphans = err != nil
 	if err != nil {
@@ -182,7 +188,7 @@ func (q *queueSource) findOrphans(ctx context.Context, taken []client.Message) (
 
 func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	n := len(messages)
-	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n)}
+	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n), start: newHoldStart(q.takenAt)}
 	b := connector.Batch{Records: make([]connector.Record, n), Locate: func(i int) string { return held.ids[i] }}
 	for i := range messages {
 		m := &messages[i]
@@ -253,15 +259,13 @@ func (q *queueSource) settle(ctx context.Context, action string, receipts []stri
 
 // watch keeps the held messages from being delivered again, and measures the backlog.
 func (q *queueSource) watch() {
-	var before []heldBatch
-	for ok := true; ok; ok = sleep.For(q.ctx, time.Duration(q.take.AckWait)/4) {
-		held := q.heldBatches()
-		for _, b := range held {
-			if slices.ContainsFunc(before, func(old heldBatch) bool { return old.receipts[0] == b.receipts[0] }) {
-				_ = q.settle(q.ctx, mqapi.Extend, b.receipts) // after a failure, the commit is rejected or it is not too late
+	interval := time.Duration(q.take.AckWait) / 4
+	for ok := true; ok; ok = sleep.For(q.ctx, interval) {
+		for _, b := range q.heldBatches() {
+			if b.start.age() >= interval/2 {
+				_ = q.extend(q.ctx, b) // whileHeld notices if that keeps failing
 			}
 		}
-		before = held
 
 		if progress, err := q.measure(q.ctx); err == nil {
 			q.mu.Lock()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -9,6 +10,9 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
+
+// maxReceipts is the server's limit for one request.
+const maxReceipts = 1000
 
 // settleLoop reports outcomes to the server, batching equal outcomes into one request. It returns once
 // done is closed and all outcomes are sent.
@@ -22,7 +26,7 @@ func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 			var batch []*delivery
 			first, others := outcomes[0], outcomes[:0]
 			for _, o := range outcomes {
-				if o.action == first.action && o.delay == first.delay && o.reason == first.reason && len(batch) < 1000 {
+				if o.action == first.action && o.delay == first.delay && o.reason == first.reason && len(batch) < maxReceipts {
 					batch = append(batch, o.d)
 				} else {
 					others = append(others, o)
@@ -95,8 +99,8 @@ func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) ([]Ref
 	}
 }
 
-// extendLoop extends the ack deadline of each unsettled message when half of its time has passed. It also
-// returns stalled messages, so that no extension can follow their return.
+// extendLoop extends the ack deadline of each unsettled message when a quarter of its time has passed. It
+// also returns stalled messages, so that no extension can follow their return.
 func (c *consumer) extendLoop(ctx context.Context, done <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -108,21 +112,23 @@ func (c *consumer) extendLoop(ctx context.Context, done <-chan struct{}) {
 			return
 		}
 		for extension, due := range c.dueForRenewal(time.Now()) {
-			c.extendAll(ctx, extension, due)
+			for batch := range slices.Chunk(due, maxReceipts) {
+				c.extendAll(ctx, extension, batch)
+			}
 		}
 		now := time.Now()
 		timer.Reset(min(c.returnStalled(now), c.untilRenewal(now)))
 	}
 }
 
-// dueForRenewal returns the messages whose deadlines must be extended, grouped by ack wait.
-func (c *consumer) dueForRenewal(now time.Time) map[operation.Duration][]*delivery {
+// dueForRenewal returns the messages whose deadlines must be extended, grouped by extension.
+func (c *consumer) dueForRenewal(now time.Time) map[time.Duration][]*delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	due := map[operation.Duration][]*delivery{}
+	due := map[time.Duration][]*delivery{}
 	for _, d := range c.unsettled {
 		if !d.lost && !d.renewAt.After(now) {
-			due[d.m.AckWait] = append(due[d.m.AckWait], d)
+			due[d.deadline.extension] = append(due[d.deadline.extension], d)
 		}
 	}
 	return due
@@ -141,31 +147,33 @@ func (c *consumer) untilRenewal(now time.Time) time.Duration {
 }
 
 // extendAll extends the deadlines of messages, and cancels the handlers of those whose receipts are rejected.
-func (c *consumer) extendAll(ctx context.Context, extension operation.Duration, due []*delivery) {
-	r := SettleMessages{Queue: c.sub.Queue, Action: api.Extend, Delay: extension}
+func (c *consumer) extendAll(ctx context.Context, extension time.Duration, due []*delivery) {
+	r := SettleMessages{Queue: c.sub.Queue, Action: api.Extend, Delay: operation.Duration(extension)}
 	for _, d := range due {
 		r.Receipts = append(r.Receipts, d.m.Receipt)
 	}
-	at := time.Now()
+	requested := time.Now()
 	rejected, err := c.mq.Settle(ctx, r)
 	if code := errs.CodeOf(err); len(due) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
 		rejected, err = []RefusedReceipt{{Receipt: r.Receipts[0]}}, nil
 	}
-	if err != nil {
-		c.mq.c.reportDenial(err)
-		at = at.Add(-time.Duration(extension) * 2 / 5) // retry after a tenth of the ack wait
-	}
+	c.mq.c.reportDenial(err)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.extended.Broadcast()
 	for _, d := range due {
-		d.scheduleRenewal(at)
+		if err == nil {
+			d.extendFrom(requested)
+		} else {
+			d.renewAt = requested.Add(extension / 10)
+		}
 	}
 	for _, receipt := range rejected {
 		if d := c.unsettled[receipt.Receipt]; d != nil {
 			d.lost = true
 			if d.cancel != nil {
-				d.cancel()
+				d.cancel(errReceiptRejected)
 			}
 		}
 	}

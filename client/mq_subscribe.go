@@ -25,8 +25,8 @@ type Subscription struct {
 	// Handle is called for each message. Returning nil acknowledges the message. After an error or a panic it is
 	// redelivered when the queue's back_off or ack_wait has passed; see also Reject and RetryAfter.
 	//
-	// The ack deadline is extended for as long as Handle runs. ctx is canceled if the message is
-	// nevertheless redelivered to another consumer because this client was disconnected.
+	// The ack deadline is extended for as long as Handle runs. If that fails, ctx is canceled a fifth of the
+	// ack wait before another consumer may get the message, and Handle should return within that time.
 	Handle func(ctx context.Context, m *Message) error
 	// Workers is the number of concurrent calls of Handle. Default 1. Messages with the same ordering key
 	// of an order_by topic are handled sequentially.
@@ -92,6 +92,7 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 		outcomeAdded:  make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
 	c.workAdded.L = &c.mu
+	c.extended.L = &c.mu
 	return c.run(ctx)
 }
 
@@ -102,6 +103,7 @@ type consumer struct {
 	sub Subscription
 
 	workAdded     sync.Cond     // wakes the workers
+	extended      sync.Cond     // wakes the workers that wait for an extension
 	capacityFreed chan struct{} // wakes receiveLoop
 	outcomeAdded  chan struct{} // wakes settleLoop
 	received      chan struct{} // wakes extendLoop
@@ -121,10 +123,15 @@ type consumer struct {
 // delivery is a message that was received and is not yet settled.
 type delivery struct {
 	m       Message
-	started time.Time          // when a worker took it
-	renewAt time.Time          // when to extend the ack deadline
-	cancel  context.CancelFunc // cancels the handler; nil until it starts
-	lost    bool               // the receipt is no longer valid
+	started time.Time // when a worker took it
+	follows bool      // it has waited for a message with the same ordering key
+	lost    bool      // the receipt is no longer valid
+
+	deadline ackDeadline
+	renewAt  time.Time               // when to extend it
+	cancel   context.CancelCauseFunc // cancels the handler; nil until it starts
+	watchdog *time.Timer             // calls expire while the handler runs
+	expired  bool                    // the handler has finished after that
 }
 
 type outcome struct {
@@ -171,6 +178,7 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 			return nil
 		}
 
+		requested := time.Now()
 		messages, err := c.mq.Take(ctx, TakeMessages{
 			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait),
 			AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member,
@@ -178,7 +186,7 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 
 		switch {
 		case err == nil:
-			c.dispatch(messages)
+			c.dispatch(messages, requested)
 			retry.Reset()
 		case ctx.Err() != nil:
 			return nil
@@ -217,19 +225,20 @@ func (c *consumer) awaitCapacity(ctx context.Context) int {
 
 // dispatch passes messages to the workers. It holds a message back while an earlier one with the same
 // ordering key is unhandled.
-func (c *consumer) dispatch(messages []Message) {
+func (c *consumer) dispatch(messages []Message, requested time.Time) {
 	now := time.Now()
 	c.mu.Lock()
 	if c.unhandled == c.running {
 		c.waitingSince = now
 	}
 	for i := range messages {
-		d := &delivery{m: messages[i]}
-		d.scheduleRenewal(now)
+		d := &delivery{m: messages[i], deadline: firstAckDeadline(requested, time.Duration(messages[i].AckWait))}
+		d.renewAt = d.deadline.extendAt()
 		c.unsettled[d.m.Receipt] = d
 		c.unhandled++
 		if order := d.m.Order; order != "" {
 			if queued, busy := c.blocked[order]; busy {
+				d.follows = true
 				c.blocked[order] = append(queued, d)
 				continue
 			}
@@ -244,11 +253,6 @@ func (c *consumer) dispatch(messages []Message) {
 func (c *consumer) addReadyLocked(d *delivery) {
 	c.ready = append(c.ready, d)
 	c.workAdded.Signal()
-}
-
-// scheduleRenewal schedules the next extension for half of the ack wait after now.
-func (d *delivery) scheduleRenewal(now time.Time) {
-	d.renewAt = now.Add(max(time.Duration(d.m.AckWait)/2, 10*time.Millisecond))
 }
 
 // work handles messages until the consumer stops. If a handler ends the goroutine, another replaces it.
@@ -285,14 +289,10 @@ func (c *consumer) next() *delivery {
 
 func (c *consumer) handle(ctx context.Context, d *delivery) {
 	traceparent, tracestate := d.m.Headers.Trace()
-	ctx, cancel := context.WithCancel(WithTraceparent(ctx, traceparent, tracestate))
-	defer cancel()
-	c.mu.Lock()
-	d.cancel = cancel
-	lost := d.lost
-	c.mu.Unlock()
+	ctx, cancel := context.WithCancelCause(WithTraceparent(ctx, traceparent, tracestate))
+	defer cancel(nil)
 
-	if lost {
+	if !c.admit(d, cancel) {
 		c.finish(outcome{d: d, action: api.Return}) // the server either rejects the receipt or releases the message
 		return
 	}
@@ -321,13 +321,16 @@ func truncate(text string, limit int) string {
 func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if o.d.watchdog != nil && !o.d.watchdog.Stop() {
+		o.d.expired = true
+	}
 	c.running--
 	c.stalled = c.stalled && time.Since(o.d.started) >= stallTime
 	c.recordLocked(o)
 }
 
 // recordLocked records the outcome of a message, and unblocks the next one with the same ordering key. If the
-// message will be redelivered, its successors are returned to the queue too, which keeps them in order.
+// message may be redelivered, its successors are returned to the queue too, which keeps them in order.
 func (c *consumer) recordLocked(o outcome) {
 	c.addOutcomeLocked(o)
 	order := o.d.m.Order
@@ -336,7 +339,8 @@ func (c *consumer) recordLocked(o outcome) {
 	}
 
 	next := c.blocked[order]
-	if len(next) > 0 && !c.stopping && (o.action == api.Ack || o.action == api.Reject) {
+	ended := o.action == api.Ack || o.action == api.Reject
+	if len(next) > 0 && !c.stopping && ended && !o.d.lost && !o.d.expired {
 		c.blocked[order] = next[1:]
 		c.addReadyLocked(next[0])
 		return
@@ -363,6 +367,7 @@ func (c *consumer) returnQueued() {
 	}
 	c.ready, c.stopping = nil, true
 	c.workAdded.Broadcast()
+	c.extended.Broadcast()
 }
 
 // returnStalled gives the waiting messages back to the queue if no handler has started for stallTime, so that
@@ -378,7 +383,7 @@ func (c *consumer) returnStalled(now time.Time) time.Duration {
 	}
 
 	giveBack := func(d *delivery, record func(outcome)) bool {
-		if strings.HasPrefix(d.m.Receipt, "direct-") { // the server has no copy of an at_most_once message
+		if !d.isStored() {
 			return false
 		}
 		d.lost, c.stalled = true, true

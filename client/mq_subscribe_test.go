@@ -9,7 +9,7 @@ import (
 
 func TestStalledConsumerKeepsAtMostOnceMessages(t *testing.T) {
 	c := &consumer{unsettled: map[string]*delivery{}}
-	c.dispatch([]Message{{Receipt: "stored"}, {Receipt: "direct-1"}})
+	c.dispatch([]Message{{Receipt: "stored"}, {Receipt: "direct-1"}}, time.Now())
 	c.returnStalled(time.Now().Add(stallTime))
 
 	require.Len(t, c.outcomes, 1)

@@ -88,10 +88,7 @@ func (r *goRunner) loop(ctx context.Context, f func() error) {
 
 func (r *goRunner) start(ctx context.Context) error {
 	r.loop(ctx, func() error {
-		return r.c.MQ().Subscribe(ctx, client.Subscription{Queue: r.name, Handle: func(_ context.Context, m *client.Message) error {
-			fmt.Println("message", string(m.Bytes()))
-			return nil
-		}})
+		return r.c.MQ().Subscribe(ctx, client.Subscription{Queue: r.name, Handle: handleMessage})
 	})
 	r.loop(ctx, func() error { return r.watch(ctx) })
 	r.loop(ctx, func() error {

@@ -58,6 +58,7 @@ var scenarios = []struct {
 	{"leader-killed", (*stage).killLeader},
 	{"all-nodes-restarted", (*stage).restartAll},
 	{"token-expired", (*stage).expireTokens},
+	{"consumer-cut-off", (*stage).cutOffConsumers},
 	{"response-lost", (*stage).loseResponses},
 	{"cut-off", (*stage).cutOff},
 	{"worker-cut-off", (*stage).cutOffWorkers},

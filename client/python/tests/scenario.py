@@ -5,6 +5,7 @@ import functools
 import os
 import sys
 import threading
+import time
 
 import nekoq
 
@@ -22,6 +23,24 @@ OPTIONS: nekoq.Options = {
 
 def say(event: str, value: object) -> None:
     os.write(sys.stdout.fileno(), f"{event} {value}\n".encode())
+
+
+def handle_message(message: nekoq.Message) -> None:
+    say("message", message.text)
+    if message.text == "endless":
+        while not message.lost:
+            time.sleep(0.01)
+        say("abandoned", message.text)
+        raise nekoq.Retry("abandoned")
+
+
+async def handle_message_async(message: nekoq.Message) -> None:
+    say("message", message.text)
+    if message.text == "endless":
+        try:
+            await asyncio.Event().wait()
+        finally:
+            say("abandoned", message.text)
 
 
 def say_config(values: nekoq.ConfigValues) -> None:
@@ -81,7 +100,7 @@ def main() -> None:
                 say("key", event.key)
 
         threading.Thread(target=follow).start()
-        consumer = client.mq.consume(NAME, lambda message: say("message", message.text))
+        consumer = client.mq.consume(NAME, handle_message)
         say_config(client.config.listen(NAME, say_config, cache_file=CACHE).current)
         client.discovery.register(NAME, 8080, host="127.0.0.1")
         worker = client.jobs.work(NAME, handle_run)
@@ -128,7 +147,7 @@ async def main_async() -> None:
                 say("key", event.key)
 
         following = asyncio.create_task(follow())
-        consumer = await client.mq.consume(NAME, lambda message: say("message", message.text))
+        consumer = await client.mq.consume(NAME, handle_message_async)
         say_config((await client.config.listen(NAME, say_config, cache_file=CACHE)).current)
         await client.discovery.register(NAME, 8080, host="127.0.0.1")
         worker = await client.jobs.work(NAME, handle_run_async)

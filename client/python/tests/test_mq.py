@@ -251,3 +251,39 @@ def test_unstored_messages_are_not_returned(
 
     with proxied.mq.consume(name, handle):
         assert [handled.get(timeout=PATIENCE) for _ in messages] == ["1", "2"]
+
+
+def test_message_is_lost_without_a_word_from_the_server(
+    proxied: nekoq.Client, proxy: Proxy, name: str
+) -> None:
+    make_queue(proxied, name, ack_wait=LONG)
+    proxied.mq.publish(name, "a")
+    running, finish = queue.Queue[nekoq.Message](), threading.Event()
+
+    def handle(message: nekoq.Message) -> None:
+        running.put(message)
+        finish.wait(PATIENCE)
+
+    with proxied.mq.consume(name, handle, ack_wait=1.5):
+        message = running.get(timeout=PATIENCE)
+        extension, *_ = eventually(lambda: proxy.requests("/receipts/extend"))
+        assert json.loads(extension.body)["delay"] == "1.5s"
+
+        proxy.down = True
+        eventually(lambda: message.lost)
+        proxy.down = False
+        finish.set()
+
+
+def test_late_delivery_starts_no_handler(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+    make_queue(proxied, name)
+    message = {"id": "1", "receipt": "stale", "topic": name, "attempt": 1, "ack_wait": "1ms"}
+    refusal = {"refused": [{"receipt": "stale", "code": "stale_token"}]}
+    head = b"HTTP/1.0 200 OK\r\nContent-Type: application/json\r\n\r\n"
+    responses: list[object] = [{"messages": [message]}, *[refusal] * 10]
+    proxy.canned = [head + json.dumps(body).encode() for body in responses]
+    handled: list[nekoq.Message] = []
+
+    with proxied.mq.consume(name, handled.append, prefetch=1):
+        eventually(lambda: proxy.requests("/receipts/return"))
+    assert not handled

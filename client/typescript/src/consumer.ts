@@ -2,13 +2,14 @@
 
 import { setImmediate } from "node:timers/promises";
 
+import { AckDeadline } from "./ack-deadline.js";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
 import type { MqMessage } from "./generated.js";
 import { asContext, checkOptions } from "./options.js";
 import { checkRange } from "./settings.js";
-import { type Duration, formatDuration, milliseconds, parseDuration } from "./time.js";
+import { type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
 
 const MAX_BATCH = 1000;
@@ -18,6 +19,7 @@ const STALL_TIME = 1000;
 const MAX_BUSY_TIME = 20;
 const MAX_REASON_BYTES = 256;
 const MAX_DELAY = 100 * 365 * 864e5;
+const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
 
 export interface ConsumeOptions extends Stoppable {
   group?: string;
@@ -62,12 +64,16 @@ export class Message {
   /** @internal */
   readonly receipt: string;
   /** @internal */
-  readonly ackWait: number;
+  readonly deadline: AckDeadline;
+  /** @internal Whether it has waited for a message with the same `order`. */
+  follows = false;
+  /** @internal Whether a handler relies on its deadline. */
+  watched = false;
   /** @internal */
   readonly receivedAt = performance.now();
   #lost: AbortController | undefined;
 
-  constructor(item: MqMessage) {
+  constructor(item: MqMessage, requestedAt = performance.now()) {
     asContext(this);
     this.id = item.id;
     this.body = item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64");
@@ -77,7 +83,7 @@ export class Message {
     this.attempt = item.attempt ?? 1;
     this.order = item.order ?? "";
     this.receipt = item.receipt ?? "";
-    this.ackWait = item.ack_wait ? parseDuration(item.ack_wait) : Infinity;
+    this.deadline = new AckDeadline(requestedAt, item.ack_wait ? parseDuration(item.ack_wait) : MAX_DELAY);
   }
 
   get text(): string {
@@ -89,8 +95,9 @@ export class Message {
     return parseJSON(this.text);
   }
 
-  /** Whether this consumer can no longer acknowledge the message. */
+  /** Becomes true before another consumer may get the message. The handler should then return. */
   get lost(): boolean {
+    if (this.watched && performance.now() >= this.deadline.abortAt) this.lose(); // a busy handler keeps timers from firing
     return this.#lost?.signal.aborted ?? false;
   }
 
@@ -99,8 +106,19 @@ export class Message {
     return (this.#lost ??= new AbortController()).signal;
   }
 
+  /** @internal Whether the server has a copy, which it has not of an at_most_once message. */
+  get stored(): boolean {
+    return !this.receipt.startsWith("direct-");
+  }
+
+  /** @internal */
+  get hasTimeToStart(): boolean {
+    return !this.stored || performance.now() < this.deadline.startBy;
+  }
+
   /** @internal */
   lose(): void {
+    this.watched = false;
     (this.#lost ??= new AbortController()).abort();
   }
 }
@@ -109,7 +127,6 @@ type Outcome = Pick<Input<"mq-settle">, "action" | "delay" | "reason">;
 
 const ACK: Outcome = { action: "ack" };
 const RETURN: Outcome = { action: "return" };
-const EXTEND: Outcome = { action: "extend" };
 
 /** Returns the outcome that a handler has asked for by throwing, if any. */
 function requestedOutcome(error: unknown): Outcome | undefined {
@@ -124,6 +141,17 @@ function requestedOutcome(error: unknown): Outcome | undefined {
 function retry(reason: string, delay?: number): Outcome {
   // A negative delay selects the queue's back-off.
   return { action: "retry", reason: clip(reason, MAX_REASON_BYTES), delay: formatDuration("delay", delay) ?? "-1s" };
+}
+
+function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
+  const groups = new Map<Key, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group) group.push(item);
+    else groups.set(key, [item]);
+  }
+  return groups;
 }
 
 /** Handles messages until it is closed. Then it returns those that it has not started. */
@@ -145,6 +173,8 @@ export class Consumer extends Background {
   #stalled = false;
   #stallCheckAt = Infinity;
   #extendAt = Infinity;
+  #watchAt = Infinity;
+  #watchdog: NodeJS.Timeout | undefined;
 
   /** Every message that is not yet settled. Each is also in one of the four collections below. */
   readonly #held = new Set<Message>();
@@ -189,6 +219,7 @@ export class Consumer extends Background {
     for (const message of this.#ready.splice(0)) this.#finish(message, RETURN);
 
     await this.state.until(() => this.#running.size === 0, this.#grace);
+    clearTimeout(this.#watchdog);
     for (const message of this.#running) {
       this.warn(`the handler of message ${message.id} outlasted the grace period`);
       this.#finish(message, retry("the consumer shut down"));
@@ -221,16 +252,18 @@ export class Consumer extends Background {
 
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
     const input = { ...this.#source, max: Math.max(this.#room(), 1), wait };
+    const requestedAt = performance.now();
     const { messages } = await this.transport.call("mq-take", input, { key: false, signal });
 
     const now = performance.now();
     for (const item of messages) {
-      const message = new Message(item);
+      const message = new Message(item, requestedAt);
       this.#held.add(message);
-      this.#extendAt = Math.min(this.#extendAt, now + message.ackWait / 3);
+      this.#extendAt = Math.min(this.#extendAt, message.deadline.extendAt);
       this.#stallCheckAt = Math.min(this.#stallCheckAt, now + STALL_TIME);
 
       const lane = this.#lanes.get(message.order);
+      message.follows = lane !== undefined;
       (lane ?? this.#ready).push(message);
       if (message.order && !lane) this.#lanes.set(message.order, []);
     }
@@ -246,7 +279,9 @@ export class Consumer extends Background {
     let busySince = performance.now();
     for (let message; !this.stopping.aborted && (message = this.#ready.shift()); ) {
       this.#running.add(message);
-      const outcome = message.lost ? RETURN : await this.#handle(message);
+      // A follower does not wait, because its predecessor may be with another consumer by then.
+      if (!message.hasTimeToStart && !message.follows) await this.#awaitExtension(message);
+      const outcome = message.hasTimeToStart && !message.lost ? await this.#handle(message) : RETURN;
       if (this.#running.has(message)) this.#finish(message, outcome);
 
       // Synchronous handlers must leave the event loop time for extensions.
@@ -258,7 +293,32 @@ export class Consumer extends Background {
     this.#workers--;
   }
 
+  async #awaitExtension(message: Message): Promise<void> {
+    const decided = await this.state.until(() => message.hasTimeToStart || message.lost || this.stopping.aborted, message.deadline.extension);
+    if (!decided) this.warn(`returning message ${message.id} unhandled: ${NOT_EXTENDED}`);
+  }
+
+  /** Has a running message lost before its deadline, whatever the requests are waiting for. */
+  #watch(message: Message): void {
+    if (message.deadline.abortAt >= this.#watchAt) return;
+    this.#watchAt = message.deadline.abortAt;
+    clearTimeout(this.#watchdog);
+    this.#watchdog = startTimer(this.#watchAt - performance.now(), () => this.#checkDeadlines());
+  }
+
+  #checkDeadlines(): void {
+    this.#watchAt = Infinity;
+    for (const message of this.#running) {
+      if (!message.watched) continue;
+      if (message.lost) this.warn(`message ${message.id} is lost: ${NOT_EXTENDED}`);
+      else this.#watch(message);
+    }
+  }
+
   async #handle(message: Message): Promise<Outcome> {
+    message.watched = message.stored;
+    if (message.watched) this.#watch(message);
+
     const started = (this.#lastStart = performance.now());
     try {
       await this.#handler(message);
@@ -274,14 +334,16 @@ export class Consumer extends Background {
     }
   }
 
-  /** Records an outcome. A message that will come again takes its successors with it. */
+  /** Records an outcome. A message that may come again takes its successors with it. */
   #finish(message: Message, outcome: Outcome): void {
+    const { lost } = message;
+    message.watched = false;
     this.#running.delete(message);
     this.#outcomes.set(message, outcome);
 
     const lane = this.#lanes.get(message.order) ?? [];
     const isFinal = outcome === ACK || outcome.action === "reject";
-    const successor = isFinal && !this.stopping.aborted && lane.shift();
+    const successor = isFinal && !lost && !this.stopping.aborted && lane.shift();
     if (successor) {
       this.#ready.push(successor);
     } else {
@@ -293,8 +355,7 @@ export class Consumer extends Background {
 
   /** Gives all unstarted messages back once they have waited too long, so that other consumers can take them. */
   #returnStalled(): void {
-    // The server has no copy of an at_most_once message, whose receipt begins with "direct-".
-    const stays = (message: Message) => this.#running.has(message) || this.#outcomes.has(message) || message.receipt.startsWith("direct-");
+    const stays = (message: Message) => this.#running.has(message) || this.#outcomes.has(message) || !message.stored;
     const waiting = [...this.#held].filter((message) => !stays(message));
 
     // An explicit prefetch lets messages wait for as long as handlers keep starting.
@@ -335,23 +396,28 @@ export class Consumer extends Background {
   }
 
   async #extend(): Promise<void> {
-    const now = performance.now();
-    const due = [...this.#held].filter((message) => !message.lost && !this.#outcomes.has(message));
-    const refused = await this.#settle(EXTEND, due);
+    for (const [extension, messages] of groupBy(this.#extendable(), (message) => message.deadline.extension)) {
+      const requestedAt = performance.now();
+      const refused = await this.#settle({ action: "extend", delay: formatDuration("delay", extension) }, messages);
 
-    for (const message of due) if (refused.has(message.receipt)) message.lose();
-    this.#extendAt = now + Math.min(...[...this.#held].map((message) => message.ackWait)) / 3;
+      for (const message of messages) {
+        message.deadline.refused = refused.has(message.receipt);
+        if (message.deadline.refused) message.lose();
+        else message.deadline.extendFrom(requestedAt);
+      }
+      this.state.notify();
+    }
+    this.#extendAt = Math.min(...this.#extendable().map((message) => message.deadline.extendAt));
+  }
+
+  /** Includes lost messages, which are best left with a handler that goes on regardless. */
+  #extendable(): Message[] {
+    return [...this.#held].filter((message) => !message.deadline.refused && !this.#outcomes.has(message));
   }
 
   async #sendOutcomes(): Promise<void> {
-    const batches = new Map<Outcome, Message[]>();
-    for (const [message, outcome] of this.#outcomes) {
-      const batch = batches.get(outcome);
-      if (batch) batch.push(message);
-      else batches.set(outcome, [message]);
-    }
-
-    for (const [outcome, messages] of batches) {
+    for (const [outcome, entries] of groupBy(this.#outcomes, ([, outcome]) => outcome)) {
+      const messages = entries.map(([message]) => message);
       if (performance.now() >= this.#extendAt) await this.#extend();
       const refused = await this.#settle(outcome, messages);
       for (const message of messages) {
@@ -372,7 +438,7 @@ export class Consumer extends Background {
     const receipts = messages.map((message) => message.receipt);
 
     // A frozen node must be abandoned before the messages are redelivered.
-    const timeout = Math.min(Math.max(messages[0].ackWait, 3000), this.transport.settings.timeout);
+    const timeout = Math.min(Math.max(messages[0].deadline.extension, 3000), this.transport.settings.timeout);
     const options = { key: false, timeout, signal: this.#stopReporting.signal } as const;
     try {
       const { refused } = await this.transport.call("mq-settle", { queue: this.#source.queue, receipts, ...outcome }, options);

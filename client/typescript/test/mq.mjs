@@ -90,6 +90,31 @@ it("extends a message until it is lost", async ({ client, proxied, proxy, name }
   await eventually(() => lost);
 });
 
+it("aborts a handler without a word from the server", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  await client.mq.publish(name, "slow");
+  let lost = 0;
+  await proxied.mq.consume(name, ({ signal }) => aborted(signal).then(() => lost++), { ackWait: 1500, grace: 0 });
+  const extension = await eventually(() => proxy.requests("/receipts/extend")[0]);
+  assert.equal(JSON.parse(extension.body).delay, "1500ms");
+
+  proxy.down = true;
+  await eventually(() => lost);
+  proxy.down = false;
+});
+
+it("starts no handler for a delivery that came too late", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  const respond = (body) => (response) => response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(body));
+  const refusal = respond({ messages: [], refused: [{ receipt: "stale", code: "stale_token" }] });
+  proxy.canned = [respond({ messages: [{ id: "1", receipt: "stale", topic: name, ack_wait: "1ms" }] }), ...Array(10).fill(refusal)];
+
+  const handled = [];
+  await proxied.mq.consume(name, (message) => handled.push(message), { prefetch: 1 });
+  await eventually(() => proxy.requests("/receipts/return").length);
+  assert.deepEqual(handled, []);
+});
+
 it("takes batches for a fast handler", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name);
   await client.mq.publishMany(name, Array(500).fill("x"));

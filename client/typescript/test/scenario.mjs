@@ -57,6 +57,14 @@ async function follow(watch) {
   for await (const event of watch) say("key", event.key);
 }
 
+async function handleMessage({ text, signal }) {
+  say("message", text);
+  if (text !== "endless") return;
+  await once(signal, "abort");
+  say("abandoned", text);
+  signal.throwIfAborted();
+}
+
 async function execute() {
   for await (const line of createInterface({ input: process.stdin })) {
     const [command, ...args] = line.split(" ");
@@ -66,7 +74,7 @@ async function execute() {
 }
 
 const watch = await client.kv.watch(`${name}/`, { after: Number(env.SCENARIO_REVISION) });
-await client.mq.consume(name, (message) => say("message", message.text));
+await client.mq.consume(name, handleMessage);
 sayConfig((await client.config.listen(name, sayConfig, { cacheFile: env.SCENARIO_CACHE })).current);
 await client.discovery.register(name, 8080, { host: "127.0.0.1" });
 await client.jobs.work(name, handleRun);

@@ -1,4 +1,4 @@
-"""A consumer: one loop takes messages, workers handle them, and one loop reports on them."""
+"""A consumer: loops take messages, report on them and watch their deadlines; workers handle."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ..errors import Error
+from .ack_deadline import AckDeadline
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration
-from .runtime import Handler, sleep
+from .runtime import Handler, Scope, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
 
 MAX_BATCH = 1000
@@ -25,6 +26,7 @@ _UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned m
 _MAX_REASON_BYTES = 256
 _MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
+_NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ack_wait"
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
@@ -58,7 +60,10 @@ class Message:
     """In a topic with `order_by`, messages with the same value are handled one at a time."""
     receipt: str = field(default="", repr=False)
     lost: bool = False
-    """Becomes True when this consumer can no longer acknowledge the message."""
+    """Becomes True before another consumer may get the message. The handler should then return.
+
+    With asyncio, the handler is also cancelled.
+    """
 
     @property
     def text(self) -> str:
@@ -81,13 +86,17 @@ def _message(item: Any) -> Message:
     )
 
 
+def _is_stored(message: Message) -> bool:
+    return not message.receipt.startswith(_UNSTORED_RECEIPT)
+
+
 class _Outcome(NamedTuple):
     action: str
     delay: str | None = None
     reason: str | None = None
 
 
-_ACK, _RETURN, _EXTEND = _Outcome("ack"), _Outcome("return"), _Outcome("extend")
+_ACK, _RETURN = _Outcome("ack"), _Outcome("return")
 
 
 def _outcome_of(error: Exception) -> _Outcome:
@@ -122,15 +131,20 @@ class Consumer(Background):
         self._grace = grace
         self._workers = [self._runtime.scope() for _ in range(concurrency)]
         self._reporter = self._runtime.scope()
+        self._watchdog = self._runtime.scope()
         self._backlog = False  # whether the queue probably has more messages
         self._handler_seconds = 0.0  # a moving average
 
-        self._held: dict[Message, float] = {}  # not yet settled, with their ack_wait
+        self._held: dict[Message, AckDeadline] = {}  # not yet settled
         self._ready: deque[Message] = deque()
         self._lanes: dict[str, deque[Message]] = {}  # waiting for an earlier message, by order
         self._running: set[Message] = set()
         self._outcomes: dict[Message, _Outcome] = {}  # not yet confirmed by a server
         self._extend_at = math.inf
+
+        self._followers: set[Message] = set()  # held messages that have waited in a lane
+        self._watched: dict[Message, Scope] = {}  # in a handler, with the scope of its worker
+        self._watch_at = math.inf
 
         self._unstarted: dict[Message, float] = {}  # in order, with the time when they were taken
         self._last_start = 0.0
@@ -143,8 +157,9 @@ class Consumer(Background):
         with self._state:  # so that a shutdown finds the helpers
             self._start()
             self._spawn(self._reporter.run(self._report()))
-            for scope in self._workers:
-                self._spawn(scope.run(self._work()))
+            self._spawn(self._watchdog.run(self._watch()))
+            for worker in range(self._concurrency):
+                self._spawn(self._keep_working(worker))
         return self
 
     async def _run(self) -> None:
@@ -165,11 +180,13 @@ class Consumer(Background):
 
         try:
             await self._state.until(lambda: not self._running, self._grace)
+            self._watchdog.cancel()
             self._abandon_running()
             await self._state.until(
                 lambda: not self._outcomes or not self._helpers, self._transport.settings.timeout
             )
         finally:
+            self._watchdog.cancel()
             self._reporter.cancel()
 
     def _abandon_running(self) -> None:
@@ -218,6 +235,7 @@ class Consumer(Background):
     async def _take(self, wait: str | None, timeout: float | None = None) -> None:
         with self._state:
             request = self._source | {"max": max(self._room(), 1), "wait": wait}
+        requested_at = time.monotonic()
         taken = await self._transport.call("mq-take", request, key=False, timeout=timeout)
         items = taken.get("messages") or ()
 
@@ -225,9 +243,10 @@ class Consumer(Background):
         with self._state:
             self._backlog = len(items) == request["max"]
             for item in items:
-                message, ack_wait = _message(item), _parse_ack_wait(item["ack_wait"])
-                self._held[message] = ack_wait
-                self._extend_at = min(self._extend_at, now + ack_wait / 3)
+                message = _message(item)
+                deadline = AckDeadline(requested_at, _parse_ack_wait(item["ack_wait"]))
+                self._held[message] = deadline
+                self._extend_at = min(self._extend_at, deadline.extend_at)
                 self._enqueue(message, now)
             if items:
                 self._check_at = min(self._check_at, now + _STALL_SECONDS)
@@ -236,6 +255,7 @@ class Consumer(Background):
         self._unstarted[message] = now
         if message.order in self._lanes:
             self._lanes[message.order].append(message)
+            self._followers.add(message)
             return
         if message.order:
             self._lanes[message.order] = deque()
@@ -256,14 +276,20 @@ class Consumer(Background):
         self._ready.clear()
         self._lanes = {message.order: deque() for message in self._running if message.order}
         for message in unstarted:
-            if message.receipt.startswith(_UNSTORED_RECEIPT):
-                self._enqueue(message, now)
-            else:
+            if _is_stored(message):
                 self._outcomes[message] = _RETURN
+            else:
+                self._enqueue(message, now)
 
     # Handling
 
-    async def _work(self) -> None:
+    async def _keep_working(self, worker: int) -> None:
+        """Give a worker a new scope whenever a lost message has cancelled its last one."""
+        while not self._stopping:
+            scope = self._workers[worker] = self._runtime.scope()
+            await scope.run(self._work(scope))
+
+    async def _work(self, scope: Scope) -> None:
         while True:
             await self._state.until(lambda: self._ready or self._stopping)
             with self._state:
@@ -275,16 +301,43 @@ class Consumer(Background):
                 del self._unstarted[message]
                 self._running.add(message)
                 self._last_start = time.monotonic()
-            await self._handle(message)
+                deadline = self._held[message]
+
+            if await self._admit(message, deadline, scope):
+                await self._handle(message)
+            if message.lost:
+                return
+
+    async def _admit(self, message: Message, deadline: AckDeadline, scope: Scope) -> bool:
+        """Have a message watched if its handler has time to start, and return it otherwise."""
+
+        def has_time() -> bool:
+            return time.monotonic() < deadline.start_by or not _is_stored(message)
+
+        # A follower does not wait, because its predecessor may be with another consumer by then.
+        if not has_time() and message not in self._followers:
+            decided = await self._state.until(
+                lambda: has_time() or message.lost or self._stopping, deadline.extension
+            )
+            if not decided:
+                log.warning("returning message %s unhandled: %s", message.id, _NOT_EXTENDED)
+
+        with self._state:
+            if message not in self._running:
+                return False  # the grace period has ended
+            if message.lost or not has_time():
+                self._finish(message, _RETURN)
+                return False
+            if _is_stored(message):
+                self._watched[message] = scope
+                self._watch_at = min(self._watch_at, deadline.cancel_at)
+            return True
 
     async def _handle(self, message: Message) -> None:
         started, outcome = time.perf_counter(), None
         try:
-            if message.lost:
-                outcome = _RETURN
-            else:
-                await self._runtime.call(self._handler, message)
-                outcome = _ACK
+            await self._runtime.call(self._handler, message)
+            outcome = _ACK
         except (Retry, Reject) as verdict:
             outcome = _outcome_of(verdict)
         except Exception as error:
@@ -299,20 +352,48 @@ class Consumer(Background):
                     self._finish(message, outcome or _outcome_of(Retry("interrupted")))
 
     def _finish(self, message: Message, outcome: _Outcome) -> None:
-        """Record an outcome. A message that will come again takes its successors with it."""
+        """Record an outcome. A message that may come again takes its successors with it."""
         self._running.discard(message)
         self._unstarted.pop(message, None)
+        if self._watched.pop(message, None) and time.monotonic() >= self._held[message].cancel_at:
+            message.lost = True  # the handler has kept the watchdog from running
         self._outcomes[message] = outcome
         if not message.order:
             return
 
         lane = self._lanes[message.order]
-        if lane and outcome.action in ("ack", "reject") and not self._stopping:
+        has_ended = outcome.action in ("ack", "reject") and not message.lost
+        if lane and has_ended and not self._stopping:
             self._ready.append(lane.popleft())
         else:
             for successor in self._lanes.pop(message.order):
                 del self._unstarted[successor]
                 self._outcomes[successor] = _RETURN
+
+    # Watching
+
+    async def _watch(self) -> None:
+        """Cancel handlers before their deadlines, whatever the requests are waiting for."""
+        while True:
+            await self._await_watch()
+            with self._state:
+                now = time.monotonic()
+                for message in [m for m in self._watched if now >= self._held[m].cancel_at]:
+                    log.warning("message %s is lost: %s", message.id, _NOT_EXTENDED)
+                    self._lose(message, cancel=True)
+                deadlines = (self._held[message].cancel_at for message in self._watched)
+                self._watch_at = min(deadlines, default=math.inf)
+
+    async def _await_watch(self) -> None:
+        due = self._watch_at
+        timeout = None if due == math.inf else due - time.monotonic()
+        await self._state.until(lambda: self._watch_at < due, timeout)
+
+    def _lose(self, message: Message, *, cancel: bool) -> None:
+        message.lost = True
+        scope = self._watched.pop(message, None)
+        if scope and cancel:
+            scope.cancel()
 
     # Reporting
 
@@ -343,15 +424,34 @@ class Consumer(Background):
         )
 
     async def _extend(self) -> None:
-        now = time.monotonic()
+        batches: dict[float, list[Message]] = {}
         with self._state:
-            due = [m for m in self._held if not m.lost and m not in self._outcomes]
+            for message, deadline in self._extendable().items():
+                batches.setdefault(deadline.extension, []).append(message)
 
-        refused = await self._settle(_EXTEND, due) if due else {}
+        for seconds, messages in batches.items():
+            requested_at = time.monotonic()
+            refused = await self._settle(_Outcome("extend", duration(seconds)), messages)
+            with self._state:
+                for message in messages:
+                    if code := refused.get(message.receipt):
+                        self._held[message].refused = True
+                        # After not_found, the handler itself may have acknowledged the message.
+                        self._lose(message, cancel=code == "stale_token")
+                    else:
+                        self._held[message].extend_from(requested_at)
+
         with self._state:
-            for message in due:
-                message.lost |= message.receipt in refused
-            self._extend_at = now + min(self._held.values(), default=math.inf) / 3
+            times = (deadline.extend_at for deadline in self._extendable().values())
+            self._extend_at = min(times, default=math.inf)
+
+    def _extendable(self) -> dict[Message, AckDeadline]:
+        """Include lost messages, which are best left with a handler that goes on regardless."""
+        return {
+            message: deadline
+            for message, deadline in self._held.items()
+            if not deadline.refused and message not in self._outcomes
+        }
 
     async def _send_outcomes(self) -> None:
         batches: dict[_Outcome, list[Message]] = {}
@@ -360,10 +460,13 @@ class Consumer(Background):
                 batches.setdefault(outcome, []).append(message)
 
         for outcome, messages in batches.items():
+            if time.monotonic() >= self._extend_at:
+                await self._extend()
             refused = await self._settle(outcome, messages)
             with self._state:
                 for message in messages:
                     del self._held[message], self._outcomes[message]
+                    self._followers.discard(message)
 
             # The other refusal, not_found, is the response to a repeated acknowledgement.
             if outcome is _ACK and (count := list(refused.values()).count("stale_token")):
@@ -374,7 +477,7 @@ class Consumer(Background):
         receipts = [message.receipt for message in messages]
         request = {"queue": self._source["queue"], "receipts": receipts, **outcome._asdict()}
         # A frozen node must be abandoned before the messages are redelivered.
-        timeout = min(max(self._held[messages[0]], 3), self._transport.settings.timeout)
+        timeout = min(max(self._held[messages[0]].extension, 3), self._transport.settings.timeout)
         try:
             settled = await self._transport.call("mq-settle", request, key=False, timeout=timeout)
         except Error as error:

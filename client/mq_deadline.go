@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"nekoq/services/errs"
+)
+
+// minExtension keeps a very short ack wait, such as the first step of a back-off, from canceling handlers.
+const minExtension = time.Second
+
+// ackDeadline is the earliest time at which the server may redeliver a message. It counts from before the request
+// that received or extended the message, because the server's time may have started at any moment since.
+type ackDeadline struct {
+	at        time.Time
+	extension time.Duration // what each extension asks for
+}
+
+func firstAckDeadline(requested time.Time, ackWait time.Duration) ackDeadline {
+	return ackDeadline{at: requested.Add(ackWait), extension: max(ackWait, minExtension)}
+}
+
+func (a ackDeadline) extendAt() time.Time { return a.at.Add(-a.extension * 3 / 4) }
+
+// startBy leaves time for an extension. After a long poll it has usually passed, so the handler waits for one.
+func (a ackDeadline) startBy() time.Time { return a.at.Add(-a.extension / 2) }
+
+// cancelAt leaves the handler time to return.
+func (a ackDeadline) cancelAt() time.Time { return a.at.Add(-a.extension / 5) }
+
+// The causes with which a handler's context ends.
+var (
+	errNotExtended = errs.New(errs.DeadlineExceeded,
+		"the message's ack deadline could not be extended in time, so another consumer may get it; check the connection, or raise ack_wait")
+	errReceiptRejected = errs.New(errs.StaleToken, "the message was redelivered to another consumer, or is already settled")
+)
+
+// isStored reports whether the server has a copy of the message, which it has not of an at_most_once one.
+func (d *delivery) isStored() bool { return !strings.HasPrefix(d.m.Receipt, "direct-") }
+
+func (d *delivery) hasTimeToStart() bool {
+	return !d.isStored() || time.Now().Before(d.deadline.startBy())
+}
+
+// admit reports whether the handler of a message may start, and then cancels it before the ack deadline.
+func (c *consumer) admit(d *delivery, cancel context.CancelCauseFunc) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	// A message that follows another does not wait, because that one may be with another consumer by then.
+	if !d.hasTimeToStart() && (d.follows || !c.awaitExtensionLocked(d)) {
+		return false
+	}
+	if d.lost {
+		return false
+	}
+
+	d.cancel = cancel
+	if d.isStored() {
+		d.watchdog = time.AfterFunc(time.Until(d.deadline.cancelAt()), func() { c.expire(d) })
+	}
+	return true
+}
+
+// awaitExtensionLocked reports whether an extension has given a message time to start.
+func (c *consumer) awaitExtensionLocked(d *delivery) bool {
+	timedOut := false
+	timeout := time.AfterFunc(d.deadline.extension, func() {
+		c.mq.c.cfg.Logger.Warn("returning a message that no handler has seen", "queue", c.sub.Queue, "id", d.m.ID, "error", errNotExtended)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		timedOut = true
+		c.extended.Broadcast()
+	})
+	defer timeout.Stop()
+
+	for !d.hasTimeToStart() {
+		if d.lost || timedOut || c.stopping {
+			return false
+		}
+		c.extended.Wait()
+	}
+	return true
+}
+
+// expire cancels a handler. The extensions go on, because the message is best left with a handler that ignores that.
+func (c *consumer) expire(d *delivery) {
+	d.cancel(errNotExtended)
+	c.mq.c.cfg.Logger.Warn("canceled a message handler", "queue", c.sub.Queue, "id", d.m.ID, "error", errNotExtended)
+}
+
+// extendFrom records an extension that was requested at the given time. The caller holds the consumer's lock.
+func (d *delivery) extendFrom(requested time.Time) {
+	d.deadline.at = requested.Add(d.deadline.extension)
+	d.renewAt = d.deadline.extendAt()
+	if d.watchdog != nil && d.watchdog.Stop() {
+		d.watchdog.Reset(time.Until(d.deadline.cancelAt()))
+	}
+}

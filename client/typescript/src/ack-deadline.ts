@@ -1,0 +1,39 @@
+// How long a consumer can rely on a message.
+
+/** Keeps a very short ack wait, such as the first step of a back-off, from aborting handlers. */
+const MIN_EXTENSION = 1000;
+
+/**
+ * The earliest `performance.now()` at which the server may deliver a message again. It counts from before the
+ * request that took or extended the message, because the server's time may have started at any moment since.
+ */
+export class AckDeadline {
+  /** What each extension asks for. */
+  readonly extension: number;
+  /** Whether the receipt is no longer valid. */
+  refused = false;
+  #at: number;
+
+  constructor(requestedAt: number, ackWait: number) {
+    this.extension = Math.max(ackWait, MIN_EXTENSION);
+    this.#at = requestedAt + ackWait;
+  }
+
+  extendFrom(requestedAt: number): void {
+    this.#at = requestedAt + this.extension;
+  }
+
+  get extendAt(): number {
+    return this.#at - (this.extension * 3) / 4;
+  }
+
+  /** Leaves time for an extension. After a long poll, the handler usually waits for one. */
+  get startBy(): number {
+    return this.#at - this.extension / 2;
+  }
+
+  /** Leaves the handler time to return. */
+  get abortAt(): number {
+    return this.#at - this.extension / 5;
+  }
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os/exec"
 	"os/signal"
 	"strconv"
@@ -20,6 +21,8 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -28,15 +31,19 @@ import (
 // is EX_DATAERR from sysexits.h.
 const rejectExitCode = 65
 
+// shutdownGrace is how long commands may continue after the consumer was asked to stop.
+const shutdownGrace = 10 * time.Second
+
 func (a *app) mqSubscribe() *cobra.Command {
 	var count int
-	sub := client.Subscription{}
+	sub := client.Subscription{Grace: math.MaxInt64} // so that a handler's context ends only if its message is lost
 	cmd := &cobra.Command{
 		Use: "sub QUEUE [-- COMMAND [ARG...]]", Aliases: []string{"subscribe"},
 		Short: "Consume a queue, printing messages or running a command for each", Args: syntax.ArgsThenCommand(1, "QUEUE"),
 		Long: `Consume a queue until interrupted, failing over between servers. A message is acknowledged once it
 is printed or its command succeeds; otherwise it is redelivered after the queue's back-off or ack
-wait. The ack deadline is extended while the command runs.
+wait. The ack deadline is extended while the command runs. If that fails, the command gets SIGTERM
+and then SIGKILL, both before another consumer may get the message.
 Exit code ` + strconv.Itoa(rejectExitCode) + ` rejects the message, making it a dead letter.
 
 The command receives the content on standard input, and NEKOQ_MESSAGE_ID, NEKOQ_MESSAGE_KEY,
@@ -66,27 +73,43 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
+		graceEnded, release := endAfter(ctx, shutdownGrace)
+		defer release()
+
 		var received atomic.Int64 // handlers run concurrently
 		sub.Queue = args[0]
-		sub.Handle = func(ctx context.Context, m *client.Message) error {
+		sub.Handle = func(held context.Context, m *client.Message) error {
 			if received.Add(1) == int64(count) {
 				stop()
 			}
 			if len(args) == 1 {
 				return a.printMessage(m, *raw)
 			}
-			ctx, cancel := context.WithCancel(ctx)
+			ctx, cancel := context.WithCancel(held)
 			defer cancel()
+			defer context.AfterFunc(graceEnded, cancel)()
 			defer context.AfterFunc(cmd.Context(), func() {
 				if client.IsDenied(context.Cause(cmd.Context())) { // no grace period: the message cannot be acknowledged
 					cancel()
 				}
 			})()
-			return a.runHandler(ctx, m, args[1:])
+			return a.runHandler(ctx, held, m, args[1:])
 		}
 		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(ctx, sub) })
 	}
 	return cmd
+}
+
+// endAfter returns a context that ends some time after ctx.
+func endAfter(ctx context.Context, delay time.Duration) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	go func() {
+		defer cancel()
+		if wake.Wait(later, ctx.Done()) {
+			sleep.For(later, delay)
+		}
+	}()
+	return later, cancel
 }
 
 func (a *app) printMessage(m *client.Message, raw bool) error {
@@ -103,8 +126,9 @@ func (a *app) printMessage(m *client.Message, raw bool) error {
 }
 
 // runHandler runs command with the message on its standard input. Exit code 0 acknowledges the message,
-// rejectExitCode makes it a dead letter, and any other failure leads to a redelivery.
-func (a *app) runHandler(ctx context.Context, m *client.Message, command []string) error {
+// rejectExitCode makes it a dead letter, and any other failure leads to a redelivery. The end of ctx asks the
+// command to stop, and the end of held means that the message is about to be lost.
+func (a *app) runHandler(ctx, held context.Context, m *client.Message, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(m.Bytes()), a.Stdout, a.Stderr
 	key := strings.ReplaceAll(m.Key, "\x00", "%00") // an environment cannot hold NUL
@@ -112,9 +136,16 @@ func (a *app) runHandler(ctx context.Context, m *client.Message, command []strin
 		"NEKOQ_MESSAGE_ATTEMPT="+strconv.FormatUint(m.Attempt, 10))
 	c.WaitDelay = 5 * time.Second
 
-	err := child.Run(c)
+	// The SDK leaves a fifth of the ack wait. The command gets half of that to exit.
+	limit, release := endAfter(held, time.Duration(m.AckWait)/10)
+	defer release()
+
+	err := child.RunUntil(limit, c)
 	if err == nil {
 		return nil
+	}
+	if held.Err() != nil {
+		err = context.Cause(held)
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)
 	if status, ok := errors.AsType[exit.Status](err); ok && status == rejectExitCode {

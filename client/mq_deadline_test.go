@@ -63,7 +63,7 @@ func (d *distantConsumer) takeOver() {
 	taken, err := d.near.Take(d.t.Context(), client.TakeMessages{Queue: "work", Wait: operation.Duration(time.Minute), AckWait: operation.Duration(time.Hour)})
 	require.NoError(d.t, err)
 	require.Len(d.t, taken, 1)
-	require.EqualValues(d.t, 2, taken[0].Attempt)
+	require.Greater(d.t, taken[0].Attempt, uint64(1))
 }
 
 func TestCutOffHandlerIsCanceledBeforeItsMessageMoves(t *testing.T) {

@@ -217,6 +217,27 @@ func TestDeliveryCountEndsAtTheLimit(t *testing.T) {
 	})
 }
 
+func TestLostChannelDeadLettersOnlyWhatItHeldAlone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.queueOfNumbers(4, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
+		for _, held := range []string{"1 2 3", "1*"} {
+			s := b.subscribeWithPrefetch(3, nil)
+			require.Equal(t, held, s.got())
+			require.NoError(t, s.Close())
+		}
+
+		s := b.subscribeWithPrefetch(3, nil)
+		require.Equal(t, "2*", s.got())
+		require.Equal(t, int64(1), s.last.Headers["x-delivery-count"])
+		require.NoError(t, s.last.Ack(false))
+		require.Equal(t, "3*", s.got())
+
+		time.Sleep(31 * time.Second) // a consumer may keep a message for long
+		require.Equal(t, "4", s.got())
+	})
+}
+
 func TestConsumeRejections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

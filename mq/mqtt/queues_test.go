@@ -127,6 +127,31 @@ func TestConsumeAQueue(t *testing.T) {
 	})
 }
 
+func TestMessageThatKillsItsClientDiesAlone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.makeQueue("orders", "work", api.QueueSpec{MaxDeliveries: 2})
+		sender := b.connect(mqtt.Options{})
+		for _, payload := range []string{"poison", "b", "c"} {
+			sender.publish("orders", payload)
+		}
+
+		for _, held := range []int{3, 1} {
+			d := b.connect(mqtt.Options{ID: "worker"}).subscribe("$queue/work", 1)
+			for range held {
+				d.expect(mqtt.Publish)
+			}
+			d.expectNothing(time.Second)
+			require.NoError(t, d.Close())
+			time.Sleep(time.Second)
+		}
+
+		d := b.connect(mqtt.Options{ID: "worker"}).subscribe("$queue/work", 1)
+		require.Equal(t, []string{"b", "c"}, d.payloads(2))
+		require.EqualValues(t, 1, b.group("work").Dead)
+	})
+}
+
 func TestQueueSharesCreditWithTheBacklog(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

@@ -69,6 +69,8 @@ type runtime struct {
 	leaving  bool
 	reports  map[taskID]report
 
+	firstPoll, lastPoll time.Time // in this term
+
 	planned presence // the presence that tasks were published for
 	tasks   []api.Task
 	version uint64 // hash of tasks
@@ -241,6 +243,13 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 		r.planned = inherited // what was published before is void
 		l.wake.Notify()
 	}
+	if r.presence != connected {
+		l.forgetLosses(holder)
+	}
+	if r.firstPoll.IsZero() {
+		r.firstPoll = now
+	}
+	r.lastPoll = now
 	l.leases.Record(holder)
 	if strings.HasPrefix(q.Instance, api.BuiltInPrefix) {
 		l.builtIn[q.Name] = q.Instance

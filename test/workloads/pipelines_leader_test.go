@@ -2,6 +2,7 @@ package workloads_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -235,4 +236,45 @@ func TestTaskThatKeepsLosingRuntimesNeedsAttention(t *testing.T) {
 		s.awaitAlert(code)
 		requireQuietAfter(11 * time.Minute)
 	})
+}
+
+func TestOnlyRuntimesThatEndWithATaskCastSuspicionOnItsRecords(t *testing.T) {
+	for name, test := range map[string]struct {
+		held      time.Duration // how long each runtime runs the task
+		successor func(s *site, lost *fakeRuntime) *fakeRuntime
+		alerts    bool
+		suspects  bool
+	}{
+		"network cuts": {successor: func(_ *site, lost *fakeRuntime) *fakeRuntime { return lost }},
+		"lost machines": {
+			successor: func(s *site, lost *fakeRuntime) *fakeRuntime { return s.runtime(lost.Name + "x") }, alerts: true,
+		},
+		"late crashes": {
+			held: 2 * time.Second, successor: func(s *site, lost *fakeRuntime) *fakeRuntime { return s.runtime(lost.Name) }, alerts: true,
+		},
+		"crash loop": {
+			successor: func(s *site, lost *fakeRuntime) *fakeRuntime { return s.runtime(lost.Name) }, alerts: true, suspects: true,
+		},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			s := startPipelines(t, func(c *configs.Config) { c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = time.Second, 3*time.Second })
+			s.apply("p", fileCopy)
+
+			r := s.runtime("r")
+			for range 2 {
+				r.Reports = []api.Report{{Pipeline: "p", Token: r.task("p").Token, Status: api.Status{State: api.Running}}}
+				r.poll()
+				time.Sleep(test.held)
+				r.poll()
+
+				time.Sleep(time.Minute)
+				r = test.successor(s, r)
+			}
+			r.poll()
+
+			_, body := s.http("GET", "/v1/system/attention", "")
+			require.Equal(t, test.alerts, strings.Contains(body, "pipeline_loses_runtimes"), body)
+			require.Equal(t, test.suspects, strings.Contains(body, "a record"), body)
+		})
+	}
 }

@@ -27,6 +27,7 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/quota"
+	"nekoq/pipelines/internal/silence"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -69,7 +70,8 @@ type taskKey struct {
 type runtime struct {
 	client  *client.Client
 	self    api.Runtime
-	env     connector.Env // without a task
+	env     connector.Env // without a task, and without Dial, which only guard provides
+	guard   *silence.Guard
 	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
 	news    leader.Signal // makes the runtime send its reports now
 	input   *quota.Budget
@@ -111,7 +113,8 @@ func newRuntime(o Options) *runtime {
 			Name: o.Name, Instance: o.InstancePrefix + rand.Text(),
 			Labels: o.Labels, Plugins: slices.Sorted(maps.Keys(o.Plugins)), Files: o.Dir != "",
 		},
-		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
+		env:     connector.Env{Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
+		guard:   silence.NewGuard(o.Dial),
 		drivers: driversOf,
 		news:    leader.NewSignal(),
 		input:   quota.NewBudget(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
@@ -268,6 +271,7 @@ func (r *runtime) leave(ctx context.Context) {
 func (r *runtime) envOf(t api.Task) connector.Env {
 	env := r.env
 	env.Task, env.Logger = t, credential.Redactor(&t).Logger(env.Logger.With("pipeline", t.Pipeline, "task", t.Index))
+	env.Dial = r.guard.Dialer(func(err error) { env.Logger.Warn("a connection was silent", "error", err) })
 	source, _ := r.drivers(&t.Spec)
 	env.SourceColumns = source.Columns
 	return env

@@ -41,7 +41,9 @@ func (a *attempt) deliver(ctx context.Context, b *batch) error {
 
 	if a.sink != nil {
 		if err := d.retry(ctx, d.write); err != nil {
-			d.keepIfWritten(ctx)
+			if !errors.As(err, &unresponsive{}) {
+				d.keepIfWritten(ctx)
+			}
 			return fmt.Errorf("sink: %w", err)
 		}
 	}
@@ -97,10 +99,14 @@ func (d *delivery) retry(ctx context.Context, action func(context.Context) error
 	}
 }
 
+// unresponsive is the error of a sink that has timed out while connecting. Retries would hide the failure for minutes.
+type unresponsive struct{ error }
+
 // isFinal reports whether only another attempt, from the committed position, can get past an error.
 func isFinal(err error) bool {
 	return connector.IsPermanent(err) || errors.Is(err, connector.ErrFenced) || errors.Is(err, connector.ErrRestored) ||
-		errors.As(err, &tooLarge{}) || errors.As(err, &notReady{}) || errs.Has(err, errs.StaleToken) || errs.Has(err, errs.Conflict)
+		errors.As(err, &tooLarge{}) || errors.As(err, &notReady{}) || errors.As(err, &unresponsive{}) ||
+		errs.Has(err, errs.StaleToken) || errs.Has(err, errs.Conflict)
 }
 
 func (d *delivery) setAside(rejected connector.Rejected) error {
@@ -144,6 +150,10 @@ func (d *delivery) write(ctx context.Context) error {
 		d.written, d.counts.Filtered = d.written-skipped, d.counts.Filtered+uint64(skipped)
 	}
 	d.good, d.written = d.good[n:], d.written+n
+
+	if errors.Is(err, context.DeadlineExceeded) {
+		return unresponsive{err}
+	}
 	return err
 }
 

@@ -23,7 +23,8 @@ type Env struct {
 	// Task has a valid definition with resolved secrets. Its token is 0 in a check, a verification
 	// and a cleanup.
 	Task api.Task
-	// Dial opens every network connection, by the rules of package outgoing.
+	// Dial opens every network connection, by the rules of package outgoing. A Read or Write on it fails
+	// after a long silence, so a connector that may wait longer describes its server to package silence.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Dir confines file connectors. It is nil if the runtime has no directory.
 	Dir *os.Root

@@ -19,6 +19,7 @@ import (
 	"nekoq/mq/webhook"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/silence"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/outgoing"
@@ -33,6 +34,9 @@ const (
 
 	defaultTimeout         = 30 * time.Second
 	maxResponseHeaderBytes = 64 << 10
+
+	// pingTimeout finds a silent HTTP/2 connection. A request that times out ends only its stream, so the next would use it again.
+	pingTimeout = 15 * time.Second
 )
 
 type sink struct {
@@ -79,7 +83,14 @@ func newSink(env connector.Env) (*sink, error) {
 
 	client := webhook.NewClient(nil, 1, cmp.Or(time.Duration(spec.Timeout), defaultTimeout))
 	transport := client.Transport.(*http.Transport)
-	transport.DialContext, transport.MaxResponseHeaderBytes = env.Dial, maxResponseHeaderBytes
+	transport.MaxResponseHeaderBytes = maxResponseHeaderBytes
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingTimeout, PingTimeout: pingTimeout}
+
+	// The transport also reads while a connection is idle.
+	peer := silence.Peer{Limit: client.Timeout + transport.IdleConnTimeout}
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		return env.Dial(silence.WithPeer(ctx, peer), network, address)
+	}
 
 	endpoint := webhook.Endpoint{URL: spec.URL.Value, Headers: headers, Keys: keys, Client: client, Now: time.Now}
 	return &sink{endpoint: endpoint, url: u, batch: spec.Batch, limit: api.MaxBatchRecords}, nil

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -48,7 +49,7 @@ func newClient(env connector.Env, spec *api.Kafka, more ...kgo.Opt) (*client, er
 
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(spec.Brokers...), kgo.Dialer(dial), kgo.ClientID("nekoq-" + env.Task.Pipeline),
-		kgo.DisableClientMetrics(), kgo.MetadataMinAge(250 * time.Millisecond), kgo.RequestRetries(3),
+		kgo.WithHooks(timeoutReporter{env.Warn}), kgo.DisableClientMetrics(), kgo.MetadataMinAge(250 * time.Millisecond), kgo.RequestRetries(3),
 		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(tries)*100*time.Millisecond, 2*time.Second) }),
 		kgo.FetchMaxBytes(fetchBytes), kgo.BrokerMaxReadBytes(2 * maxBatchBytes), kgo.MaxDecompressBatchBytes(maxBatchBytes),
 	}
@@ -61,6 +62,17 @@ func newClient(env connector.Env, spec *api.Kafka, more ...kgo.Opt) (*client, er
 		return nil, err
 	}
 	return &client{cl, spec}, nil
+}
+
+// timeoutReporter shows in the status that a broker was silent. The client replaces the connection without a word.
+type timeoutReporter struct{ warn func(error) }
+
+// OnBrokerRead implements kgo.HookBrokerRead.
+func (r timeoutReporter) OnBrokerRead(broker kgo.BrokerMetadata, _ int16, _ int, _, waited time.Duration, err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		r.warn(fmt.Errorf("the connection to the Kafka broker %s:%d was silent for %s, and was closed",
+			broker.Host, broker.Port, waited.Round(time.Second)))
+	}
 }
 
 // dialer connects through the runtime, also to the brokers that a cluster advertises.

@@ -24,8 +24,10 @@ import (
 )
 
 const (
-	maxSpecBytes       = 512 << 10 // as JSON, with secrets resolved
-	maxCredentialBytes = 64 << 10
+	// maxCredentialBytes fits an operating system's CA bundle, also percent-encoded in a URL.
+	maxCredentialBytes = 384 << 10
+	// maxSpecBytes applies to the JSON with secrets resolved. It fits a bundle in both source and sink, and a pipeline file.
+	maxSpecBytes = 896 << 10
 )
 
 // randomID returns 2n hexadecimal digits.
@@ -189,6 +191,9 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 	if err := requireProtocol(view, newFeature(resolved.spec)); err != nil {
+		return err
+	}
+	if err := requireCertificates(view, resolved.spec); err != nil {
 		return err
 	}
 

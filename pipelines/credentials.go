@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
@@ -96,11 +98,11 @@ func hideAll(spec *api.Spec) {
 }
 
 func hide(field, value string) string {
+	if credential.IsPublic(field, value) {
+		return value
+	}
+
 	switch field {
-	case "source.kafka.ca", "sink.kafka.ca":
-		if !strings.Contains(value, "PRIVATE KEY") {
-			return value
-		}
 	case "sink.http.url":
 		return outgoing.RedactURL(value)
 	case "source.postgres.url", "source.mysql.url", "sink.postgres.url", "sink.mysql.url":
@@ -169,6 +171,12 @@ func destination(spec *api.Spec, field string) (owner string, value any) {
 		routing := maps.Clone(spec.Sink.HTTP.Headers)
 		maps.DeleteFunc(routing, func(name string, _ api.Credential) bool { return !outgoing.IsRoutingHeader(name) })
 		return "sink.http.url", api.HTTPSink{URL: spec.Sink.HTTP.URL, Headers: routing}
+	case "source.postgres", "source.mysql":
+		d := spec.Source.Database()
+		return owner, databaseServer(d.URL, d.TLS)
+	case "sink.postgres", "sink.mysql":
+		d := cmp.Or(spec.Sink.Postgres, spec.Sink.MySQL)
+		return owner, databaseServer(d.URL, d.TLS)
 	case "source.kafka":
 		return owner, withoutTopic(*spec.Source.Kafka)
 	case "sink.kafka":
@@ -183,7 +191,15 @@ func destination(spec *api.Spec, field string) (owner string, value any) {
 			return owner, spec.Steps[i].Plugin
 		}
 	}
-	return owner, nil // a database URL is its own destination
+	return owner, nil
+}
+
+// databaseServer returns what selects and authenticates a database. The client certificate does neither.
+func databaseServer(url api.Credential, tls *api.DatabaseTLS) []*api.Credential {
+	if tls == nil {
+		return []*api.Credential{&url, nil}
+	}
+	return []*api.Credential{&url, tls.CA}
 }
 
 func withoutTopic(k api.Kafka) api.Kafka {

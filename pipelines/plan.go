@@ -35,10 +35,26 @@ type needs struct {
 	plugins []string
 	files   bool
 	feature string // that needs protocol 1
+
+	certificates bool // they need protocol 2
+}
+
+// protocol returns the oldest version of the runtime protocol that will do.
+func (n *needs) protocol() int {
+	switch {
+	case n.certificates:
+		return 2
+	case n.feature != "":
+		return 1
+	}
+	return 0
 }
 
 func needsOf(spec *api.Spec) needs {
-	return needs{labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(), feature: newFeature(spec)}
+	return needs{
+		labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(),
+		feature: newFeature(spec), certificates: usesCertificates(spec),
+	}
 }
 
 func hasLabels(labels, wanted map[string]string) bool {
@@ -54,7 +70,7 @@ func (n *needs) metBy(r *api.Runtime) bool {
 	if n.files && !r.Files {
 		return false
 	}
-	if n.feature != "" && r.Protocol < 1 {
+	if r.Protocol < n.protocol() {
 		return false
 	}
 	lacks := func(plugin string) bool { return !slices.Contains(r.Plugins, plugin) }
@@ -82,7 +98,11 @@ func (n *needs) unmet(builtIn, outdated bool) string {
 		wanted, flags = append(wanted, "a directory"), append(flags, " --dir DIR")
 		settings = append(settings, "pipelines.runtime_dir")
 	}
-	if n.feature != "" && outdated && !builtIn {
+	switch {
+	case !outdated || builtIn:
+	case n.certificates:
+		wanted = append(wanted, "a version that supports "+certificatesFeature)
+	case n.feature != "":
 		wanted = append(wanted, "a version that supports "+n.feature)
 	}
 
@@ -363,7 +383,7 @@ func (p *plan) choose(current table.Holder, d *definition, user string) (best *c
 		if c.isSuitable(d) && (suitable == nil || c.Name < suitable.Name) {
 			suitable = c
 		}
-		outdated = outdated || (c.presence == connected && c.Protocol == 0)
+		outdated = outdated || (c.presence == connected && c.Protocol < d.needs.protocol())
 		if c.accepts(d, user) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
 			best = c
 		}

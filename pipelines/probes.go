@@ -50,7 +50,7 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		p.needs = needsOf(&p.Task.Spec)
 	}
 	if p.Kind == api.ProbeCleanup {
-		p.needs = needs{labels: p.needs.labels} // it only connects to the source
+		p.needs = needs{labels: p.needs.labels, certificates: p.needs.certificates} // it only connects to the source
 	}
 	if p.Kind == api.ProbeSchema {
 		p.needs.feature = schemaFeature
@@ -70,7 +70,7 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 	placed, outdated := false, false
 	err := l.await(ctx, shareOfDeadline(ctx, q.Wait), func() bool {
 		for _, r := range l.connectedRuntimes() {
-			outdated = outdated || r.Protocol == 0
+			outdated = outdated || r.Protocol < p.needs.protocol()
 		}
 		placed = l.placeProbe(p)
 		return placed

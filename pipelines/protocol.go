@@ -1,17 +1,66 @@
 package pipelines
 
 import (
+	"fmt"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/credential"
 	"nekoq/services/state"
 )
 
+// certificatesVersion is the cluster version that brings protocol 2, and definitions with room for CA bundles.
+const certificatesVersion = clusterversion.LateResults
+
+// The limits of nodes before certificatesVersion.
+const (
+	oldMaxCredentialBytes = 64 << 10
+	oldMaxSpecBytes       = 512 << 10
+)
+
+// certificatesFeature is what protocol 2 adds.
+const certificatesFeature = "tls and client certificates for databases"
+
 // protocolOf returns the version of the runtime protocol that all nodes know.
 func protocolOf(view *state.View) int {
-	if view.ClusterVersion() < clusterversion.RuntimeProtocol {
+	switch version := view.ClusterVersion(); {
+	case version < clusterversion.RuntimeProtocol:
 		return 0
+	case version < certificatesVersion:
+		return 1
 	}
 	return api.Protocol
+}
+
+// requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.
+func requireCertificates(view *state.View, spec *api.Spec) error {
+	version := view.ClusterVersion()
+	if version >= certificatesVersion {
+		return nil
+	}
+
+	if usesCertificates(spec) {
+		return state.ErrVersionTooOld(certificatesFeature, certificatesVersion, version)
+	}
+	for field, c := range spec.Credentials() {
+		if len(c.Value) > oldMaxCredentialBytes {
+			return state.ErrVersionTooOld(fmt.Sprintf("%s with more than %d bytes", field, oldMaxCredentialBytes), certificatesVersion, version)
+		}
+	}
+	if sizeOf(spec) > oldMaxSpecBytes {
+		return state.ErrVersionTooOld(fmt.Sprintf("a definition of more than %d bytes", oldMaxSpecBytes), certificatesVersion, version)
+	}
+	return nil
+}
+
+// usesCertificates reports whether a resolved definition needs a runtime of protocol 2.
+func usesCertificates(spec *api.Spec) bool {
+	for field, c := range spec.Credentials() {
+		if credential.NeedsCertificateSupport(field, c.Value) {
+			return true
+		}
+	}
+	return false
 }
 
 // requireProtocol rejects a feature, if one is named, while an older node may become the leader.

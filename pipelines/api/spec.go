@@ -50,7 +50,7 @@ func (s *Spec) Follows() bool { return s.Mode != ModeCopy }
 // Credential is a text that may be confidential. Exactly one field is set. A pipeline file may give
 // a plain string in place of {value: ...}. In a Task, secrets are resolved and Value is always set.
 type Credential struct {
-	Value  string `json:"value,omitempty" maxBytes:"65536" doc:"The text itself. Responses show confidential parts as (hidden)."`
+	Value  string `json:"value,omitempty" maxBytes:"393216" doc:"The text itself. Responses show confidential parts as (hidden)."`
 	Secret string `json:"secret,omitempty" maxBytes:"1024" doc:"Secret or configuration item that holds the text, as AREA/GROUP/KEY."`
 }
 
@@ -91,12 +91,16 @@ type DatabaseSource struct {
 	Tables []string   `json:"tables" maxCount:"256" maxBytes:"512" doc:"Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."`
 
 	ExcludeColumns []string `json:"exclude_columns,omitempty" maxCount:"256" maxBytes:"512" doc:"Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."`
+
+	TLS *DatabaseTLS `json:"tls,omitempty" doc:"CA certificates and client certificate."`
 }
 
 // DatabaseSink writes to tables that exist.
 type DatabaseSink struct {
 	URL   Credential `json:"url" doc:"Connection URL."`
 	Table string     `json:"table,omitempty" maxBytes:"512" doc:"Table to write to. Defaults to the table that a change comes from."`
+
+	TLS *DatabaseTLS `json:"tls,omitempty" doc:"CA certificates and client certificate."`
 }
 
 // The values of Content in sinks.

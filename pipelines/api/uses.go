@@ -49,10 +49,10 @@ func (s *Spec) Credentials() iter.Seq2[string, *Credential] {
 	return func(yield func(string, *Credential) bool) {
 		w := credentialWalk{yield: yield}
 		if d := s.Source.Postgres; d != nil {
-			w.one("source.postgres.url", &d.URL)
+			w.database("source.postgres", &d.URL, d.TLS)
 		}
 		if d := s.Source.MySQL; d != nil {
-			w.one("source.mysql.url", &d.URL)
+			w.database("source.mysql", &d.URL, d.TLS)
 		}
 		w.kafka("source", s.Source.Kafka)
 		w.plugin("source", s.Source.Plugin)
@@ -62,10 +62,10 @@ func (s *Spec) Credentials() iter.Seq2[string, *Credential] {
 		}
 
 		if d := s.Sink.Postgres; d != nil {
-			w.one("sink.postgres.url", &d.URL)
+			w.database("sink.postgres", &d.URL, d.TLS)
 		}
 		if d := s.Sink.MySQL; d != nil {
-			w.one("sink.mysql.url", &d.URL)
+			w.database("sink.mysql", &d.URL, d.TLS)
 		}
 		if h := s.Sink.HTTP; h != nil {
 			w.one("sink.http.url", &h.URL)
@@ -95,6 +95,15 @@ func (w *credentialWalk) all(prefix string, named map[string]Credential) {
 		if c != named[name] { // concurrent readers must not write
 			named[name] = c
 		}
+	}
+}
+
+func (w *credentialWalk) database(field string, url *Credential, tls *DatabaseTLS) {
+	w.one(field+".url", url)
+	if tls != nil {
+		w.one(field+".tls.ca", tls.CA)
+		w.one(field+".tls.cert", tls.Cert)
+		w.one(field+".tls.key", tls.Key)
 	}
 }
 

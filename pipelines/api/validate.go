@@ -277,10 +277,16 @@ func (d *DatabaseSource) validate(field string, schemes []string) error {
 			return err
 		}
 	}
+	if err := d.TLS.validate(field + ".tls"); err != nil {
+		return err
+	}
 	return checkURL(field+".url", &d.URL, schemes)
 }
 
 func (d *DatabaseSink) validate(field string, schemes []string) error {
+	if err := d.TLS.validate(field + ".tls"); err != nil {
+		return err
+	}
 	if err := checkURL(field+".url", &d.URL, schemes); err != nil || d.Table == "" {
 		return err
 	}

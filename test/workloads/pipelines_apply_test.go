@@ -72,12 +72,12 @@ func TestApplyRejectsInvalidPipelines(t *testing.T) {
 		large := fmt.Sprintf(`{"constant":%q},`, strings.Repeat("x", 60_000))
 
 		for members, want := range map[string]string{
-			fileCopy + `,"steps":[{"filter":{"a":1}}]`:                                "steps[0].filter",
-			fileCopy + `,"on_error":{"topic":"lossy"}`:                                `on_error.topic: topic "lossy" is at_most_once`,
-			fileCopy + `,"steps":[` + strings.Repeat(large, 9) + `{"original":true}]`: "the limit is 524288",
-			`"source":{"topic":"none"},"sink":{"topic":"new"}`:                        `source.topic: topic "none" not found`,
-			`"source":{"topic":"pipeline-p"},"sink":{"topic":"new"}`:                  "is not this pipeline's",
-			`"source":{"queue":"q"},"sink":{"http":{"url":{"secret":"default/a/b"}}}`: "sink.http.url.secret: ",
+			fileCopy + `,"steps":[{"filter":{"a":1}}]`:                                 "steps[0].filter",
+			fileCopy + `,"on_error":{"topic":"lossy"}`:                                 `on_error.topic: topic "lossy" is at_most_once`,
+			fileCopy + `,"steps":[` + strings.Repeat(large, 16) + `{"original":true}]`: "the limit is 917504",
+			`"source":{"topic":"none"},"sink":{"topic":"new"}`:                         `source.topic: topic "none" not found`,
+			`"source":{"topic":"pipeline-p"},"sink":{"topic":"new"}`:                   "is not this pipeline's",
+			`"source":{"queue":"q"},"sink":{"http":{"url":{"secret":"default/a/b"}}}`:  "sink.http.url.secret: ",
 		} {
 			_, err := client.Call(t.Context(), s.root, &api.Apply, definition(t, "p", members))
 			require.ErrorContains(t, err, want)

@@ -123,7 +123,8 @@ func (c *Resolved) locate(u *url.URL) string {
 
 	options := slices.DeleteFunc(strings.Split(u.RawQuery, "&"), func(option string) bool {
 		name, _, _ := strings.Cut(option, "=")
-		return passwordName.MatchString(name) || neutralOption.MatchString(name)
+		isRenewed := roleOf(c.Field) == databaseURL && slices.Contains(clientOptions, name)
+		return passwordName.MatchString(name) || neutralOption.MatchString(name) || isRenewed
 	})
 	return origin + u.EscapedPath() + "?" + strings.Join(options, "&")
 }

@@ -39,9 +39,9 @@ func roleOf(field string) role {
 		return httpURL
 	case field == "postgres.url", field == "mysql.url":
 		return databaseURL
-	case field == "kafka.ca", isHeader && outgoing.IsRoutingHeader(header):
+	case field == "kafka.ca", field == "postgres.tls.ca", field == "mysql.tls.ca", isHeader && outgoing.IsRoutingHeader(header):
 		return routing
-	case field == "kafka.sasl.password", field == "http.secret", isHeader:
+	case field == "kafka.sasl.password", field == "http.secret", isHeader, isDatabaseTLS(field):
 		return password
 	}
 	return opaque
@@ -71,7 +71,7 @@ func PerHost(text string) (urls []string) {
 func Redactor(t *api.Task) *outgoing.Redactor {
 	r := new(outgoing.Redactor)
 	for field, c := range t.Spec.Credentials() {
-		for _, value := range PerHost(c.Value) {
+		for _, value := range PerHost(withoutCertificates(field, c.Value)) {
 			if roleOf(field).isURL() && !slices.Contains(t.Confidential, field) {
 				r.AddURL(value)
 			} else {

@@ -17,7 +17,9 @@ import (
 	"github.com/go-mysql-org/go-mysql/client"
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/silence"
 )
 
 const (
@@ -69,21 +71,49 @@ type server struct {
 	env connector.Env
 }
 
-func newServer(env connector.Env, url string) (server, error) {
-	c, err := parseURL(url)
+func sourceServer(env connector.Env) (server, error) {
+	source := env.Task.Spec.Source.MySQL
+	return newServer(env, source.URL.Value, source.TLS)
+}
+
+func sinkServer(env connector.Env) (server, error) {
+	sink := env.Task.Spec.Sink.MySQL
+	return newServer(env, sink.URL.Value, sink.TLS)
+}
+
+func newServer(env connector.Env, url string, fields *api.DatabaseTLS) (server, error) {
+	c, err := parseURL(url, fields)
 	if err != nil {
 		return server{}, connector.Permanent(err)
 	}
 	return server{c, env}, nil
 }
 
+// connect opens a connection that waits as long as the server is at work.
 func (s server) connect(ctx context.Context) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout)
 	defer cancel()
 
+	t := &thread{server: s}
+	c, err := s.open(silence.WithPeer(ctx, t.peer()))
+	if err != nil {
+		return nil, err
+	}
+	if err := t.identify(ctx, c); err != nil {
+		c.close()
+		return nil, fmt.Errorf("identify the session: %w", err)
+	}
+	return c, nil
+}
+
+// open connects and configures the session. The context must have a deadline.
+func (s server) open(ctx context.Context) (*conn, error) {
 	c, err := s.handshake(ctx, s.tls)
 	if err != nil && c != nil && s.tlsOptional && errorCode(err) == 0 && ctx.Err() == nil {
 		c, err = s.handshake(ctx, nil)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, fmt.Errorf("connect to %s: the server has not responded in time: %w", s.address, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", s.address, err)

@@ -59,7 +59,7 @@ type keyedTable struct {
 }
 
 func newRowDecoder(env connector.Env) (*rowDecoder, error) {
-	s, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
+	s, err := sinkServer(env)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type schemaWriter struct {
 // in the URL's database. It connects to learn what the server supports, and changes only the catalog.
 func WriteSchema(ctx context.Context, env connector.Env, catalog *ddl.Catalog) (string, error) {
 	sink := env.Task.Spec.Sink.MySQL
-	server, err := newServer(env, sink.URL.Value)
+	server, err := sinkServer(env)
 	if err != nil {
 		return "", err
 	}

@@ -104,7 +104,7 @@ func probeTable(ctx context.Context, c *conn, name tableName, deletes bool) (*ta
 }
 
 func connectToSource(ctx context.Context, env connector.Env) (*conn, error) {
-	source, err := newServer(env, env.Task.Spec.Source.MySQL.URL.Value)
+	source, err := sourceServer(env)
 	if err != nil {
 		return nil, err
 	}

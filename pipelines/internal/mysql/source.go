@@ -40,7 +40,7 @@ type source struct {
 }
 
 func newSource(ctx context.Context, env connector.Env) (*source, error) {
-	server, err := newServer(env, env.Task.Spec.Source.MySQL.URL.Value)
+	server, err := sourceServer(env)
 	if err != nil {
 		return nil, err
 	}

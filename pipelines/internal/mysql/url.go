@@ -3,7 +3,6 @@ package mysql
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -12,7 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/services/pki"
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/dbtls"
 )
 
 // config is a parsed connection URL.
@@ -25,7 +25,7 @@ type config struct {
 }
 
 // parseURL accepts only options that name no file. Its errors never quote the URL.
-func parseURL(text string) (*config, error) {
+func parseURL(text string, fields *api.DatabaseTLS) (*config, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	hasScheme := err == nil && (u.Scheme == "mysql" || u.Scheme == "mariadb")
 	if !hasScheme || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
@@ -50,7 +50,8 @@ func parseURL(text string) (*config, error) {
 		return nil, errors.New("the URL must not contain %00")
 	}
 
-	var mode, ca string
+	var mode string
+	certificates := dbtls.Options{CA: dbtls.Option{Name: "ssl-ca"}, Cert: dbtls.Option{Name: "ssl-cert"}, Key: dbtls.Option{Name: "ssl-key"}}
 	for pair := range strings.FieldsFuncSeq(u.RawQuery, func(r rune) bool { return r == '&' }) {
 		name, encoded, _ := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(encoded) // PEM has plus signs
@@ -62,7 +63,11 @@ func parseURL(text string) (*config, error) {
 		case "ssl-mode":
 			mode = strings.ToUpper(value)
 		case "ssl-ca":
-			ca = value
+			certificates.CA.Value = value
+		case "ssl-cert":
+			certificates.Cert.Value = value
+		case "ssl-key":
+			certificates.Key.Value = value
 		case "connect-timeout":
 			seconds, err := strconv.Atoi(value)
 			if err != nil || seconds < 1 || seconds > 600 {
@@ -70,43 +75,39 @@ func parseURL(text string) (*config, error) {
 			}
 			c.connectTimeout = time.Duration(seconds) * time.Second
 		default:
-			return nil, fmt.Errorf("the URL option %.40q is not supported: use only ssl-mode, ssl-ca and connect-timeout", name)
+			return nil, fmt.Errorf("the URL option %.40q is not supported: use only ssl-mode, ssl-ca, ssl-cert, ssl-key and connect-timeout", name)
 		}
 	}
-	return c, c.configureTLS(u.Hostname(), mode, ca)
+
+	if err := certificates.Add(fields); err != nil {
+		return nil, err
+	}
+	return c, c.configureTLS(u.Hostname(), mode, &certificates)
 }
 
-// configureTLS applies the ssl-mode of MySQL's client. ca has certificates in PEM, never a path.
-func (c *config) configureTLS(host, mode, ca string) error {
-	c.tls = &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	var roots *x509.CertPool
-	if ca != "" {
-		roots = x509.NewCertPool()
-		if !roots.AppendCertsFromPEM([]byte(ca)) {
-			return errors.New("ssl-ca cannot name a file: use the CA certificates themselves, in percent-encoded PEM")
-		}
-	}
-
+// configureTLS applies the ssl-mode of MySQL's client.
+func (c *config) configureTLS(host, mode string, certificates *dbtls.Options) (err error) {
+	hasCA, level := certificates.CA.Value != "", dbtls.VerifyNothing
 	switch {
-	case mode == "VERIFY_IDENTITY", mode == "" && ca != "":
-		c.tls.RootCAs = roots
-	case mode == "VERIFY_CA" && ca != "":
-		c.tls.InsecureSkipVerify = true // skips the host name; VerifyConnection checks the chain
-		c.tls.VerifyConnection = func(state tls.ConnectionState) error {
-			options := x509.VerifyOptions{Roots: roots, Intermediates: pki.Bundle(state.PeerCertificates[1:]).Pool()}
-			_, err := state.PeerCertificates[0].Verify(options)
-			return err
-		}
+	case mode == "VERIFY_IDENTITY", mode == "" && hasCA:
+		level = dbtls.VerifyHost
+	case mode == "VERIFY_CA" && hasCA:
+		level = dbtls.VerifyChain
 	case mode == "VERIFY_CA":
-		return errors.New("ssl-mode=VERIFY_CA needs CA certificates in ssl-ca: add them, or use VERIFY_IDENTITY")
-	case ca != "":
-		return fmt.Errorf("ssl-mode %.40q would ignore ssl-ca: use VERIFY_CA or VERIFY_IDENTITY", mode)
-	case mode == "REQUIRED", mode == "PREFERRED", mode == "":
-		c.tls.InsecureSkipVerify, c.tlsOptional = true, mode != "REQUIRED"
+		return errors.New("ssl-mode=VERIFY_CA needs CA certificates in tls.ca or ssl-ca: add them, or use VERIFY_IDENTITY")
+	case hasCA:
+		return fmt.Errorf("ssl-mode %.40q would ignore %s: use VERIFY_CA or VERIFY_IDENTITY", mode, certificates.CA.Name)
+	case mode == "REQUIRED", mode == "" && certificates.HasClient():
+	case mode == "PREFERRED", mode == "":
+		c.tlsOptional = true
+	case mode == "DISABLED" && certificates.HasClient():
+		return errors.New("ssl-mode=DISABLED would ignore the client certificate: use VERIFY_IDENTITY")
 	case mode == "DISABLED":
-		c.tls = nil
+		return nil
 	default:
 		return fmt.Errorf("ssl-mode is %.40q: use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", mode)
 	}
-	return nil
+
+	c.tls, err = certificates.Config(host, level, "ssl-mode=VERIFY_CA")
+	return err
 }

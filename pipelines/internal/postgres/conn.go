@@ -7,11 +7,10 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"regexp"
 	"slices"
@@ -21,8 +20,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/services/pki"
+	"nekoq/pipelines/internal/dbtls"
+	"nekoq/pipelines/internal/silence"
 )
 
 const (
@@ -49,7 +50,9 @@ var startupSettings = map[string]string{
 const sessionSettings = "SET IntervalStyle = postgres; SET bytea_output = hex; SET extra_float_digits = 3"
 
 // urlOptions are the options that a URL may have. None of them names a file.
-var urlOptions = []string{"application_name", "channel_binding", "connect_timeout", "sslmode", "sslrootcert", "target_session_attrs"}
+var urlOptions = []string{
+	"application_name", "channel_binding", "connect_timeout", "sslcert", "sslkey", "sslmode", "sslrootcert", "target_session_attrs",
+}
 
 // urlHosts cuts a URL before and after its list of hosts, which url.Parse cannot read.
 var urlHosts = regexp.MustCompile(`^([^/?#]*//(?:[^/?#]*@)?)([^/?#]*)(.*)$`)
@@ -70,9 +73,25 @@ const blankConfig = "host=localhost port=5432 user=none password=none dbname=non
 	"sslrootcert='' sslcert='' sslkey='' sslcertmode=disable sslnegotiation=postgres target_session_attrs=any " +
 	"min_protocol_version=3.0 max_protocol_version=3.0 channel_binding=prefer require_auth=''"
 
+// endpoint is how a definition says to reach a database.
+type endpoint struct {
+	url string
+	tls *api.DatabaseTLS // may be nil
+}
+
+func sourceEndpoint(env connector.Env) endpoint {
+	source := env.Task.Spec.Source.Postgres
+	return endpoint{source.URL.Value, source.TLS}
+}
+
+func sinkEndpoint(env connector.Env) endpoint {
+	sink := env.Task.Spec.Sink.Postgres
+	return endpoint{sink.URL.Value, sink.TLS}
+}
+
 // connect opens a connection through env.Dial. A replication connection accepts only simple queries.
-func connect(ctx context.Context, env connector.Env, url string, replication bool) (*pgconn.PgConn, error) {
-	config, err := parseURL(url)
+func connect(ctx context.Context, env connector.Env, to endpoint, replication bool) (*pgconn.PgConn, error) {
+	config, err := parseURL(to.url, to.tls)
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +100,16 @@ func connect(ctx context.Context, env connector.Env, url string, replication boo
 	// Dial resolves the name itself, because its rules apply to names as well as addresses.
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "nekoq "+env.Task.Pipeline)
+
+	prefix, token := sessionName(&env.Task)
+	process := &backend{config: config.Copy(), sinkName: prefix + token}
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		return env.Dial(silence.WithPeer(ctx, process.peer()), network, address)
+	}
+	config.AfterConnect = process.configure
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}
-	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, sessionSettings).Close() }
 	return pgconn.ConnectConfig(ctx, config)
 }
 
@@ -95,8 +120,8 @@ func disconnect(conn *pgconn.PgConn) {
 	_ = conn.Close(ctx)
 }
 
-// parseURL returns a configuration that depends on nothing but the URL. Errors never quote the URL.
-func parseURL(text string) (*pgconn.Config, error) {
+// parseURL returns a configuration that depends on nothing but its arguments. Errors never quote the URL.
+func parseURL(text string, fields *api.DatabaseTLS) (*pgconn.Config, error) {
 	parts := urlHosts.FindStringSubmatch(strings.TrimSpace(text))
 	if parts == nil {
 		return nil, errURLForm
@@ -111,12 +136,12 @@ func parseURL(text string) (*pgconn.Config, error) {
 	if len(hosts) > 1 {
 		target = "primary"
 	}
-	config, err := parseHostURL(parts[1]+hosts[0]+parts[3], target)
+	config, err := parseHostURL(parts[1]+hosts[0]+parts[3], target, fields)
 	if err != nil {
 		return nil, err
 	}
 	for _, host := range hosts[1:] {
-		next, err := parseHostURL(parts[1]+host+parts[3], target)
+		next, err := parseHostURL(parts[1]+host+parts[3], target, fields)
 		if err != nil {
 			return nil, err
 		}
@@ -127,7 +152,7 @@ func parseURL(text string) (*pgconn.Config, error) {
 }
 
 // parseHostURL reads a URL with one host.
-func parseHostURL(text, defaultTarget string) (*pgconn.Config, error) {
+func parseHostURL(text, defaultTarget string, fields *api.DatabaseTLS) (*pgconn.Config, error) {
 	u, err := url.Parse(text)
 	hasScheme := err == nil && (u.Scheme == "postgres" || u.Scheme == "postgresql")
 	if !hasScheme || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
@@ -177,7 +202,7 @@ func parseHostURL(text, defaultTarget string) (*pgconn.Config, error) {
 		return nil, fmt.Errorf("target_session_attrs is %q: use one of %s",
 			target, strings.Join(slices.Sorted(maps.Keys(sessionTargets)), ", "))
 	}
-	if err := configureTLS(config, options["sslmode"], options["sslrootcert"]); err != nil {
+	if err := configureTLS(config, options, fields); err != nil {
 		return nil, err
 	}
 	return config, nil
@@ -200,41 +225,45 @@ func parseOptions(query string) (map[string]string, error) {
 	return options, nil
 }
 
-// configureTLS applies libpq's sslmode. The root is "", "system" or CA certificates in PEM, never a path.
-func configureTLS(config *pgconn.Config, mode, root string) error {
-	secure := &tls.Config{ServerName: config.Host, MinVersion: tls.VersionTLS12}
-	if root != "" && root != "system" {
-		secure.RootCAs = x509.NewCertPool()
-		if !secure.RootCAs.AppendCertsFromPEM([]byte(root)) {
-			return errors.New("sslrootcert cannot name a file: use system, or the CA certificates themselves in percent-encoded PEM")
-		}
+// configureTLS applies libpq's options. Those for certificates hold PEM, never a path.
+func configureTLS(config *pgconn.Config, options map[string]string, fields *api.DatabaseTLS) error {
+	option := func(name string) dbtls.Option { return dbtls.Option{Name: name, Value: options[name]} }
+	certificates := dbtls.Options{CA: option("sslrootcert"), Cert: option("sslcert"), Key: option("sslkey")}
+	if err := certificates.Add(fields); err != nil {
+		return err
+	}
+	hasRoot := certificates.CA.Value != ""
+	if options["sslrootcert"] == "system" {
+		certificates.CA.Value = ""
 	}
 
+	mode, level := options["sslmode"], dbtls.VerifyNothing
 	switch {
-	case mode == "verify-full", mode == "" && root != "":
-	case (mode == "verify-ca" || mode == "require") && secure.RootCAs != nil:
-		secure.InsecureSkipVerify = true // skips the host name; VerifyConnection checks the chain
-		secure.VerifyConnection = func(state tls.ConnectionState) error {
-			options := x509.VerifyOptions{Roots: secure.RootCAs, Intermediates: pki.Bundle(state.PeerCertificates[1:]).Pool()}
-			_, err := state.PeerCertificates[0].Verify(options)
-			return err
-		}
+	case mode == "verify-full", mode == "" && hasRoot:
+		level = dbtls.VerifyHost
+	case (mode == "verify-ca" || mode == "require") && certificates.CA.Value != "":
+		level = dbtls.VerifyChain
 	case mode == "verify-ca":
-		return errors.New("sslmode=verify-ca needs CA certificates in sslrootcert: add them, or use verify-full")
-	case root != "":
-		return fmt.Errorf("sslmode %q would ignore sslrootcert: use verify-full", mode)
-	case mode == "require":
-		secure.InsecureSkipVerify = true
+		return errors.New("sslmode=verify-ca needs CA certificates in tls.ca or sslrootcert: add them, or use verify-full")
+	case hasRoot:
+		return fmt.Errorf("sslmode %q would ignore %s: use verify-full", mode, certificates.CA.Name)
+	case mode == "require", mode == "" && certificates.HasClient():
 	case mode == "prefer", mode == "":
-		secure.InsecureSkipVerify = true
 		config.Fallbacks = []*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}
+	case mode == "disable" && certificates.HasClient():
+		return errors.New("sslmode=disable would ignore the client certificate: use verify-full")
 	case mode == "disable":
-		secure = nil
+		return nil
 	default:
 		return fmt.Errorf("sslmode is %q: use disable, prefer, require, verify-ca or verify-full", mode)
 	}
-	config.TLSConfig = secure
-	return nil
+
+	if certificates.HasClient() {
+		config.SSLCertMode = "allow" // blankConfig has disabled it, so that no default file is read
+	}
+	var err error
+	config.TLSConfig, err = certificates.Config(config.Host, level, "sslmode=verify-ca")
+	return err
 }
 
 // query runs one statement with parameters as text, and returns all rows as text. NULL becomes "".

@@ -27,7 +27,7 @@ func TestConnectFixesSessionSettings(t *testing.T) {
 		dials++
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}}
-	conn, err := connect(t.Context(), env, url, false)
+	conn, err := connect(t.Context(), env, endpoint{url: url}, false)
 	require.NoError(t, err)
 	defer disconnect(conn)
 
@@ -51,7 +51,7 @@ func TestURLIgnoresTheRuntimesEnvironment(t *testing.T) {
 		t.Setenv(name, "runtime")
 	}
 
-	config, err := parseURL("postgresql://app@127.0.0.1?sslmode=require&application_name=a+b")
+	config, err := parseURL("postgresql://app@127.0.0.1?sslmode=require&application_name=a+b", nil)
 	require.NoError(t, err)
 	require.Equal(t, []any{"127.0.0.1", uint16(5432), "app", "", ""}, []any{config.Host, config.Port, config.User, config.Password, config.Database})
 	require.Equal(t, "a+b", config.RuntimeParams["application_name"])
@@ -62,7 +62,7 @@ func TestURLIgnoresTheRuntimesEnvironment(t *testing.T) {
 }
 
 func TestURLWithSeveralHosts(t *testing.T) {
-	config, err := parseURL("postgres://app:a,b@one:1,[::1]:2,three/shop?sslmode=verify-full")
+	config, err := parseURL("postgres://app:a,b@one:1,[::1]:2,three/shop?sslmode=verify-full", nil)
 	require.NoError(t, err)
 	require.Equal(t, []any{"one", uint16(1), "a,b"}, []any{config.Host, config.Port, config.Password})
 	require.NotNil(t, config.ValidateConnect)
@@ -90,7 +90,9 @@ func TestURLErrorsHideThePassword(t *testing.T) {
 		base + "%00x":                                "%00",
 		base + "?passfile=x":                         `"passfile" is not supported`,
 		base + "?host=x":                             `"host" is not supported`,
-		base + "?sslkey=x":                           `"sslkey" is not supported`,
+		base + "?sslkey=x":                           "set both",
+		base + "?sslcert=a.crt&sslkey=a.key":         "cannot name a file",
+		base + "?sslmode=disable&sslcert=a":          "would ignore",
 		base + "?sslrootcert=ca.pem":                 "cannot name a file",
 		base + "?sslmode=on":                         "use disable, prefer",
 		base + "?sslmode=verify-ca":                  "needs CA certificates",
@@ -98,7 +100,7 @@ func TestURLErrorsHideThePassword(t *testing.T) {
 		base + "?connect_timeout=0":                  "1 to 600",
 		base + "?channel_binding=x":                  "use disable, prefer or require",
 	} {
-		_, err := parseURL(url)
+		_, err := parseURL(url, nil)
 		require.ErrorContains(t, err, want, url)
 		require.NotContains(t, err.Error(), "hunter2")
 	}

@@ -95,8 +95,11 @@ func hostFacts(ctx context.Context, slot *slot, url string) (failoverFacts, erro
 	if !strings.Contains(url, "?") {
 		url += "?"
 	}
+	source := *slot.env.Task.Spec.Source.Postgres
+	source.URL.Value = url + "&target_session_attrs=any"
+
 	db := &session{env: slot.env}
-	db.env.Task.Spec.Source.Postgres = &api.DatabaseSource{URL: api.Credential{Value: url + "&target_session_attrs=any"}}
+	db.env.Task.Spec.Source.Postgres = &source
 	defer db.close()
 	return readFailoverFacts(ctx, newSlot(db))
 }

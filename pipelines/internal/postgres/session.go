@@ -94,7 +94,7 @@ func (s *session) close() {
 // All connections must reach the same server process. After a restart, restore or failover the task therefore starts
 // again, and repeats every check.
 func (s *session) connect(ctx context.Context, env connector.Env, replication bool) (*pgconn.PgConn, error) {
-	conn, err := connect(ctx, env, env.Task.Spec.Source.Postgres.URL.Value, replication)
+	conn, err := connect(ctx, env, sourceEndpoint(env), replication)
 	if err != nil {
 		return nil, err
 	}

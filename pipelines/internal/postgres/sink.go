@@ -51,7 +51,7 @@ func openSink(_ context.Context, env connector.Env) (connector.Sink, error) {
 }
 
 func (d *sinkDatabase) dial(ctx context.Context) (*pgconn.PgConn, error) {
-	return connect(ctx, d.env, d.env.Task.Spec.Sink.Postgres.URL.Value, false)
+	return connect(ctx, d.env, sinkEndpoint(d.env), false)
 }
 
 func (d *sinkDatabase) Connect(ctx context.Context) (sqlsink.Session, error) {
@@ -80,7 +80,7 @@ func (d *sinkDatabase) Blocker(ctx context.Context) string {
 	}
 	defer disconnect(conn)
 
-	prefix, token := d.sessionName()
+	prefix, token := sessionName(&d.env.Task)
 	rows, err := query(ctx, conn, blockerSQL, prefix+token)
 	if err != nil || len(rows) == 0 || len(rows[0]) != 2 {
 		return ""

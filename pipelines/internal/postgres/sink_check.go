@@ -19,7 +19,7 @@ func checkSink(ctx context.Context, env connector.Env) []api.Problem {
 	if err != nil {
 		return []api.Problem{{Field: sinkTableField, Message: err.Error()}}
 	}
-	conn, err := connect(ctx, env, env.Task.Spec.Sink.Postgres.URL.Value, false)
+	conn, err := connect(ctx, env, sinkEndpoint(env), false)
 	if err != nil {
 		return []api.Problem{{Field: sinkURLField, Message: err.Error()}}
 	}

@@ -26,7 +26,7 @@ func openInspector(ctx context.Context, env connector.Env) (connector.Inspector,
 	if err != nil {
 		return nil, err
 	}
-	conn, err := connect(ctx, env, env.Task.Spec.Sink.Postgres.URL.Value, false)
+	conn, err := connect(ctx, env, sinkEndpoint(env), false)
 	if err != nil {
 		return nil, err
 	}

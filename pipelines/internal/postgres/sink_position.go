@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/sqlsink"
 )
 
@@ -38,9 +39,8 @@ const (
 	storePosition = `UPDATE nekoq_positions SET epoch = $3::text::bigint, token = $4::text::numeric, position = $5` + ownPosition
 )
 
-// sessionName returns the two parts of the application_name by which other sessions find the task's.
-func (d *sinkDatabase) sessionName() (prefix, token string) {
-	task := &d.env.Task
+// sessionName returns the two parts of the application_name by which other sessions find that of a task's sink.
+func sessionName(task *api.Task) (prefix, token string) {
 	return fmt.Sprintf("nekoq sink %s/%d/", task.ID, task.Index), strconv.FormatUint(task.Token, 10)
 }
 
@@ -57,7 +57,7 @@ func (s *sinkSession) takeOver(ctx context.Context) error {
 		}
 	}
 
-	prefix, token := s.sessionName()
+	prefix, token := sessionName(&s.env.Task)
 	if _, err := query(ctx, s.conn, endEarlierSessions, prefix, token); err != nil {
 		return fmt.Errorf("end earlier sessions of the task: %w", err)
 	}
@@ -73,7 +73,7 @@ func (s *sinkSession) configure(ctx context.Context, settings string) error {
 	if err := s.exec(ctx, settings); err != nil {
 		return err
 	}
-	prefix, token := s.sessionName()
+	prefix, token := sessionName(&s.env.Task)
 	_, err := s.run(ctx, nameSession, textParams(prefix+token, strconv.FormatBool(s.pooled)))
 	return err
 }

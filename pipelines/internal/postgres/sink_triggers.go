@@ -112,7 +112,7 @@ func (d *rowDecoder) mirrorsSource(ctx context.Context, name tableName) (bool, e
 
 // querySource runs a query about a table in the source's database.
 func querySource(ctx context.Context, env connector.Env, sql string, name tableName) ([][]string, error) {
-	conn, err := connect(ctx, env, env.Task.Spec.Source.Postgres.URL.Value, false)
+	conn, err := connect(ctx, env, sourceEndpoint(env), false)
 	if err != nil {
 		return nil, err
 	}

@@ -37,6 +37,8 @@ type backendIdentity struct {
 
 // configure prepares a new connection, and notes its process.
 func (b *backend) configure(ctx context.Context, conn *pgconn.PgConn) error {
+	conn.CustomData()[backendKey] = b
+
 	results, err := conn.Exec(ctx, sessionSettings+"; "+identitySQL).ReadAll()
 	if sqlState(err) != "" { // a server that only imitates PostgreSQL may lack the functions
 		b.identity.Store(&backendIdentity{})
@@ -58,6 +60,11 @@ func (b *backend) configure(ctx context.Context, conn *pgconn.PgConn) error {
 	b.identity.Store(id)
 	return nil
 }
+
+const backendKey = "backend"
+
+// backendOf returns the process of a connection that connect has opened.
+func backendOf(conn *pgconn.PgConn) *backend { return conn.CustomData()[backendKey].(*backend) }
 
 func (b *backend) peer() silence.Peer { return silence.Peer{Ask: b.activity, End: b.end} }
 

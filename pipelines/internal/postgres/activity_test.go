@@ -1,15 +1,18 @@
 package postgres
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/internal/silence"
 	"nekoq/pipelines/pipelinestest"
+	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
 
@@ -56,4 +59,22 @@ func TestLockWaitIsToldFromAnAbandonedSession(t *testing.T) {
 	}
 	await(waiters[0], silence.Idle)
 	await(waiters[1], silence.Unknown)
+}
+
+func TestSilentStreamEndsEarlyOnlyIfTheServerIsNotBusy(t *testing.T) {
+	for activity, want := range map[silence.Activity]time.Duration{
+		silence.Idle: 2 * askInterval, silence.Gone: 2 * askInterval, silence.Working: minSilence, silence.Unknown: minSilence,
+	} {
+		virtual.Run(t, fmt.Sprint(activity), func(t *testing.T) {
+			near, _ := net.Pipe()
+			s := &stream{socket: &bufferedSocket{Conn: near, buffer: make([]byte, 1)}, silence: minSilence}
+			s.activity = func(context.Context) silence.Activity { return activity }
+
+			var err error
+			for err == nil {
+				err = s.wait(t.Context(), time.Second)
+			}
+			require.ErrorContains(t, err, "nothing for "+want.String())
+		})
+	}
 }

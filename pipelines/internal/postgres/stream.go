@@ -14,6 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"nekoq/pipelines/internal/silence"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 	statusInterval = time.Second
 	// minSilence is the least time without a message after which the server counts as gone.
 	minSilence = 2 * time.Minute
+	// askInterval is how often a silent stream asks whether the server is busy, and askTimeout how long that may take.
+	askInterval, askTimeout = 10 * time.Second, 5 * time.Second
 )
 
 // errDrained reports that all received bytes have been used. It is a temporary error, after which TLS
@@ -64,6 +68,9 @@ type stream struct {
 	waited   time.Duration // since bytes last arrived
 	received int           // bytes of the last wait
 
+	activity  func(context.Context) silence.Activity
+	idleCount int // how often in a row the server was found not to be busy during this silence
+
 	closing chan struct{}
 	closed  sync.Once
 	sender  sync.WaitGroup
@@ -71,11 +78,12 @@ type stream struct {
 
 // openStream connects and runs a START_REPLICATION command, after an optional setup command.
 func openStream(ctx context.Context, db *session, setup, command string) (*stream, error) {
-	conn, timeout, err := dialStream(ctx, db, setup)
+	conn, sender, timeout, err := dialStream(ctx, db, setup)
 	if err != nil {
 		return nil, err
 	}
 	s := &stream{conn: conn, interval: statusInterval, silence: max(minSilence, 2*timeout), closing: make(chan struct{})}
+	s.activity = sender.activity
 	if timeout > 0 {
 		s.interval = min(s.interval, timeout/4)
 	}
@@ -101,8 +109,8 @@ func (s *stream) confirm(ctx context.Context, confirmed func() lsn) {
 	context.AfterFunc(ctx, s.close)
 }
 
-// dialStream returns an idle replication connection over a bufferedSocket, and its wal_sender_timeout.
-func dialStream(ctx context.Context, db *session, setup string) (net.Conn, time.Duration, error) {
+// dialStream returns an idle replication connection over a bufferedSocket, its process and its wal_sender_timeout.
+func dialStream(ctx context.Context, db *session, setup string) (net.Conn, *backend, time.Duration, error) {
 	env := db.env
 	env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := db.env.Dial(ctx, network, address)
@@ -113,29 +121,29 @@ func dialStream(ctx context.Context, db *session, setup string) (net.Conn, time.
 	}
 	conn, err := db.connect(ctx, env, true)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 	defer disconnect(conn) // does nothing after Hijack
 
 	if setup != "" {
 		if err := conn.Exec(ctx, setup).Close(); err != nil {
-			return nil, 0, err
+			return nil, nil, 0, err
 		}
 	}
 	setting, err := lastValue(ctx, conn, "SELECT setting FROM pg_settings WHERE name = 'wal_sender_timeout'")
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 	milliseconds, _ := strconv.ParseInt(setting, 10, 32)
 
 	if err := conn.SyncConn(ctx); err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 	hijacked, err := conn.Hijack()
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
-	return hijacked.Conn, time.Duration(milliseconds) * time.Millisecond, nil
+	return hijacked.Conn, backendOf(conn), time.Duration(milliseconds) * time.Millisecond, nil
 }
 
 func (s *stream) start(ctx context.Context, command string) error {
@@ -196,16 +204,34 @@ func (s *stream) wait(ctx context.Context, limit time.Duration) error {
 	n, err := s.socket.Conn.Read(s.socket.buffer)
 	s.socket.unread, s.received = s.socket.buffer[:n], n
 	if n > 0 {
-		s.waited = 0
+		s.waited, s.idleCount = 0, 0
 		return nil
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("the replication connection broke: %w", err)
 	}
-	if s.waited += min(limit, time.Since(start)); s.waited >= s.silence {
-		return fmt.Errorf("the server has sent nothing for %s", s.silence)
+
+	before := s.waited
+	s.waited += min(limit, time.Since(start))
+	isTimeToAsk := s.waited/askInterval > before/askInterval
+	if s.waited >= s.silence || (isTimeToAsk && s.isCutOff(ctx)) {
+		return fmt.Errorf("the server has sent nothing for %s", s.waited.Round(time.Second))
 	}
 	return ctx.Err()
+}
+
+// isCutOff reports whether the server should have responded to the status messages, as it does unless it is busy decoding.
+// The runtime's guard cannot see this silence, because each wait is short.
+func (s *stream) isCutOff(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+
+	if activity := s.activity(ctx); activity == silence.Idle || activity == silence.Gone {
+		s.idleCount++
+	} else {
+		s.idleCount = 0
+	}
+	return s.idleCount > 1 // the first time, it may just have finished
 }
 
 func (s *stream) sendStatuses() {

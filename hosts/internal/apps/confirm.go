@@ -10,6 +10,7 @@ import (
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -135,13 +136,34 @@ func (s *Service) ReportHook(ctx context.Context, r *api.HookReport) (*api.Permi
 	})
 }
 
-// hookUpdate returns the command for a report, or nil if the hook is not running on the host.
+// lostHook returns the latest hook that was given up without a report, or nil. It may run until its deadline.
+func (a *appView) lostHook() (lost *table.Hook, err error) {
+	if a.view.ClusterVersion() < clusterversion.LateResults {
+		return nil, nil
+	}
+	releases, err := table.Releases(a.view, a.Key)
+	for _, release := range releases {
+		if release.Hook != nil && release.Hook.IsAssumedLost() {
+			lost = release.Hook
+		}
+	}
+	return lost, err
+}
+
+// hookUpdate returns the command for a report, or nil if the cluster expects none from the host.
 func (a *appView) hookUpdate(host *table.Host, r *api.HookReport) (*table.UpdateHook, error) {
-	hook, err := a.runningHook()
-	if hook == nil || a.Hook != r.Release || hook.Host != idOf(host) {
+	release, err := a.release(r.Release)
+	if errs.Has(err, errs.NotFound) {
+		return nil, nil
+	}
+	if release == nil || release.Hook == nil || release.Hook.Host != idOf(host) {
 		return nil, err
 	}
-	release := a.releases[a.Hook]
+	hook := release.Hook
+	isLateReport := hook.IsAssumedLost() && r.Outcome != ""
+	if a.Hook != r.Release && !isLateReport {
+		return nil, nil
+	}
 	update := &table.UpdateHook{Key: a.Key, Incarnation: a.Incarnation, Release: r.Release, Host: hook.Host, Claim: r.Claim}
 
 	switch {

@@ -61,6 +61,15 @@ func (p *progress) hookLoss() string {
 	return ""
 }
 
+// lostHookMayRun reports whether a host that was cut off may still run the hook of an earlier release.
+func (p *progress) lostHookMayRun() bool {
+	if p.lostHook == nil || p.lostHookOverdue {
+		return false
+	}
+	m := p.find(p.lostHook.Host.Name)
+	return m != nil && m.HostID == p.lostHook.Host
+}
+
 // catchUp starts trials on the hosts that have missed a rollout and are back, a batch at a time.
 func (p *progress) catchUp(trials selection) decision {
 	// A host that runs nothing, or is no longer selected, has nothing to try.
@@ -177,6 +186,8 @@ func (p *progress) stage(active selection) decision {
 		return waitFor(unstaged)
 	case p.hook != nil: // it may be that of a superseded release
 		return decision{note: "before_release is running on " + p.hook.Host.Name}
+	case p.lostHookMayRun():
+		return decision{note: "an earlier before_release may still be running on " + p.lostHook.Host.Name}
 	case p.hookDue && !exists(active):
 		return decision{note: "waiting for a host to run before_release"}
 	case p.hookDue:

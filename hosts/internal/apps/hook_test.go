@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -66,6 +67,47 @@ func TestHookWithoutSuccessStopsTheRelease(t *testing.T) {
 			f.settle()
 			f.expect(api.AppRunning, "1", "1")
 			require.Contains(t, f.app().Latest.Error, want)
+		})
+	}
+}
+
+func TestLateOutcomeOfAHookReplacesItsLoss(t *testing.T) {
+	f := newFixtureAt(t, clusterversion.LateResults, "a", "b")
+	a, b := f.agents[0], f.agents[1]
+	f.apply(version("1"))
+	f.apply(version("2", withHook))
+	require.True(t, a.reportHook(2, "claim", "", ""))
+	a.setOnline(false)
+	f.settle()
+	require.Equal(t, api.Lost, f.app().Latest.BeforeRelease.State)
+
+	b.reportHook(2, "claim", api.Failed, "")
+	a.reportHook(2, "other", api.Failed, "")
+	a.reportHook(2, "claim", api.OK, "migrated")
+	release := f.app().Latest
+	require.Equal(t, api.OK, release.BeforeRelease.State)
+	require.Equal(t, "migrated", release.BeforeRelease.Output)
+	require.Equal(t, "host a: before_release: the host reported the outcome ok only after the release had failed", release.Error)
+}
+
+func TestHookWaitsForOneThatWasLost(t *testing.T) {
+	for name, end := range map[string]func(*fixture){
+		"report":   func(f *fixture) { f.agents[0].reportHook(2, "claim", api.Failed, "") },
+		"deadline": func(f *fixture) { f.clock.Advance(time.Hour) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixtureAt(t, clusterversion.LateResults, "a", "b")
+			f.apply(version("1"))
+			f.apply(version("2", withHook))
+			require.True(t, f.agents[0].reportHook(2, "claim", "", ""))
+			f.agents[0].setOnline(false)
+			f.settle()
+
+			f.apply(version("3", withHook))
+			require.False(t, f.agents[1].tasks[0].Hook)
+			end(f)
+			f.settle()
+			require.True(t, f.agents[1].tasks[0].Hook)
 		})
 	}
 }

@@ -190,13 +190,14 @@ func (l *controller) advance(a *appView) (*proposal, error) {
 		return nil, err
 	}
 	p.hookOverdue = p.hook != nil && now.Sub(p.hook.Deadline()) > reportGrace && now.Sub(l.elected) > reportGrace
+	p.lostHookOverdue = p.lostHook != nil && now.Sub(p.lostHook.Deadline()) > reportGrace
 
 	d := decide(p)
 	if a.isPaused() && d.Action != table.AdvanceLoseHook {
 		d = decision{}
 	}
 	if d.Action == 0 { // otherwise the waits last until the next decision, which follows the step
-		if p.await(d, now) || p.hook != nil {
+		if p.await(d, now) || p.hook != nil || p.lostHookMayRun() {
 			l.waiting[a.Key] = true
 		}
 		return nil, nil

@@ -27,9 +27,11 @@ type progress struct {
 	departed   []table.HostID     // hosts that were moved, and that the release no longer selects
 	strayHolds []table.HostID     // held hosts that the app no longer selects
 
-	hookDue     bool        // the release's hook has yet to be assigned
-	hook        *table.Hook // the running one
-	hookOverdue bool
+	hookDue         bool        // the release's hook has yet to be assigned
+	hook            *table.Hook // the running one
+	hookOverdue     bool
+	lostHook        *table.Hook // that of an earlier release, if hookDue
+	lostHookOverdue bool
 }
 
 // member is a host that an app selects.
@@ -141,6 +143,11 @@ func (a *appView) progress(instances []instance) (*progress, error) {
 	}
 	if p.hook, err = a.runningHook(); err != nil {
 		return nil, err
+	}
+	if p.hookDue {
+		if p.lostHook, err = a.lostHook(); err != nil {
+			return nil, err
+		}
 	}
 
 	if err := a.setMembers(p, instances); err != nil {

@@ -40,6 +40,9 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 			t.progress.add(m)
 		}
 	}
+	if err == nil && t.progress.lostHook != nil { // its late report changes only its release
+		t.progress.lostHook, err = a.lostHook()
+	}
 	if err != nil {
 		*t = tracker{}
 		return nil, err

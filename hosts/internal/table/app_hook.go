@@ -2,9 +2,11 @@ package table
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -19,7 +21,7 @@ type Hook struct {
 	State             string // api.HookRun.State
 	Timeout           int64
 	Host              HostID
-	Claim             string
+	Claim             string    // until settle clears it
 	Started, Finished time.Time // Started is the time of the assignment
 	Error, Output     string
 }
@@ -39,7 +41,18 @@ func (h *Hook) Fields(c *record.Codec) {
 // Deadline returns when the assigned hook times out.
 func (h *Hook) Deadline() time.Time { return h.Started.Add(time.Duration(h.Timeout)) }
 
-// UpdateHook claims a hook, or with an Outcome ends it. It has no effect unless the hook is running on the host.
+// IsAssumedLost reports whether the hook has begun, and was given up without a report from its host.
+func (h *Hook) IsAssumedLost() bool { return h.State == api.Lost && h.Claim != "" }
+
+// settle records that the host has nothing more to report.
+func (h *Hook) settle(tx *state.Tx) {
+	if tx.AtLeastVersion(clusterversion.LateResults) {
+		h.Claim = ""
+	}
+}
+
+// UpdateHook claims a hook, or with an Outcome ends it. It has no effect unless the hook is running on the
+// host, or was assumed to be lost there.
 type UpdateHook struct {
 	Key                    string
 	Incarnation, Release   uint64
@@ -61,8 +74,11 @@ func (p *UpdateHook) Fields(c *record.Codec) {
 
 func applyUpdateHook(tx *state.Tx, p UpdateHook) ([]byte, error) {
 	app, err := statetable.Get[App](tx, Apps, []byte(p.Key))
-	if err != nil || app == nil || app.Incarnation != p.Incarnation || app.Hook != p.Release {
+	if err != nil || app == nil || app.Incarnation != p.Incarnation {
 		return nil, err
+	}
+	if app.Hook != p.Release {
+		return nil, applyLateHook(tx, app, &p)
 	}
 	release, err := GetRelease(tx, app.Key, p.Release)
 	if err != nil || release.Hook.Host != p.Host {
@@ -71,9 +87,11 @@ func applyUpdateHook(tx *state.Tx, p UpdateHook) ([]byte, error) {
 
 	switch hook := release.Hook; {
 	case hook.Claim != "" && hook.Claim != p.Claim:
-		err = loseHook(tx, app, "the agent restarted")
+		hook.settle(tx) // an agent ends what is left of the command before it claims it
+		err = endHook(tx, app, release, api.Lost, "the agent restarted"+mayHaveRun)
 	case p.Outcome != "":
 		hook.Output = p.Output
+		hook.settle(tx)
 		err = endHook(tx, app, release, p.Outcome, p.Error)
 	case hook.Claim == "":
 		hook.Claim = p.Claim
@@ -84,6 +102,38 @@ func applyUpdateHook(tx *state.Tx, p UpdateHook) ([]byte, error) {
 	}
 	putApp(tx, app)
 	return nil, err
+}
+
+// applyLateHook replaces the assumed outcome of a hook. Its release stays failed, because it was rolled back.
+func applyLateHook(tx *state.Tx, app *App, p *UpdateHook) error {
+	if p.Outcome == "" || !tx.AtLeastVersion(clusterversion.LateResults) {
+		return nil
+	}
+	release, err := statetable.Get[Release](tx, AppReleases, ReleaseKey(app.Key, p.Release))
+	if err != nil || release == nil || release.Hook == nil {
+		return err
+	}
+	hook := release.Hook
+	if !hook.IsAssumedLost() || hook.Host != p.Host || hook.Claim != p.Claim {
+		return nil
+	}
+
+	// The failure of the release has quoted the assumption.
+	correction := "the host reported the outcome " + p.Outcome + " only after the release had failed"
+	if app.Failure == fmt.Sprintf("release %d failed: %s", release.Number, release.Error) {
+		app.Failure = strings.Replace(app.Failure, hook.Error, correction, 1)
+	}
+	release.Error = strings.Replace(release.Error, hook.Error, correction, 1)
+
+	hook.State = p.Outcome
+	hook.settle(tx)
+	hook.Error = p.Error
+	hook.Output = p.Output
+	hook.Finished = txTime(tx)
+	putRelease(tx, app.Key, release)
+	noteApp(tx, app, "late_result", fmt.Sprintf("before_release of release %d on host %s: %s", release.Number, p.Host.Name, p.Outcome))
+	putApp(tx, app)
+	return nil
 }
 
 func assignHook(tx *state.Tx, app *App, hosts []HostID) error {

@@ -25,7 +25,7 @@ var (
 	ReportResult = operation.Call[ResultReport, operation.Empty]{
 		Name: "hosts.agent_result", Method: 0x0823, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Report the outcome of a command",
 		InMaintenance: true,
-		Text:          "Succeeds without effect if the host has an outcome already or the command is gone.", Needs: AsAgent[ResultReport],
+		Text:          "Succeeds without effect if the host has reported an outcome already or the command is gone.", Needs: AsAgent[ResultReport],
 	}
 	ConfirmTask = operation.Call[TaskRef, Permit]{
 		Name: "hosts.agent_confirm", Method: 0x0824, NativeOnly: forAgents,
@@ -103,9 +103,10 @@ type Task struct {
 	ID  uint64 `json:"id,string" doc:"ID of the command."`
 	Key string `json:"key" doc:"Identifies the command in the host's journal, also after the cluster was restored from a backup. Safe as a file name."`
 	Message
-	TimeLeft operation.Duration `json:"time_left" doc:"Time until the deadline."`
+	TimeLeft operation.Duration `json:"time_left" doc:"Time until the deadline. If there is none left, the host only reports what it has done with the task."`
 	Labels   map[string]string  `json:"labels,omitempty" doc:"For an attached cluster: the labels that select its hosts."`
 	Path     []string           `json:"path,omitempty" doc:"For an attached cluster: the IDs of the clusters above its parent that the command passed."`
+	RetryOf  string             `json:"retry_of,omitempty" doc:"For an attached cluster: the key of the first task that this one repeats."`
 }
 
 // TaskRef names a Task.

@@ -12,13 +12,15 @@ var (
 	Dispatch = operation.Call[DispatchRequest, Command]{
 		Name: "hosts.dispatch", Method: 0x0810, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/commands", Summary: "Run a command or call a processor on hosts",
-		Text:  "Also requires write host/AREA/HOST for every selected host, or nothing runs. Each host executes the command at most once and gets one outcome.",
+		Text:  "Also requires write host/AREA/HOST for every selected host, or nothing runs. Each host executes the command at most once and gets an outcome. A report that comes late replaces the outcome timed_out or lost.",
 		Needs: func(r *DispatchRequest) []auth.Demand { return need(auth.Write, CommandResource(r.Name())) },
 	}
 	RetryCommand = operation.Call[CommandRequest, Command]{
 		Name: "hosts.command_retry", Method: 0x0811, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/commands/{command}/retry", Summary: "Repeat a finished command on the hosts where it did not succeed",
-		Text: "Creates a new command, and requires the same permissions as dispatching it.", Needs: operation.LoggedIn[CommandRequest],
+		Text: "Creates a new command, and requires the same permissions as dispatching it. " +
+			"A host with an assumed outcome reports its result first, and does not repeat a success.",
+		Needs: operation.LoggedIn[CommandRequest],
 	}
 	CancelCommand = operation.Call[CommandRequest, Command]{
 		Name: "hosts.command_cancel", Method: 0x0812, Effect: operation.Write,
@@ -42,7 +44,7 @@ var (
 	FollowCommand = operation.Stream[CommandRequest, Progress]{
 		Name: "hosts.command_follow", Method: 0x0816,
 		Route: "GET " + route + "/commands/{command}/progress", Summary: "Follow the results of a command",
-		Text:  "Sends each final result once, those that exist already first, and ends with the command. " + toSeeResults,
+		Text:  "Sends each final result once, those that exist already first, and ends with the command. A late report is not sent again. " + toSeeResults,
 		Needs: operation.LoggedIn[CommandRequest],
 	}
 	GetOutput = operation.Call[OutputRequest, Output]{
@@ -119,9 +121,14 @@ type DispatchRequest struct {
 
 	// Path lists the IDs of the clusters that passed the command down. Only the server sets it.
 	Path []string `json:"-"`
+	// RetryOf is the ID of an earlier command that this one repeats. Only the server sets it.
+	RetryOf uint64 `json:"-"`
+	// Deadline ends the command on all hosts, even before their Timeout. Only the server sets it.
+	Deadline time.Time `json:"-"`
 }
 
-// The states of a Result. All but the first three are outcomes, and final.
+// The states of a Result. All but the first three are outcomes. These are final, except that
+// a host's late report replaces TimedOut and Lost.
 const (
 	Queued   = "queued"    // its batch has not started
 	Waiting  = "waiting"   // the host is offline, and the command has not expired
@@ -148,6 +155,9 @@ const (
 	CodeNotStarted     = "not_started"
 	CodeNoHosts        = "no_hosts"
 	CodeLoop           = "loop"
+
+	// CodeAlreadySucceeded is that of a retry that was not executed, because of a late success.
+	CodeAlreadySucceeded = "already_succeeded"
 )
 
 // Command is a dispatched message and its progress.
@@ -161,6 +171,7 @@ type Command struct {
 	Finished time.Time      `json:"finished,omitzero" doc:"When the last host got its outcome. Absent until then."`
 	Total    int            `json:"total" doc:"Number of selected hosts."`
 	Outcomes map[string]int `json:"outcomes" doc:"Number of hosts by outcome, so far."`
+	Assumed  int            `json:"assumed,omitempty" doc:"Number of hosts that are timed_out or lost because they have not reported. Their reports will replace these outcomes."`
 }
 
 // Succeeded reports whether every host has the outcome ok.
@@ -170,15 +181,21 @@ func (c *Command) Succeeded() bool { return c.Outcomes[OK] == c.Total }
 type Result struct {
 	Host       string    `json:"host" maxBytes:"63" doc:"Name of the host."`
 	State      string    `json:"state" maxBytes:"16" enum:"queued,waiting,running,ok,failed,refused,offline,timed_out,lost,skipped" doc:"Progress or outcome."`
-	Code       string    `json:"code,omitempty" maxBytes:"32" doc:"Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts or loop."`
-	Error      string    `json:"error,omitempty" maxBytes:"1024" doc:"Explanation of an outcome other than ok."`
+	Code       string    `json:"code,omitempty" maxBytes:"32" doc:"Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded."`
+	Error      string    `json:"error,omitempty" maxBytes:"1024" doc:"Explanation of an outcome other than ok, or of the code already_succeeded."`
 	ExitStatus *int      `json:"exit_status,omitempty" doc:"Exit status of a command; 128 plus the signal if it was killed."`
 	Stdout     string    `json:"stdout,omitempty" maxBytes:"4096" doc:"Last 1 KiB of the standard output, or of the processor's reply. Bytes that are not UTF-8 are replaced."`
 	Stderr     string    `json:"stderr,omitempty" maxBytes:"4096" doc:"Last 1 KiB of the standard error."`
 	More       bool      `json:"more,omitempty" doc:"True if stdout and stderr are not the exact output; the output operation returns that."`
 	Started    time.Time `json:"started,omitzero" doc:"When the command was sent to the host."`
 	Finished   time.Time `json:"finished,omitzero" doc:"When the outcome was recorded."`
+	Late       bool      `json:"late,omitempty" doc:"True if the host's report has replaced an assumed outcome."`
 	Children   []Result  `json:"children,omitempty" maxCount:"5000" maxDepth:"8" doc:"For an attached cluster: the results of its hosts."`
+}
+
+// MayChange reports whether the outcome can be an assumed one, which the host's report would replace.
+func (r *Result) MayChange() bool {
+	return (r.State == TimedOut || r.State == Lost) && r.ExitStatus == nil && !r.Late
 }
 
 // CommandRequest names a command.

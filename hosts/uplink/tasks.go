@@ -72,8 +72,13 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 	defer cancel()
 	following.Go(func() { s.cancelWithParent(ctx, task, command) })
 
+	// The second pass sees the late reports that have arrived during the first.
 	results := map[string]api.Result{}
-	if err := s.retry(ctx, func() error { return s.collect(ctx, command, results) }); err != nil {
+	collect := func() error { return s.collect(ctx, command, results) }
+	if err = s.retry(ctx, collect); err == nil {
+		err = s.retry(ctx, collect)
+	}
+	if err != nil {
 		return &api.ResultReport{
 			Outcome: api.Lost,
 			Error:   fmt.Sprintf("cannot read the results of this cluster's command %d: %s", command, errs.From(err).Message),
@@ -111,6 +116,10 @@ func (s *session) begin(ctx context.Context, task *api.Task, r *api.DispatchRequ
 		return nil, errs.New(errs.FailedPrecond, "%s", response.Refusal)
 	}
 
+	if r.RetryOf, err = s.commandOf(ctx, task.RetryOf); err != nil {
+		return nil, err
+	}
+
 	left := deadline.Sub(s.Clock.Now())
 	if !response.Deadline.IsZero() {
 		left = response.Deadline.Sub(s.Clock.Now())
@@ -127,13 +136,23 @@ func (s *session) dispatch(ctx context.Context, task *api.Task, r *api.DispatchR
 		return command.ID, nil
 	}
 
+	if id, err = s.commandOf(ctx, r.Key); id == 0 {
+		return 0, cmp.Or(err, rejection)
+	}
+	return id, nil
+}
+
+// commandOf returns the ID of this cluster's command for the task with a key, or 0.
+func (s *session) commandOf(ctx context.Context, key string) (id uint64, err error) {
+	if key == "" {
+		return 0, nil
+	}
 	err = s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		earlier, err := table.FindCommand(view, table.DedupeKey(api.ParentUser, r.Key))
-		if earlier == nil {
-			return cmp.Or(err, rejection)
+		command, err := table.FindCommand(view, table.DedupeKey(api.ParentUser, key))
+		if command != nil {
+			id = command.ID
 		}
-		id = earlier.ID
-		return nil
+		return err
 	})
 	return id, err
 }

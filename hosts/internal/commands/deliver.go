@@ -89,8 +89,9 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 	task.Input = slices.Clone(task.Input)
 	if host.Cluster {
 		task.Labels, task.Path = spec.Selector.Labels, spec.Path
+		task.RetryOf, err = originKey(view, spec)
 	}
-	return task, nil
+	return task, err
 }
 
 // confirm tells the calling host whether it may begin a task now.
@@ -112,9 +113,13 @@ func (s *Service) confirm(ctx context.Context, r *api.TaskRef) (*api.Permit, err
 		if err != nil {
 			return err
 		}
+		earlier, err := table.EarlierAttemptsOn(view, host.Name, spec)
+		if err != nil {
+			return err
+		}
 
 		if s.ownerMay(spec, host.Ref()) {
-			*permit = table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano())
+			*permit = earlier.Restrict(table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano()))
 		} else {
 			permit.Refusal = spec.Owner.User + " may no longer run the command on this host"
 		}
@@ -140,12 +145,20 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 		if host, err = agents.Caller(ctx, view); err != nil {
 			return err
 		}
-		c, err := table.GetCommand(view, r.ID)
-		if err != nil || c.TaskKey() != r.Key {
+		if !table.HasResult(view, r.ID, host.Name) {
 			return nil
 		}
+		c, err := table.GetCommand(view, r.ID)
+		if err != nil || c.TaskKey() != r.Key {
+			return err
+		}
 		res, err := table.GetResult(view, r.ID, host.Name)
-		wanted, halted = err == nil && table.Accepts(res), wasHalted(view, c, r)
+		if err != nil {
+			return err
+		}
+
+		wanted = table.Accepts(res) || table.AcceptsLate(view, r.ID, res, host, r.Outcome)
+		halted = wasHalted(view, c, r)
 		return nil
 	}
 	// The task may have come from a node that is ahead of this one.

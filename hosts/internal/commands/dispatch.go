@@ -1,8 +1,8 @@
 // Package commands sends commands and processor messages to hosts, and collects their results.
 //
-// The log fixes the list of hosts and gives each one outcome. Delivery repeats until then; the
-// agent's journal prevents a second execution. A Service is safe for concurrent use. Only package
-// hosts imports it.
+// The log fixes the list of hosts and gives each an outcome. Delivery repeats until the host has
+// reported one; the agent's journal prevents a second execution. A Service is safe for concurrent
+// use. Only package hosts imports it.
 package commands
 
 import (
@@ -55,6 +55,7 @@ func New(d platform.Deps, registry *agents.Registry, cfg Config) *Service {
 	}
 
 	registry.AddFeed(s.taskFeed)
+	registry.AddFeed(inquiryFeed)
 	d.Replica.OnLeader("hosts.deadlines", s.enforceDeadlines)
 	d.Replica.OnLeader("hosts.owners", s.enforceOwners)
 	return s
@@ -87,6 +88,9 @@ func (s *Service) dispatch(ctx context.Context, r *api.DispatchRequest, only map
 	var earlier *table.Command
 	err := s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		if earlier, err = table.FindCommand(view, p.Spec.DedupeKey); err != nil || earlier != nil {
+			return err
+		}
+		if err := linkAttempt(view, r, &p.Spec); err != nil {
 			return err
 		}
 		p.Hosts, err = s.selectHosts(view, &r.Selector, only)
@@ -281,6 +285,7 @@ func (s *Service) retry(ctx context.Context, r *api.CommandRequest) (*api.Comman
 		Selector: old.command.Selector,
 		Message:  old.command.Message,
 		Pacing:   old.command.Pacing,
+		RetryOf:  r.Command,
 	}, old.failed)
 }
 

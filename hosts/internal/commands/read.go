@@ -43,6 +43,7 @@ func commandToAPI(c *table.Command, spec *table.Spec) *api.Command {
 func setProgress(out *api.Command, c *table.Command) {
 	out.ID, out.Created, out.Finished, out.Total, out.Outcomes = c.ID, timeOf(c.Created), timeOf(c.Finished), c.Total, map[string]int{}
 	maps.Copy(out.Outcomes, c.Outcomes)
+	out.Assumed = c.Assumed
 }
 
 func loadCommand(r state.Reader, id uint64) (*api.Command, error) {
@@ -62,7 +63,7 @@ func resultToAPI(res *table.Result) api.Result {
 		Host: res.Host.Name, State: res.State, Code: res.Code, Error: res.Error, ExitStatus: res.ExitStatus,
 		Stdout: strings.ToValidUTF8(string(res.Stdout), "\uFFFD"), Stderr: strings.ToValidUTF8(string(res.Stderr), "\uFFFD"),
 		More:    res.Partial || !utf8.Valid(res.Stdout) || !utf8.Valid(res.Stderr),
-		Started: timeOf(res.Started), Finished: timeOf(res.Finished),
+		Started: timeOf(res.Started), Finished: timeOf(res.Finished), Late: res.Late,
 	}
 	if len(res.Children) > 0 {
 		_ = json.Unmarshal(res.Children, &out.Children) // the receiving node encoded them

@@ -49,7 +49,7 @@ func decideReturn(c *Command, spec *Spec, expired bool) string {
 
 // DecideBegin returns whether a host that was sent a command may begin it at a time.
 func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api.Permit {
-	left := res.Started + spec.Timeout - now
+	left := spec.endsAt(res.Started) - now
 	halt := HaltReason(c, spec)
 	switch {
 	case api.IsFinal(res.State):

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"encoding/binary"
 	"strconv"
 
@@ -42,13 +43,32 @@ type Spec struct {
 	DedupeKey string
 	Path      []string
 	Owner     owner.Owner
+	Origin    uint64 // for a retry: the first command that it repeats
+	Deadline  int64  // when it ends on all hosts, whatever Timeout allows; 0 for none
 }
+
+// OriginOf returns the origin of the command with this Spec and ID.
+func (s *Spec) OriginOf(id uint64) uint64 { return cmp.Or(s.Origin, id) }
+
+// endsAt returns the deadline of a host that was sent the command at a time.
+func (s *Spec) endsAt(started int64) int64 {
+	if s.Deadline == 0 {
+		return started + s.Timeout
+	}
+	return min(started+s.Timeout, s.Deadline)
+}
+
+func (s *Spec) isAttempt() bool { return s.Origin != 0 || s.Deadline != 0 }
 
 // Fields is the stored form.
 func (s *Spec) Fields(c *record.Codec) {
 	s.fieldsWithoutOwner(c)
-	if c.More(!s.Owner.IsZero()) {
+	if c.More(!s.Owner.IsZero() || s.isAttempt()) {
 		s.Owner.Fields(c)
+	}
+	if c.More(s.isAttempt()) {
+		c.Uint(&s.Origin)
+		c.Int(&s.Deadline)
 	}
 }
 
@@ -88,6 +108,7 @@ type Command struct {
 	Cancelled         string // why it was cancelled, if hosts were running then
 	Rewound           int64  // replaces a Created that lay in the future, as the start of its expiry
 	User              string // whose share Weight counts for; "" if not recorded
+	Assumed           int    // its rows in Assumptions
 }
 
 // Fields is the stored form.
@@ -101,14 +122,19 @@ func (m *Command) Fields(c *record.Codec) {
 	}
 	record.Map(c, &m.Outcomes, record.Int[int])
 	c.String(&m.NextHost)
-	if c.More(m.Cancelled != "" || m.Rewound != 0 || m.User != "") {
+
+	hasUser := m.User != "" || m.Assumed != 0
+	if c.More(m.Cancelled != "" || m.Rewound != 0 || hasUser) {
 		c.String(&m.Cancelled)
 	}
-	if c.More(m.Rewound != 0 || m.User != "") {
+	if c.More(m.Rewound != 0 || hasUser) {
 		c.Int(&m.Rewound)
 	}
-	if c.More(m.User != "") {
+	if c.More(hasUser) {
 		c.String(&m.User)
+	}
+	if c.More(m.Assumed != 0) {
+		record.Int(c, &m.Assumed)
 	}
 }
 
@@ -145,6 +171,7 @@ type Result struct {
 	Host HostRef
 	Outcome
 	Started, Finished int64
+	Late              bool // the Outcome has replaced an assumed one
 }
 
 // Fields is the stored form.
@@ -153,6 +180,9 @@ func (r *Result) Fields(c *record.Codec) {
 	r.Outcome.Fields(c)
 	c.Int(&r.Started)
 	c.Int(&r.Finished)
+	if c.More(r.Late) {
+		c.Bool(&r.Late)
+	}
 }
 
 // Deadline is a row of Open.

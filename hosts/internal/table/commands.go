@@ -43,8 +43,12 @@ type Dispatch struct {
 func (d *Dispatch) Fields(c *record.Codec) {
 	d.Spec.fieldsWithoutOwner(c)
 	record.List(c, &d.Hosts, record.Struct[HostRef])
-	if c.Since(clusterversion.Owners, !d.Spec.Owner.IsZero()) {
+	if c.Since(clusterversion.Owners, !d.Spec.Owner.IsZero() || d.Spec.isAttempt()) {
 		d.Spec.Owner.Fields(c)
+	}
+	if c.Since(clusterversion.LateResults, d.Spec.isAttempt()) {
+		c.Uint(&d.Spec.Origin)
+		c.Int(&d.Spec.Deadline)
 	}
 }
 
@@ -90,6 +94,8 @@ func registerCommands(reg *state.Registry) {
 	reg.Table(Open, "host_open_results")
 	reg.Table(CommandKeys, "host_command_keys")
 	reg.Table(CommandLoad, "host_command_load")
+	reg.Table(Assumptions, "host_assumptions")
+	reg.Table(LateSuccesses, "host_late_successes")
 
 	reg.Handle(KindDispatch, "host_dispatch", clusterversion.Hosts, statetable.Decoded(applyDispatch))
 	reg.Handle(KindResult, "host_result", clusterversion.Hosts, statetable.Decoded(applyResult))
@@ -100,7 +106,7 @@ func registerCommands(reg *state.Registry) {
 	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)
 	reg.Essential(KindExpire, KindCancel, KindPrune)
-	reg.Unaudited("the results of a command are its record", KindResult, KindExpire, KindPrune)
+	reg.Unaudited("the results of a command are its record, and the applier records a late one explicitly", KindResult, KindExpire, KindPrune)
 	reg.OnRestored(endUnfinished)
 	reg.OnClockBack(rewindDeadlines)
 }
@@ -161,12 +167,21 @@ func noteDispatch(tx *state.Tx, c *Command, p *Dispatch) {
 
 func applyResult(tx *state.Tx, p Report) ([]byte, error) {
 	e, res, err := loadOpen(tx, p.Command, p.Host)
-	if res == nil || !Accepts(res) {
+	switch {
+	case err != nil:
+		return nil, err
+	case res == nil:
+		return nil, applyLateResult(tx, &p)
+	case !Accepts(res):
+		return nil, nil
+	}
+	outcome, err := e.reported(&p)
+	if err != nil {
 		return nil, err
 	}
 
-	e.finish(res, p.Outcome)
-	e.addWeight(len(p.Outcome.Children) / bytesPerWeight)
+	e.finish(res, outcome)
+	e.addWeight(len(outcome.Children) / bytesPerWeight)
 	_, err = e.advance()
 	return nil, err
 }
@@ -191,7 +206,7 @@ func applyExpire(tx *state.Tx, p Deadline) ([]byte, error) {
 
 	switch {
 	case p.Running && host.Online:
-		e.finish(res, Outcome{State: api.TimedOut, Error: "the host sent no result by the deadline"})
+		e.assume(res, Outcome{State: api.TimedOut, Error: "the host sent no result by the deadline"})
 	case p.Running && !e.expired():
 		e.wait(res) // the host's journal prevents a second execution
 	default:
@@ -233,10 +248,14 @@ func resumeResults(tx *state.Tx, host string) error {
 
 // abandonResults ends the commands of a host that was removed.
 func abandonResults(tx *state.Tx, host string) error {
-	return eachOpenResult(tx, host, func(e *execution, res *Result) error {
+	err := eachOpenResult(tx, host, func(e *execution, res *Result) error {
 		e.giveUp(res, api.Skipped, "the host was removed")
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return abandonAssumptions(tx, host)
 }
 
 func eachOpenResult(tx *state.Tx, host string, fn func(*execution, *Result) error) error {
@@ -280,14 +299,19 @@ func endUnfinished(tx *state.Tx, r *state.Restoration) error {
 		return err
 	}
 
+	lost := Outcome{State: api.Lost, Error: "the cluster was restored from a backup; the command may have been executed"}
 	for _, id := range ids {
 		e, err := loadExecution(tx, id)
 		if err != nil {
 			return err
 		}
 		err = ScanResults(tx, id, "", func(res *Result) bool {
-			if !api.IsFinal(res.State) {
-				e.finish(res, Outcome{State: api.Lost, Error: "the cluster was restored from a backup; the command may have been executed"})
+			switch {
+			case api.IsFinal(res.State):
+			case tx.Time()-e.Created < int64(api.KeepCommands):
+				e.assume(res, lost)
+			default: // the host's journal may have forgotten the command, so it is not asked
+				e.finish(res, lost)
 			}
 			return true
 		})
@@ -323,7 +347,10 @@ func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 		return nil, err
 	}
 
-	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes} {
+	if err := e.pruneAssumptions(); err != nil {
+		return nil, err
+	}
+	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes, LateSuccesses} {
 		statetable.DeleteRange(tx, t, CommandKey(p.ID), CommandKey(p.ID+1))
 	}
 	if e.spec.DedupeKey != "" {

@@ -86,17 +86,25 @@ func (e *execution) start(res *Result) error {
 	}
 	first, end := ownedRange(res.Host.Name)
 	open := statetable.Count(e.tx, Open, first, end)
+	earlier, err := EarlierAttemptsOn(e.tx, res.Host.Name, e.spec)
+	if err != nil {
+		return err
+	}
 
-	switch next := decideTurn(res, host, open, e.expired()); next.State {
-	case api.Running:
+	switch next := decideTurn(res, host, open, e.expired()); {
+	case earlier.Succeeded != 0:
+		e.finish(res, earlier.outcome())
+	case e.spec.Deadline != 0 && e.tx.Time() >= e.spec.Deadline:
+		e.giveUp(res, api.Skipped, "the job's timeout has passed")
+	case next.State == api.Running:
 		res.Started = e.tx.Time()
-		e.open(res, api.Running, res.Started+e.spec.Timeout)
+		e.open(res, api.Running, e.spec.endsAt(res.Started))
 		e.Running++
 		WakeAgent(e.tx, host.Name)
-	case api.Waiting:
+	case next.State == api.Waiting:
 		e.wait(res)
 	default:
-		e.finish(res, next)
+		e.assume(res, next)
 	}
 	return nil
 }
@@ -120,10 +128,10 @@ func (e *execution) resume(res *Result) error {
 
 // giveUp ends a result without a report.
 func (e *execution) giveUp(res *Result, outcome, why string) {
-	e.finish(res, unreported(res, outcome, why))
+	e.assume(res, unreported(res, outcome, why))
 }
 
-// finish gives a result its one outcome.
+// finish gives a result its outcome.
 func (e *execution) finish(res *Result, outcome Outcome) {
 	e.leave(res)
 	res.Outcome = outcome
@@ -208,7 +216,7 @@ func rewindDeadlines(tx *state.Tx, _ int64) {
 			res.Started = min(res.Started, tx.Time())
 			tx.Put(Commands, CommandKey(e.ID), record.Encode(e.Command))
 			if d.Running {
-				e.open(res, api.Running, res.Started+e.spec.Timeout)
+				e.open(res, api.Running, e.spec.endsAt(res.Started))
 			} else {
 				e.wait(res)
 			}

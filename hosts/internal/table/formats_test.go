@@ -25,6 +25,7 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, protocolSamples(revision()-5)...)
 	samples = append(samples, shareSamples()...)
 	samples = append(samples, restoreSamples()...)
+	samples = append(samples, lateSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
 }
 
@@ -44,6 +45,22 @@ func restoreSamples() []formats.Command {
 		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "restored", Definition: Definition{Digest: "first"}}),
 		{Kind: restored.Kind, Payload: restored.Payload},
 		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "restored", Definition: Definition{Digest: "second"}}),
+	}
+}
+
+// lateSamples replace an assumed outcome while its retry is open.
+func lateSamples() []formats.Command {
+	const enrolment, first = 1071, 1073 // revisions, after the jump of the restore
+	hosts := []HostRef{{Name: "late1", Area: "prod", Revision: enrolment}}
+	retry := Spec{BatchSize: 1, Timeout: int64(time.Minute), Origin: first, Deadline: 1_900_000_000e9}
+	return []formats.Command{
+		sampleOf(KindInviteCreate, &Invite{ID: "late", Area: "prod", UsesLeft: 1, Expires: int64(time.Hour)}),
+		sampleOf(KindEnrol, &Enrolment{Invite: "late", Name: "late1"}),
+		sampleOf(KindPresence, &Presence{Host: "late1", Online: true}),
+		sampleOf(KindDispatch, &Dispatch{Spec: Spec{BatchSize: 1}, Hosts: hosts}),
+		sampleOf(KindExpire, &Deadline{Command: first, Host: "late1", At: (1_800_000_000 + 80) * 1e9, Running: true}),
+		sampleOf(KindDispatch, &Dispatch{Spec: retry, Hosts: hosts}),
+		sampleOf(KindResult, &Report{Command: first, Host: "late1", Outcome: Outcome{State: api.OK}}),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"slices"
 	"time"
 
 	"nekoq/hosts/api"
@@ -90,7 +91,18 @@ func (h Hosts) Run(ctx context.Context, r HostDispatch) ([]HostResult, error) {
 		}
 		results = append(results, result)
 	}
-	return results, nil
+
+	// A host may have reported late, while others were still running.
+	if !slices.ContainsFunc(results, func(r HostResult) bool { return r.MayChange() }) {
+		return results, nil
+	}
+	current, err := h.Results(ctx, command.ID)
+	for _, result := range current {
+		if i := slices.IndexFunc(results, func(r HostResult) bool { return r.Host == result.Host }); i >= 0 {
+			results[i] = result
+		}
+	}
+	return results, err
 }
 
 // dispatchAttempts limits how often Dispatch sends a request whose outcome stays unknown.

@@ -22,6 +22,7 @@ import {api, base, Facts, HostName, progressMs, State, Up, usePolled} from './ho
  * @property {string} [stdout]
  * @property {string} [stderr]
  * @property {boolean} [more] stdout and stderr are not the exact output.
+ * @property {boolean} [late] It has replaced an assumed outcome.
  * @property {string} [started]
  * @property {string} [finished]
  * @property {Result[]} [children] The results of an attached cluster.
@@ -34,7 +35,7 @@ export function CommandPage({id, url}) {
 	const every = finished ? 0 : progressMs;
 	/** @type {{data: Command | null}} */
 	const response = usePolled(path, every);
-	useEffect(() => setFinished(Boolean(response.data?.finished)), [response.data]);
+	useEffect(() => setFinished(Boolean(response.data?.finished) && !response.data?.assumed), [response.data]);
 	const outputOf = url.searchParams.get('output');
 
 	return html`<${Up} href="${base}/commands">${t`Commands`}<//><${Answer} of=${response}>${(/** @type {Command} */ command) => html`
@@ -70,11 +71,11 @@ function Header({command, path}) {
 		${dialog === 'cancel' && html`<${Confirm} danger title=${t`Cancel this command?`} verb=${t`Skip remaining hosts`} action=${() => call('POST', `${path}/cancel`, {})} close=${close}>
 			<p>${t`Hosts that have not started it are skipped. The others run it to the end.`}</p><//>`}
 		${dialog === 'retry' && html`<${Confirm} title=${many(unsuccessful, 'Retry on 1 host?', 'Retry on {} hosts?')} verb=${t`Retry`} action=${retry} close=${close}>
-			<p>${t`This runs the command again on every host where it did not succeed, including those that may have executed it.`}</p><//>`}`;
+			<p>${t`This runs the command again on every host where it did not succeed. A host that has not reported yet does so first, and does not repeat a success.`}</p><//>`}`;
 }
 
 /** @param {Result} result */
-const secondsOf = ({started, finished}) => started && finished ? (Date.parse(finished) - Date.parse(started)) / 1000 : null;
+const secondsOf = ({started, finished, late}) => started && finished && !late ? (Date.parse(finished) - Date.parse(started)) / 1000 : null;
 
 /** @type {(result: Result) => string} */
 const searchText = ({code, error, stdout, stderr, children = []}) => [code, error, stdout, stderr, ...children.flatMap((child) => [child.host, searchText(child)])].join(' ');
@@ -103,7 +104,8 @@ function Details({result}) {
 		[t`Output`, (child) => html`<${Details} result=${child} />`],
 	];
 
-	return html`${(result.error || result.code) && html`<p class="wraps">${result.error} <code class="soft">${result.code}</code></p>`}
+	return html`${result.late && html`<p class="soft">${t`The host reported this result late.`}</p>`}
+		${(result.error || result.code) && html`<p class="wraps">${result.error} <code class="soft">${result.code}</code></p>`}
 		<${Streams} stdout=${result.stdout} stderr=${result.stderr} />
 		${Boolean(result.children?.length) && html`<${Table} label=${t`Results in ${result.host}`} rows=${result.children} columns=${columns} />`}`;
 }

@@ -29,6 +29,7 @@ import {RunForm} from './hosts-run.js';
  * @property {string} created
  * @property {string} [finished]
  * @property {number} total
+ * @property {number} [assumed] The number of hosts whose report will replace their outcome.
  * @property {Record<string, number> | null} outcomes
  */
 

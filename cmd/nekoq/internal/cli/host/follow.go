@@ -26,11 +26,12 @@ type report struct {
 	succeeded int
 	matched   bool                // the selector matched a machine, not only attached clusters
 	failures  map[string][]string // host paths, such as "eu/web1", by outcome
+	assumed   map[string]string   // the outcomes that may change, by host
 }
 
 func (a *app) newReport(c *client.Client, command *api.Command) *report {
 	a.Notef("command %d: %s on %s", command.ID, describeCommand(command), output.Count(command.Total, "host"))
-	return &report{app: a, hosts: c.Hosts(), command: command, failures: map[string][]string{}}
+	return &report{app: a, hosts: c.Hosts(), command: command, failures: map[string][]string{}, assumed: map[string]string{}}
 }
 
 // follow prints results as they arrive, and fails unless every host is ok.
@@ -44,6 +45,9 @@ func (a *app) follow(ctx context.Context, c *client.Client, command *api.Command
 		if err := r.add(ctx, &result); err != nil {
 			return err
 		}
+	}
+	if err := r.addLateResults(ctx); err != nil {
+		return err
 	}
 
 	if r.reachedNoHost() {
@@ -68,6 +72,7 @@ func (r *report) add(ctx context.Context, result *api.Result) error {
 	}
 	r.matched = r.matched || hasMachine(*result)
 	r.collectFailures("", result)
+	r.noteAssumed(result)
 
 	if result.More {
 		r.fetchOutput(ctx, result)
@@ -151,7 +156,9 @@ func describeResult(r *api.Result) string {
 	if r.ExitStatus != nil && *r.ExitStatus != 0 {
 		text += fmt.Sprintf(" with exit status %d", *r.ExitStatus)
 	}
-	if r.ExitStatus != nil && !r.Started.IsZero() && !r.Finished.IsZero() {
+	if r.Late {
+		text += ", reported late"
+	} else if r.ExitStatus != nil && !r.Started.IsZero() && !r.Finished.IsZero() {
 		text += " in " + r.Finished.Sub(r.Started).Round(time.Millisecond).String()
 	}
 	if r.Error != "" && !strings.HasPrefix(r.Error, "exit status ") {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,22 @@ type HostResult struct {
 	Outcome string
 	Error   string
 	Output  string
+	Late    bool // it has replaced an assumed outcome
+}
+
+// logText returns the lines for the run's log.
+func (r HostResult) logText() string {
+	outcome := r.Outcome
+	if r.Late {
+		outcome += ", reported late"
+	}
+
+	var text strings.Builder
+	fmt.Fprintln(&text, strings.TrimSuffix(r.Host+": "+outcome+": "+r.Error, ": "))
+	for line := range strings.Lines(r.Output) {
+		fmt.Fprintf(&text, "%s| %s\n", r.Host, strings.TrimSuffix(line, "\n"))
+	}
+	return text.String()
 }
 
 const maxHostTimeout = 24 * time.Hour
@@ -116,8 +133,6 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	expire, isShortened := limitExpire(time.Duration(target.Expire), a.deadline, millis(ex.clock.Now()))
 	target.Expire = operation.Duration(expire)
 
-	// An attempt that replaces a lost one has the same key, and so follows the same command.
-	key := fmt.Sprintf("run %s, attempt %d", a.vars.Run, a.run.Attempt-a.run.Losses)
 	asJob := func(ctx context.Context) context.Context {
 		return replica.AsNode(owner.NewContext(ctx, a.owner), "job/"+a.vars.Area+"/"+a.vars.Job)
 	}
@@ -131,7 +146,7 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 
 	var command uint64
 	err := detached(func(ctx context.Context) (err error) {
-		command, err = hosts.Dispatch(ctx, key, &target)
+		command, err = ex.commandFor(ctx, a, &target, timeout)
 		return err
 	})
 	switch {
@@ -145,8 +160,18 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	defer log.flush()
 	fmt.Fprintf(log, "command %d\n", command)
 
-	results := hostResults{seen: map[string]bool{}, log: log}
-	err = ex.retryTransient(ctx, func() error { return hosts.Follow(asJob(ctx), command, results.add) })
+	var results hostResults
+	follow := func() error {
+		return hosts.Follow(asJob(ctx), command, func(r HostResult) {
+			if results.add(r) {
+				fmt.Fprint(log, r.logText())
+			}
+		})
+	}
+	err = ex.retryTransient(ctx, follow)
+	if err == nil && len(results.failed()) > 0 { // a host may have reported late, while others were still running
+		err = ex.retryTransient(ctx, follow)
+	}
 	end := results.ending(command)
 	if err == nil && isShortened && results.allOffline() {
 		end.Outcome, end.Reason = table.Skipped, a.deadline.Reason()
@@ -182,55 +207,70 @@ func isTransient(err error) bool {
 	return errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.DeadlineExceeded)
 }
 
-// hostResults collects the results of a command and writes them to the run's log.
+// hostResults collects the latest result of each host, without its output.
 type hostResults struct {
-	seen    map[string]bool
-	failed  []string
-	offline int
-	log     *lineWriter
+	latest map[string]HostResult
+	order  []string
 }
 
-// hostOffline is the outcome of a host that was never sent the command, because it was offline.
-const hostOffline = "offline"
-
-func (h *hostResults) allOffline() bool { return h.offline > 0 && h.offline == len(h.seen) }
-
-func (h *hostResults) add(r HostResult) {
-	if h.seen[r.Host] {
-		return
+// add reports whether a result is news.
+func (h *hostResults) add(r HostResult) bool {
+	old, isKnown := h.latest[r.Host]
+	if isKnown && old.Late == r.Late {
+		return false
 	}
-	h.seen[r.Host] = true
-	if !r.OK {
-		h.failed = append(h.failed, r.Host+" ("+r.Outcome+")")
+	if h.latest == nil {
+		h.latest = map[string]HostResult{}
 	}
-	if r.Outcome == hostOffline {
-		h.offline++
+	if !isKnown {
+		h.order = append(h.order, r.Host)
 	}
 
-	fmt.Fprintln(h.log, strings.TrimSuffix(r.Host+": "+r.Outcome+": "+r.Error, ": "))
-	for line := range strings.Lines(r.Output) {
-		fmt.Fprintf(h.log, "%s| %s\n", r.Host, strings.TrimSuffix(line, "\n"))
+	r.Output = ""
+	h.latest[r.Host] = r
+	return true
+}
+
+// Outcomes of hosts.
+const (
+	hostOffline = "offline" // it was never sent the command
+	hostFailed  = "failed"  // it has executed the command
+)
+
+func (h *hostResults) allOffline() bool {
+	wasOnline := func(host string) bool { return h.latest[host].Outcome != hostOffline }
+	return len(h.order) > 0 && !slices.ContainsFunc(h.order, wasOnline)
+}
+
+// failed names the hosts that are not ok, with their outcomes.
+func (h *hostResults) failed() (failed []string) {
+	for _, host := range h.order {
+		if r := h.latest[host]; !r.OK {
+			failed = append(failed, host+" ("+r.Outcome+")")
+		}
 	}
+	return failed
 }
 
 // ending summarises the results. Its reason names as many failed hosts as fit. Attached clusters may
 // succeed without any matching host, which fails the run.
 func (h *hostResults) ending(command uint64) table.AttemptResult {
+	failed := h.failed()
 	end := table.AttemptResult{
 		Outcome: table.Succeeded,
-		Output:  fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.seen)-len(h.failed), len(h.seen)),
+		Output:  fmt.Sprintf("command %d: %d of %d hosts ok", command, len(h.order)-len(failed), len(h.order)),
 	}
-	if len(h.seen) == 0 {
+	if len(h.order) == 0 {
 		end.Outcome, end.Reason = table.Failed, fmt.Sprintf("no host matched command %d", command)
 	}
-	if len(h.failed) == 0 {
+	if len(failed) == 0 {
 		return end
 	}
 
-	end.Outcome, end.Reason = table.Failed, fmt.Sprintf("command %d did not succeed on %s", command, h.failed[0])
-	for i, host := range h.failed[1:] {
+	end.Outcome, end.Reason = table.Failed, fmt.Sprintf("command %d did not succeed on %s", command, failed[0])
+	for i, host := range failed[1:] {
 		if len(end.Reason)+len(host) > table.MaxOutput-len(", and 5000 more")-len(", ") {
-			end.Reason += fmt.Sprintf(", and %d more", len(h.failed)-1-i)
+			end.Reason += fmt.Sprintf(", and %d more", len(failed)-1-i)
 			break
 		}
 		end.Reason += ", " + host

@@ -176,6 +176,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.replica.OnLeader("jobs", s.runScheduler)
 	s.replica.OnLeader("job alerts", s.alerts.run)
 	s.replica.OnLeader("job email", s.runMailer)
+	s.replica.OnLeader("job revisions", s.runReviser)
 	s.serving.Go(func() { s.serveNode(replica.AsNode(s.stopped, "jobs")) })
 	return s, nil
 }

@@ -262,14 +262,19 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 	plan.LastEnded = rt.now
 	switch result.Outcome {
 	case Succeeded:
-		plan.LastSuccess = rt.now
-		rt.reportRecovery(head, plan, k.Job, k.Run, run.Due)
-		plan.Failures = 0
-		plan.Trouble = 0
+		rt.noteSuccess(head, plan, k.Job, k.Run, run.Due)
 	case Failed, TimedOut, Lost:
 		plan.Failures++
 		rt.reportTrouble(head, plan, TroubleFailed, k.Job, k.Run, run.Due, result.Reason+"\n"+result.Output)
 	}
+}
+
+// noteSuccess ends the problems that a job had.
+func (rt *runTx) noteSuccess(head *Head, plan *Plan, job uint32, run, due uint64) {
+	plan.LastSuccess = rt.now
+	rt.reportRecovery(head, plan, job, run, due)
+	plan.Failures = 0
+	plan.Trouble = 0
 }
 
 // startSuccessors continues after the end of a run: it starts the job's next blocked run, reschedules an

@@ -203,6 +203,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
+	registerLateResults(reg)
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)
 	reg.OnResumed(skipAfterHold)

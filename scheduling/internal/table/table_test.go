@@ -114,6 +114,10 @@ func TestFormats(t *testing.T) {
 		}}})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "e", Cause: ByHand})},
 		{Kind: KindExpire, Payload: record.Encode(&Expire{Jobs: []uint32{5, 9}})},
+		{Kind: KindTrack, Payload: record.Encode(&TrackedCommand{Key: RunKey{4, 1, 0}, Command: 7, Attempt: 2, Losses: 1})},
+		{Kind: KindRevise, Payload: record.Encode(&Revision{
+			TrackedCommand: TrackedCommand{Key: RunKey{4, 1, 0}, Command: 7}, Result: Result{Outcome: Succeeded, Output: "ok"}, Certain: true,
+		})},
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"nekoq/hosts"
 	"nekoq/hosts/api"
@@ -15,12 +16,14 @@ import (
 	"nekoq/warehouse/areas"
 )
 
-// Runner implements scheduling.Hosts. It is safe for concurrent use.
+// Runner implements scheduling.Hosts and scheduling.LateResults. It is safe for concurrent use.
 type Runner struct {
 	// Service returns the hosts service, or an error if it is disabled or has not started.
 	Service func() (*hosts.Service, error)
 	Replica replica.Replica
 }
+
+var _ scheduling.LateResults = Runner{}
 
 func dispatchRequest(key string, t *jobs.HostsTarget) *api.DispatchRequest {
 	return &api.DispatchRequest{
@@ -51,6 +54,10 @@ func (h Runner) AreasBelow(area string) []string {
 }
 
 func (h Runner) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (uint64, error) {
+	return h.DispatchAttempt(ctx, key, t, time.Time{}, 0)
+}
+
+func (h Runner) DispatchAttempt(ctx context.Context, key string, t *jobs.HostsTarget, deadline time.Time, retryOf uint64) (uint64, error) {
 	s, err := h.Service()
 	if err != nil {
 		return 0, err
@@ -64,11 +71,26 @@ func (h Runner) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (
 			"the limit is %d, and %d for one argument", size, api.MaxInputBytes, maxArgBytes)
 	}
 
-	command, err := s.Dispatch(ctx, dispatchRequest(key, t))
+	request := dispatchRequest(key, t)
+	request.Deadline = deadline
+	request.RetryOf = retryOf
+	command, err := s.Dispatch(ctx, request)
 	if err != nil {
 		return 0, err
 	}
 	return command.ID, nil
+}
+
+func (h Runner) Progress(ctx context.Context, command uint64) (finished bool, assumed int, err error) {
+	s, err := h.Service()
+	if err != nil {
+		return false, 0, err
+	}
+	c, err := s.GetCommand(ctx, &api.CommandRequest{Command: command})
+	if err != nil {
+		return false, 0, err
+	}
+	return !c.Finished.IsZero(), c.Assumed, nil
 }
 
 func (h Runner) Follow(ctx context.Context, command uint64, fn func(scheduling.HostResult)) error {
@@ -98,7 +120,10 @@ func (h Runner) Follow(ctx context.Context, command uint64, fn func(scheduling.H
 // its results do not explain its outcome.
 func eachHostResult(prefix string, results []api.Result, fn func(scheduling.HostResult)) {
 	for _, r := range results {
-		eachHostResult(prefix+r.Host+"/", r.Children, fn)
+		eachHostResult(prefix+r.Host+"/", r.Children, func(child scheduling.HostResult) {
+			child.Late = child.Late || r.Late
+			fn(child)
+		})
 		childFailed := slices.ContainsFunc(r.Children, func(c api.Result) bool { return c.State != api.OK })
 		explained := len(r.Children) > 0 && (r.State == api.OK || childFailed)
 		if explained || (r.Code == api.CodeNoHosts && r.State == api.OK) {
@@ -109,7 +134,9 @@ func eachHostResult(prefix string, results []api.Result, fn func(scheduling.Host
 		if output != "" && r.Stderr != "" && !strings.HasSuffix(output, "\n") {
 			output += "\n"
 		}
-		fn(scheduling.HostResult{Host: prefix + r.Host, OK: r.State == api.OK, Outcome: r.State, Error: r.Error, Output: output + r.Stderr})
+		fn(scheduling.HostResult{
+			Host: prefix + r.Host, OK: r.State == api.OK, Outcome: r.State, Error: r.Error, Output: output + r.Stderr, Late: r.Late,
+		})
 	}
 }
 

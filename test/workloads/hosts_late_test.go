@@ -1,0 +1,90 @@
+package workloads_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/hosts/api"
+	jobs "nekoq/scheduling/api"
+	"nekoq/services/operation"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
+)
+
+func (h *scriptedHost) confirm(task api.Task) *api.Permit {
+	return succeed(h.t, h.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key})
+}
+
+// awaitInquiry waits until the cluster has assumed the outcome of a task, and asks for the real one.
+func (h *scriptedHost) awaitInquiry(task api.Task) {
+	inquiry := h.nextTask()
+	require.Equal(h.t, task.Key, inquiry.Key)
+	require.Zero(h.t, inquiry.TimeLeft)
+}
+
+func TestRetryFromAParentRepeatsNoLateSuccess(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		root := startHosts(t)
+		web := startHosts(t).attach(root, "eu").host("web", "web")
+		request := reloadOn(everywhere)
+		request.Timeout = operation.Duration(3 * time.Second)
+		first := root.dispatch(request)
+		task := web.nextTask()
+		web.awaitInquiry(task)
+		require.Equal(t, api.TimedOut, root.results(first)["eu/web"].State)
+
+		retry := succeed(t, root.root, &api.RetryCommand, &api.CommandRequest{Command: first})
+		again := web.nextTask()
+		require.True(t, web.confirm(again).Wait)
+
+		web.finish(task, api.OK, "reloaded")
+		require.Contains(t, web.confirm(again).Refusal, "has succeeded on this host")
+		web.finish(again, api.Refused, "")
+		require.Equal(t, map[string]string{"eu": "ok", "eu/web": "ok already_succeeded"}, outcomesOf(root.results(retry.ID)))
+	})
+}
+
+func TestLateSuccessEndsARunAndStartsItsDependents(t *testing.T) {
+	for state, retry := range map[string]string{jobs.Failed: "{}", jobs.Waiting: "{most: 1, wait: 1h}"} {
+		t.Run(state, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				s := startHosts(t)
+				db, web := s.host("db", "db"), s.host("web", "web")
+				s.applyJobs(`
+- {name: migrate, retry: ` + retry + `, target: {hosts: {names: [db], command: migrate, timeout: 1s}}}
+- {name: reload, after: [{job: migrate}], target: {hosts: {names: [web], command: reload}}}`)
+				succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+				task := db.nextTask()
+				db.awaitInquiry(task)
+				s.awaitRun("migrate", state)
+
+				db.finish(task, api.OK, "migrated")
+				run := s.awaitRun("migrate", jobs.Succeeded)
+				require.EqualValues(t, 1, run.Attempt)
+				require.Regexp(t, `^command \d+: 1 of 1 hosts ok$`, run.Output)
+				require.Equal(t, "reload", web.nextTask().Command)
+
+				log := succeed(t, s.root, &jobs.GetLog, &jobs.LogRequest{Run: run.ID})
+				require.Equal(t, "db: ok, reported late\ndb| migrated\n", log.Lines[len(log.Lines)-1].Text)
+			})
+		})
+	}
+}
+
+func TestCommandOfAJobEndsWithItsAttempt(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startHosts(t)
+		db := s.host("db", "db")
+		s.applyJobs(`{name: migrate, timeout: 2s, target: {hosts: {all: true, command: migrate, timeout: 1h}}}`)
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+		task := db.nextTask()
+		require.LessOrEqual(t, time.Duration(db.confirm(task).TimeLeft), 2*time.Second)
+		s.awaitRun("migrate", jobs.TimedOut)
+
+		db.awaitInquiry(task)
+		db.finish(task, api.Failed, "")
+		wait.For(t, "the run has failed", func() bool { return s.runsOf("migrate")[0].State == jobs.Failed })
+	})
+}

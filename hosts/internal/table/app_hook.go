@@ -131,7 +131,7 @@ func applyLateHook(tx *state.Tx, app *App, p *UpdateHook) error {
 	hook.Output = p.Output
 	hook.Finished = txTime(tx)
 	putRelease(tx, app.Key, release)
-	noteApp(tx, app, "late_result", fmt.Sprintf("before_release of release %d on host %s: %s", release.Number, p.Host.Name, p.Outcome))
+	noteApp(tx, app, "revise", fmt.Sprintf("before_release of release %d on host %s: %s", release.Number, p.Host.Name, p.Outcome))
 	putApp(tx, app)
 	return nil
 }

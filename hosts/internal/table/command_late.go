@@ -103,7 +103,7 @@ func applyLateResult(tx *state.Tx, p *Report) error {
 	}
 
 	detail := fmt.Sprintf("command %d (%s): %s replaces %s", e.ID, e.Name, outcome.State, res.State)
-	noteHost(tx, host.Area, host.Name, "late_result", detail)
+	noteHost(tx, host.Area, host.Name, "revise", detail)
 	e.replace(res, outcome)
 	_, err = e.advance()
 	return err

@@ -156,7 +156,7 @@ func (rt *runTx) dropRetry(p *Revision, run *Run) error {
 	}
 
 	putPlan(rt.tx, p.Key.Job, plan)
-	head.audit(rt.tx, "late_result", fmt.Sprintf("run %d has succeeded, and is not retried", p.Key.Run))
+	head.audit(rt.tx, "revise", fmt.Sprintf("run %d has succeeded, and is not retried", p.Key.Run))
 	return nil
 }
 
@@ -191,7 +191,7 @@ func (rt *runTx) reviseFinished(p *Revision) error {
 		return nil
 	}
 
-	head.audit(rt.tx, "late_result", fmt.Sprintf("run %d: %s", p.Key.Run, entry.Output))
+	head.audit(rt.tx, "revise", fmt.Sprintf("run %d: %s", p.Key.Run, entry.Output))
 	if head.SendsEmail && entry.Outcome == Succeeded {
 		queueEmail(rt.tx, p.Key.Job, p.Key.Run, &Result{Outcome: Succeeded, Output: entry.Output, Ended: rt.now})
 	}

@@ -38,6 +38,9 @@ var writesTwice = map[string]string{
 	"internal/backup/upload.term.undoHandover": handover,
 	"internal/backup/upload.term.uploadRest":   handover,
 
+	// The caller repeats all steps until they succeed.
+	"scheduling.executor.commandFor": "the dispatch has a deduplication key, and a repetition tracks the same command",
+
 	// Everything is checked first, and an error says what was done.
 	"mq.Service.Declare":                                "the first write only creates the built-in exchanges, as any connection would",
 	"mq/amqp.connection.purgeQueue":                     inParts,
@@ -202,6 +205,7 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/legacymqtt.importer.deleteStreams": background,
 	"mq/broker/internal/legacymqtt.importer.run":           background,
 	"pipelines.planner.adopt":                              background,
+	"scheduling.reviser.reviseAll":                         background,
 	"scheduling.Service.serveRuns":                         background,
 	"scheduling.resultBatcher.commit":                      background,
 	"services/access.Service.begin":                        background,

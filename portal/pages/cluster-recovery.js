@@ -9,7 +9,8 @@ import {moment, num, t} from '../ui/text.js';
 /** @typedef {{from: string, to: string, full_backups: number}} Period */
 /** @typedef {{as_of?: string, older?: {name: string, as_of: string}[], missing?: string[]}} StreamAges */
 /** @typedef {{lag: string, behind?: string[], error?: string, gap: boolean}} EventLogs */
-/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, event_logs?: EventLogs, periods: Period[]}} Status */
+/** @typedef {{topic?: string, from: string, to: string}} EventLogGap */
+/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, streams?: StreamAges, event_logs?: EventLogs, event_log_gaps?: EventLogGap[], periods: Period[]}} Status */
 
 const maxRows = 10;
 
@@ -44,7 +45,16 @@ export function Uploads({status}) {
 		${status.streams && html`<${Streams} ages=${status.streams} />`}
 		${status.event_logs && html`<${EventLogNotes} logs=${status.event_logs} />`}
 		${status.periods.length === 0 ? html`<p class="soft">${t`No uploaded backup is known.`}</p>` : html`<${TimeLine} periods=${status.periods} />
-			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}`;
+			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}
+		${status.event_log_gaps?.map((gap) => html`<${GapNote} gap=${gap} />`)}`;
+}
+
+/** @param {{gap: EventLogGap}} props */
+function GapNote({gap}) {
+	const text = gap.topic
+		? t`A restore to a moment from ${moment(gap.from)} to ${moment(gap.to)} may lack messages of event log ${gap.topic}.`
+		: t`A restore to a moment from ${moment(gap.from)} to ${moment(gap.to)} may lack messages of several event logs.`;
+	return html`<p class="note warn" title=${`${gap.from} – ${gap.to}`}>${text}</p>`;
 }
 
 /** @param {{status: Status & Checks}} props */

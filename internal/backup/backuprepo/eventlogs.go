@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/internal/backup/logtail"
+	"nekoq/services/backup/api"
 	"nekoq/services/record"
 )
 
@@ -35,6 +36,8 @@ type EventLogProgress struct {
 	Behind []string `json:"behind,omitempty"`
 	// GapAt is the index of the last segment before which something was missed, or 0. A full backup from there on has it.
 	GapAt uint64 `json:"gap_at,omitempty"`
+	// Gaps has the periods in which something was missed, as far as they have not expired.
+	Gaps []logtail.Gap `json:"gaps,omitempty"`
 }
 
 // MayBeBehind reports whether an event log may reach only Moment.
@@ -55,6 +58,10 @@ func (e *EventLogs) Fields(c *record.Codec) {
 	c.Uint(&e.Checkpoint.Last)
 	c.Time(&e.Checkpoint.Time)
 	c.Int(&e.Checkpoint.Bytes)
+
+	if c.More(len(e.Gaps) > 0) {
+		record.List(c, &e.Gaps, record.Struct)
+	}
 }
 
 // Size returns about how many bytes the changes take.
@@ -63,4 +70,40 @@ func (e *EventLogs) Size() (size int64) {
 		size += int64(e.Changes[i].Size())
 	}
 	return size
+}
+
+// DescribeGaps returns the parts of the gaps of event logs that lie within the first and the last of the periods.
+func DescribeGaps(gaps []logtail.Gap, bases []Base, periods []api.Period) (described []api.EventLogGap) {
+	if len(periods) == 0 {
+		return nil
+	}
+	begin := periods[0].From
+	end := periods[len(periods)-1].To
+
+	for _, gap := range gaps {
+		d := api.EventLogGap{Topic: gap.Topic, From: gap.From.UTC().Truncate(time.Millisecond), To: endOfGap(gap, bases, end)}
+		if d.From.Before(begin) {
+			d.From = begin
+		}
+		if d.To.After(end) {
+			d.To = end
+		}
+		if d.From.Before(d.To) {
+			described = append(described, d)
+		}
+	}
+	return described
+}
+
+// endOfGap returns the last moment of a gap, or end while no full backup has closed it.
+func endOfGap(gap logtail.Gap, bases []Base, end time.Time) time.Time {
+	if !gap.Open {
+		return gap.To.UTC().Truncate(time.Millisecond)
+	}
+	for _, b := range bases {
+		if !b.Incomplete && !b.Time.Before(gap.To) {
+			return b.Time
+		}
+	}
+	return end
 }

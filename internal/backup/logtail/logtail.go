@@ -122,4 +122,5 @@ type Batch struct {
 	Err     error     // why one of them cannot be read
 	More    bool      // maxBytes has left messages for the next Read
 	Gaps    []string  // the logs of which something was missed, so that they need a full backup
+	Missed  []Gap     // the periods whose messages may be lacking; they have no To yet
 }

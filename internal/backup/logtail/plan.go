@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"iter"
+	"math"
 	"slices"
 	"time"
 )
@@ -27,6 +28,7 @@ type Origin struct {
 type Snapshot struct {
 	Origin      // Created is 0 if it is unknown
 	First, Last uint64
+	NumDeleted  uint64 // how many sequences after First had no message when it began
 	LastAtCut   uint64 // Last, without the messages after the moment of the restore
 }
 
@@ -52,6 +54,21 @@ type Size struct {
 // Range is the sequences from First to Last.
 type Range struct{ First, Last uint64 }
 
+// Contains reports whether a sequence is in the range.
+func (r Range) Contains(sequence uint64) bool { return sequence >= r.First && sequence <= r.Last }
+
+// Extent is the messages of a range.
+type Extent struct {
+	Range
+	NumDeleted uint64 // how many of its sequences have none
+}
+
+// Messages returns the number of messages.
+func (e Extent) Messages() uint64 {
+	sequences := max(e.Last+1, e.First) - e.First
+	return sequences - min(e.NumDeleted, sequences)
+}
+
 // Plan says what an event log was at the moment of a restore.
 type Plan struct {
 	Name string
@@ -61,6 +78,8 @@ type Plan struct {
 	Config       []byte // nil keeps that of the snapshot
 	Range
 	Lacking []Range // the log had these sequences, but the backup does not
+	// InSnapshot is what the snapshot must have, unless the log is known to have removed it before the cut.
+	InSnapshot Extent
 
 	created int64
 	changes iter.Seq[*Change]
@@ -97,7 +116,26 @@ func NewPlan(topic Topic, snapshot *Snapshot, changes iter.Seq[*Change], cut tim
 // Has reports whether the log had a message that the backup has.
 func (p *Plan) Has(sequence uint64) bool {
 	_, isDeleted := slices.BinarySearch(p.deleted, sequence)
-	return sequence >= p.First && sequence <= p.Last && !isDeleted
+	return p.Contains(sequence) && !isDeleted
+}
+
+// addLacking appends a range to Lacking, unless the log is known to have removed it before the cut.
+func (p *Plan) addLacking(r Range) {
+	r.First = max(r.First, p.First)
+	if r.First > r.Last {
+		return
+	}
+	from, _ := slices.BinarySearch(p.deleted, r.First)
+	to, _ := slices.BinarySearch(p.deleted, r.Last+1)
+	if uint64(to-from) > r.Last-r.First {
+		return
+	}
+
+	if n := len(p.Lacking); n > 0 && r.First <= p.Lacking[n-1].Last+1 {
+		p.Lacking[n-1].Last = max(p.Lacking[n-1].Last, r.Last)
+	} else {
+		p.Lacking = append(p.Lacking, r)
+	}
 }
 
 // MessagesAfter yields the messages of the changes that follow a sequence, each once and in order.
@@ -112,32 +150,62 @@ func (p *Plan) MessagesAfter(sequence uint64) iter.Seq[*Message] {
 			return yield(m)
 		}
 
-		for c := range p.changes {
-			for i := range c.Messages {
-				m := &c.Messages[i]
-				isFilled := p.fill != nil && m.Sequence >= p.fillFrom
-				if c.Created == p.created && !isFilled && !offer(m) {
-					return
+		// Either source may have a message that the other lacks.
+		nextFilled, stop := iter.Pull(p.filledMessages)
+		defer stop()
+		filled, hasFilled := nextFilled()
+		offerFilledBefore := func(end uint64) bool {
+			for ; hasFilled && filled.Sequence < end; filled, hasFilled = nextFilled() {
+				if !offer(filled) {
+					return false
 				}
 			}
-		}
-		if p.fill == nil {
-			return
+			return true
 		}
 
-		for c := range p.fill {
-			for i := range c.Messages {
-				if !offer(&c.Messages[i]) {
-					return
-				}
+		for m := range p.changedMessages {
+			if !offerFilledBefore(m.Sequence) || !offer(m) {
+				return
 			}
+		}
+		offerFilledBefore(math.MaxUint64)
+	}
+}
+
+// changedMessages yields the messages of the changes of the plan's stream.
+func (p *Plan) changedMessages(yield func(*Message) bool) {
+	for c := range p.changes {
+		if c.Created == p.created && !c.yieldMessages(yield) {
+			return
 		}
 	}
 }
 
+// filledMessages yields the messages that Fill has asked for.
+func (p *Plan) filledMessages(yield func(*Message) bool) {
+	if p.fill == nil {
+		return
+	}
+	for c := range p.fill {
+		if !c.yieldMessages(yield) {
+			return
+		}
+	}
+}
+
+// yieldMessages returns false once yield has.
+func (c *Change) yieldMessages(yield func(*Message) bool) bool {
+	for i := range c.Messages {
+		if !yield(&c.Messages[i]) {
+			return false
+		}
+	}
+	return true
+}
+
 // Fill takes what the plan lacks from a snapshot that is later than its moment, as far as the log still had it then.
-// The caller must make messages yield those of the snapshot in the range needed. If ok is false, the snapshot
-// says nothing about the moment, and the plan is unchanged.
+// The caller must make messages yield those of the snapshot in the range needed, and then call CheckFill.
+// If ok is false, the snapshot says nothing about the moment, and the plan is unchanged.
 func (p *Plan) Fill(later *Snapshot, messages iter.Seq[*Change]) (needed Range, ok bool) {
 	kept := max(later.First, 1) // the log had removed the sequences before it
 	isOtherStream := p.created != 0 && later.Created != 0 && later.Created != p.created
@@ -152,12 +220,7 @@ func (p *Plan) Fill(later *Snapshot, messages iter.Seq[*Change]) (needed Range, 
 
 	p.Lacking = nil
 	for _, gap := range gaps {
-		gap.Last = min(gap.Last, kept-1)
-		if n := len(p.Lacking); n > 0 && gap.First <= p.Lacking[n-1].Last+1 {
-			p.Lacking[n-1].Last = max(p.Lacking[n-1].Last, gap.Last)
-		} else if gap.First <= gap.Last {
-			p.Lacking = append(p.Lacking, gap)
-		}
+		p.addLacking(Range{First: gap.First, Last: min(gap.Last, kept-1)})
 	}
 
 	// A gap may have reached beyond the moment. What precedes the first gap stays.
@@ -166,6 +229,17 @@ func (p *Plan) Fill(later *Snapshot, messages iter.Seq[*Change]) (needed Range, 
 		p.First = kept
 	}
 	return Range{First: p.fillFrom, Last: p.Last}, true
+}
+
+// CheckFill adds to Lacking what the snapshot of Fill lacks too. The log has removed such a message before that
+// snapshot was read, but perhaps after the moment.
+func (p *Plan) CheckFill() {
+	next := p.fillFrom
+	for m := range p.MessagesAfter(next - 1) {
+		p.addLacking(Range{First: next, Last: m.Sequence - 1})
+		next = m.Sequence + 1
+	}
+	p.addLacking(Range{First: next, Last: p.Last})
 }
 
 // planner builds a Plan.
@@ -215,6 +289,12 @@ func (b *planner) addSnapshot(s *Snapshot) {
 	b.covered = s.Last
 	b.passed = s.LastAtCut < s.Last
 	b.configAt = s.Saved
+
+	b.InSnapshot.Range = Range{First: 1, Last: s.LastAtCut}
+	if !b.isLate(s.Saved) {
+		b.InSnapshot.First = max(s.First, 1)
+		b.InSnapshot.NumDeleted = s.NumDeleted
+	}
 }
 
 func (b *planner) addChange(c *Change) {
@@ -227,11 +307,16 @@ func (b *planner) addChange(c *Change) {
 		b.Lacking = append(b.Lacking, Range{First: b.covered + 1, Last: c.After})
 		b.Last = max(b.Last, c.After)
 	}
+	known := max(b.covered, c.After)
 	b.covered = max(b.covered, c.Last)
 
 	if late {
-		b.addEarlyMessages(c)
+		b.addEarlyMessages(c, known)
 		return
+	}
+	if c.First >= b.InSnapshot.First {
+		b.InSnapshot.First = max(c.First, 1)
+		b.InSnapshot.NumDeleted = c.NumDeleted
 	}
 	b.First = max(b.First, c.First)
 	b.Last = max(b.Last, c.Last)
@@ -251,16 +336,22 @@ func (b *planner) addChange(c *Change) {
 }
 
 // addEarlyMessages takes from a change after the cut only the messages before it. The rest has no time of its own.
-func (b *planner) addEarlyMessages(c *Change) {
+// The sequences up to known are accounted for.
+func (b *planner) addEarlyMessages(c *Change, known uint64) {
 	for i := range c.Messages {
-		if b.isLate(time.Unix(0, c.Messages[i].Time)) {
+		m := &c.Messages[i]
+		if b.isLate(time.Unix(0, m.Time)) {
 			b.passed = true
 			return
 		}
 		if b.Last == 0 { // a new log need not start at 1
-			b.First = c.Messages[i].Sequence
+			b.First = m.Sequence
 		}
-		b.Last = max(b.Last, c.Messages[i].Sequence)
+
+		// The log has removed any skipped message before it was read, but perhaps after the cut.
+		b.addLacking(Range{First: known + 1, Last: m.Sequence - 1})
+		known = max(known, m.Sequence)
+		b.Last = max(b.Last, m.Sequence)
 	}
 }
 

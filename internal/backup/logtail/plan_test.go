@@ -72,6 +72,14 @@ func TestAPlanHasTheLogOfItsMoment(t *testing.T) {
 			want: Range{1, 3}, added: []uint64{1, 3},
 		},
 		{
+			name: "a message that was deleted before it was read", snapshot: snapshot(3, 3), changes: []*Change{change(3, 9, without(5))}, cut: 6,
+			want: Range{1, 6}, added: []uint64{4, 6}, lacking: []Range{{5, 5}}, usesSnapshot: true,
+		},
+		{
+			name: "the same before the cut", snapshot: snapshot(3, 3), changes: []*Change{change(3, 6, without(5))}, cut: 7,
+			want: Range{1, 6}, added: []uint64{4, 6}, usesSnapshot: true,
+		},
+		{
 			name: "a gap", snapshot: snapshot(3, 3), changes: []*Change{change(5, 6)},
 			want: Range{1, 6}, added: []uint64{6}, lacking: []Range{{4, 5}}, usesSnapshot: true,
 		},
@@ -165,4 +173,56 @@ func TestANewLogStartsAtItsFirstMessage(t *testing.T) {
 	plan := NewPlan(Topic{}, nil, slices.Values([]*Change{change}), cut)
 	require.Equal(t, Range{first, first}, plan.Range)
 	require.Empty(t, plan.Lacking)
+}
+
+func without(sequence uint64) func(*Change) {
+	return func(c *Change) {
+		c.Messages = slices.DeleteFunc(c.Messages, func(m Message) bool { return m.Sequence == sequence })
+	}
+}
+
+func TestAFilledPlanHasTheMessagesOfBothSources(t *testing.T) {
+	changes := []*Change{change(6, 9)}
+	plan := NewPlan(Topic{}, snapshot(3, 3), slices.Values(changes), second(8))
+	_, ok := plan.Fill(snapshot(9, 8), slices.Values([]*Change{change(3, 8, without(5), without(7))}))
+	require.True(t, ok)
+	plan.CheckFill()
+
+	var added []uint64
+	for m := range plan.MessagesAfter(3) {
+		added = append(added, m.Sequence)
+	}
+	require.Equal(t, []uint64{4, 6, 7, 8}, added)
+	require.Equal(t, []Range{{5, 5}}, plan.Lacking)
+}
+
+func TestAPlanSaysWhatItsSnapshotMustHave(t *testing.T) {
+	trimmed := snapshot(9, 9)
+	trimmed.First = 7
+	messagesAt := func(cut uint64, changes ...*Change) uint64 {
+		return NewPlan(Topic{}, trimmed, slices.Values(changes), second(cut)).InSnapshot.Messages()
+	}
+
+	require.EqualValues(t, 3, messagesAt(9))
+	require.EqualValues(t, 9, messagesAt(8), "the trim may be later than the cut")
+	require.EqualValues(t, 4, messagesAt(8, change(7, 8, func(c *Change) {
+		c.First = 5
+		c.NumDeleted = 1
+	})))
+}
+
+func TestMergeGaps(t *testing.T) {
+	gap := func(topic string, from, to uint64) Gap { return Gap{Topic: topic, From: second(from), To: second(to)} }
+	a := []Gap{gap("a", 1, 3), gap("a", 7, 8)}
+	require.Equal(t, a, MergeGaps(a, a))
+	require.Equal(t, []Gap{gap("a", 1, 4), gap("b", 2, 3), gap("a", 7, 8)}, MergeGaps(a, []Gap{gap("b", 2, 3), gap("a", 3, 4)}))
+
+	var many []Gap
+	for i := range uint64(MaxGaps) {
+		many = append(many, gap("a", 10*i, 10*i+1))
+	}
+	merged := MergeGaps(many, []Gap{gap("b", 12, 13)})
+	require.Len(t, merged, MaxGaps)
+	require.Equal(t, gap("", 10, 13), merged[1])
+	require.Equal(t, merged, MergeGaps(merged, many))
 }

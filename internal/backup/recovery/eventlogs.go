@@ -63,6 +63,7 @@ type eventLog struct {
 	snapshot *Snapshot // nil if no full backup has it
 	plan     *logtail.Plan
 	lack     string // the messages that it lacks, or ""
+	isFilled bool   // a later snapshot has given it what it could
 }
 
 // lastAtFunc returns the last sequence of a snapshot at the cut.
@@ -102,7 +103,7 @@ func describeSnapshot(s *Snapshot, cut time.Time, lastAt lastAtFunc) (_ *logtail
 		return nil, nil
 	}
 
-	out := &logtail.Snapshot{First: s.FirstSequence, Last: s.LastSequence, LastAtCut: s.LastSequence}
+	out := &logtail.Snapshot{First: s.FirstSequence, Last: s.LastSequence, NumDeleted: s.NumDeleted, LastAtCut: s.LastSequence}
 	out.Origin = logtail.Origin{Saved: s.Taken}
 	if s.EventLog != nil {
 		out.Origin = *s.EventLog
@@ -255,7 +256,7 @@ func (set *eventLogSet) restore(ctx context.Context, folder *lazyFolder, from sn
 		return err
 	}
 	if log.plan.UsesSnapshot {
-		err = from.read(s, rebuild)
+		err = from.read(*log.snapshot, rebuild)
 	} else {
 		err = rebuild(nil, nil)
 	}
@@ -304,10 +305,19 @@ func (r *replayer) prepareEventLogs(ctx context.Context, rt route, streams strea
 
 	snapshots := &snapshotReader{folder: lazyFolder{open: r.OpenStreams, dir: dataDir}, from: from, cut: cut}
 	defer snapshots.folder.close()
-	lastAt := func(s *Snapshot) (uint64, error) { return snapshots.lastAtCut(ctx, s) }
-	set, err := r.planEventLogs(streams, later(out.Moment, cut), cut, lastAt)
+	set, err := r.planEventLogs(streams, later(out.Moment, cut), cut, snapshots.lastAt(ctx))
 	if err != nil || cut.IsZero() {
 		return set, err
 	}
-	return set, r.fillGaps(ctx, set, laterBases, snapshots)
+
+	if r.mayBeDuring(streams.base) {
+		if set, err = r.planDuringBackup(ctx, rt, streams, set, snapshots); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.fillGaps(ctx, set, laterBases, snapshots); err != nil {
+		return nil, err
+	}
+	r.warnOfGaps(set, cut)
+	return set, nil
 }

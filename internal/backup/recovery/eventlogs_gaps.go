@@ -21,12 +21,37 @@ func describeGap(gapAt uint64, laterBases []backuprepo.Base) string {
 		backuprepo.FormatTime(laterBases[i].Time) + ", unless the log had removed them by then"
 }
 
+// warnOfGaps names the event logs that have a gap at the cut, although their plans show no lack. A message that
+// the backup has never seen has no time, so a plan cannot tell whether it precedes the cut.
+func (r *replayer) warnOfGaps(set *eventLogSet, cut time.Time) {
+	if r.eventLogs == nil {
+		return
+	}
+
+	for _, gap := range r.eventLogs.Gaps {
+		if cut.Before(gap.From) || cut.After(gap.To) {
+			continue
+		}
+		var names []string
+		for _, topic := range set.topics {
+			log := set.byName[topic.Name]
+			if gap.Concerns(topic.Name) && log.lack == "" && !log.isFilled {
+				names = append(names, topic.Name)
+			}
+		}
+		if len(names) > 0 {
+			r.Warnf("event log %s may lack messages of this moment that were removed before they were uploaded, between %s and %s",
+				firstOf(names), backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To))
+		}
+	}
+}
+
 // fillGaps takes the messages that event logs lack at a past moment from the next full backups, up to the first
 // complete one.
 func (r *replayer) fillGaps(ctx context.Context, set *eventLogSet, bases []backuprepo.Base, snapshots *snapshotReader) error {
 	wanted := map[string]bool{}
 	for name, log := range set.byName {
-		if log.lack != "" {
+		if log.lack != "" && !log.isFilled {
 			wanted[name] = true
 		}
 	}
@@ -59,7 +84,7 @@ func (r *replayer) fillGaps(ctx context.Context, set *eventLogSet, bases []backu
 
 // fillGap continues an event log with the messages of a later snapshot.
 func (r *replayer) fillGap(ctx context.Context, log *eventLog, s *Snapshot, snapshots *snapshotReader) error {
-	snapshot, err := describeSnapshot(s, snapshots.cut, func(s *Snapshot) (uint64, error) { return snapshots.lastAtCut(ctx, s) })
+	snapshot, err := describeSnapshot(s, snapshots.cut, snapshots.lastAt(ctx))
 	if err != nil {
 		return err
 	}
@@ -69,11 +94,10 @@ func (r *replayer) fillGap(ctx context.Context, log *eventLog, s *Snapshot, snap
 	if !ok {
 		return nil
 	}
-	log.lack = describePositions(log.plan.Lacking)
 
 	fill := spoolWriter{spool: r.spool, topic: fillOf(log.Number)}
 	err = snapshots.eachMessage(ctx, s, func(m *logtail.Message) error {
-		if m.Sequence < needed.First || m.Sequence > needed.Last {
+		if !needed.Contains(m.Sequence) {
 			return nil
 		}
 		return fill.add(m)
@@ -81,7 +105,14 @@ func (r *replayer) fillGap(ctx context.Context, log *eventLog, s *Snapshot, snap
 	if err != nil {
 		return err
 	}
-	return fill.flush()
+	if err := fill.flush(); err != nil {
+		return err
+	}
+
+	log.plan.CheckFill()
+	log.lack = describePositions(log.plan.Lacking)
+	log.isFilled = true
+	return nil
 }
 
 // fillOf returns the number under which the spool has the messages that fill the gaps of a topic. No topic has it.
@@ -124,6 +155,10 @@ type snapshotReader struct {
 	folder lazyFolder
 	from   snapshotDir
 	cut    time.Time
+}
+
+func (r *snapshotReader) lastAt(ctx context.Context) lastAtFunc {
+	return func(s *Snapshot) (uint64, error) { return r.lastAtCut(ctx, s) }
 }
 
 func (r *snapshotReader) lastAtCut(ctx context.Context, s *Snapshot) (last uint64, _ error) {

@@ -2,8 +2,10 @@ package recovery
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,9 +26,13 @@ type logFolder struct{ textFolder }
 func publishedAt(sequence uint64) time.Time { return minute(sequence + 1) }
 
 func (f logFolder) LastAt(ctx context.Context, head []byte, content io.Reader, cut time.Time) (last uint64, _ error) {
+	isPast := false
 	err := f.EachMessage(ctx, head, content, func(m *logtail.Message) error {
 		if m.Time <= cut.UnixNano() {
 			last = m.Sequence
+		} else if !isPast {
+			last = m.Sequence - 1
+			isPast = true
 		}
 		return nil
 	})
@@ -34,9 +40,16 @@ func (f logFolder) LastAt(ctx context.Context, head []byte, content io.Reader, c
 }
 
 func (logFolder) EachMessage(_ context.Context, head []byte, _ io.Reader, use func(*logtail.Message) error) error {
+	var lacks struct{ Removed []uint64 }
+	if err := json.Unmarshal(head, &lacks); err != nil {
+		return err
+	}
+
 	snapshot, err := newSnapshot("", api.Stream{}, head)
 	for sequence := uint64(1); err == nil && sequence <= snapshot.LastSequence; sequence++ {
-		err = use(&logtail.Message{Sequence: sequence, Time: publishedAt(sequence).UnixNano()})
+		if !slices.Contains(lacks.Removed, sequence) {
+			err = use(&logtail.Message{Sequence: sequence, Time: publishedAt(sequence).UnixNano()})
+		}
 	}
 	return err
 }
@@ -174,6 +187,63 @@ func TestTheNextFullBackupFillsAGapInAnEventLog(t *testing.T) {
 	o.uploadStreams(continuous, api.Stream{Name: "scans", Messages: 7})
 	o.requireLogAt(Moment{At: minute(5)}, "scans@2+2+3+4")
 	o.requireLogAt(Moment{At: minute(7)}, "scans@2+2+3+4+5+6")
+}
+
+// uploadLogWithout uploads a full backup that has read the log "scans" half a minute after its time. The log had
+// reached last, and has removed one message.
+func (o *original) uploadLogWithout(removed, last uint64) backuprepo.Base {
+	saved := minute(uint64(len(o.entries) + 1)).Add(30 * time.Second)
+	head := fmt.Sprintf(`"removed":[%d],"event_log":{"topic":1,"created":1,"saved":%q},`, removed, saved.Format(time.RFC3339))
+	return o.uploadStreamsWithHead(continuous, head, api.Stream{Name: "scans", Messages: last})
+}
+
+func TestARestoreNamesAMessageThatWasDeletedInAGap(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, publishedAt(2), minute(3))
+	o.write("xxx")
+	o.uploadLog(4, 6)
+	o.uploadMessage(6, publishedAt(6), minute(7))
+	o.uploadLogWithout(4, 7)
+
+	o.requireLogAt(Moment{At: minute(6)}, "scans@2+2+3+5", "the positions 4 to 4 of event log scans")
+	o.requireLogAt(Moment{At: minute(5)}, "scans@2+2+3", "the positions 4 to 4 of event log scans")
+	o.requireLogAt(Moment{At: minute(3)}, "scans@2+2")
+}
+
+func TestARestoreAndAVerificationNameAGapThatNoPositionShows(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, minute(3), minute(3))
+	o.write("xx")
+	logs := &backuprepo.EventLogs{}
+	logs.Moment = minute(5)
+	logs.Gaps = []logtail.Gap{{Topic: "scans", From: minute(3).Add(time.Second), To: minute(5)}}
+	require.NoError(t, o.repo.PutSegment(t.Context(), segment(4, 5), &backuprepo.Content{Entries: o.entries[3:], EventLogs: logs}))
+
+	o.requireLogAt(Moment{At: minute(3)}, "scans@2+2")
+	require.Empty(t, o.warnings)
+	o.requireLogAt(Moment{At: minute(4)}, "scans@2+2")
+	require.Len(t, o.warnings, 1)
+	require.Contains(t, o.warnings[0], "event log scans may lack messages")
+
+	checked, err := o.tool.VerifyURL(t.Context(), o.repo, t.TempDir())
+	require.NoError(t, err)
+	require.Equal(t, []api.EventLogGap{{Topic: "scans", From: minute(3).Add(time.Second), To: minute(5)}}, checked.EventLogGaps)
+}
+
+func TestARestoreDuringAFullBackupHasWhatTheLogRemovedBeforeItWasRead(t *testing.T) {
+	o := newOriginalWithLog(t)
+	o.uploadMessage(2, publishedAt(2), minute(3))
+	during := o.uploadLogWithout(1, 2).Time.Add(time.Second)
+	o.uploadMessage(3, minute(5), minute(5))
+
+	o.requireLogAt(Moment{At: during}, "scans@2+2")
+	o.requireLogAt(Moment{}, "scans@4+3")
+	require.Empty(t, o.warnings)
+
+	require.NoError(t, o.repo.Store.Delete(t.Context(), o.repo.Path(segment(3, 3).Name())))
+	o.requireLogAt(Moment{At: during}, "scans@4")
+	require.Len(t, o.warnings, 1)
+	require.Contains(t, o.warnings[0], "event log scans may lack the messages that it removed before that backup had read them")
 }
 
 func TestTheWarningOfAGapNamesTheBackupThatClosesIt(t *testing.T) {

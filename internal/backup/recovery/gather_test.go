@@ -54,6 +54,11 @@ func newOriginalWithStreams(t *testing.T) *original {
 // uploadStreams uploads one more entry and a full backup that has the omissions of m. A stream's Messages is its
 // last sequence.
 func (o *original) uploadStreams(m api.Manifest, streams ...api.Stream) backuprepo.Base {
+	return o.uploadStreamsWithHead(m, "", streams...)
+}
+
+// uploadStreamsWithHead adds JSON fields to the head of each stream. They end with a comma.
+func (o *original) uploadStreamsWithHead(m api.Manifest, fields string, streams ...api.Stream) backuprepo.Base {
 	o.write("x")
 	o.uploadLog(uint64(len(o.entries)), uint64(len(o.entries)))
 	snapshot, err := o.machine.Snapshot()
@@ -72,7 +77,7 @@ func (o *original) uploadStreams(m api.Manifest, streams ...api.Stream) backupre
 		require.NoError(o.t, file.End())
 
 		for _, s := range streams {
-			head := fmt.Appendf(nil, `{"config":{"name":%q},"state":{"last_seq":%d}}`, s.Name, s.Messages)
+			head := fmt.Appendf(nil, `{%s"config":{"name":%q},"state":{"last_seq":%d}}`, fields, s.Name, s.Messages)
 			require.NoError(o.t, file.Begin(archive.Section{Name: archive.Stream, Head: head}))
 			_, err = fmt.Fprintf(file, "%s@%d", s.Name, b.Index)
 			require.NoError(o.t, err)

@@ -27,6 +27,7 @@ type Snapshot struct {
 	Partial       bool            `json:"partial,omitempty"`
 	FirstSequence uint64          `json:"first_sequence"`
 	LastSequence  uint64          `json:"last_sequence"`
+	NumDeleted    uint64          `json:"num_deleted,omitempty"`
 	Mirror        bool            `json:"mirror,omitempty"`
 	Sources       []string        `json:"sources,omitempty"`
 	EventLog      *logtail.Origin `json:"event_log,omitempty"`
@@ -42,6 +43,7 @@ func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) 
 		State struct {
 			FirstSequence uint64 `json:"first_seq"`
 			LastSequence  uint64 `json:"last_seq"`
+			NumDeleted    uint64 `json:"num_deleted"`
 		}
 		EventLog *logtail.Origin `json:"event_log"`
 	}
@@ -51,6 +53,7 @@ func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) 
 
 	s := Snapshot{Stream: stream, Base: base, LastSequence: header.State.LastSequence, Mirror: header.Config.Mirror != nil}
 	s.FirstSequence = header.State.FirstSequence
+	s.NumDeleted = header.State.NumDeleted
 	s.EventLog = header.EventLog
 	for _, source := range header.Config.Sources {
 		s.Sources = append(s.Sources, source.Name)

@@ -229,5 +229,8 @@ func (v *verifier) summarizeEventLogs() error {
 		v.out.EventLogs = append(v.out.EventLogs, api.EventLogRange{Name: topic.Name, First: max(plan.First, 1), Last: plan.Last})
 	}
 	v.out.Incomplete = append(v.out.Incomplete, set.missing()...)
+	if v.eventLogs != nil {
+		v.out.EventLogGaps = backuprepo.DescribeGaps(v.eventLogs.Gaps, v.catalog.Bases, v.out.Periods)
+	}
 	return nil
 }

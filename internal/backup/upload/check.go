@@ -208,6 +208,7 @@ func (c *checker) expireBefore(oldest backuprepo.Base) {
 	c.bases.forgetMissingBefore(oldest)
 	c.pages.forgetBefore(oldest.Index)
 	c.losses.floor = max(c.losses.floor, oldest.Index)
+	c.gaps.forgetExpired(oldest, c.Clock.Now().Add(-c.Policy().KeepFor))
 }
 
 // isUnusable reports whether an object is missing, damaged, or encrypted with a key that this node lacks.

@@ -82,6 +82,7 @@ func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment) e
 
 	e.reader = e.EventLogs(start)
 	e.maxBytes = backuprepo.SegmentBytes
+	e.gaps.add(progress.Gaps)
 	e.next.EventLogProgress = progress
 	e.next.Moment = start.Moment
 	return nil
@@ -151,6 +152,11 @@ func (e *eventLogUploader) collect(ctx context.Context, now time.Time, hasNewEnt
 	for i := range batch.Changes {
 		batch.Changes[i].ReadAt = readAt
 	}
+	for i := range batch.Missed {
+		batch.Missed[i].To = readAt
+	}
+	e.gaps.add(batch.Missed)
+
 	e.next.Changes = batch.Changes
 	e.next.Moment = batch.Moment
 	e.next.Behind = batch.Behind[:min(len(batch.Behind), backuprepo.MaxBehind)]
@@ -174,6 +180,7 @@ func (e *eventLogUploader) addTo(s *backuprepo.Segment, content *backuprepo.Cont
 	}
 
 	part := e.next
+	part.Gaps = e.gaps.list()
 	if e.positions.needsCheckpoint(newestBase) {
 		part.Positions = e.reader.Positions()
 	} else {

@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/backup/logtail"
+	"nekoq/services/backup/api"
 	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
 )
@@ -21,6 +23,7 @@ type fakeLogs struct {
 	stuckSince time.Time
 	reported   bool // that it is stuck
 	hasGap     bool
+	missed     []logtail.Gap
 }
 
 func newLoggingFixture(t *testing.T, topics int) (*fixture, *fakeLogs) {
@@ -52,7 +55,7 @@ func (l *fakeLogs) follow(start logtail.Start) logtail.Reader {
 
 func (l *fakeLogs) Pending(time.Time) (pending bool) {
 	l.change(func() {
-		pending = l.hasGap || l.reported == l.stuckSince.IsZero()
+		pending = l.hasGap || len(l.missed) > 0 || l.reported == l.stuckSince.IsZero()
 		for topic, end := range l.ends {
 			pending = pending || l.read[topic] < end
 		}
@@ -64,7 +67,8 @@ func (l *fakeLogs) Read(_ context.Context, now time.Time, _ int) logtail.Batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	batch := logtail.Batch{Moment: now}
+	batch := logtail.Batch{Moment: now, Missed: l.missed}
+	l.missed = nil
 	for topic, end := range l.ends {
 		if l.read[topic] < end {
 			batch.Changes = append(batch.Changes, logtail.Change{Position: positionOf(topic, end), After: l.read[topic]})
@@ -192,6 +196,65 @@ func TestAFullBackupClosesAGapInEventLogs(t *testing.T) {
 		require.False(t, f.status().EventLogs.Gap)
 		c, _ := f.stored()
 		require.Len(t, c.Bases, 3)
+	})
+}
+
+// miss lets a minute pass whose messages a log has not uploaded, and returns when that began and was noticed.
+func (l *fakeLogs) miss(topic string, isOpen bool) api.EventLogGap {
+	from := time.Now().UTC()
+	pass(time.Minute)
+	l.change(func() { l.missed = []logtail.Gap{{Topic: topic, From: from, Open: isOpen}} })
+	pass(uploadInterval)
+	return api.EventLogGap{Topic: topic, From: from, To: time.Now().UTC()}
+}
+
+// passWriting lets time pass with a write each minute. Retention would take a long silence for a step of the clock.
+func (f *fixture) passWriting(d time.Duration) {
+	for range d / time.Minute {
+		f.write()
+		pass(time.Minute)
+	}
+}
+
+func TestTheStatusNamesAGapOfAnEventLogUntilItExpires(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		want := []api.EventLogGap{logs.miss("short", false /* isOpen */)}
+		f.passWriting(fullEvery)
+		require.Equal(t, want, f.status().EventLogGaps, "a full backup does not close it")
+
+		f.restart()
+		require.Equal(t, want, f.status().EventLogGaps)
+
+		// The next leader can neither read the last segment nor upload.
+		_, segments := f.stored()
+		last := f.uploader.repo().Path(segments[len(segments)-1].Name())
+		require.NoError(t, f.store.Put(t.Context(), last, strings.NewReader("noise"), 5))
+		f.store.down.Store(true)
+		f.restart()
+		require.Equal(t, want, f.status().EventLogGaps)
+
+		f.store.down.Store(false)
+		f.passWriting(2 * fullEvery)
+		require.Empty(t, f.status().EventLogGaps)
+		require.Empty(t, f.uploader.term.Load().gaps.list())
+	})
+}
+
+func TestAGapThatTheLogStillHasEndsAtTheNextFullBackup(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		want := logs.miss("large", true /* isOpen */)
+		pass(heartbeatInterval)
+		status := f.status()
+		want.To = status.Periods[0].To
+		require.Equal(t, []api.EventLogGap{want}, status.EventLogGaps)
+
+		file, err := f.uploader.Upload(t.Context(), false /* allowIncomplete */)
+		require.NoError(t, err)
+		pass(2 * heartbeatInterval)
+		want.To = file.Manifest.Taken
+		require.Equal(t, []api.EventLogGap{want}, f.status().EventLogGaps)
 	})
 }
 

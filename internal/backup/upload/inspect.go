@@ -128,6 +128,7 @@ func (in *inspector) readSegment(ctx context.Context, s backuprepo.Segment) (ver
 		return in.foreign(), nil
 	}
 	in.mentions = append(in.mentions, mention{content.Base, s.Last})
+	in.gaps.addStored(content.EventLogs)
 	return verdict{}, nil
 }
 

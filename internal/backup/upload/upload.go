@@ -185,6 +185,7 @@ type term struct {
 	checker  *checker
 	log      *logUploader // nil without a log
 	events   eventLogUploader
+	gaps     gapLedger
 	packages packageUploader
 	full     fullUploader
 }
@@ -277,6 +278,7 @@ func (u *Uploader) Describe(s *api.Status) {
 	known := t.catalog.survey()
 	isStale := !known.finishedAt.IsZero() && time.Since(known.finishedAt) > maxSurveyAge
 	known.describe(s, u.health.hasWorked(listing) && !isStale)
+	s.EventLogGaps = backuprepo.DescribeGaps(t.gaps.list(), known.restorable().Bases, s.Periods)
 	if isStale && u.health.hasWorked(listing) {
 		message := textOf(listing) + " has not finished for more than " + maxSurveyAge.String()
 		s.Failures = append(s.Failures, api.Failure{Step: listing, Message: message, Since: known.finishedAt.UTC()})

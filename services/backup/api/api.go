@@ -144,6 +144,8 @@ type Checked struct {
 	// EventLogs lists the event logs that a continuous backup restores to the end of the last period, apart from
 	// what Incomplete lists. Streams has them only as of the last full backup.
 	EventLogs []EventLogRange `json:"event_logs,omitempty"`
+	// EventLogGaps lists the parts of the periods in which an event log may lack messages.
+	EventLogGaps []EventLogGap `json:"event_log_gaps,omitempty"`
 }
 
 // EventLogRange is the positions of an event log in a backup. Last is below First if the log is empty.

@@ -61,6 +61,8 @@ type Status struct {
 	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. Empty while the store cannot be listed."`
 	Error    string     `json:"error,omitempty" doc:"Why the last upload or backup failed."`
 
+	EventLogGaps []EventLogGap `json:"event_log_gaps,omitempty" doc:"Parts of the periods in which an event log may be restored without some of its messages; at most 20, oldest first."`
+
 	Streams *StreamAges `json:"streams,omitempty" doc:"How old the JetStream streams are in a restore of the newest moment; absent while no backup is known."`
 
 	CheckedAt *time.Time `json:"checked_at,omitempty" doc:"Every object that the periods need was in the store at this time or later."`
@@ -93,6 +95,13 @@ type EventLogStatus struct {
 	Behind []string           `json:"behind,omitempty" doc:"Topics of the event logs that are behind; at most 5."`
 	Error  string             `json:"error,omitempty" doc:"Why an event log cannot be read."`
 	Gap    bool               `json:"gap" doc:"Whether an event log had messages or deletions that were not uploaded, and no full backup has followed yet."`
+}
+
+// EventLogGap is a span of time in which an event log had messages or deletions that were not uploaded.
+type EventLogGap struct {
+	Topic string    `json:"topic,omitempty" doc:"Topic of the event log; absent if the gap is of several logs."`
+	From  time.Time `json:"from" doc:"First moment."`
+	To    time.Time `json:"to" doc:"Last moment."`
 }
 
 // Period is a span of time in which every moment can be restored.

@@ -44,8 +44,9 @@ type tail struct {
 	mu        sync.Mutex // guards the fields below, and the followers
 	topology  *topology.Topology
 	followers map[string]*follower
-	buffered  int       // bytes, of all followers
-	listedAt  time.Time // when followers last agreed with the topics
+	missed    []logtail.Gap // of the logs that were deleted since the last Read
+	buffered  int           // bytes, of all followers
+	listedAt  time.Time     // when followers last agreed with the topics
 }
 
 // Follow returns a reader of all event logs, which must be closed.
@@ -80,6 +81,9 @@ func (t *tail) list(now time.Time) {
 
 	for name, f := range t.followers {
 		if topic, _ := current.GetTopic(name); !topic.Log || topic.Number != f.topic {
+			if f.isFarBehind(now) {
+				t.missed = append(t.missed, logtail.Gap{Topic: name, From: f.currentAt})
+			}
 			f.discard()
 			delete(t.followers, name)
 		}
@@ -133,7 +137,7 @@ func (t *tail) Pending(now time.Time) (pending bool) {
 			f.currentAt = now
 		}
 	}
-	return pending
+	return pending || len(t.missed) > 0
 }
 
 // Read implements logtail.Reader.
@@ -176,7 +180,8 @@ func (t *tail) take(now time.Time, maxBytes int) logtail.Batch {
 
 	followers := slices.SortedFunc(maps.Values(t.followers), func(a, b *follower) int { return cmp.Compare(a.bytes, b.bytes) })
 
-	batch := logtail.Batch{Moment: now}
+	batch := logtail.Batch{Moment: now, Missed: t.missed}
+	t.missed = nil
 	for i, f := range followers {
 		share := 0
 		if maxBytes > 0 {
@@ -197,6 +202,11 @@ func (f *follower) report(batch *logtail.Batch, now time.Time) {
 	if f.hasGap {
 		batch.Gaps = append(batch.Gaps, f.name)
 		f.hasGap = false
+	}
+	if f.hasLost || f.hasSkipped {
+		batch.Missed = append(batch.Missed, logtail.Gap{Topic: f.name, From: f.currentAt, Open: f.hasSkipped})
+		f.hasLost = false
+		f.hasSkipped = false
 	}
 
 	isTaken := f.info == nil || f.taken.Last >= f.checkedEnd

@@ -25,8 +25,8 @@ const (
 	// absentInterval is how often a topic without a stream is checked, since it has no consumer to send heartbeats.
 	absentInterval = time.Minute
 
-	// gapTolerance is how far a log may be behind when its retention removes unread messages, before that counts
-	// as a gap. Only a restore to a moment within that time lacks them.
+	// gapTolerance is how far a log may be behind when its retention removes unread messages, before the reader
+	// skips ahead and a full backup follows. Only a restore to a moment within that time lacks them.
 	gapTolerance = 3 * time.Second
 	// maxRereadBytes is the size up to which a log without a known position is read from its start. A larger one
 	// is left to a full backup.
@@ -57,7 +57,12 @@ type follower struct {
 	after     uint64 // the sequence before the buffer
 	read      uint64 // of the last message that has arrived
 	isUnknown bool   // the log is older than the reader, but the backup has no position
-	hasGap    bool   // something was missed since the last Read
+	excused   uint64 // such a log may have removed messages up to this sequence before the reader began
+
+	// What has happened since the last Read.
+	hasGap     bool // something was missed that calls for a full backup
+	hasSkipped bool // the log still has some of that
+	hasLost    bool // the log has removed messages that were not read
 
 	// The checks.
 	stale      bool // the stream may have changed since the last one began
@@ -112,7 +117,7 @@ func (f *follower) isSettled() bool { return !f.stale && !f.checking && f.err ==
 // hasNews reports whether Read would return a change, or another verdict on being behind.
 func (f *follower) hasNews() bool {
 	switch {
-	case len(f.buffer) > 0:
+	case len(f.buffer) > 0, f.hasLost:
 		return true
 	case f.err != nil:
 		return !f.wasBehind
@@ -218,6 +223,11 @@ func fetchInfo(ctx context.Context, conn *nats.Conn, stream string, numDeleted u
 
 // observe takes a stream's info, or nil. The log had been read up to reached before that was requested.
 func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
+	isStreamGone := f.created != 0 && (info == nil || info.created != f.created)
+	if isStreamGone && f.isFarBehind(now) {
+		f.hasLost = true
+	}
+
 	if info == nil {
 		f.restartAfter(f.after)
 		f.info = nil
@@ -230,13 +240,14 @@ func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
 	isTooLarge := f.isUnknown && info.Bytes > maxRereadBytes
 	hasLostEnd := !isOtherStream && info.LastSeq < reached
 	unread := max(f.read, f.checkedEnd, info.unused) + 1
-	hasOutrunReader := info.FirstSeq > unread && f.consumer == nil && now.Sub(f.currentAt) > gapTolerance
+	hasOutrunReader := info.FirstSeq > unread && f.consumer == nil && f.isFarBehind(now)
 	hasManyDeletions := info.NumDeleted > maxDeleted && uint64(info.NumDeleted) > f.taken.NumDeleted
 
 	switch {
 	case isTooLarge || hasLostEnd:
 		f.restartAfter(info.LastSeq)
 		f.hasGap = true
+		f.hasSkipped = true
 	case isOtherStream:
 		f.restartAfter(0)
 	case hasOutrunReader: // the buffer has only messages that are gone too
@@ -244,11 +255,20 @@ func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
 		f.hasGap = true
 	case hasManyDeletions:
 		f.hasGap = true
+		f.hasSkipped = true
+	}
+
+	if f.isUnknown {
+		f.excused = info.LastSeq
+	} else if isOtherStream {
+		f.excused = 0
 	}
 	f.info = info
 	f.created = info.created
 	f.isUnknown = false
 }
+
+func (f *follower) isFarBehind(now time.Time) bool { return now.Sub(f.currentAt) > gapTolerance }
 
 // position returns the position after the messages that have left the buffer.
 func (f *follower) position() logtail.Position {
@@ -292,7 +312,24 @@ func (f *follower) takeChange(maxBytes int) *logtail.Change {
 	}
 	change.Deleted = f.info.Deleted
 
+	accounted := max(f.excused, f.info.unused)
+	if !isOtherStream {
+		accounted = max(accounted, f.taken.Last)
+	}
+	f.hasLost = f.hasLost || lacksMessages(change, accounted)
+
 	f.after = change.Last
 	f.taken = change.Position
 	return change
+}
+
+// lacksMessages reports whether a change has no message for some of its sequences after one.
+func lacksMessages(c *logtail.Change, after uint64) bool {
+	next := after + 1
+	for i := range c.Messages {
+		if c.Messages[i].Sequence == next {
+			next++
+		}
+	}
+	return next <= c.Last
 }

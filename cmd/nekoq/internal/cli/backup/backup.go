@@ -237,6 +237,10 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 		if len(c.EventLogs) > 0 {
 			t.Row("event logs can be restored to the same moments as keys, up to " + output.UTC(c.Periods[len(c.Periods)-1].To))
 		}
+		for _, gap := range c.EventLogGaps {
+			t.Row(fmt.Sprintf("event log %s may lack messages from %s to %s",
+				cmp.Or(gap.Topic, "(several)"), backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To)))
+		}
 		printOmissions(t, c.Incomplete)
 		t.Row("the backups need cluster key " + strings.Join(c.ClusterKeys, ", ") + "; store every one of them separately")
 	} else {

@@ -61,6 +61,7 @@ func printStatus(t *output.Table, s *api.Status) {
 		return
 	}
 	printPeriods(t, s.Periods)
+	printEventLogGaps(t, s.EventLogGaps)
 }
 
 // printEventLogs prints nothing while the event logs keep up.
@@ -83,5 +84,17 @@ func printPeriods(t *output.Table, periods []api.Period) {
 	t.Row("RESTORABLE FROM", "TO", "FULL BACKUPS")
 	for _, p := range periods {
 		t.Row(backuprepo.FormatTime(p.From), backuprepo.FormatTime(p.To), p.FullBackups)
+	}
+}
+
+func printEventLogGaps(t *output.Table, gaps []api.EventLogGap) {
+	if len(gaps) == 0 {
+		return
+	}
+
+	t.Text("\n")
+	t.Row("MAY LACK MESSAGES FROM", "TO", "EVENT LOG")
+	for _, gap := range gaps {
+		t.Row(backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To), cmp.Or(gap.Topic, "(several)"))
 	}
 }

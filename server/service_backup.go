@@ -27,6 +27,7 @@ var backupService = service{
 		s := backup.New(backup.Deps{
 			Replica: n.replica, Machine: n.machine, Disk: n.disk, Clock: n.clock, Logger: n.log, Describe: sources.describe,
 			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: n.cluster, Expected: n.isCluster(),
+			SawPromotion: n.site.SawPromotion,
 		}, n.cfg.Backup)
 		if n.cfg.Backup.URL != "" {
 			remote, err := sources.remote()
@@ -66,7 +67,7 @@ func (s backupSources) describe(m *api.Manifest) {
 }
 
 func (s backupSources) remote() (r backup.Remote, err error) {
-	r = backup.Remote{ClusterID: s.cluster.id, Keys: s.keys, Machine: s.machine, Site: s.site}
+	r = backup.Remote{ClusterID: s.cluster.id, Keys: s.keys, Machine: s.machine, Site: s.site, Memory: s.site}
 	switch secrets := s.cfg.Secrets; {
 	case s.dir.Temporary && secrets.Key == "" && secrets.KeyFile == "" && len(secrets.KeyCommand) == 0:
 		return r, errs.Invalid("backup.url", s.cfg.Backup.URL, `"" without node.data_dir or secrets.key_file, because the key of the backups would be lost`)

@@ -33,6 +33,7 @@ type siteWiring struct{ *node }
 func (w siteWiring) guard(r replica.Replica) replica.Replica {
 	w.site.Attach(site.Deps{
 		Replica: r, Machine: w.machine, Events: w.hub, Nodes: w.cluster, Others: w.cluster.Others, Clock: w.clock, Log: w.log,
+		ClusterID: w.cluster.id, DataDir: w.dir.Path,
 		IsDown: func(node string) bool { return w.peers.Silence(node) > w.cfg.Cluster.Peer.DeadAfter },
 	})
 	w.site.OnChange(w.redirectClients)

@@ -29,6 +29,9 @@ func (s *Service) knowsOfPromotion(mode state.SiteMode) bool {
 	if mode == state.SiteReplaced {
 		return true
 	}
+	if s.SawPromotion != nil { // also without backup.url
+		return s.SawPromotion()
+	}
 	return s.uploader != nil && s.uploader.SawPromotion()
 }
 

@@ -61,8 +61,10 @@ type Deps struct {
 	Describe func(m *api.Manifest)
 	// Expected says that having no backups needs attention, as in a cluster.
 	Expected bool
-	Clock    clock.Clock  // nil means the system clock
-	Logger   *slog.Logger // nil discards
+	// SawPromotion reports whether the node remembers that its standby was promoted. It may be nil.
+	SawPromotion func() bool
+	Clock        clock.Clock  // nil means the system clock
+	Logger       *slog.Logger // nil discards
 }
 
 // Service takes the backups of one node.

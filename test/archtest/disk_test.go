@@ -33,6 +33,7 @@ var unaccounted = map[string]string{
 	"services/datafile":               "its callers are checked",
 	"warehouse/etcd/internal/backend": "its caller claims each step",
 
+	"internal/backup/site":            "the record of a promotion",
 	"services/access":                 "one line, written by the command line",
 	"services/doors/tlsdoor":          "one certificate and its key",
 	"services/peer/internal/identity": "the identity of the node",

@@ -28,8 +28,11 @@ type Deps struct {
 	Others  func() []string // the IDs of the other members
 	// IsDown reports whether another member has been silent for too long.
 	IsDown func(node string) bool
-	Clock  clock.Clock
-	Log    *slog.Logger
+	// ClusterID returns "" in LocalSwitch, and until the cluster has formed.
+	ClusterID func() string
+	DataDir   string
+	Clock     clock.Clock
+	Log       *slog.Logger
 }
 
 // Guard enforces the mode on one node. Until Attach, the mode is active. It is safe for concurrent use.
@@ -38,15 +41,17 @@ type Guard struct {
 	mode    atomic.Uint32
 	changed wake.Broadcast
 
-	mu     clock.Mutex // held while a change takes effect
-	fenced bool
-	hooks  []func(from, to state.SiteMode)
-	loops  []string
+	mu        clock.Mutex // held while a change takes effect
+	promotion *Promotion  // nil unless the node is fenced
+	isSaved   bool        // the data directory has promotion
+	hooks     []func(from, to state.SiteMode)
+	loops     []string
 }
 
 // Attach supplies the dependencies, and enters the mode of the state file.
 func (g *Guard) Attach(d Deps) {
 	g.deps = d
+	g.loadPromotion()
 	g.refresh()
 }
 
@@ -76,28 +81,35 @@ func (g *Guard) OnChange(f func(from, to state.SiteMode)) {
 	g.hooks = append(g.hooks, f)
 }
 
-// Fence makes this node act as in state.SiteReplaced, until the replicated mode rejects writes.
-func (g *Guard) Fence() {
-	g.mu.Lock()
-	g.fenced = true
-	g.mu.Unlock()
-	g.refresh()
+// replicatedSite returns false once the node has stopped.
+func (g *Guard) replicatedSite() (_ state.Site, ok bool) {
+	view := g.deps.Machine.View()
+	if view == nil {
+		return state.Site{}, false
+	}
+	defer view.Release()
+	return state.SiteOf(view), true
 }
 
 // refresh enters the mode of this node's state, and returns it.
 func (g *Guard) refresh() state.Site {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	return g.refreshLocked()
+}
+
+func (g *Guard) refreshLocked() state.Site {
 	from := g.Mode()
-	view := g.deps.Machine.View()
-	if view == nil { // the node has stopped
+	site, ok := g.replicatedSite()
+	if !ok {
 		return state.Site{Mode: from}
 	}
-	site := state.SiteOf(view)
-	view.Release()
 
-	g.fenced = g.fenced && IsServing(site.Mode)
-	if g.fenced {
+	if g.promotion != nil && !g.promotion.AppliesTo(g.deps.ClusterID(), site) {
+		g.dropPromotion()
+	}
+	// A handed-over cluster keeps its mode, which tells the standby that nothing is lost.
+	if g.promotion != nil && IsServing(site.Mode) {
 		site = state.Site{Mode: state.SiteReplaced}
 	}
 	if site.Mode == from {

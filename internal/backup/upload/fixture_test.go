@@ -20,6 +20,7 @@ import (
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/logtail"
 	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/site"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/clock"
@@ -41,10 +42,16 @@ type loneLeader struct {
 	trimmed uint64 // the entries up to this index are gone
 
 	retained atomic.Uint64
-	fenced   atomic.Bool
+	noQuorum atomic.Bool
 }
 
+var errNoQuorum = errs.New(errs.NoLeader, "no quorum")
+
 func (l *loneLeader) Propose(_ context.Context, cmd command.Command) (replica.Result, error) {
+	if l.noQuorum.Load() {
+		return replica.Result{}, errNoQuorum
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cmd.Time = time.Now().UnixNano()
@@ -74,18 +81,19 @@ func (l *loneLeader) trim(index uint64) {
 	l.trimmed = index
 }
 
-func (l *loneLeader) View(context.Context, replica.Consistency) (*state.View, replica.Lag, error) {
+func (l *loneLeader) View(_ context.Context, c replica.Consistency) (*state.View, replica.Lag, error) {
+	if c == replica.Linearizable && l.noQuorum.Load() {
+		return nil, replica.Lag{}, errNoQuorum
+	}
 	return l.Machine.View(), replica.Lag{}, nil
 }
 
 func (l *loneLeader) OnLeader(_ string, fn func(context.Context, uint64)) { l.lead = fn }
 
-func (l *loneLeader) NodeID() string                     { return "n1" }
-func (l *loneLeader) Leader() (string, uint64)           { return "n1", 1 }
-func (l *loneLeader) IsLeader() bool                     { return true }
-func (l *loneLeader) RetainAfter(index uint64)           { l.retained.Store(index) }
-func (l *loneLeader) Fence()                             { l.fenced.Store(true) }
-func (l *loneLeader) AwaitStopped(context.Context) error { return nil }
+func (l *loneLeader) NodeID() string           { return "n1" }
+func (l *loneLeader) Leader() (string, uint64) { return "n1", 1 }
+func (l *loneLeader) IsLeader() bool           { return true }
+func (l *loneLeader) RetainAfter(index uint64) { l.retained.Store(index) }
 
 // take takes a full backup that has only the state.
 func (l *loneLeader) take(_ context.Context, _, _ bool, sink Sink) error {
@@ -151,8 +159,11 @@ type fixture struct {
 	node     *loneLeader
 	store    *flakyStore
 	uploader *Uploader
+	guard    *site.Guard
 	endTerm  context.CancelFunc
-	dir      string
+	stop     func() // ends the uploader
+	dir      string // of the store
+	dataDir  string
 	keepFor  atomic.Int64
 	hasLog   bool
 	packages Packages // may be nil
@@ -182,6 +193,7 @@ func newServer(t *testing.T, dir string, hasLog bool) *fixture {
 	require.NoError(t, err)
 
 	f := &fixture{t: t, node: &loneLeader{Machine: machine}, store: &flakyStore{Store: store}, dir: dir, hasLog: hasLog}
+	f.dataDir = t.TempDir()
 	f.keepFor.Store(int64(fullEvery))
 	return f
 }
@@ -199,8 +211,7 @@ func (f *fixture) clone() *fixture {
 
 // restart replaces the uploader by one that remembers nothing.
 func (f *fixture) restart() {
-	f.endTerm()
-	synctest.Wait()
+	f.stop()
 	f.start()
 }
 
@@ -209,6 +220,15 @@ func (f *fixture) start() {
 	if f.hasLog {
 		log = f.node
 	}
+	f.guard = &site.Guard{}
+	f.guard.Attach(site.Deps{
+		Replica:   f.node,
+		Machine:   f.node.Machine,
+		Others:    func() []string { return nil },
+		ClusterID: func() string { return "shop" },
+		DataDir:   f.dataDir,
+		Log:       slog.New(slog.DiscardHandler),
+	})
 	f.uploader = New(Deps{
 		Node: Node{
 			Store:     f.store,
@@ -216,7 +236,8 @@ func (f *fixture) start() {
 			Keys:      seal.NewKeyring(seal.Key{1}),
 			Machine:   f.node.Machine,
 			Log:       log,
-			Site:      f.node,
+			Site:      f.guard,
+			Memory:    f.guard,
 			EventLogs: f.eventLogs,
 		},
 		Replica:  f.node,
@@ -231,8 +252,13 @@ func (f *fixture) start() {
 
 	var running sync.WaitGroup
 	uploader := f.uploader
-	running.Go(func() { uploader.Run(f.t.Context()) })
-	f.t.Cleanup(running.Wait)
+	ctx, cancel := context.WithCancel(f.t.Context())
+	running.Go(func() { uploader.Run(ctx) })
+	f.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	f.t.Cleanup(f.stop)
 	f.beginTerm()
 }
 

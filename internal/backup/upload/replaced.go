@@ -25,7 +25,6 @@ const (
 type markerWatch struct {
 	mu        sync.Mutex
 	promoted  bool      // the last read that succeeded has found the marker
-	fenced    bool      // this node has stopped, but the replicated mode is still active
 	checkedAt time.Time // of that read, or when reads became necessary
 	err       error     // of the last read
 }
@@ -40,17 +39,10 @@ func (w *markerWatch) record(promoted bool, err error) {
 	}
 }
 
-// setFenced notes that the node has stopped on its own, or that the replicated mode has caught up.
-func (w *markerWatch) setFenced(fenced bool) {
+func (w *markerWatch) hasFound() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.fenced = fenced
-}
-
-func (w *markerWatch) isFenced() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.fenced
+	return w.promoted
 }
 
 // FenceIfReplaced keeps a node that returns after a promotion from serving. Call it before Run.
@@ -68,7 +60,7 @@ func (u *Uploader) FenceIfReplaced(ctx context.Context) {
 	case <-ctx.Done():
 		err = errNoResponse
 	}
-	if err != nil {
+	if err != nil && !u.SawPromotion() {
 		u.Logger.Warn("backup: this node starts without knowing whether its standby was promoted, and keeps checking", "error", err)
 	}
 }
@@ -80,9 +72,11 @@ var errNoResponse = errs.New(errs.Unavailable, "the store does not respond")
 func (u *Uploader) watchMarker(ctx context.Context) {
 	loop := leader.Loop{Clock: u.Clock, Interval: pollInterval}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		u.health.record(ctx, watchingStandby, u.checkMarker(ctx))
-		if u.marker.isFenced() {
-			u.recordReplaced(ctx)
+		err := u.checkMarker(ctx)
+		u.health.record(ctx, watchingStandby, err)
+		if u.SawPromotion() {
+			isAbandoned := err == nil && !u.marker.hasFound()
+			u.settlePromotion(ctx, isAbandoned)
 		}
 		return leader.Wait()
 	})
@@ -91,55 +85,72 @@ func (u *Uploader) watchMarker(ctx context.Context) {
 // checkMarker reads the marker, and stops this node if there is one. A marker that cannot be read stops nothing:
 // anyone who can write to the store could have put it there, and the new cluster repairs its own.
 func (u *Uploader) checkMarker(ctx context.Context) error {
-	if u.ClusterID() == "" || u.mode(ctx) == state.SiteHeld { // it has no backups, and so no standby
+	mayHaveStandby := u.ClusterID() != "" && u.mode(ctx) != state.SiteHeld // otherwise it has no backups
+	if !mayHaveStandby && !u.SawPromotion() {
 		u.marker.record(false /* promoted */, nil)
 		return nil
 	}
 
-	reading, cancel := context.WithTimeout(ctx, markerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, markerTimeout)
 	defer cancel()
-	standby, err := u.repo().PromotedStandby(reading)
-	u.marker.record(standby != "", err)
+	standby, err := u.repo().PromotedStandby(ctx)
+	if err == nil && standby == "" && u.SawPromotion() {
+		err = u.repo().CheckPresent(ctx) // a directory that is not mounted has no marker either
+	}
 
-	// A handed-over cluster keeps its mode, which tells the standby that nothing is lost.
-	switch {
-	case u.mode(ctx).CheckWritable() != nil:
-		u.marker.setFenced(false)
-	case err == nil && standby != "":
+	u.marker.record(standby != "", err)
+	if err == nil && standby != "" {
 		u.Site.Fence()
-		u.marker.setFenced(true)
 	}
 	return err
 }
 
-// recordReplaced stops the other nodes too, and lasts beyond a restart. It needs a quorum, so it may have to be repeated.
-func (u *Uploader) recordReplaced(ctx context.Context) {
+// settlePromotion makes a promotion that this node has seen stop the other nodes too, or forgets it if its marker
+// was deleted. In a cluster that serves, both need a quorum, so it may have to be repeated.
+func (u *Uploader) settlePromotion(ctx context.Context, isAbandoned bool) {
 	ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "backup"), pollInterval)
 	defer cancel()
-	if err := SetMode(ctx, u.Replica, state.SiteActive, state.SiteReplaced); err != nil {
-		u.Logger.Debug("backup: the promotion cannot be recorded yet", "error", err)
-		return
+
+	// The others may have recorded the promotion, or undone it, while this node was away.
+	site, err := replica.Read(ctx, u.Replica, replica.Stale, siteOf)
+	if err == nil && site.Mode == state.SiteActive {
+		site, err = replica.Read(ctx, u.Replica, replica.Linearizable, siteOf)
 	}
-	u.marker.setFenced(false)
+
+	switch {
+	case err != nil:
+	case isAbandoned && u.Memory != nil:
+		u.Memory.ForgetPromotion()
+	case site.Mode == state.SiteActive && u.SawPromotion():
+		err = SetMode(ctx, u.Replica, state.SiteActive, state.SiteReplaced)
+	}
+	if err != nil {
+		u.Logger.Debug("backup: the promotion cannot be recorded yet", "error", err)
+	}
 }
 
-// SawPromotion reports whether the marker was there when this node last reached the store.
+func siteOf(v *state.View) state.Site { return state.SiteOf(v) }
+
+// SawPromotion reports whether this node has seen the marker, and does not know that the promotion was abandoned.
 func (u *Uploader) SawPromotion() bool {
-	u.marker.mu.Lock()
-	defer u.marker.mu.Unlock()
-	return u.marker.promoted
+	if u.Memory != nil {
+		return u.Memory.SawPromotion()
+	}
+	return u.marker.hasFound()
 }
 
 // Unchecked returns since when, and why, this node would not notice a promotion. The error is nil unless that
 // needs attention.
 func (u *Uploader) Unchecked() (since time.Time, _ error) {
+	if u.SawPromotion() { // it has stopped
+		return time.Time{}, nil
+	}
+
 	w := &u.marker
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	switch {
-	case w.fenced:
-		return time.Time{}, nil
 	case backuprepo.IsUnreadableMarker(w.err):
 		return w.checkedAt, w.err
 	case time.Since(w.checkedAt) < maxUnchecked:

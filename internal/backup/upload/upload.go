@@ -39,10 +39,16 @@ type Log interface {
 
 // Site stops the node's work outside the log.
 type Site interface {
-	// Fence stops this node at once, before the state says so.
+	// Fence notes a promotion, and stops this node at once if the state does not say so yet.
 	Fence()
 	// AwaitStopped returns once the members have noticed a handover.
 	AwaitStopped(ctx context.Context) error
+}
+
+// Memory keeps Site.Fence in effect across restarts, until the cluster serves again.
+type Memory interface {
+	SawPromotion() bool
+	ForgetPromotion()
 }
 
 // Node holds what an Uploader needs of its node.
@@ -53,6 +59,7 @@ type Node struct {
 	Machine   *state.Machine
 	Log       Log // nil uploads only full backups
 	Site      Site
+	Memory    Memory // may be nil
 	// EventLogs starts to read the event logs. It is nil on a node without a broker.
 	EventLogs func(logtail.Start) logtail.Reader
 }
@@ -241,7 +248,7 @@ func (u *Uploader) repo() *backuprepo.Repo {
 
 // mode returns the cluster's mode. A state that cannot be read counts as held, so that nothing is done.
 func (u *Uploader) mode(ctx context.Context) state.SiteMode {
-	site, err := replica.Read(ctx, u.Replica, replica.Stale, func(v *state.View) state.Site { return state.SiteOf(v) })
+	site, err := replica.Read(ctx, u.Replica, replica.Stale, siteOf)
 	if err != nil {
 		return state.SiteHeld
 	}

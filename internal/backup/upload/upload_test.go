@@ -156,7 +156,7 @@ func TestAPromotedStandbyStopsTheCluster(t *testing.T) {
 		require.NoError(t, f.uploader.repo().MarkPromoted(t.Context(), "standby"))
 		pass(pollInterval)
 
-		require.True(t, f.node.fenced.Load())
+		require.Error(t, f.guard.CheckServing())
 		require.Equal(t, state.SiteReplaced, f.uploader.mode(t.Context()))
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/site"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
 	"nekoq/services/state"
@@ -21,9 +22,10 @@ type siteStatus struct {
 	cluster string
 	mode    state.SiteMode
 
-	uploads  bool  // the cluster has backups at a URL, and so may have a standby
-	marked   bool  // the marker of a promotion exists
-	storeErr error // why that is unknown
+	uploads      bool  // the cluster has backups at a URL, and so may have a standby
+	marked       bool  // the marker of a promotion exists
+	storeErr     error // why that is unknown
+	sawPromotion bool  // the node remembers the marker
 }
 
 // checkSite reads the mode of a state, and looks for the marker of its cluster.
@@ -33,7 +35,11 @@ func (n *Node) checkSite(ctx context.Context, m *state.Machine) (s siteStatus, e
 	if s.cluster, _, err = peer.MembersIn(view); err != nil {
 		return s, err
 	}
-	s.mode = state.SiteOf(view).Mode
+	replicated := state.SiteOf(view)
+	s.mode = replicated.Mode
+
+	promotion, _ := site.LoadPromotion(n.dir.Path) // a damaged record stops nothing, as in a running node
+	s.sawPromotion = promotion.AppliesTo(s.cluster, replicated)
 
 	s.uploads = n.cfg.Backup.URL != "" && s.cluster != "" && s.mode != state.SiteHeld
 	if s.uploads {
@@ -79,10 +85,19 @@ func findMarker(ctx context.Context, url, cluster string) (bool, error) {
 	return false, repo.CheckPresent(ctx)
 }
 
+// isReplaced reports whether a standby was promoted. Only the store can show that a marker was deleted.
+func (s siteStatus) isReplaced() bool {
+	if s.marked || s.mode == state.SiteReplaced {
+		return true
+	}
+	hasReadStore := s.uploads && s.storeErr == nil
+	return s.sawPromotion && !hasReadStore
+}
+
 // refusal says why the node must not be recovered, or returns "".
 func (s siteStatus) refusal() string {
 	switch {
-	case s.marked || s.mode == state.SiteReplaced:
+	case s.isReplaced():
 		return fmt.Sprintf("cluster %s was replaced by its standby, so both sites would serve after a recovery; use the new site. "+
 			"For a copy of the old data, run `nekoq restore` or `nekoq backup extract` with --cluster %[1]s. "+
 			`To return to this site, follow "To abandon a promotion" in docs/recovery.md`, s.cluster)

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,13 +12,16 @@ import (
 func TestOnlyASiteThatServesIsRecovered(t *testing.T) {
 	require.Empty(t, siteStatus{mode: state.SiteActive}.refusal())
 	require.Empty(t, siteStatus{mode: state.SiteHeld}.refusal())
+	require.Empty(t, siteStatus{sawPromotion: true, uploads: true}.refusal(), "the marker was deleted")
 
 	for status, want := range map[siteStatus]string{
-		{mode: state.SiteReplaced}:                 "To abandon a promotion",
-		{mode: state.SiteActive, marked: true}:     "To abandon a promotion",
-		{mode: state.SiteHandedOver, marked: true}: "To abandon a promotion",
-		{mode: state.SiteHandedOver}:               "promote its standby",
-		{mode: state.SiteHandingOver}:              "promote its standby",
+		{mode: state.SiteReplaced}:                            "To abandon a promotion",
+		{mode: state.SiteActive, marked: true}:                "To abandon a promotion",
+		{mode: state.SiteHandedOver, marked: true}:            "To abandon a promotion",
+		{sawPromotion: true}:                                  "To abandon a promotion",
+		{sawPromotion: true, uploads: true, storeErr: io.EOF}: "To abandon a promotion",
+		{mode: state.SiteHandedOver}:                          "promote its standby",
+		{mode: state.SiteHandingOver}:                         "promote its standby",
 	} {
 		require.Contains(t, status.refusal(), want)
 	}

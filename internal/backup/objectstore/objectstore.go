@@ -4,9 +4,12 @@ package objectstore
 
 import (
 	"context"
+	"errors"
 	"io"
+	"io/fs"
 	"iter"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -58,6 +61,19 @@ func Open(text string, account *disk.Account) (Store, error) {
 		return &directory{root: u.Path, account: account}, nil
 	}
 	return openBucket(u)
+}
+
+// CheckExists returns an error if a URL names a directory that does not exist, which a Store takes for an empty one.
+// A bucket reports that itself.
+func CheckExists(text string) error {
+	u, want := parse(text)
+	if want != "" || u.Scheme != "file" {
+		return nil
+	}
+	if _, err := os.Stat(u.Path); errors.Is(err, fs.ErrNotExist) {
+		return errs.New(errs.NotFound, "the backup directory %s does not exist; mount it, or compare the URL with backup.url", u.Path)
+	}
+	return nil
 }
 
 // Check returns what an invalid URL should be, or "" for a valid one.

@@ -46,6 +46,7 @@ func TestBackupClustersListsAndDeletes(t *testing.T) {
 	const rejected = exit.Error // the command needs no server
 
 	says(0, "has no backups", url)
+	says(rejected, "does not exist", url+"/missing")
 	require.NoError(t, addCluster("old").MarkPromoted(t.Context(), "standby"))
 	says(rejected, "no other current cluster", "delete", url, "old", "--yes")
 	addCluster("new")

@@ -30,6 +30,10 @@ from the names of the objects; "nekoq backup verify" reads them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.Offline = true
 			return a.withStore(args[0], keyFile, func(store objectstore.Store, keys *seal.Keyring) error {
+				if err := objectstore.CheckExists(args[0]); err != nil {
+					return err
+				}
+
 				all, err := backuprepo.Clusters(cmd.Context(), store, keys)
 				result := struct {
 					Clusters []backuprepo.ClusterSummary `json:"clusters"`

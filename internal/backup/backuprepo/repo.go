@@ -44,9 +44,14 @@ type Repo struct {
 func (r *Repo) CheckPresent(ctx context.Context) error {
 	bases, _, err := r.Bases(ctx)
 	if err == nil && len(bases) == 0 {
-		return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", r.Cluster)
+		return r.ErrNoBase()
 	}
 	return err
+}
+
+// ErrNoBase returns the error for a store without a full backup of the cluster.
+func (r *Repo) ErrNoBase() error {
+	return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", r.Cluster)
 }
 
 // Path returns the name of an object in the store.

@@ -75,9 +75,6 @@ func (s *standby) fetchStreams(ctx context.Context, before Standby) error {
 	if err != nil {
 		return err
 	}
-	if len(bases) == 0 {
-		return s.errNoBase()
-	}
 
 	quiet := *s.Tool
 	quiet.Report = func(int64, int64) {}
@@ -113,10 +110,6 @@ func (s *standby) fetchStreams(ctx context.Context, before Standby) error {
 	}
 	s.gathered = newest
 	return reader.checkNewest(s.snapshot().Base)
-}
-
-func (s *standby) errNoBase() error {
-	return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", s.repo.Cluster)
 }
 
 func (s *standby) snapshotDir() snapshotDir { return snapshotDir(filepath.Join(s.dir, snapshotsDir)) }

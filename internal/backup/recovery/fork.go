@@ -30,12 +30,20 @@ func (r *replayer) checkEndIsUndisputed(c backuprepo.Catalog, forks backuprepo.F
 	return errs.New(errs.Corrupt, "%s; choose a moment with --at: %s", text, describePeriods(undisputed.Periods()))
 }
 
-// undisputedBases returns the full backups that lie in no fork, and the forks.
+// undisputedBases returns the full backups that lie in no fork, and the forks. It fails without such a backup.
 func (r *replayer) undisputedBases(ctx context.Context) ([]backuprepo.Base, backuprepo.Forks, error) {
 	bases, _, err := r.repo.Bases(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	forks, err := r.repo.Forks(ctx)
-	return backuprepo.Catalog{Bases: bases}.Without(forks).Bases, forks, err
+	if err != nil {
+		return nil, nil, err
+	}
+
+	bases = backuprepo.Catalog{Bases: bases}.Without(forks).Bases
+	if len(bases) == 0 {
+		return nil, nil, r.repo.ErrNoBase()
+	}
+	return bases, forks, nil
 }

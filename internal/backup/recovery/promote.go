@@ -200,7 +200,8 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 	})
 }
 
-// restoreSnapshots restores the streams anew. Their snapshots stay, so that an interrupted promotion can be repeated.
+// restoreSnapshots restores the streams, replacing those of an earlier attempt. Their snapshots stay, so that
+// an interrupted promotion can be repeated.
 func (s *standby) restoreSnapshots(
 	ctx context.Context, logs *eventLogSet, lossless bool, warnings *[]string, onFailure func(Snapshot, error) error,
 ) ([]api.Stream, error) {

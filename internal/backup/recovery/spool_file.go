@@ -44,7 +44,7 @@ func openSpool(path string, applied uint64, durable bool) (*spool, error) {
 	return s, nil
 }
 
-// prepare makes a new spool begin at an index. One with damaged changes begins there anew, so that they are
+// prepare makes a new spool begin at an index. One with damaged changes begins there again, so that they are
 // fetched again. It keeps its changes, because the store may be lost.
 func (s *spool) prepare(applied uint64) error {
 	var isWhole bool

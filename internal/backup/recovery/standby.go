@@ -133,9 +133,6 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 	if err != nil {
 		return err
 	}
-	if len(bases) == 0 {
-		return s.errNoBase()
-	}
 
 	// The log is uploaded before a full backup, so it reaches those that were just listed, unless it is broken.
 	err = s.applyLog(ctx)

@@ -169,32 +169,68 @@ const maxSilence = 2 * time.Minute
 
 // Check returns why the standby may be behind its cluster, or nil.
 func (s *Standby) Check() error {
-	switch silence := time.Since(s.Moment).Round(time.Second); {
-	case s.Promoted != nil:
+	if s.Promoted != nil {
 		return nil
+	}
+
+	if err := s.checkFollower(); err != nil {
+		return err
+	}
+	if err := s.checkStreams(); err != nil {
+		return err
+	}
+
+	// A cluster that was handed over takes no more writes, so its silence is no lag.
+	if s.HandedOver {
+		return s.checkHandover()
+	}
+	return s.checkLag()
+}
+
+func (s *Standby) checkFollower() error {
+	switch {
 	case !s.Following:
 		return errs.New(errs.FailedPrecond, "no process follows the backup; start `nekoq standby follow`")
 	case s.Error != "":
 		return errs.New(errs.FailedPrecond, "%s", s.Error)
 	case s.Moment.IsZero():
 		return errs.New(errs.FailedPrecond, "the standby is still loading a full backup")
+	}
+	return nil
+}
+
+func (s *Standby) checkStreams() error {
+	switch ages := s.Ages(); {
 	case s.Base == "":
 		return errs.New(errs.FailedPrecond, "the standby is still fetching its first streams")
-	case s.Ages().AsOf.IsZero():
+	case ages.AsOf.IsZero():
 		return errs.New(errs.FailedPrecond, "no full backup has the JetStream streams; take a complete one with `nekoq backup upload`")
-	case len(s.Ages().Missing) > 0:
-		return errs.New(errs.FailedPrecond, "the standby lacks these streams: %s; take a complete backup with `nekoq backup upload`", firstOf(s.Ages().Missing))
-	case s.HandedOver && !s.hasFetchedHandover():
+	case len(ages.Missing) > 0:
+		return errs.New(errs.FailedPrecond, "the standby lacks these streams: %s; take a complete backup with `nekoq backup upload`", firstOf(ages.Missing))
+	}
+	return nil
+}
+
+func (s *Standby) checkHandover() error {
+	switch {
+	case !s.hasFetchedHandover():
 		return errs.New(errs.FailedPrecond, "the standby is still fetching the streams and packages of the handover")
-	case s.HandedOver && !s.hasAllOfHandover():
+	case !s.hasAllOfHandover():
 		return errs.New(errs.FailedPrecond, "the backup of the handover is incomplete; `nekoq standby promote` names the losses before it asks")
-	case s.HandedOver && !s.LosesNothing:
+	case !s.LosesNothing:
 		return errs.New(errs.FailedPrecond, "the standby is not current with the store, so the handover may have been undone")
-	case s.Continuous && !s.HandedOver && silence > maxSilence:
+	}
+	return nil
+}
+
+func (s *Standby) checkLag() error {
+	silence := time.Since(s.Moment).Round(time.Second)
+	if s.Continuous && silence > maxSilence {
 		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped; "+
 			"after `nekoq cluster recover` or a restore, follow the new cluster in an empty directory", silence)
 	}
-	if err := s.EventLogs.check(s.Base); err != nil && !s.HandedOver {
+
+	if err := s.EventLogs.check(s.Base); err != nil {
 		return errs.New(errs.FailedPrecond, "%s", errs.From(err).Message)
 	}
 	return nil

@@ -74,7 +74,7 @@ func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment) e
 	}
 
 	start, progress, err := e.findStart(ctx, last)
-	if errs.Has(err, errs.NotFound) || errs.Has(err, errs.Corrupt) || errs.Has(err, errs.FailedPrecond) {
+	if isUnusable(err) {
 		start = logtail.Start{Unknown: true, Moment: e.Clock.Now()}
 	} else if err != nil {
 		return err

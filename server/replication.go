@@ -93,7 +93,9 @@ func (r *replication) createRaft(ctx context.Context) error {
 
 	raft.Register(p.Mux())
 	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
-	r.peers, r.raft, r.replica = p, raft, siteWiring{r.node}.guard(raft)
+	r.peers = p
+	r.raft = raft
+	r.replica = siteWiring{r.node}.guard(raft) // it needs the cluster's ID from the peers
 	r.useDiskAlarm(raft.DiskAlarm)
 	r.access.UseLag(p.IsBehind)
 	r.access.Attach(raft)

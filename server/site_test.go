@@ -221,6 +221,16 @@ func TestSiteFenceConfirmsNoKeepAlive(t *testing.T) {
 	expectStatus(t, a, 200, "PUT /v1/warehouse/kv/a 1")
 }
 
+func TestSiteFenceOutlastsARestart(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n := nodes.NewCluster(t, nodes.Options{}).Followers()[0]
+		n.App.Site().Fence()
+		n.Kill()
+		n.Start()
+		require.Contains(t, expectStatus(t, n.App, 503, "GET /v1/warehouse/kv/a?stale=true"), "replaced by its standby")
+	})
+}
+
 func TestSiteHandedOverClosesStreamsButBacksThemUp(t *testing.T) {
 	a, ctx := nodes.Local(t, withNATS).WaitReady().App, wait.Context(t)
 	connect := func() (*nats.Conn, error) {

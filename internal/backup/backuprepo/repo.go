@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"filippo.io/age"
 
@@ -41,12 +42,21 @@ type Repo struct {
 
 // CheckPresent returns an error unless the store has a full backup of the cluster. Without one, as in a directory
 // that is not mounted, it is not the store that the other site sees.
-func (r *Repo) CheckPresent(ctx context.Context) error {
-	bases, _, err := r.Bases(ctx)
-	if err == nil && len(bases) == 0 {
+func (r *Repo) CheckPresent(ctx context.Context) error { return r.CheckPresentAt(ctx, time.Time{}) }
+
+// CheckPresentAt is CheckPresent for the store in which a marker was seen at a time, unless that is zero. Later
+// backups prove nothing, since a leader also uploads into a directory that is not mounted.
+func (r *Repo) CheckPresentAt(ctx context.Context, seenAt time.Time) error {
+	switch bases, _, err := r.Bases(ctx); {
+	case err != nil:
+		return err
+	case len(bases) == 0:
 		return r.ErrNoBase()
+	case !seenAt.IsZero() && bases[0].Time.After(seenAt):
+		return errs.New(errs.NotFound, "the URL has no full backup of cluster %s from before the promotion of its standby, at %s; check the mount",
+			r.Cluster, FormatTime(seenAt))
 	}
-	return err
+	return nil
 }
 
 // ErrNoBase returns the error for a store without a full backup of the cluster.

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"nekoq/services/datafile"
 	"nekoq/services/state"
@@ -16,8 +17,9 @@ const promotionFile = "promotion.json"
 // Promotion is a node's record that the standby of its cluster was promoted. Unlike the replicated mode, it needs
 // no quorum.
 type Promotion struct {
-	Cluster string `json:"cluster_id"` // "" for a LocalSwitch
-	Since   int64  `json:"since"`      // that of the state.Site at the time
+	Cluster string    `json:"cluster_id"` // "" for a LocalSwitch
+	Since   int64     `json:"since"`      // that of the state.Site at the time
+	SeenAt  time.Time `json:"seen_at"`
 }
 
 // LoadPromotion returns the record of a data directory, or nil. An error means that it cannot be used.
@@ -53,7 +55,7 @@ func (g *Guard) Fence() {
 	}
 
 	if cluster := g.deps.ClusterID(); !g.promotion.AppliesTo(cluster, site) {
-		g.promotion = &Promotion{Cluster: cluster, Since: site.Since}
+		g.promotion = &Promotion{Cluster: cluster, Since: site.Since, SeenAt: g.deps.Clock.Now().UTC()}
 		g.isSaved = false
 	}
 	g.refreshLocked() // first, because the disk may be slow
@@ -69,11 +71,17 @@ func (g *Guard) Fence() {
 }
 
 // SawPromotion reports whether Fence is still in effect.
-func (g *Guard) SawPromotion() bool {
+func (g *Guard) SawPromotion() bool { return !g.PromotionSeenAt().IsZero() }
+
+// PromotionSeenAt returns since when Fence is in effect, or the zero time.
+func (g *Guard) PromotionSeenAt() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.refreshLocked()
-	return g.promotion != nil
+	if g.promotion == nil {
+		return time.Time{}
+	}
+	return g.promotion.SeenAt
 }
 
 // ForgetPromotion ends Fence, because the promotion was abandoned.

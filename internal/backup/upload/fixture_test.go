@@ -226,6 +226,7 @@ func (f *fixture) start() {
 		Machine:   f.node.Machine,
 		Others:    func() []string { return nil },
 		ClusterID: func() string { return "shop" },
+		Clock:     clock.System(),
 		DataDir:   f.dataDir,
 		Log:       slog.New(slog.DiscardHandler),
 	})

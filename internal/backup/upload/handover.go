@@ -92,7 +92,7 @@ func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
 	if err := t.checkNotReplaced(ctx); err != nil {
 		return err
 	}
-	if err := t.repo.CheckPresent(ctx); err != nil {
+	if err := t.checkStore(ctx); err != nil {
 		return err
 	}
 

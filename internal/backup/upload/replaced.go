@@ -95,7 +95,7 @@ func (u *Uploader) checkMarker(ctx context.Context) error {
 	defer cancel()
 	standby, err := u.repo().PromotedStandby(ctx)
 	if err == nil && standby == "" && u.SawPromotion() {
-		err = u.repo().CheckPresent(ctx) // a directory that is not mounted has no marker either
+		err = u.checkStore(ctx)
 	}
 
 	u.marker.record(standby != "", err)
@@ -103,6 +103,15 @@ func (u *Uploader) checkMarker(ctx context.Context) error {
 		u.Site.Fence()
 	}
 	return err
+}
+
+// checkStore returns an error unless the lack of a marker in the store means anything.
+func (u *Uploader) checkStore(ctx context.Context) error {
+	var seenAt time.Time
+	if u.Memory != nil {
+		seenAt = u.Memory.PromotionSeenAt()
+	}
+	return u.repo().CheckPresentAt(ctx, seenAt)
 }
 
 // settlePromotion makes a promotion that this node has seen stop the other nodes too, or forgets it if its marker
@@ -134,7 +143,7 @@ func siteOf(v *state.View) state.Site { return state.SiteOf(v) }
 // SawPromotion reports whether this node has seen the marker, and does not know that the promotion was abandoned.
 func (u *Uploader) SawPromotion() bool {
 	if u.Memory != nil {
-		return u.Memory.SawPromotion()
+		return !u.Memory.PromotionSeenAt().IsZero()
 	}
 	return u.marker.hasFound()
 }

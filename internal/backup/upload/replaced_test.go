@@ -79,10 +79,8 @@ func (f *fixture) restartUnmounted() (mount func()) {
 	require.NoError(f.t, err)
 
 	mounted := f.store.Store
-	f.store.down.Store(true)
 	restartWith(empty)
 	return func() {
-		f.store.down.Store(false)
 		restartWith(mounted)
 	}
 }
@@ -104,8 +102,11 @@ func TestAFenceWithoutAQuorumOutlastsARestartWithoutTheStore(t *testing.T) {
 		require.Equal(t, state.SiteReplaced, f.guard.Mode())
 
 		f.node.noQuorum.Store(false)
+		_, err := f.uploader.Upload(t.Context(), false /* allowIncomplete */)
+		require.NoError(t, err, "a backup does not make the directory the store")
 		pass(pollInterval)
 		require.Equal(t, state.SiteReplaced, f.uploader.mode(t.Context()), "the other nodes learn of it")
+		require.ErrorContains(t, f.uploader.Handover(t.Context(), true /* undo */), "from before the promotion")
 	})
 }
 

@@ -47,7 +47,8 @@ type Site interface {
 
 // Memory keeps Site.Fence in effect across restarts, until the cluster serves again.
 type Memory interface {
-	SawPromotion() bool
+	// PromotionSeenAt returns the zero time unless Site.Fence is in effect.
+	PromotionSeenAt() time.Time
 	ForgetPromotion()
 }
 

@@ -38,18 +38,22 @@ func (n *Node) checkSite(ctx context.Context, m *state.Machine) (s siteStatus, e
 	replicated := state.SiteOf(view)
 	s.mode = replicated.Mode
 
+	var seenAt time.Time
 	promotion, _ := site.LoadPromotion(n.dir.Path) // a damaged record stops nothing, as in a running node
-	s.sawPromotion = promotion.AppliesTo(s.cluster, replicated)
+	if promotion.AppliesTo(s.cluster, replicated) {
+		s.sawPromotion = true
+		seenAt = promotion.SeenAt
+	}
 
 	s.uploads = n.cfg.Backup.URL != "" && s.cluster != "" && s.mode != state.SiteHeld
 	if s.uploads {
-		s.marked, s.storeErr = awaitMarker(ctx, n.cfg.Backup.URL, s.cluster)
+		s.marked, s.storeErr = awaitMarker(ctx, n.cfg.Backup.URL, s.cluster, seenAt)
 	}
 	return s, nil
 }
 
 // awaitMarker is findMarker with a time limit, which a file system would not heed.
-func awaitMarker(ctx context.Context, url, cluster string) (bool, error) {
+func awaitMarker(ctx context.Context, url, cluster string, seenAt time.Time) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, markerTimeout)
 	defer cancel()
 
@@ -59,7 +63,7 @@ func awaitMarker(ctx context.Context, url, cluster string) (bool, error) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		marked, err := findMarker(ctx, url, cluster)
+		marked, err := findMarker(ctx, url, cluster, seenAt)
 		done <- result{marked, err}
 	}()
 
@@ -71,7 +75,8 @@ func awaitMarker(ctx context.Context, url, cluster string) (bool, error) {
 	}
 }
 
-func findMarker(ctx context.Context, url, cluster string) (bool, error) {
+// findMarker looks for the marker. seenAt is when the node has seen it, or zero.
+func findMarker(ctx context.Context, url, cluster string, seenAt time.Time) (bool, error) {
 	store, err := objectstore.Open(url, nil)
 	if err != nil {
 		return false, err
@@ -82,7 +87,7 @@ func findMarker(ctx context.Context, url, cluster string) (bool, error) {
 	if marked, err := repo.MarkerExists(ctx); marked || err != nil {
 		return marked, err
 	}
-	return false, repo.CheckPresent(ctx)
+	return false, repo.CheckPresentAt(ctx, seenAt)
 }
 
 // isReplaced reports whether a standby was promoted. Only the store can show that a marker was deleted.

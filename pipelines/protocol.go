@@ -9,10 +9,7 @@ import (
 	"nekoq/services/state"
 )
 
-// certificatesVersion is the cluster version that brings protocol 2, and definitions with room for CA bundles.
-const certificatesVersion = clusterversion.LateResults
-
-// The limits of nodes before certificatesVersion.
+// The limits of nodes that know only protocol 1.
 const (
 	oldMaxCredentialBytes = 64 << 10
 	oldMaxSpecBytes       = 512 << 10
@@ -26,7 +23,7 @@ func protocolOf(view *state.View) int {
 	switch version := view.ClusterVersion(); {
 	case version < clusterversion.RuntimeProtocol:
 		return 0
-	case version < certificatesVersion:
+	case version < clusterversion.LateResults:
 		return 1
 	}
 	return api.Protocol
@@ -35,20 +32,22 @@ func protocolOf(view *state.View) int {
 // requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.
 func requireCertificates(view *state.View, spec *api.Spec) error {
 	version := view.ClusterVersion()
-	if version >= certificatesVersion {
+	if version >= clusterversion.LateResults {
 		return nil
 	}
 
 	if usesCertificates(spec) {
-		return state.ErrVersionTooOld(certificatesFeature, certificatesVersion, version)
+		return state.ErrVersionTooOld(certificatesFeature, clusterversion.LateResults, version)
 	}
 	for field, c := range spec.Credentials() {
 		if len(c.Value) > oldMaxCredentialBytes {
-			return state.ErrVersionTooOld(fmt.Sprintf("%s with more than %d bytes", field, oldMaxCredentialBytes), certificatesVersion, version)
+			feature := fmt.Sprintf("%s with more than %d bytes", field, oldMaxCredentialBytes)
+			return state.ErrVersionTooOld(feature, clusterversion.LateResults, version)
 		}
 	}
 	if sizeOf(spec) > oldMaxSpecBytes {
-		return state.ErrVersionTooOld(fmt.Sprintf("a definition of more than %d bytes", oldMaxSpecBytes), certificatesVersion, version)
+		feature := fmt.Sprintf("a definition of more than %d bytes", oldMaxSpecBytes)
+		return state.ErrVersionTooOld(feature, clusterversion.LateResults, version)
 	}
 	return nil
 }

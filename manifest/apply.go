@@ -20,6 +20,10 @@ func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*ap
 		p := newPlan(req)
 		out := &p.report.AppliedManifest
 		err := s.inDraft(ctx, p.make)
+		if err != nil {
+			return out, err
+		}
+		p.batch.steps, err = p.Checkers.Check(ctx, p.batch.steps)
 		if err != nil || req.DryRun {
 			return out, err
 		}

@@ -33,8 +33,10 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 
 	// Run each step until it submits its command.
 	var commands []state.Step
+	var checkers Checkers
 	for i, do := range steps {
 		s := newRunningStep(ctx, do)
+		s.checkers = &checkers
 		running = append(running, s)
 		cmd, submitted := s.next()
 		if !submitted && s.err != nil {
@@ -49,7 +51,7 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 		return Result{}, nil
 	}
 
-	res, err := Submit(ctx, p, state.KindSteps, state.Steps(commands))
+	res, err := checkers.submit(ctx, p, commands)
 	if err != nil {
 		return Result{}, err
 	}
@@ -57,8 +59,7 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 	// A retry gets the result of its first attempt, which may have had other steps.
 	results, err := state.StepResults(res.Data)
 	if err != nil || len(results) < len(commands) {
-		return Result{}, errs.New(errs.Conflict,
-			"an earlier attempt of this request has taken effect with other steps; read the current state").Wrap(err)
+		return Result{}, errOtherSteps.Wrap(err)
 	}
 
 	// Resume each step with its result, so that it can build its response.
@@ -76,6 +77,8 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 	return res, nil
 }
 
+var errOtherSteps = errs.New(errs.Conflict, "an earlier attempt of this request has taken effect with other steps; read the current state")
+
 // Atomically is Together for the commands of a single operation. The client is unaware of the steps, so
 // errors do not mention them.
 func Atomically(ctx context.Context, p Proposer, steps ...func(ctx context.Context) error) error {
@@ -86,7 +89,11 @@ func Atomically(ctx context.Context, p Proposer, steps ...func(ctx context.Conte
 	if err == nil {
 		return nil
 	}
+	return withoutStepNumber(err)
+}
 
+// withoutStepNumber undoes state.StepRefused.
+func withoutStepNumber(err error) error {
 	plain := *errs.From(err)
 	if last := len(plain.Details) - 1; last >= 0 && plain.Details[last].Field == "steps" {
 		if message, named := strings.CutPrefix(plain.Message, "step "+plain.Details[last].Value+": "); named {
@@ -119,7 +126,8 @@ type runningStep struct {
 	stop func()
 
 	yield     func(command.Command) bool
-	position  int // index in the combined command; -1 if it submitted nothing
+	checkers  *Checkers // of the whole transaction
+	position  int       // index in the combined command; -1 if it submitted nothing
 	submitted bool
 	result    Result
 	submitErr error // returned to the step by Submit

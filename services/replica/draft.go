@@ -22,6 +22,7 @@ type Draft struct {
 	Deferred []func(context.Context) error // from AfterCommit
 	Drift    []fielddiff.FieldChange       // what the last of these would change, beyond what its commands imply
 	Awaited  error                         // from Awaits
+	Checkers Checkers                      // from SubmitChecked; whoever commits the draft must pass its steps through them
 
 	state *state.Draft
 }

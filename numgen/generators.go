@@ -35,6 +35,9 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if err != nil {
 		return nil, false, err
 	}
+	if err := checkLayoutIfNew(ctx, s.replica, &req, opts, s.clock.Now()); err != nil {
+		return nil, false, err
+	}
 
 	create := &table.Create{Name: req.Name, Kind: req.Kind, Description: req.Description, Options: table.Options(opts)}
 	if err := s.limitCreate(ctx, create); err != nil {
@@ -334,5 +337,9 @@ func (s *Service) decodingHandle(ctx context.Context, req *api.DecodeRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return parseGenerator(api.Generator{Kind: req.Kind, Options: o})
+	h, err := parseGenerator(api.Generator{Kind: req.Kind, Options: o})
+	if err == nil && isSonyflake(h.layout) {
+		return nil, errSonyflake // its IDs would decode to a wrong time
+	}
+	return h, err
 }

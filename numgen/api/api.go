@@ -59,7 +59,7 @@ func CheckNewName(field, name string) error {
 type Options struct {
 	// For the kind snowflake: the epoch and the bit layout, at most 63 bits in total.
 	Epoch        string `json:"epoch,omitempty" maxBytes:"64" doc:"For snowflake: the epoch from which time is counted, in RFC 3339. Default: 2018-03-21T13:30:00Z."`
-	TimeBits     int    `json:"time_bits,omitempty" doc:"For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41."`
+	TimeBits     int    `json:"time_bits,omitempty" doc:"For snowflake: bits for the time in milliseconds, 32 to 48. They must last ten more years. Default: 41."`
 	WorkerBits   int    `json:"worker_bits,omitempty" doc:"For snowflake: bits for the worker number, 1 to 16. Default: 10."`
 	SequenceBits int    `json:"sequence_bits,omitempty" doc:"For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."`
 	// For the kinds segment and sequence.

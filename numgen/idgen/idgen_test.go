@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -106,6 +107,7 @@ func TestIDsParseWithCommonLibraries(t *testing.T) {
 		if lines := string(l.Kind.AppendLines(nil, packed)); lines != strings.Join(texts, "\n") {
 			t.Fatal(lines)
 		}
+		first := 0
 		for i, id := range texts {
 			d, err := l.Decode(id)
 			if err != nil || d.Time != "2026-03-04T05:06:07.891Z" {
@@ -115,8 +117,11 @@ func TestIDsParseWithCommonLibraries(t *testing.T) {
 			for _, p := range d.Parts {
 				parts[p.Name] = p.Value
 			}
-			seq := parts["sequence"] + parts["counter"]
-			if parts["worker"] != "1" || seq != string(rune('0'+i)) {
+			seq, _ := strconv.Atoi(parts["sequence"] + parts["counter"])
+			if i == 0 && parts["sequence"] != "" {
+				first = seq // random
+			}
+			if parts["worker"] != "1" || seq != first+i {
 				t.Fatal(l.Kind, id, d)
 			}
 		}

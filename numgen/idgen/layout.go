@@ -79,6 +79,21 @@ func (l Layout) slotsPerMS() uint64 {
 	return 1 << 32
 }
 
+// spreadSlots limits the slot at which a millisecond starts, and so the number of shards that IDs spread over.
+const spreadSlots = 1 << 16
+
+// firstSlot returns the slot for the first of n IDs in a millisecond that the clock has begun. It is random, or
+// IDs that are taken one at a time would all end in zeros, and fall into one shard. It leaves room for the n IDs.
+//
+// A millisecond that a stream enters because the previous one is full starts at 0, so a burst keeps its rate.
+func (l Layout) firstSlot(n int) uint64 {
+	endsInSlot := l.Kind == Snowflake || l.Kind == ID128 // the others end in random bits
+	if !endsInSlot || uint64(n) >= l.slotsPerMS() {
+		return 0
+	}
+	return rand.Uint64N(min(l.slotsPerMS()-uint64(n)+1, spreadSlots))
+}
+
 // firstMS returns the earliest timestamp that the layout supports, in Unix ms. It is one millisecond
 // after the epoch, so that no ID is zero.
 func (l Layout) firstMS() int64 {

@@ -85,7 +85,7 @@ func (s *Stream) claim(dst []byte, g *grant, now int64, n int, lim Limits) (out 
 	}
 
 	if now > last {
-		last, slot = now, 0
+		last, slot = now, s.layout.firstSlot(n)
 	} else if slot >= perMS {
 		last, slot = last+1, 0
 	}

@@ -76,6 +76,7 @@ func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
 	f.IntVar(&o.TimeBits, "time-bits", 0, "snowflake: timestamp bits (default 41)")
 	f.IntVar(&o.WorkerBits, "worker-bits", 0, "snowflake: worker ID bits (default 10)")
 	f.IntVar(&o.SequenceBits, "sequence-bits", 0, "snowflake: sequence bits (default 12)")
+	cmd.PreRunE = rejectZeroBits
 	f.Int64Var(&o.Start, "start", 0, "segment, sequence: first number (default 1)")
 	f.Int64Var(&o.MinStep, "min-step", 0, "segment: minimum numbers leased at a time")
 	f.Int64Var(&o.MaxStep, "max-step", 0, "segment: maximum numbers leased at a time")
@@ -83,6 +84,16 @@ func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
 	f.StringVar(&o.TimeZone, "time-zone", "", "format: IANA time zone of the dates (default UTC)")
 	f.StringVar(&o.Reset, "reset", "", "format: restart the sequence every day, month or year")
 	f.StringVar(&o.Of, "of", "", "format: generator kind that supplies the numbers (default sequence)")
+}
+
+// rejectZeroBits rejects a field without bits, because the request cannot tell 0 from the default.
+func rejectZeroBits(cmd *cobra.Command, _ []string) error {
+	for _, name := range []string{"time-bits", "worker-bits", "sequence-bits"} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "0" {
+			return errs.Invalid("--"+name, 0, "1 or more bits; leave the flag out for the default")
+		}
+	}
+	return nil
 }
 
 func printGenerator(t *output.Table, g *ids.Generator) {

@@ -48,6 +48,7 @@ type (
 	ConfQuery         = api.EffectiveRequest
 	ConfEffective     = api.Effective
 	ConfLevel         = api.Level
+	ConfStaleWarning  = api.StaleWarning
 )
 
 // Conf accesses the configuration centre. Programs that consume configuration need only Get, GetAll and
@@ -78,7 +79,8 @@ func (c Conf) Discard(ctx context.Context, addr ConfAddress) (ConfItem, error) {
 	return value(Call(ctx, c.c, &api.DiscardDraft, &api.ChangeRequest{Address: addr, IfRevision: c.ifRevision}))
 }
 
-// Publish publishes the draft or the given content, now or at a scheduled time.
+// Publish publishes the draft or the given content, now or at a scheduled time. If the draft was prepared
+// from an older release, the result's Warnings say what it undoes.
 func (c Conf) Publish(ctx context.Context, r ConfPublish) (ConfItem, error) {
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.Publish, &r))
@@ -122,7 +124,8 @@ func (c Conf) GrayDrop(ctx context.Context, addr ConfAddress, name string) (Conf
 	return value(Call(ctx, c.c, &api.DropGray, &api.GrayEndRequest{Address: addr, Name: name, IfRevision: c.ifRevision}))
 }
 
-// GrayPromote publishes the content of a canary release to all clients.
+// GrayPromote publishes the content of a canary release to all clients. The result's Warnings say
+// which later releases that undoes.
 func (c Conf) GrayPromote(ctx context.Context, addr ConfAddress, name, comment string) (ConfItem, error) {
 	return value(Call(ctx, c.c, &api.PromoteGray, &api.GrayEndRequest{Address: addr, Name: name, Comment: comment, IfRevision: c.ifRevision}))
 }

@@ -21,6 +21,8 @@ var configService = service{
 		if err != nil {
 			return running{}, err
 		}
+		instance[*areas.Service](n).CheckUpdatesWith(s.Checker())
+
 		// Stop runs in the drain, because it needs the replica to withdraw the report of this node's watchers.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Config) }, operations: s.Operations(),

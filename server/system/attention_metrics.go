@@ -14,6 +14,7 @@ var noticeCodes = []string{
 	"app_rollback_failing", "app_rollout_failed", "backup_failed", "backup_forked", "backup_gap", "backup_lagging", "backup_lost",
 	"backup_overdue",
 	"certificate_ends", "clock_behind_ids", "clock_off", "clock_stepped", "cluster_handed_over", "cluster_held", "cluster_key_missing",
+	"config_schedule_conflict",
 	"dead_letters", "definitions_failed", "disk_data_dropped", "disk_full", "disk_nearly_full", "disk_slow", "doors_open",
 	"files_nearly_used", "history_large", "hosts_offline", "ids_ahead_of_restore", "insecure", "jobs_failing",
 	"limit_nearly_reached", "limit_reached", "maintenance", "member_behind", "member_down",

@@ -89,6 +89,8 @@ type Service struct {
 	cfg      atomic.Pointer[Config]
 	watchers share.Counter // open watches by user
 	newAreas creations.InFlight
+
+	updateChecker replica.Checker // may be nil
 }
 
 // New returns a Service, or an error if cfg is invalid.
@@ -198,7 +200,16 @@ func (s *Service) Delete(ctx context.Context, req *api.DeleteRequest) (*api.Dele
 
 // write proposes a command and returns the affected area.
 func (s *Service) write(ctx context.Context, kind command.Kind, payload record.Fields) (*api.Area, error) {
-	stored, _, err := replica.SubmitFor[table.Area](ctx, s.replica, kind, payload)
+	var checker replica.Checker
+	if CanMove(kind) {
+		checker = s.updateChecker
+	}
+	res, err := replica.SubmitChecked(ctx, s.replica, checker, kind, record.Encode(payload))
+	if err != nil {
+		return nil, err
+	}
+
+	stored, err := record.Decode[table.Area](res.Data)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,11 @@ import (
 	"fmt"
 	"strings"
 
+	"nekoq/internal/clusterversion"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
+	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
 )
@@ -76,4 +79,91 @@ func validateContent(ctx context.Context, typ string, b []byte, schema jsonSchem
 		return nil
 	}
 	return schema.checkValue(ctx, scratch, typ, v)
+}
+
+// checkContent rejects a content that is invalid for its type, does not match the item's schema, or has a
+// fatal reference problem.
+//
+// The content is validated with its references expanded. If some cannot be resolved yet, it is enough
+// that the unexpanded content is valid for its type. A reference to a secret that the caller may not read
+// stays unresolved.
+func (s *Service) checkContent(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, pendingBatch candidates) error {
+	row, known := indexOf(v).Item(a)
+	schema, err := s.schemaOf(v, row, known)
+	if err != nil {
+		return err
+	}
+
+	if c.Secret && !s.callerSecretAccess(ctx)(a) {
+		if schema != nil {
+			return errSchemaOnSecret(a)
+		}
+		return nil // its type was checked when it was written
+	}
+	err = s.checkWithSchema(ctx, v, a, c, b, schema, pendingBatch)
+	if c.Secret {
+		return withoutDetails(err)
+	}
+	return err
+}
+
+// checkWithSchema does the work of checkContent for a given schema, which may be nil.
+func (s *Service) checkWithSchema(
+	ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, pendingBatch candidates,
+) error {
+	res := s.newResolver(ctx, v, &api.Client{})
+	if !c.Refs {
+		return validateContent(ctx, c.Type, b, schema)
+	}
+
+	if err := checkFilters(v, b); err != nil {
+		return err
+	}
+
+	// The gate has not seen a stored content, whose references may have been written by another user.
+	if err := auth.Ask(ctx, s.auth, api.NeedsOfReferences(a, b)); err != nil {
+		return err
+	}
+
+	defer res.scratch.Release()
+	res.mayReadSecret = s.callerSecretAccess(ctx)
+	res.pending, res.pendingBatch = &selection{address: a, content: c, bytes: b}, pendingBatch
+	resolved, problems, err := res.resolve(a.Area, res.pending)
+	if err != nil {
+		return err
+	}
+	for _, p := range problems {
+		if p.fatal {
+			return errs.New(errs.InvalidArgument, "content: %s", p.text).With(errs.Detail{Field: "content", Help: p.text})
+		}
+	}
+
+	err = validateContent(ctx, c.Type, resolved, schema)
+	if err != nil && !errs.Has(err, errs.InvalidArgument) {
+		return err // validation could not run
+	}
+	if err != nil && len(problems) > 0 && validateContent(ctx, c.Type, b, nil) == nil {
+		return nil // it may become valid once the missing items exist
+	}
+	if err != nil && res.denied != nil {
+		return badContent(c.Type,
+			fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
+	}
+	if res.sawSecret {
+		return withoutDetails(err)
+	}
+	return err
+}
+
+// checkFilters rejects ${group/key|json} while some nodes would serve it as plain text.
+func checkFilters(v *state.View, b []byte) error {
+	if v.ClusterVersion() >= clusterversion.ConfigDependants {
+		return nil
+	}
+	for ref, ok := api.NextReference(b, 0); ok; ref, ok = api.NextReference(b, ref.End) {
+		if ref.JSON {
+			return state.ErrVersionTooOld("references with |json", clusterversion.ConfigDependants, v.ClusterVersion())
+		}
+	}
+	return nil
 }

@@ -65,6 +65,9 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 	}
 	out := &api.Outcome{Steps: []api.Step{}}
 	ops, err := s.planImport(ctx, v, &batch, out)
+	if err == nil && batch.dryRun {
+		err = s.dependants.checkOps(ctx, v, ops...)
+	}
 	v.Release()
 	if err != nil || batch.dryRun || len(ops) == 0 {
 		return out, err

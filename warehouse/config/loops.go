@@ -5,67 +5,12 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
-
-// retryDelay is the wait after a failed attempt to publish a scheduled release.
-const retryDelay = 200 * time.Millisecond
-
-// scheduleLoop runs on the leader and publishes scheduled releases when they are due. A duplicate
-// proposal, as after a leader change, has no effect: it names a specific scheduled release, which the
-// first proposal removed.
-func (s *Service) scheduleLoop(ctx context.Context, _ uint64) {
-	loop := leader.Loop{Clock: s.clock, Changed: s.notifier.Next}
-	loop.Run(ctx, func(leader.Wakeup) leader.Next { return leader.WaitAtMost(s.publishDue(ctx)) })
-}
-
-// maxScheduleWait limits the wait, so that the loop notices when the wall clock is adjusted.
-const maxScheduleWait = time.Minute
-
-// publishDue publishes the earliest scheduled release if it is due. It returns how long to wait before
-// the next call; 0 means not at all.
-func (s *Service) publishDue(ctx context.Context) time.Duration {
-	v, _, err := s.replica.View(ctx, replica.Stale)
-	if err != nil {
-		return retryDelay
-	}
-	due, ok := table.FirstDue(v)
-	var row table.Row
-	if ok {
-		row, _, err = table.RowAt(v, due.Key)
-	}
-	v.Release()
-
-	if err != nil {
-		s.log.Error("config: cannot read a scheduled item", "error", err)
-		return maxScheduleWait
-	}
-	if !ok {
-		return maxScheduleWait
-	}
-
-	if wait := due.At.Sub(s.clock.Now()); wait > 0 {
-		return min(wait, maxScheduleWait)
-	}
-	if row.Scheduled == nil {
-		return retryDelay
-	}
-
-	op := table.Op{Verb: table.DoFire, Address: row.Address, Number: row.Scheduled.Revision}
-	if _, _, err := s.write(ctx, op); err != nil {
-		if ctx.Err() == nil && !errs.Has(err, errs.Conflict) {
-			s.log.Warn("config: failed to publish a scheduled release; will retry", "item", row.Path(), "error", err)
-		}
-		return retryDelay
-	}
-	s.metrics.fired.Inc()
-	return 0
-}
 
 // retentionLoop runs on the leader and deletes old releases.
 func (s *Service) retentionLoop(ctx context.Context, _ uint64) {

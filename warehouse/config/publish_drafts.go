@@ -38,7 +38,8 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 
 	// A draft may be missing because this request is a retry, and its first attempt published the draft.
 	// Propose such a request anyway, so that its request ID returns the first result.
-	checkErr := s.checkDrafts(ctx, ops)
+	warnings := map[api.Address]string{}
+	checkErr := s.checkDrafts(ctx, ops, warnings)
 	missing := errs.Has(checkErr, errs.NotFound) || errs.Has(checkErr, errs.FailedPrecond)
 	if checkErr != nil && (!missing || command.RequestIDFrom(ctx) == (command.RequestID{})) {
 		return nil, checkErr
@@ -54,13 +55,13 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 		if i < len(written.Changed) && written.Changed[i] {
 			action = "change"
 		}
-		out.Steps = append(out.Steps, api.Step{Address: ops[i].Address, Did: action})
+		out.Steps = append(out.Steps, api.Step{Address: ops[i].Address, Did: action, Warning: warnings[ops[i].Address]})
 	}
 	return out, nil
 }
 
-// checkDrafts validates each draft as if all the others were already published.
-func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
+// checkDrafts validates each draft as if all the others were already published. It adds the stale ones to warnings.
+func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, warnings map[api.Address]string) error {
 	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
@@ -85,6 +86,9 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 			return cmp.Or(future, err)
 		}
 		drafts[addr] = &selection{address: addr, content: c, bytes: b}
+		if w, isStale := staleWarning(v, &row, whichDraft); isStale {
+			warnings[addr] = w.Message
+		}
 	}
 
 	for addr, draft := range drafts {

@@ -100,6 +100,7 @@ func (s *Service) Item(ctx context.Context, req api.ItemRequest) (*api.ItemConte
 		}
 
 		out := &api.ItemContent{Item: row.Item, Which: req.Which}
+		out.Warnings = staleReporter{ctx, s}.warningsOf(v, row)
 		if req.Which == "" {
 			if row.Release == nil {
 				return out, nil

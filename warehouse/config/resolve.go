@@ -6,11 +6,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/seal"
@@ -30,6 +30,12 @@ type resolver struct {
 	client    *api.Client // nil matches no canary release
 	levels    map[string][]string
 	sawCanary bool // an item had a canary release, so the result depends on the client
+
+	// These read the index, the tree and the client. The check of dependants replaces them.
+	item       func(api.Address) (*table.Row, bool)
+	areaLevels func(area string) []string
+	isSelected func(*table.Row, *api.Gray) bool
+	mayFollow  func(target *selection) bool
 
 	// mayReadSecret authorizes each secret content; nil allows all. sawSecret records that there was one,
 	// so the result depends on the caller. With listWithheld, denied secrets appear among the values,
@@ -55,7 +61,7 @@ type resolver struct {
 type candidates map[api.Address]*selection
 
 func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client) *resolver {
-	return &resolver{
+	res := &resolver{
 		ctx:     ctx,
 		view:    v,
 		keyring: s.keys,
@@ -65,6 +71,16 @@ func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client)
 		levels:  map[string][]string{},
 		scratch: memory.NewScratch(ctx),
 	}
+	res.item = res.index.Item
+	res.areaLevels = res.tree.Levels
+	res.isSelected = res.selectsClient
+	res.mayFollow = res.allow
+	return res
+}
+
+// selectsClient reports whether a canary release of an item selects the client.
+func (res *resolver) selectsClient(row *table.Row, g *api.Gray) bool {
+	return res.client != nil && g.Rule.Fits(res.client, row.Path()+"/"+g.Name)
 }
 
 // selection is the content of an item that applies to the client, or a candidate that is about to be written.
@@ -112,7 +128,7 @@ func (res *resolver) allow(p *selection) bool {
 func (res *resolver) levelsOf(area string) []string {
 	l, ok := res.levels[area]
 	if !ok {
-		l = res.tree.Levels(area)
+		l = res.areaLevels(area)
 		res.levels[area] = l
 	}
 	return l
@@ -129,7 +145,7 @@ func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
 		if c != nil {
 			return *c, true
 		}
-		if row, ok := res.index.Item(a); ok {
+		if row, ok := res.item(a); ok {
 			if p, ok := res.selectContent(row); ok {
 				return p, true
 			}
@@ -145,7 +161,7 @@ func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
 func (res *resolver) selectContent(row *table.Row) (selection, bool) {
 	for i := range row.Gray {
 		res.sawCanary = true
-		if g := &row.Gray[i]; res.client != nil && g.Rule.Fits(res.client, row.Path()+"/"+g.Name) {
+		if g := &row.Gray[i]; res.isSelected(row, g) {
 			return selection{
 				address:  row.Address,
 				content:  g.Content,
@@ -238,8 +254,9 @@ func (res *resolver) visibleKeys(area, group string) []string {
 
 // problem describes an unresolved reference.
 type problem struct {
-	text  string
-	fatal bool // a cycle or an exceeded limit, which fails validation
+	text    string
+	fatal   bool // a cycle or an exceeded limit, which fails validation
+	missing bool // the referenced item does not exist
 }
 
 // expansion resolves the references of one content.
@@ -250,6 +267,7 @@ type expansion struct {
 	remaining int // bytes that may still be written
 	problems  []problem
 	stack     []string
+	escapes   int // references with the filter json that are being followed
 }
 
 // referenceCost is deducted from expansion.remaining for each reference, so that the number of references
@@ -276,7 +294,7 @@ func (res *resolver) resolve(area string, p *selection) ([]byte, []problem, erro
 	return x.out.Bytes(), x.problems, nil
 }
 
-var tooLarge = problem{"the resolved content is larger than " + itoa(api.MaxContent) + " bytes", true}
+var tooLarge = problem{text: "the resolved content is larger than " + itoa(api.MaxContent) + " bytes", fatal: true}
 
 // expand writes a content with its references resolved.
 func (x *expansion) expand(b []byte) error {
@@ -311,12 +329,37 @@ func (x *expansion) replace(ref *api.Reference, text []byte) error {
 
 // write appends to the result. All output must go through it, so that every byte is counted.
 func (x *expansion) write(b []byte) error {
+	for range x.escapes {
+		if len(b) > x.remaining { // each round can multiply the size
+			x.remaining = -1
+			x.addProblem(tooLarge)
+			return nil
+		}
+		if err := x.res.scratch.Grow(escapeGrowth * len(b)); err != nil {
+			return err
+		}
+		b = escapeJSON(b)
+	}
+
 	if err := x.res.scratch.Grow(2 * len(b)); err != nil { // the buffer doubles
 		return err
 	}
 	x.remaining -= len(b)
 	x.out.Write(b)
 	return nil
+}
+
+// escapeGrowth is the most bytes that escapeJSON makes of one.
+const escapeGrowth = 6
+
+// escapeJSON returns text as it is written between the quotes of a JSON string. YAML and TOML read the same
+// escapes between double quotes.
+func escapeJSON(text []byte) []byte {
+	var quoted bytes.Buffer
+	encoder := json.NewEncoder(&quoted)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(string(text)) // a string can always be encoded
+	return quoted.Bytes()[len(`"`) : quoted.Len()-len("\"\n")]
 }
 
 // maxProblems limits the problems reported for one content.
@@ -341,18 +384,18 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	}
 	p, ok := x.res.selectNearest(area, ref.Group, ref.Key)
 	if !ok {
-		return &problem{ref.Text() + ": item not found in area " + area + " or its ancestors", false}, nil
+		return &problem{text: ref.Text() + ": item not found in area " + area + " or its ancestors", missing: true}, nil
 	}
 
 	path := p.address.Path()
-	if !x.res.allow(&p) {
-		return &problem{ref.Text() + ": " + path + " is secret; reading it requires a separate permission", false}, nil
+	if !x.res.mayFollow(&p) {
+		return &problem{text: ref.Text() + ": " + path + " is secret; reading it requires a separate permission"}, nil
 	}
 	if slices.Contains(x.stack, path) {
-		return &problem{ref.Text() + " creates a reference cycle: " + strings.Join(append(slices.Clone(x.stack), path), " -> "), true}, nil
+		return &problem{text: ref.Text() + " creates a reference cycle: " + strings.Join(append(slices.Clone(x.stack), path), " -> "), fatal: true}, nil
 	}
 	if len(x.stack) > api.MaxRefDepth {
-		return &problem{ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", true}, nil
+		return &problem{text: ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", fatal: true}, nil
 	}
 
 	b, err := x.res.load(&p)
@@ -362,6 +405,11 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	if len(b) > x.remaining {
 		x.remaining = 0 // or each further reference would load and decrypt its content in vain
 		return &tooLarge, nil
+	}
+
+	if ref.JSON {
+		x.escapes++
+		defer func() { x.escapes-- }()
 	}
 	if !p.content.Refs {
 		return nil, x.write(b)
@@ -456,74 +504,4 @@ func (res *resolver) areaByScope() string {
 		}
 	}
 	return "default"
-}
-
-// checkContent rejects a content that is invalid for its type, does not match the item's schema, or has a
-// fatal reference problem.
-//
-// The content is validated with its references expanded. If some cannot be resolved yet, it is enough
-// that the unexpanded content is valid for its type. A reference to a secret that the caller may not read
-// stays unresolved.
-func (s *Service) checkContent(ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, pendingBatch candidates) error {
-	row, known := indexOf(v).Item(a)
-	schema, err := s.schemaOf(v, row, known)
-	if err != nil {
-		return err
-	}
-
-	if c.Secret && !s.callerSecretAccess(ctx)(a) {
-		if schema != nil {
-			return errSchemaOnSecret(a)
-		}
-		return nil // its type was checked when it was written
-	}
-	err = s.checkWithSchema(ctx, v, a, c, b, schema, pendingBatch)
-	if c.Secret {
-		return withoutDetails(err)
-	}
-	return err
-}
-
-// checkWithSchema does the work of checkContent for a given schema, which may be nil.
-func (s *Service) checkWithSchema(
-	ctx context.Context, v *state.View, a api.Address, c api.Content, b []byte, schema jsonSchema, pendingBatch candidates,
-) error {
-	res := s.newResolver(ctx, v, &api.Client{})
-	if !c.Refs {
-		return validateContent(ctx, c.Type, b, schema)
-	}
-
-	// The gate has not seen a stored content, whose references may have been written by another user.
-	if err := auth.Ask(ctx, s.auth, api.NeedsOfReferences(a, b)); err != nil {
-		return err
-	}
-
-	defer res.scratch.Release()
-	res.mayReadSecret = s.callerSecretAccess(ctx)
-	res.pending, res.pendingBatch = &selection{address: a, content: c, bytes: b}, pendingBatch
-	resolved, problems, err := res.resolve(a.Area, res.pending)
-	if err != nil {
-		return err
-	}
-	for _, p := range problems {
-		if p.fatal {
-			return errs.New(errs.InvalidArgument, "content: %s", p.text).With(errs.Detail{Field: "content", Help: p.text})
-		}
-	}
-
-	err = validateContent(ctx, c.Type, resolved, schema)
-	if err != nil && !errs.Has(err, errs.InvalidArgument) {
-		return err // validation could not run
-	}
-	if err != nil && len(problems) > 0 && validateContent(ctx, c.Type, b, nil) == nil {
-		return nil // it may become valid once the missing items exist
-	}
-	if err != nil && res.denied != nil {
-		return badContent(c.Type,
-			fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
-	}
-	if res.sawSecret {
-		return withoutDetails(err)
-	}
-	return err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -20,6 +21,8 @@ import (
 // purposeOf returns the encryption purpose that binds a ciphertext to its item.
 func purposeOf(a api.Address) string { return "config/" + a.Path() }
 
+var errUndecryptable = errors.New("decryption failed")
+
 // decryptContent returns the plaintext of a stored content, which need not be secret.
 func decryptContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []byte) ([]byte, error) {
 	if !c.Secret {
@@ -28,7 +31,8 @@ func decryptContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []
 	plain, err := keys.Open(purposeOf(a), stored)
 	if err != nil {
 		e := errs.From(err)
-		return nil, errs.New(e.Code, "cannot decrypt the secret content of %s: %s", a.Path(), e.Message).Wrap(err)
+		return nil, errs.New(e.Code, "cannot decrypt the secret content of %s: %s", a.Path(), e.Message).
+			Wrap(errors.Join(errUndecryptable, err))
 	}
 	return plain, nil
 }

@@ -62,11 +62,12 @@ type Service struct {
 	cfg     atomic.Pointer[Config]
 	metrics *metrics
 
-	notifier  wake.Broadcast
-	cache     effectiveCache
-	listeners listenerRegistry
-	versions  versionCache
-	items     itemLimiter
+	notifier   wake.Broadcast
+	cache      effectiveCache
+	listeners  listenerRegistry
+	versions   versionCache
+	items      itemLimiter
+	dependants dependantsChecker
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -87,6 +88,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 
 	s.items = itemLimiter{cfg: &s.cfg, view: s.view}
+	s.dependants.service = s
 	s.listeners.entries = map[listenerKey]*listenerEntry{}
 	s.metrics = newMetrics(d.Metrics, s)
 
@@ -143,7 +145,7 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 
 func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*table.Index) }
 
-// write proposes ops as one atomic batch, and returns its result and store revision.
+// write proposes ops as one atomic batch, unless they would break a dependant. It returns the result and the store revision.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult, uint64, error) {
 	release, err := s.items.admitOps(ctx, ops)
 	if err != nil {
@@ -152,7 +154,7 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult
 	defer release()
 
 	s.metrics.writes.Inc()
-	res, err := replica.Submit(ctx, s.replica, table.KindWrite, table.Batch(ops).Encode())
+	res, err := replica.SubmitChecked(ctx, s.replica, &s.dependants, table.KindWrite, table.Batch(ops).Encode())
 	if err != nil {
 		return table.WriteResult{}, 0, err
 	}
@@ -169,6 +171,7 @@ func (s *Service) writeOne(ctx context.Context, op table.Op) (*api.Item, error) 
 	if w.Item == nil {
 		return nil, errs.New(errs.Internal, "internal error").Wrap(errors.New("config: the result of a single-item write contains no item"))
 	}
+	w.Item.Warnings = staleReporter{ctx, s}.afterWrite(w.Item)
 	return w.Item, nil
 }
 

@@ -14,7 +14,7 @@ import (
 	"nekoq/warehouse/internal/creations"
 )
 
-// Rules returns the console's warnings about the limits that teams share.
+// Rules returns the console's warnings about the limits that teams share, and about scheduled releases.
 func (s *Service) Rules() []console.Rule {
 	items := console.SharedLimit{
 		Name: "config.max_items", Items: "configuration items",
@@ -26,7 +26,7 @@ func (s *Service) Rules() []console.Rule {
 		Remedy: "Stop the client that leaks watches (nekoq clients list), or raise config.max_listeners",
 		Usage:  func(context.Context) share.Usage { return s.listeners.active.Usage(s.cfg.Load().listenerLimit()) },
 	}
-	return []console.Rule{items.Rule(), listeners.Rule()}
+	return []console.Rule{items.Rule(), listeners.Rule(), scheduleRule(s)}
 }
 
 func (c *Config) listenerLimit() share.Limit {

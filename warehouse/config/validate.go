@@ -8,6 +8,7 @@ import (
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
+	"nekoq/warehouse/config/internal/table"
 )
 
 // Validate reports whether a content could be published. The content is either in the request or stored in the item.
@@ -53,6 +54,10 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		return invalidResponse(c.Type, err)
 	}
 
+	if err := s.dependants.checkPublishing(ctx, v, addr, &req, c, content); err != nil {
+		return invalidResponse(c.Type, err)
+	}
+
 	out := &api.Validity{Valid: true, Type: c.Type}
 	if !c.Refs || secret {
 		return out, nil
@@ -69,6 +74,27 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		out.Problems = append(out.Problems, p.text)
 	}
 	return out, nil
+}
+
+// checkPublishing checks the dependants for the publication of a validated content.
+func (d *dependantsChecker) checkPublishing(
+	ctx context.Context, v *state.View, a api.Address, req *api.ValidateRequest, c api.Content, plain []byte,
+) error {
+	op := table.Op{Verb: table.DoPublish, Address: a, Content: &c, Bytes: plain}
+	if req.Which == "" {
+		return d.checkOps(ctx, v, op)
+	}
+
+	// A stored content stays encrypted, so that an error treats it as the secret that it is.
+	row, err := existingRow(v, a)
+	if err != nil {
+		return err
+	}
+	c, op.Bytes, err = contentOf(v, &row, "which", req.Which)
+	if err != nil {
+		return err
+	}
+	return d.checkOps(ctx, v, op)
 }
 
 // contentToValidate returns the request's content, or the decrypted stored content that req.Which selects.
@@ -114,5 +140,5 @@ func invalidResponse(typ string, err error) (*api.Validity, error) {
 	if !errs.Has(err, errs.InvalidArgument) && !errs.Has(err, errs.TooLarge) {
 		return nil, err
 	}
-	return &api.Validity{Type: typ, Error: errs.From(err).Message}, nil
+	return &api.Validity{Type: typ, Error: errs.From(err).Message, BreaksDependant: breaksDependant(err)}, nil
 }

@@ -46,7 +46,7 @@ func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b [
 	}
 
 	for attempt := 0; ; attempt++ {
-		c, stored, schemaHash, err := s.prepareContent(ctx, op.Address, typ, b, secret, attempt == 0)
+		c, stored, schemaHash, err := s.prepareContent(ctx, &op, typ, b, secret, attempt == 0)
 		if err != nil {
 			return nil, err
 		}
@@ -70,13 +70,14 @@ func withoutRequestID(ctx context.Context) context.Context {
 // prepareContent validates a new content, and encrypts it if it is secret; a nil secret keeps the item's
 // status. It returns the metadata, the bytes to store, and the hash of the schema that it used.
 func (s *Service) prepareContent(
-	ctx context.Context, a api.Address, typ string, b []byte, secret *bool, stale bool,
+	ctx context.Context, op *table.Op, typ string, b []byte, secret *bool, stale bool,
 ) (c api.Content, stored []byte, schemaHash string, err error) {
 	v, err := s.view(ctx, stale)
 	if err != nil {
 		return c, nil, "", err
 	}
 	defer v.Release()
+	a := op.Address
 	row, known := indexOf(v).Item(a)
 	if !known {
 		row = &table.Row{}
@@ -86,7 +87,11 @@ func (s *Service) prepareContent(
 		isSecret = *secret
 	}
 
-	if c, err = s.describeAndCheck(ctx, v, a, typ, b, nil); err != nil && isSecret {
+	c, err = s.describeAndCheck(ctx, v, a, typ, b, nil)
+	if c.Refs && isCheckedAtCommit(ctx, op) && errs.Has(err, errs.InvalidArgument) {
+		err = nil // another step may change what it refers to
+	}
+	if err != nil && isSecret {
 		err = withoutDetails(err)
 	}
 	if err != nil || !isSecret {
@@ -94,6 +99,12 @@ func (s *Service) prepareContent(
 	}
 	c, stored, err = s.encrypt(ctx, v, row, a, c, b)
 	return c, stored, row.SchemaHash(), err
+}
+
+// isCheckedAtCommit reports whether op publishes its content in a transaction. If that content has references,
+// the check of dependants validates it together with the other steps.
+func isCheckedAtCommit(ctx context.Context, op *table.Op) bool {
+	return op.Verb == table.DoPublish && replica.IsStep(ctx)
 }
 
 // describeAndCheck validates a new content for an item and returns its metadata.
@@ -210,7 +221,11 @@ func (s *Service) publishStored(
 
 	ifRevision := op.IfRevision
 	for attempt := 0; ; attempt++ {
-		rev, err := s.checkStored(ctx, op, find)
+		var warnings []api.StaleWarning
+		rev, err := s.checkStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
+			warnings = staleReporter{ctx, s}.beforePublishing(v, row, &op)
+			return find(v, row)
+		})
 		if ifRevision == nil {
 			op.IfRevision = &rev
 		}
@@ -223,7 +238,11 @@ func (s *Service) publishStored(
 			ctx = withoutRequestID(ctx) // the item changed after validation
 			continue
 		}
-		return item, err
+		if err != nil {
+			return nil, err
+		}
+		item.Warnings = append(warnings, item.Warnings...)
+		return item, nil
 	}
 }
 

@@ -178,6 +178,17 @@ type Item struct {
 	Draft       *Draft     `json:"draft,omitempty" doc:"Unpublished draft."`
 	Scheduled   *Scheduled `json:"scheduled,omitempty" doc:"Release scheduled for a later time."`
 	Gray        []Gray     `json:"gray,omitempty" doc:"Canary (gray) releases in evaluation order."`
+
+	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Contents that were prepared from an older release, and undo later ones. Lists leave them out."`
+}
+
+// StaleWarning says that a content was prepared from an older release, and what publishing it undoes.
+type StaleWarning struct {
+	Which   string `json:"which" doc:"The stale content: draft, scheduled or gray:NAME, or release if this request has published it."`
+	Base    uint64 `json:"base" doc:"Release that the content was prepared from. 0 if there was none, or if it is no longer known."`
+	Latest  uint64 `json:"latest" doc:"Last of the releases that the content undoes."`
+	Message string `json:"message" doc:"The warning as a sentence."`
+	Diff    string `json:"diff,omitempty" doc:"Changes from base to latest, in unified diff format. Omitted if they are secret, exceed 16 KiB, or the caller may not read the item."`
 }
 
 // AwaitsValue reports whether the item was created with a placeholder, and has had no release since.
@@ -458,7 +469,7 @@ type ImportRequest struct {
 type Step struct {
 	Address
 	Did     string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
-	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, and why."`
+	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, or which releases a stale content undoes."`
 }
 
 // Outcome is the result of an atomic change to several items: [Clone], [Import] or [PublishDrafts].

@@ -45,7 +45,7 @@ var (
 	PublishDrafts = operation.Call[PublishDraftsRequest, Outcome]{
 		Name: "config.publish_drafts", Method: 0x027d, Effect: operation.Write,
 		Route: "POST " + route + "/publish", Summary: "Publish several drafts atomically",
-		Text: "Publishes all drafts or none. Each is validated together with the others. With at, they are scheduled atomically but published one after another when the time comes.",
+		Text: "Publishes all drafts or none. Each is validated together with the others. With at, they are scheduled atomically, and published together when the time comes.",
 		Needs: func(r *PublishDraftsRequest) (needs []auth.Demand) {
 			for _, i := range r.Items {
 				needs = append(needs, onConfig(auth.Write, i.Area, i.Group, i.Key)...)
@@ -75,7 +75,7 @@ var (
 	}
 	Validate = operation.Call[ValidateRequest, Validity]{
 		Name: "config.validate", Method: 0x027b, Route: "POST " + route + "/validate", Summary: "Validate content without publishing it",
-		Text:  "Checks the content's syntax, schema and references as publishing would. Nothing is written. Invalid content is reported in a successful response, not as an error.",
+		Text:  "Checks the content's syntax, schema, references and dependants as publishing would. Nothing is written. Invalid content is reported in a successful response, not as an error.",
 		Needs: func(r *ValidateRequest) []auth.Demand { return onValidation(r) },
 	}
 	ListReleases = operation.Call[HistoryRequest, HistoryList]{

@@ -10,12 +10,13 @@ import (
 // Reference is a placeholder that is replaced by the content of another item. It is written ${group/key},
 // ${group/key@area}, ${key@group} or ${key@group:area}. Text with neither a slash nor an @, such as
 // ${HOME}, is not a reference and is left unchanged. $${group/key} is an escape for the literal text
-// ${group/key}.
+// ${group/key}. Each form may end in |json, as in ${group/key|json}.
 type Reference struct {
 	Group, Key string
 	Area       string // empty means the reader's area
 	Start, End int    // byte range in the content, including ${ and }
 	Escaped    bool   // written as $${...}, which yields the text without its first $
+	JSON       bool   // the content is escaped for use inside a JSON string
 }
 
 // Text formats the reference as ${group/key} or ${group/key@area}.
@@ -24,11 +25,16 @@ func (r Reference) Text() string {
 	if r.Area != "" {
 		s += "@" + r.Area
 	}
+	if r.JSON {
+		s += jsonFilter
+	}
 	return "${" + s + "}"
 }
 
+const jsonFilter = "|json"
+
 // maxReferenceBytes is the maximum length of the text between the braces.
-const maxReferenceBytes = MaxKey + MaxGroup + areas.MaxName + 2
+const maxReferenceBytes = MaxKey + MaxGroup + areas.MaxName + 2 + len(jsonFilter)
 
 // NextReference returns the first reference in b at or after the offset from.
 func NextReference(b []byte, from int) (r Reference, ok bool) {
@@ -66,6 +72,7 @@ func HasReferences(b []byte) bool {
 // parse sets r from the text between the braces, and reports whether it is a valid reference.
 func (r *Reference) parse(s string) bool {
 	*r = Reference{}
+	s, r.JSON = strings.CutSuffix(s, jsonFilter)
 	if group, rest, ok := strings.Cut(s, "/"); ok {
 		key, area, hasArea := strings.Cut(rest, "@")
 		r.Group, r.Key, r.Area = group, key, area

@@ -91,6 +91,16 @@ func hashBucket(c *Client, salt string) float64 {
 	return float64(xxh3.HashString(salt+"\x00"+name) % 10_000)
 }
 
+// Ranges returns the first and the last address of each valid entry of IPs.
+func (r *Rule) Ranges() (ranges [][2]netip.Addr) {
+	for _, s := range r.IPs {
+		if x, ok := parseRange(s); ok {
+			ranges = append(ranges, [2]netip.Addr{x.from, x.to})
+		}
+	}
+	return ranges
+}
+
 // ipRange is an inclusive range of addresses of one IP family.
 type ipRange struct{ from, to netip.Addr }
 

@@ -13,9 +13,10 @@ type ValidateRequest struct {
 
 // Validity is the response to a [ValidateRequest].
 type Validity struct {
-	Valid    bool     `json:"valid" doc:"Whether the content could be published."`
-	Type     string   `json:"content_type" doc:"Content type used for validation."`
-	Error    string   `json:"error,omitempty" doc:"Validation error, with its position."`
-	Problems []string `json:"problems,omitempty" doc:"References to items that do not exist yet. They do not prevent publishing."`
-	Resolved Bytes    `json:"resolved,omitzero" doc:"For content with references: the content that a client in the item's area would receive."`
+	Valid           bool     `json:"valid" doc:"Whether the content could be published."`
+	Type            string   `json:"content_type" doc:"Content type used for validation."`
+	Error           string   `json:"error,omitempty" doc:"Validation error, with its position."`
+	BreaksDependant bool     `json:"breaks_dependant,omitempty" doc:"Whether the error is about an item that refers to this one. The content can then still be saved as a draft."`
+	Problems        []string `json:"problems,omitempty" doc:"References to items that do not exist yet. They do not prevent publishing."`
+	Resolved        Bytes    `json:"resolved,omitzero" doc:"For content with references: the content that a client in the item's area would receive."`
 }

@@ -56,6 +56,9 @@ func (r *Row) Fields(c *record.Codec) {
 	c.Uint(&r.ID)
 	c.Uint(&r.LastRelease)
 	itemFields(c, &r.Item)
+	if c.More(len(r.Bases) > 0) {
+		record.Map(c, &r.Bases, (*record.Codec).Uint)
+	}
 }
 
 // Fields defines the stored encoding.

@@ -1,8 +1,11 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/tidwall/btree"
 
@@ -17,17 +20,41 @@ const IndexName = "conf"
 // Index holds the metadata of all items, the groups and the scopes at one revision. It is immutable and
 // may outlive its view.
 type Index struct {
-	Counters Counters
-	items    *btree.Map[string, *Row]  // by ItemKey
-	perArea  *btree.Map[string, int64] // number of items in each area that has any
-	groups   *btree.Map[string, api.Group]
-	scopes   []api.Scope // in matching order; never modified in place
+	Counters  Counters
+	items     *btree.Map[string, *Row]  // by ItemKey
+	byName    *btree.Map[string, *Row]  // by nameKey, without deleted items
+	referrers *btree.Map[string, *Row]  // by nameKey; see Row.IsReferrer
+	perArea   *btree.Map[string, int64] // number of items in each area that has any
+	groups    *btree.Map[string, api.Group]
+	scopes    []api.Scope // in matching order; never modified in place
 }
 
 // Item returns an item. It reports false if the item is unknown or deleted.
 func (x *Index) Item(a api.Address) (*Row, bool) {
 	r, ok := x.items.Get(string(ItemKey(a)))
 	return r, ok && !r.Deleted
+}
+
+// ItemAt is Item for a key of Items.
+func (x *Index) ItemAt(key []byte) (*Row, bool) {
+	r, ok := x.items.Get(string(key))
+	return r, ok && !r.Deleted
+}
+
+// nameKey sorts the items of one group and key together.
+func nameKey(a api.Address) string { return a.Group + "\x00" + a.Key + "\x00" + a.Area }
+
+// Named iterates over the items of a group and key in all areas.
+func (x *Index) Named(group, key string) iter.Seq[*Row] {
+	prefix := nameKey(api.Address{Group: group, Key: key})
+	return func(yield func(*Row) bool) {
+		x.byName.Ascend(prefix, func(k string, r *Row) bool { return strings.HasPrefix(k, prefix) && yield(r) })
+	}
+}
+
+// Referrers iterates over the items that serve a content with references.
+func (x *Index) Referrers(yield func(*Row) bool) {
+	x.referrers.Scan(func(_ string, r *Row) bool { return yield(r) })
 }
 
 // ItemsByArea yields each area that has items, with their number. Deleted items do not count.
@@ -83,9 +110,11 @@ func newMutableIndex() *mutableIndex {
 
 func (i *mutableIndex) clear() {
 	i.current = Index{
-		items:   btree.NewMap[string, *Row](0),
-		perArea: btree.NewMap[string, int64](0),
-		groups:  btree.NewMap[string, api.Group](0),
+		items:     btree.NewMap[string, *Row](0),
+		byName:    btree.NewMap[string, *Row](0),
+		referrers: btree.NewMap[string, *Row](0),
+		perArea:   btree.NewMap[string, int64](0),
+		groups:    btree.NewMap[string, api.Group](0),
 	}
 }
 
@@ -104,10 +133,12 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 		if value == nil {
 			old, _ := i.current.items.Delete(name)
 			i.count(old, -1)
+			i.replaceByName(old, nil)
 		} else if row, err := record.Decode[Row](value); err == nil {
 			old, _ := i.current.items.Set(name, &row)
 			i.count(&row, 1)
 			i.count(old, -1)
+			i.replaceByName(old, &row)
 		}
 	case Groups:
 		if value == nil {
@@ -118,9 +149,29 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 	case Scopes:
 		i.updateScope(name, value)
 	case Meta:
+		if !bytes.Equal(key, metaKey) {
+			return
+		}
 		if c, err := record.Decode[Counters](value); err == nil {
 			i.current.Counters = c
 		}
+	}
+}
+
+// replaceByName updates byName and referrers. Either row may be nil.
+func (i *mutableIndex) replaceByName(old, row *Row) {
+	if old != nil {
+		i.current.byName.Delete(nameKey(old.Address))
+		i.current.referrers.Delete(nameKey(old.Address))
+	}
+	if row == nil || row.Deleted {
+		return
+	}
+
+	key := nameKey(row.Address)
+	i.current.byName.Set(key, row)
+	if row.IsReferrer() {
+		i.current.referrers.Set(key, row)
 	}
 }
 
@@ -162,6 +213,8 @@ func (i *mutableIndex) Save() func() {
 func (i *mutableIndex) Freeze() any {
 	frozen := i.current
 	frozen.items = i.current.items.Copy()
+	frozen.byName = i.current.byName.Copy()
+	frozen.referrers = i.current.referrers.Copy()
 	frozen.perArea = i.current.perArea.Copy()
 	frozen.groups = i.current.groups.Copy()
 	return &frozen

@@ -57,10 +57,10 @@ type Op struct {
 	SchemaBytes []byte
 }
 
-// Batch is the payload of KindWrite. Its ops are applied atomically.
+// Batch is a list of ops that are applied atomically.
 type Batch []Op
 
-// Encode returns the command payload.
+// Encode returns the payload of KindWrite, without a guard.
 func (b Batch) Encode() []byte {
 	size := 64
 	for i := range b {
@@ -89,27 +89,27 @@ func (o *Op) Size() int {
 	return n
 }
 
-// decodeBatch decodes a payload, and rejects contents that do not have their declared size.
-func decodeBatch(payload []byte) (Batch, error) {
-	batch, err := record.Decode[Batch](payload)
+// DecodeWrite decodes a payload, and rejects contents that do not have their declared size.
+func DecodeWrite(payload []byte) (Write, error) {
+	write, err := record.Decode[Write](payload)
 	if err != nil {
-		return nil, err
+		return Write{}, err
 	}
 
 	sizeMatches := func(c *api.Content, b []byte) bool {
 		return (c == nil && len(b) == 0) || (c != nil && c.Size == len(b))
 	}
-	for i := range batch {
-		o := &batch[i]
+	for i := range write.Ops {
+		o := &write.Ops[i]
 		ok := sizeMatches(o.Content, o.Bytes) && sizeMatches(o.Schema, o.SchemaBytes)
 		for j := range o.Parts {
 			ok = ok && sizeMatches(o.Parts[j].Content, o.Parts[j].Bytes)
 		}
 		if !ok {
-			return nil, errs.Damaged("a configuration batch", "the content of %s does not have its declared size", o.Path())
+			return Write{}, errs.Damaged("a configuration batch", "the content of %s does not have its declared size", o.Path())
 		}
 	}
-	return batch, nil
+	return write, nil
 }
 
 // WriteResult is the result of KindWrite. Item is the updated item if the batch had a single op. Changed

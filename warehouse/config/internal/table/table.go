@@ -10,6 +10,7 @@
 //	conf_groups     name                   → Group
 //	conf_scopes     name                   → Scope
 //	conf_meta       "m"                    → Counters
+//	                "r" or "w", Bucket     → mark
 //	conf_listeners  node                   → Report
 //
 // A deleted item keeps its ID and release numbers until retention removes its row. Content types, schemas
@@ -20,7 +21,9 @@
 package table
 
 import (
+	"bytes"
 	"encoding/binary"
+	"iter"
 	"time"
 
 	"nekoq/internal/statetable"
@@ -45,7 +48,7 @@ const (
 
 // The command kinds, each with its payload and result.
 const (
-	KindWrite       command.Kind = 0x2050 // Batch → WriteResult
+	KindWrite       command.Kind = 0x2050 // Write → WriteResult
 	KindPrune       command.Kind = 0x2051 // Prune → nothing
 	KindGroupPut    command.Kind = 0x2052 // Group → Group
 	KindGroupDelete command.Kind = 0x2053 // Name → nothing
@@ -77,6 +80,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Handle(KindWrite, "conf_write", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return applyWrite(tx, cmd, areas)
 	})
+	state.Payload[Write](reg, KindWrite)
 	reg.Handle(KindPrune, "conf_prune", 1, statetable.Decoded(applyPrune))
 	reg.Handle(KindGroupPut, "conf_group_put", 1, statetable.WithCommand(applyGroupPut))
 	reg.Handle(KindGroupDelete, "conf_group_delete", 1, statetable.Decoded(applyGroupDelete))
@@ -89,7 +93,7 @@ func Register(reg *state.Registry, areas Areas) {
 
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
 	reg.Essential(KindPrune, KindGroupDelete, KindScopeDelete, KindForget)
-	state.EssentialIf(reg, KindWrite, func(_ *state.View, b *Batch) bool { return b.onlyDeletes() })
+	state.EssentialIf(reg, KindWrite, func(_ *state.View, w *Write) bool { return w.Ops.onlyDeletes() })
 	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
 	reg.OnRestored(resumeReleases)
 
@@ -112,6 +116,9 @@ type Row struct {
 	api.Item
 	ID          uint64
 	LastRelease uint64 // highest release number so far, issued or skipped by a restore
+
+	// Bases holds the bases that stamps no longer tell; see BaseOf.
+	Bases map[string]uint64
 }
 
 // SchemaHash returns the hash of the item's schema, or "" if it has none.
@@ -149,6 +156,29 @@ func (r *Row) CurrentContents(yield func(c *api.Content, key []byte) bool) {
 			return
 		}
 	}
+}
+
+// ServedContents iterates over the contents that clients may get, with their keys in Contents: the release and
+// the canary releases.
+func (r *Row) ServedContents(yield func(c *api.Content, key []byte) bool) {
+	if r.Release != nil && !yield(&r.Release.Content, ReleaseKey(r.ID, r.Release.Number)) {
+		return
+	}
+	for i := range r.Gray {
+		if !yield(&r.Gray[i].Content, GrayKey(r.ID, r.Gray[i].Name)) {
+			return
+		}
+	}
+}
+
+// IsReferrer reports whether a content that clients may get has references.
+func (r *Row) IsReferrer() bool {
+	for c := range r.ServedContents {
+		if c.Refs {
+			return true
+		}
+	}
+	return false
 }
 
 // ItemKey returns an item's key in Items. Zero bytes can separate the parts, because names contain none.
@@ -235,17 +265,16 @@ type Due struct {
 	Key []byte // the item's key in Items
 }
 
-// FirstDue returns the earliest scheduled release, which may be in the future.
-func FirstDue(r state.Reader) (d Due, ok bool) {
-	r.Scan(Schedule, nil, nil, func(k, v []byte) bool {
-		if len(k) == 16 {
-			d.At = time.Unix(0, int64(binary.BigEndian.Uint64(k))).UTC()
-			d.Key = append([]byte(nil), v...)
-			ok = true
-		}
-		return false
-	})
-	return d, ok
+// AllDue iterates over the scheduled releases, earliest first.
+func AllDue(r state.Reader) iter.Seq[Due] {
+	return func(yield func(Due) bool) {
+		r.Scan(Schedule, nil, nil, func(k, v []byte) bool {
+			if len(k) != 16 {
+				return false
+			}
+			return yield(Due{At: time.Unix(0, int64(binary.BigEndian.Uint64(k))).UTC(), Key: bytes.Clone(v)})
+		})
+	}
 }
 
 // RowAt reads an item by its key.

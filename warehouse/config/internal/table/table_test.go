@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -503,6 +504,12 @@ func TestFormats(t *testing.T) {
 		encode(KindGroupDelete, &Name{"app"}),
 		encode(KindScopeDelete, &Name{"eu"}),
 		encode(KindForget, &DeleteReports{at}),
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.ConfigDependants).Payload},
+		{Kind: KindWrite, Payload: WithGuard(
+			Batch{{Verb: DoPublish, Address: address("k"), Content: content(two), Bytes: two}}.Encode(),
+			&Guard{Revision: 10, Reads: []Bucket{BucketOf("app", "other"), TreeBucket}, Writes: []Bucket{BucketOf("app", "k")}},
+		)},
+		write(Op{Verb: DoGray, Gray: "some", Rule: &rule}), // records its base
 	})
 }
 
@@ -511,12 +518,12 @@ func FuzzBatch(f *testing.F) {
 	f.Add(Batch{{Verb: DoPublish, Address: address("a"), Content: c, Bytes: b}}.Encode())
 	f.Add([]byte{5, '[', ']'})
 	f.Fuzz(func(t *testing.T, p []byte) {
-		ops, err := decodeBatch(p)
+		write, err := DecodeWrite(p)
 		if err != nil {
 			return
 		}
-		again, err := decodeBatch(ops.Encode())
-		if err != nil || len(again) != len(ops) {
+		again, err := DecodeWrite(record.Encode(&write))
+		if err != nil || len(again.Ops) != len(write.Ops) {
 			t.Fatal(again, err)
 		}
 	})

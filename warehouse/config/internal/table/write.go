@@ -18,12 +18,21 @@ import (
 // writer applies one batch. Ops change copies of rows and buffer their writes, which commit passes to the
 // transaction only after all ops have succeeded.
 type writer struct {
-	tx       *state.Tx
-	areas    Areas
-	counters Counters
-	stamp    api.Stamp
-	writes   []pendingWrite
-	seen     map[string]bool // keys of the items in the batch so far
+	tx         transaction
+	areaExists func(area string) bool
+	counters   Counters
+	stamp      api.Stamp
+	writes     []pendingWrite
+	seen       map[string]bool // keys of the items in the batch so far
+}
+
+// transaction is what ops need of a state.Tx. A Preview has it too.
+type transaction interface {
+	state.Reader
+	Next() uint64
+	Time() int64
+	ClusterVersion() uint32
+	Note(state.Note)
 }
 
 type pendingWrite struct {
@@ -43,12 +52,14 @@ func (w *writer) del(t state.TableID, key []byte) {
 }
 
 func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	ops, err := decodeBatch(cmd.Payload)
+	write, err := DecodeWrite(cmd.Payload)
 	if err != nil {
 		return nil, err
 	}
 
-	w := &writer{tx: tx, areas: areas, seen: map[string]bool{}}
+	ops := write.Ops
+	w := &writer{tx: tx, seen: map[string]bool{}}
+	w.areaExists = func(area string) bool { return areas.Exists(tx, area) }
 	if w.counters, err = ReadCounters(tx); err != nil {
 		return nil, err
 	}
@@ -66,21 +77,26 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 		}
 	}
 
-	if err := w.checkSize(); err != nil {
+	if err := w.checkSize(tx); err != nil {
 		return nil, err
 	}
-	w.commit()
+	if err := write.Guard.check(tx); err != nil {
+		return nil, err
+	}
+
+	w.commit(tx)
+	write.Guard.leaveMarks(tx)
 	return record.Encode(&out), nil
 }
 
 // checkSize rejects a batch that writes too much. The size of the command is no bound, because an op such
 // as a rollback copies a stored content.
-func (w *writer) checkSize() error {
+func (w *writer) checkSize(tx *state.Tx) error {
 	size := 0
 	for _, pending := range w.writes {
 		size += len(pending.value)
 	}
-	if size <= state.MaxAtomicBytes || !w.tx.Budgeted() {
+	if size <= state.MaxAtomicBytes || !tx.Budgeted() {
 		return nil
 	}
 	return errs.New(errs.TooLarge, "items: the change writes %d bytes, over the limit of %d; change fewer items per request",
@@ -88,21 +104,21 @@ func (w *writer) checkSize() error {
 		With(errs.Detail{Field: "items", Value: strconv.Itoa(size), Limit: strconv.Itoa(state.MaxAtomicBytes)})
 }
 
-func (w *writer) commit() {
+func (w *writer) commit(tx *state.Tx) {
 	if len(w.writes) == 0 {
 		return
 	}
 	for _, pending := range w.writes {
 		if pending.value == nil {
-			w.tx.Delete(pending.table, pending.key)
+			tx.Delete(pending.table, pending.key)
 			continue
 		}
-		w.tx.Put(pending.table, pending.key, pending.value)
+		tx.Put(pending.table, pending.key, pending.value)
 		if pending.table == Items {
-			w.tx.Emit(watch.TopicConfig, pending.key, Event{})
+			tx.Emit(watch.TopicConfig, pending.key, Event{})
 		}
 	}
-	putCounters(w.tx, w.counters)
+	putCounters(tx, w.counters)
 }
 
 // applyOp checks one op and buffers its writes. It returns the updated row, and whether the op changed anything.
@@ -208,7 +224,7 @@ func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
 	if !mayCreate {
 		return old, NotFound(o.Address)
 	}
-	if !w.areas.Exists(w.tx, o.Area) {
+	if !w.areaExists(o.Area) {
 		return old, errs.New(errs.NotFound, "area %q not found", o.Area).With(errs.Detail{Field: "area", Value: o.Area})
 	}
 
@@ -341,6 +357,12 @@ func (w *writer) publish(o *Op, row *Row) error {
 }
 
 func (w *writer) schedule(o *Op, row *Row) error {
+	base := row.releaseNumber()
+	if o.Content == nil && row.Draft != nil {
+		base = row.Draft.Base
+	}
+	w.setBase(row, WhichScheduled, base)
+
 	c, b, err := w.takeContent(o, row)
 	if err != nil {
 		return err
@@ -366,6 +388,7 @@ func (w *writer) takeScheduled(o *Op, row *Row) (*api.Scheduled, []byte, error) 
 		return nil, nil, errs.Damaged("the configuration", "the scheduled release of %s has no content", o.Path())
 	}
 	row.Scheduled = nil
+	delete(row.Bases, WhichScheduled)
 	w.del(Contents, SlotKey(row.ID, SlotScheduled))
 	w.del(Schedule, scheduleKey(s.At, row.ID))
 	return s, b, nil
@@ -373,13 +396,17 @@ func (w *writer) takeScheduled(o *Op, row *Row) (*api.Scheduled, []byte, error) 
 
 // unschedule cancels the scheduled release. Its content becomes the draft, unless the item already has a draft.
 func (w *writer) unschedule(o *Op, row *Row) error {
+	if row.Scheduled == nil {
+		return errMissing(o, "scheduled release")
+	}
+	base, err := w.keptBase(row, WhichScheduled, row.Scheduled.Stamp)
+	if err != nil {
+		return err
+	}
+
 	s, b, err := w.takeScheduled(o, row)
 	if err != nil || row.Draft != nil {
 		return err
-	}
-	base := uint64(0)
-	if row.Release != nil {
-		base = row.Release.Number
 	}
 	row.Draft = &api.Draft{Content: s.Content, Stamp: s.Stamp, Base: base}
 	w.put(Contents, SlotKey(row.ID, SlotDraft), b)
@@ -490,6 +517,16 @@ func (w *writer) putCanary(o *Op, row *Row) error {
 		}
 	}
 
+	// A new rule or priority does not make the content any newer.
+	base := row.releaseNumber()
+	if o.Content == nil {
+		var err error
+		if base, err = w.keptBase(row, WhichCanary(g.Name), g.Stamp); err != nil {
+			return err
+		}
+	}
+	w.setBase(row, WhichCanary(g.Name), base)
+
 	g.Stamp = w.stamp
 	if o.Priority != nil {
 		g.Priority = *o.Priority
@@ -534,6 +571,7 @@ func (w *writer) endCanary(o *Op, row *Row) error {
 	if len(row.Gray) == 0 {
 		row.Gray = nil
 	}
+	delete(row.Bases, WhichCanary(o.Gray))
 	w.del(Contents, GrayKey(row.ID, o.Gray))
 	return nil
 }

@@ -1,0 +1,289 @@
+package config
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"nekoq/internal/clusterversion"
+	"nekoq/services/auth"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/warehouse/areas"
+	areasapi "nekoq/warehouse/areas/api"
+	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/table"
+)
+
+// dependantsChecker rejects a change after which a client would get an invalid value for an item with
+// references. It works on commands rather than on requests, so it is the same for every operation,
+// transaction and manifest.
+type dependantsChecker struct {
+	service    *Service
+	references referenceCache
+}
+
+// Checker returns the check of the items that refer to others, for the commands that move areas.
+func (s *Service) Checker() replica.Checker { return &s.dependants }
+
+// Check implements replica.Checker.
+func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step) ([]state.Step, error) {
+	c, err := changeOf(steps)
+	if err != nil || !c.mayAffectClients() {
+		return steps, err
+	}
+
+	v, err := d.service.view(ctx, false /* stale */)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Release()
+
+	guard, err := d.checkChange(ctx, v, c)
+	if err != nil {
+		return nil, err
+	}
+	if v.ClusterVersion() < clusterversion.ConfigDependants {
+		return steps, nil // during an upgrade, the check misses only a simultaneous change
+	}
+	return withGuard(steps, guard), nil
+}
+
+// withGuard adds a guard to the last write of items, whose own errors and those of earlier steps thus come first.
+// A move of an area gets a step for it.
+func withGuard(steps []state.Step, guard *table.Guard) []state.Step {
+	if !guard.Unchecked && len(guard.Reads)+len(guard.Writes) == 0 {
+		return steps
+	}
+
+	steps = slices.Clone(steps)
+	for i, step := range slices.Backward(steps) {
+		if step.Kind == table.KindWrite {
+			steps[i].Payload = table.WithGuard(step.Payload, guard)
+			return steps
+		}
+	}
+	return append(steps, state.Step{Kind: table.KindWrite, Payload: table.WithGuard(table.Batch{}.Encode(), guard)})
+}
+
+// change is what one atomic command does to items and areas.
+type change struct {
+	ops     []table.Op
+	parents map[string]string // of the areas that it creates or moves
+}
+
+func changeOf(steps []state.Step) (*change, error) {
+	c := &change{parents: map[string]string{}}
+	for _, step := range steps {
+		if area, parent, ok := areas.ParentSetBy(step); ok {
+			c.parents[area] = parent
+		}
+		if step.Kind != table.KindWrite {
+			continue
+		}
+
+		write, err := table.DecodeWrite(step.Payload)
+		if err != nil {
+			return nil, err
+		}
+		c.ops = append(c.ops, write.Ops...)
+	}
+	return c, nil
+}
+
+func (c *change) mayAffectClients() bool {
+	return len(c.parents) > 0 || slices.ContainsFunc(c.ops, func(o table.Op) bool { return mayAffectClients(&o) })
+}
+
+// mayAffectClients reports whether an op can change what clients get, now or later, or the schema that this must match.
+func mayAffectClients(o *table.Op) bool {
+	switch o.Verb {
+	case table.DoDraft, table.DoDiscard, table.DoUnschedule, table.DoSettings:
+		return o.Schema != nil
+	}
+	return true
+}
+
+// suppliedContents returns the hashes of the contents that the change brings along, and that its author therefore knows.
+func (c *change) suppliedContents() map[string]bool {
+	supplied := map[string]bool{}
+	for i := range c.ops {
+		o := &c.ops[i]
+		if o.Content != nil {
+			supplied[o.Content.Hash] = true
+		}
+		for j := range o.Parts {
+			if content := o.Parts[j].Content; content != nil {
+				supplied[content.Hash] = true
+			}
+		}
+	}
+	return supplied
+}
+
+// checkChange checks a change against a view, and returns the guard that keeps the result true.
+func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *change) (*table.Guard, error) {
+	before := &snapshot{Preview: table.NewPreview(v), tree: areas.TreeOf(v)}
+	after := &snapshot{Preview: before.Clone(), tree: before.tree, parents: c.parents}
+	for _, o := range c.ops {
+		if after.levels(o.Area) == nil || after.Apply(o) != nil {
+			return &table.Guard{Unchecked: true}, nil // the applier has the last word on what is wrong
+		}
+	}
+
+	caller := newCallerAccess(ctx, d.service.auth, c)
+	now := d.newComparison(ctx, v, caller, before, after)
+	if err := now.check(); err != nil {
+		return nil, err
+	}
+
+	// A scheduled release is checked again when it is due, but only now can its author be told.
+	if scheduled, last := newlyScheduled(indexOf(v), after); len(scheduled) > 0 {
+		earlier := after.afterPublishing(dueBy(v, last, scheduled))
+		if err := d.newComparison(ctx, v, caller, earlier, earlier.afterPublishing(scheduled)).check(); err != nil {
+			return nil, err
+		}
+	}
+	return guardOf(v.Revision(), c, now), nil
+}
+
+// checkOps is Check for a dry run.
+func (d *dependantsChecker) checkOps(ctx context.Context, v *state.View, ops ...table.Op) error {
+	_, err := d.checkChange(ctx, v, &change{ops: ops})
+	return err
+}
+
+// guardOf returns the guard of a change that a comparison has accepted.
+func guardOf(revision uint64, c *change, result *comparison) *table.Guard {
+	reads := map[table.Bucket]bool{}
+	for name := range result.families {
+		reads[name.bucket()] = true
+		reads[table.TreeBucket] = true
+	}
+	for i := range c.ops {
+		// An op that changes nothing now might do so after a concurrent one.
+		if o := &c.ops[i]; mayAffectClients(o) && o.Verb != table.DoSchedule && result.changed[o.Address] == nil {
+			reads[nameOf(o.Address).bucket()] = true
+		}
+	}
+
+	writes := map[table.Bucket]bool{}
+	for a := range result.changed {
+		writes[nameOf(a).bucket()] = true
+	}
+	if len(result.moved) > 0 {
+		writes[table.TreeBucket] = true
+	}
+	return &table.Guard{Revision: revision, Reads: slices.Sorted(maps.Keys(reads)), Writes: slices.Sorted(maps.Keys(writes))}
+}
+
+// newlyScheduled returns the items whose release a change schedules, and the latest of their times.
+func newlyScheduled(index *table.Index, after *snapshot) (items []api.Address, last time.Time) {
+	for a, row := range after.Rows {
+		old, existed := index.Item(a)
+		if row.Scheduled == nil || (existed && reflect.DeepEqual(old.Scheduled, row.Scheduled)) {
+			continue
+		}
+		items = append(items, a)
+		if row.Scheduled.At.After(last) {
+			last = row.Scheduled.At
+		}
+	}
+	return items, last
+}
+
+// dueBy returns the first api.MaxTogether items whose scheduled release is due by the given time, except some.
+func dueBy(v *state.View, at time.Time, except []api.Address) (items []api.Address) {
+	for due := range table.AllDue(v) {
+		if due.At.After(at) || len(items) == api.MaxTogether {
+			break
+		}
+		if row, ok := indexOf(v).ItemAt(due.Key); ok && !slices.Contains(except, row.Address) {
+			items = append(items, row.Address)
+		}
+	}
+	return items
+}
+
+// snapshot holds the items and areas before or after a change.
+type snapshot struct {
+	*table.Preview
+	tree    *areas.Tree
+	parents map[string]string // overrides the tree
+}
+
+// levels returns an area followed by its ancestors, or nil if it does not exist.
+func (s *snapshot) levels(area string) []string {
+	levels := []string{area}
+	for area != areasapi.Root {
+		parent, isSet := s.parents[area]
+		if !isSet {
+			stored, _ := s.tree.Get(area)
+			parent = stored.Parent
+		}
+		if parent == "" || slices.Contains(levels, parent) { // the applier rejects a cycle
+			return nil
+		}
+		area = parent
+		levels = append(levels, area)
+	}
+	return levels
+}
+
+// afterPublishing returns the snapshot in which the scheduled releases of some items have been published.
+func (s *snapshot) afterPublishing(items []api.Address) *snapshot {
+	next := *s
+	next.Preview = s.Clone()
+	for _, a := range items {
+		if row, ok := next.Item(a); ok && row.Scheduled != nil {
+			_ = next.Apply(fireOp(row)) // a release that cannot be published affects nobody
+		}
+	}
+	return &next
+}
+
+// callerAccess decides how much a check may use of secrets, and how much its error may tell.
+type callerAccess struct {
+	allows   func(auth.Demand) bool
+	supplied map[string]bool // by hash
+
+	// unattended is set for the publication of scheduled releases. The node may read everything, but the
+	// authors of those releases see the outcome, so it uses no permission.
+	unattended bool
+}
+
+func newCallerAccess(ctx context.Context, authorizer auth.Authorizer, c *change) *callerAccess {
+	access := &callerAccess{
+		supplied:   c.suppliedContents(),
+		unattended: slices.ContainsFunc(c.ops, func(o table.Op) bool { return o.Verb == table.DoFire }),
+	}
+
+	decided := map[auth.Demand]bool{}
+	access.allows = func(need auth.Demand) bool {
+		allowed, known := decided[need]
+		if !known {
+			allowed = !access.unattended && authorizer.Allow(ctx, auth.FromContext(ctx), need.Action, need.Resource) == nil
+			decided[need] = allowed
+		}
+		return allowed
+	}
+	return access
+}
+
+// knows reports whether the caller has supplied a secret content, or may read it.
+func (c *callerAccess) knows(p *selection) bool {
+	return c.supplied[p.content.Hash] || c.allows(auth.Demand{Action: auth.Read, Resource: api.SecretResource(p.address)})
+}
+
+func (c *callerAccess) mayRead(a api.Address) bool {
+	return !slices.ContainsFunc(api.GetItem.Needs(&api.ItemRequest{Address: a}), func(need auth.Demand) bool { return !c.allows(need) })
+}
+
+func (c *callerAccess) maySetSchema(a api.Address) bool {
+	return c.allows(auth.Demand{Action: auth.Admin, Resource: api.Resource(a.Area, a.Group, a.Key)})
+}
+
+func comparePaths(a, b api.Address) int { return strings.Compare(a.Path(), b.Path()) }

@@ -7,6 +7,7 @@ import {call, useAction, useGet} from '../ui/server.js';
 import {many, moment, t} from '../ui/text.js';
 import {api, inheritedOf, itemLink, itemPath, keysOf, nameOf, whoGets} from './config-data.js';
 import {StayBehind} from './config-publish.js';
+import {Stale} from './config-stale.js';
 
 export default function Changes({url}) {
 	const [asked, ask] = useState(null), run = (what) => (rows, done) => ask({what, items: rows.filter((i) => i.draft), done});
@@ -82,5 +83,6 @@ function OneDraft({item, show}) {
 
 	const left = item.release ? t`Current: release ${item.release.number}` : inherited ? t`Current: inherited from ${inherited.area}` : t`Current: none`;
 	return html`<section><h2 class="mono">${nameOf(item)}</h2><${Answer} of=${both}>${() => html`
-		<${Sides} from=${live.data?.content ?? ''} to=${draft.data.content} left=${left} right=${t`Draft`} />`}<//><${StayBehind} gray=${item.gray} /></section>`;
+		<${Sides} from=${live.data?.content ?? ''} to=${draft.data.content} left=${left} right=${t`Draft`} />`}<//>
+		<${Stale} at=${item} which="draft" /><${StayBehind} gray=${item.gray} /></section>`;
 }

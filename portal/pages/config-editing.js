@@ -8,6 +8,7 @@ import {call, useAction, useCheck} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemPath, nameOf} from './config-data.js';
 import Publish from './config-publish.js';
+import {Stale} from './config-stale.js';
 
 const largestChecked = 500_000; // characters; longer texts are checked when they are published
 const typeOf = (key, own) => own?.draft?.type ?? own?.release?.type ?? key.split('.').at(-1);
@@ -49,12 +50,13 @@ export default function Editing({at, own, above, now, start, reload}) {
 	return html`<div class="row tools"><span class="soft"><${State} ...${{own, typed}} /></span>
 			${unsaved && html`<span class="push row">
 				<button data-writes=${typed ? undefined : true} class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
-				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
+				${typed && html`<button data-writes disabled=${saving.busy || wrong && !check.breaks_dependant} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
 				<button data-writes class="main" disabled=${wrong || fixed} onClick=${review}>${t`Review and publish …`}</button></span>`}</div>
 		${saving.error && html`<${Problem} error=${saving.error} />`}
 		${stale && html`<div class="note warn">
 			${t`This item changed while you were editing. The review compares your text with the latest version.`}
 			<button class="bare" onClick=${review}>${t`Review`}</button></div>`}
+		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
 		${editor ? html`<${editor.default} key=${round} value=${text} language=${editor.languageOf('.' + typeOf(at.key, own), start)}
 			label=${t`Content of ${at.key}`} change=${fixed ? undefined : write} save=${review} />` : html`<div class="wait"></div>`}
 		<${Verdict} check=${unsaved && check} />

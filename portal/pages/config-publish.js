@@ -6,6 +6,7 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {itemPath, nameOf, whoGets} from './config-data.js';
+import {Stale} from './config-stale.js';
 
 // nextHour is a time as an input wants it, in the browser's zone. It is at least five minutes away, so that it is still ahead when it is confirmed.
 function nextHour() {
@@ -74,6 +75,7 @@ export default function Publish({at, own, above, now, text, typed, done, reload,
 	const replaced = choice.to === 'some' && own?.gray?.find((g) => g.name === choice.gray.name);
 	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, close}}
 		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${replaced && !choice.replace}>
+		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
 		<${ForWhom} choice=${choice} set=${set} gray=${own?.gray} />
 		${replaced && html`<${Replaced} ...${{at, text, choice, set}} gray=${replaced} />`}
 		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret} onChange=${(e) => set({...choice, secret: e.target.checked})} />

@@ -8,6 +8,7 @@ import {bytes, many, moment, num, t, translate} from '../ui/text.js';
 import {api, itemPath, nameOf, whoGets} from './config-data.js';
 import {RuleFields, StayBehind, fieldsOf, ruleOf} from './config-publish.js';
 import {ItemSettings} from './config-settings.js';
+import {Stale} from './config-stale.js';
 
 const compare = (left, right) => setQuery({left, right}, false);
 
@@ -23,6 +24,7 @@ function ToCome({at, own, reload}) {
 	const {at: time, actor, comment} = own.scheduled, [asked, ask] = useState(null); // about which version
 	const cancel = () => call('DELETE', `${itemPath(at)}/schedule?if_revision=${asked.revision}`).then(reload);
 	return html`<div><h2>${t`Scheduled`}</h2><p>${moment(time)}</p><p class="soft">${actor}${comment && `: “${comment}”`}</p>
+		<${Stale} at=${at} which="scheduled" />
 		<p class="row">${own.release && html`<button class="bare" onClick=${() => compare('release', 'scheduled')}>${t`Compare`}</button>`}
 			<button data-writes class="bare" onClick=${() => ask(own)}>${t`Cancel release …`}</button></p>
 		${asked && html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} action=${cancel} close=${() => ask(null)}>
@@ -103,7 +105,8 @@ function EndGray({at, own, gray, promote, reload, close}) {
 	return promote
 		? html`<${Review} title=${t`Promote to all clients?`} verb=${t`Publish`} about=${t`The canary release ends, and its content becomes the next release.`}
 			of=${seen} sides=${{from: all, to: theirs.content, left: t`Current: ${name}`, right: t`For all clients: ${other}`}}
-			action=${(of) => call('POST', `${path}/promote?${on(of)}`, {}).then(reload)} close=${close}><${StayBehind} gray=${others} /><//>`
+			action=${(of) => call('POST', `${path}/promote?${on(of)}`, {}).then(reload)} close=${close}>
+			<${Stale} at=${at} which=${'gray:' + gray.name} /><${StayBehind} gray=${others} /><//>`
 		: html`<${Review} title=${t`Stop this canary release?`} verb=${t`Stop canary release`} about=${t`Its clients return to the regular release.`}
 			of=${seen} sides=${{from: theirs.content, to: all, left: t`Current: ${other}`, right: t`After stopping: ${name}`}}
 			action=${(of) => call('DELETE', `${path}?${on(of)}`).then(reload)} close=${close} />`;

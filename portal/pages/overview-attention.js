@@ -30,7 +30,7 @@ export function Attention({notices}) {
 // server says: no_majority, no_leader, no_status, no_spare, member_down, member_behind, not_ready, state_differs, disk_full
 // server says: disk_nearly_full, disk_slow, files_nearly_used, store_full, store_nearly_full, quota_used, quota_nearly_used
 // server says: disk_data_dropped, streams_disk_full, clock_stepped, upgrade_pending, history_large
-// server says: limit_nearly_reached, limit_reached
+// server says: limit_nearly_reached, limit_reached, config_schedule_conflict
 // server says: clock_off, clock_behind_ids, versions_differ, insecure, certificate_ends, node_certificate_ends, doors_open
 // server says: owner_not_permitted, jobs_failing, no_worker, service_down, service_protected, naming_not_ready
 // server says: dead_letters, webhook_failing, queue_nearly_full, queue_full, backup_failed, maintenance

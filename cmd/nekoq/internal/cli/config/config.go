@@ -142,8 +142,26 @@ func (a *app) updateItem(
 			conf = conf.IfRevision(*ifRevision)
 		}
 		item, err := call(ctx, conf, addr)
+		a.warnOfStale(item.Warnings)
 		return a.PrintResponse(err, item, func(t *output.Table) { printItem(t, &item) })
 	})
+}
+
+// warnOfStale prints each warning to standard error, with the changes that the stale content undoes.
+func (a *app) warnOfStale(warnings []api.StaleWarning) {
+	for _, w := range warnings {
+		a.Notef("warning: %s", w.Message)
+		fmt.Fprint(a.Stderr, w.Diff)
+	}
+}
+
+// warnIfStale warns if the version that which selects is stale.
+func (a *app) warnIfStale(ctx context.Context, conf client.Conf, addr client.ConfAddress, which string) {
+	item, err := conf.Item(ctx, addr, "")
+	if err != nil {
+		return // the command itself has succeeded
+	}
+	a.warnOfStale(slices.DeleteFunc(item.Warnings, func(w api.StaleWarning) bool { return w.Which != which }))
 }
 
 func printItem(t *output.Table, item *client.ConfItem) {
@@ -268,6 +286,7 @@ effective" shows what clients receive.`,
 				case a.Output == "json":
 					return a.Print(contentJSON{resp.Item, resp.Which, resp.Type, string(resp.Bytes)}, nil)
 				case info:
+					a.warnOfStale(resp.Warnings)
 					return a.Print(nil, func(t *output.Table) { printItem(t, &resp.Item) })
 				case resp.Type == "":
 					return errs.New(errs.NotFound, "item %s has no release yet; use --info or --which draft", addr.Path())

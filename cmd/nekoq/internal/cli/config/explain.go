@@ -59,7 +59,7 @@ func (a *app) confValidate() *cobra.Command {
 	var req client.ConfValidate
 	cmd := &cobra.Command{
 		Use: "validate ITEM [CONTENT|-]", Short: "Validate content without publishing it", Args: cobra.RangeArgs(1, 2),
-		Long: `Check the type, schema and references of content as publishing would, and fail if it is invalid.
+		Long: `Check the type, schema, references and dependants of content as publishing would, and fail if it is invalid.
 Without CONTENT, checks the draft or the version selected by --which, such as a release that you
 want to roll back to.`,
 	}
@@ -85,6 +85,9 @@ want to roll back to.`,
 			}
 			if !v.Valid {
 				return errs.New(errs.InvalidArgument, "%s", v.Error)
+			}
+			if req.Which != "" {
+				a.warnIfStale(ctx, c.Conf(), addr, req.Which)
 			}
 			return a.Print(v, func(t *output.Table) {
 				t.Row("valid " + v.Type)

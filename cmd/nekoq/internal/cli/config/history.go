@@ -59,6 +59,7 @@ func (a *app) confDiff() *cobra.Command {
 				if err != nil || a.Output == "json" {
 					return a.PrintResponse(err, d, nil)
 				}
+				a.warnIfStale(ctx, conf, addr, to)
 				_, err = io.WriteString(a.Stdout, d.Unified)
 				return err
 			})

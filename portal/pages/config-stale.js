@@ -1,0 +1,16 @@
+// The warning about a draft, a scheduled release or a canary release that was prepared from an older release.
+import {html} from '../lib/preact.js';
+import {useGet} from '../ui/server.js';
+import {t} from '../ui/text.js';
+import {itemPath} from './config-data.js';
+
+// Stale shows what publishing the content that `which` names would undo. It shows nothing if that content is current.
+export function Stale({at, which}) {
+	const item = useGet(`${itemPath(at)}?which=${encodeURIComponent(which)}`, {of: `config:${at.group}@${at.area}`}).data;
+	const warning = item?.warnings?.find((w) => w.which === which);
+	if (!warning) return null;
+
+	return html`<div class="note warn">
+		${t`This was prepared before release ${warning.latest}. Publishing it undoes the changes that were published since.`}
+		${warning.diff && html`<details><summary>${t`Changes that it undoes`}</summary><pre class="mono">${warning.diff}</pre></details>`}</div>`;
+}

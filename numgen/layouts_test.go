@@ -26,7 +26,8 @@ func TestNewLayouts(t *testing.T) {
 	} {
 		layout, err := c.options.Layout(idgen.Snowflake, 0)
 		require.NoError(t, err, name)
-		if err := checkNewLayout(layout, now); c.want == "" {
+		err = checkNewLayout(layout, now)
+		if c.want == "" {
 			require.NoError(t, err, name)
 		} else {
 			require.ErrorContains(t, err, c.want, name)

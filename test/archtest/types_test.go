@@ -23,7 +23,7 @@ var largeTypes = map[string]int{
 	"services/state.Machine":         66,
 	"test/bench.settings":            176,
 	"warehouse.Service":              64,
-	"warehouse/config.Service":       58,
+	"warehouse/config.Service":       57,
 	"warehouse/etcd.Door":            88,
 }
 

@@ -309,6 +309,16 @@ func TestConfigDrafts(t *testing.T) {
 	require.Contains(t, server.Do("GET", configAPI+"/items/default/shop/greeting?which=draft", ""), "Later.")
 }
 
+func TestConfigStaleDraftShowsWhatItUndoes(t *testing.T) {
+	t.Parallel()
+	server := shopServer(t)
+	server.Do("POST", configAPI+"/items/eu/shop/flags.json/publish", `{"content":"{\"hotfix\": true}"}`)
+
+	page := server.Open("/portal/config/shop/flags.json?area=eu")
+	page.WaitText("This was prepared before release 1.")
+	page.WaitFor(`document.querySelector('.note.warn pre')?.textContent.includes('+{"hotfix": true}')`)
+}
+
 func TestConfigAreas(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)

@@ -6,7 +6,7 @@ import {itemPath} from './config-data.js';
 
 // Stale shows what publishing the content that `which` names would undo. It shows nothing if that content is current.
 export function Stale({at, which}) {
-	const item = useGet(`${itemPath(at)}?which=${encodeURIComponent(which)}`, {of: `config:${at.group}@${at.area}`}).data;
+	const item = useGet(itemPath(at), {of: `config:${at.group}@${at.area}`}).data;
 	const warning = item?.warnings?.find((w) => w.which === which);
 	if (!warning) return null;
 

@@ -205,8 +205,9 @@ func (c *catalog) lock(ctx context.Context, key string) (unlock func()) {
 	return c.mesh.Lock(ctx, key)
 }
 
-func (c *catalog) deregisterEphemeral(ctx context.Context, area, lower, id string) (removed int) {
-	chunk, removed := c.registry.Deregister(area, lower, id)
+// deregisterEphemeral removes an instance of a client, or of any client if that is "".
+func (c *catalog) deregisterEphemeral(ctx context.Context, client, area, lower, id string) (removed int) {
+	chunk, removed := c.registry.DeregisterOwn(client, area, lower, id)
 	c.pushTombstones(ctx, chunk)
 	return removed
 }

@@ -295,7 +295,7 @@ func (c *checkScheduler) runCheck(ctx context.Context, t *checkTask, spec *check
 	case t.criticalSince.IsZero():
 		t.criticalSince = now
 	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.criticalSince) >= time.Duration(spec.check.RemoveAfter):
-		c.catalog.deregisterEphemeral(context.WithoutCancel(ctx), t.key.area, t.key.service, t.key.id)
+		c.catalog.deregisterEphemeral(context.WithoutCancel(ctx), "" /* any client */, t.key.area, t.key.service, t.key.id)
 	}
 }
 

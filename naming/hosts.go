@@ -137,7 +137,7 @@ func (s *Service) registerApp(ctx context.Context, x registry.Registration, out 
 func (s *Service) deregisterForbidden(ctx context.Context, host hostName, client string) {
 	for _, x := range s.ClientInstances(client, true /* exact */) {
 		if x.ID == string(host) && errs.Has(s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)), errs.Forbidden) {
-			s.catalog.deregisterEphemeral(ctx, x.Area, strings.ToLower(x.Service), x.ID)
+			s.catalog.deregisterEphemeral(ctx, "" /* any client */, x.Area, strings.ToLower(x.Service), x.ID)
 		}
 	}
 }

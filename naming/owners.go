@@ -7,7 +7,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
-	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -18,13 +17,15 @@ import (
 const consulClientPrefix = "consul/"
 
 // isUpgraded reports whether every node can read owners and encrypted checks.
-func (s *Service) isUpgraded() bool { return s.hasVersion(clusterversion.InstanceOwners) }
+func (s *Service) isUpgraded() bool { return hasVersion(s.deps.Replica, clusterversion.InstanceOwners) }
 
 // recordsPersistentClients reports whether every node can store the client of a persistent instance.
-func (s *Service) recordsPersistentClients() bool { return s.hasVersion(table.ClientsVersion) }
+func recordsPersistentClients(r replica.Viewer) bool {
+	return hasVersion(r, clusterversion.LateResults)
+}
 
-func (s *Service) hasVersion(wanted uint32) bool {
-	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
+func hasVersion(r replica.Viewer, wanted uint32) bool {
+	version, err := replica.Read(context.Background(), r, replica.Stale, (*state.View).ClusterVersion)
 	return err == nil && version >= wanted
 }
 

@@ -75,7 +75,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	}
 	if persistent == 0 {
 		s.clients.recordConnection(ctx, client)
-		s.clients.markRestores(ctx, s.clock, client, list)
+		s.clients.markRestores(ctx, client, list)
 	}
 	if host != "" {
 		return resp, s.registerForHost(ctx, host, req.Times, list, resp)
@@ -241,7 +241,7 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 			beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:
-		s.clients.expectRestore(ctx, s.clock, host.client(req.Client), versions)
+		s.clients.expectRestore(ctx, host.client(req.Client), versions)
 		return nil, errRegisterAgain(req.Client)
 	}
 	interval := s.cfg.Load().HeartbeatInterval
@@ -281,16 +281,19 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 		return nil, err
 	}
 
-	if client := s.actingClient(ctx, req.Client, area, lower, req.ID); client != "" {
-		return s.deregisterOwn(ctx, client, area, lower, req.ID)
+	client := s.clients.actingClient(ctx, s.callingHost(ctx), req.Client, area, lower, req.ID)
+	holdsEphemeral := client != "" && s.registry.ClientOf(area, lower, req.ID) == client
+	if !holdsEphemeral && s.catalog.directory().Instance(area, lower, req.ID) != nil {
+		return s.deregisterPersistent(ctx, client, area, lower, req.ID)
 	}
-	if s.catalog.directory().Instance(area, lower, req.ID) != nil {
-		return s.deregisterPersistent(ctx, "" /* any client */, area, lower, req.ID)
+	if !holdsEphemeral && client != "" {
+		return &api.Deregistered{}, nil
 	}
+
 	if _, err := s.authorizeInstance(ctx, area, lower, req.ID); err != nil {
 		return nil, err
 	}
-	return &api.Deregistered{Instances: s.catalog.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
+	return &api.Deregistered{Instances: s.catalog.deregisterEphemeral(ctx, client, area, lower, req.ID)}, nil
 }
 
 // DeregisterClient removes all instances of a client. Knowing its ID proves nothing, because queries return it.
@@ -323,7 +326,8 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, req.ID); err != nil {
 		return nil, err
 	}
-	if err := s.rejectReplaced(s.actingClient(ctx, req.Client, area, lower, req.ID), area, lower, req.ID); err != nil {
+	client := s.clients.actingClient(ctx, s.callingHost(ctx), req.Client, area, lower, req.ID)
+	if err := s.catalog.rejectReplaced(client, area, lower, req.ID); err != nil {
 		return nil, err
 	}
 	owner, err := s.authorizeInstance(ctx, area, lower, req.ID)

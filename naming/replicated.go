@@ -138,7 +138,7 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 // registerPersistent stores instances in the replicated state, and sets their tokens in out.
 func (s *Service) registerPersistent(ctx context.Context, client string, list []registry.Registration, isNew bool, out *api.Registered) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
-	if s.recordsPersistentClients() {
+	if recordsPersistentClients(s.deps.Replica) {
 		p.Client = client
 	}
 
@@ -167,7 +167,13 @@ func (s *Service) registerPersistent(ctx context.Context, client string, list []
 	return nil
 }
 
+// deregisterPersistent deletes a persistent instance of a client, or of any client if that is "". This node may be
+// behind, so the applier compares the clients.
 func (s *Service) deregisterPersistent(ctx context.Context, client, area, lower, id string) (*api.Deregistered, error) {
+	if client != "" && !recordsPersistentClients(s.deps.Replica) {
+		return &api.Deregistered{}, nil // no instance has a client yet
+	}
+
 	p := &table.Deregister{Name: table.Name{Area: area, Service: lower, ID: id}, Client: client}
 	changed, err := submit[table.Changed](ctx, s, table.KindDeregister, p)
 	if err != nil {

@@ -98,7 +98,7 @@ type Service struct {
 	saver   *instanceSaver
 
 	instanceLimit *instanceLimit
-	clients       clientMemory
+	clients       *clientMemory
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	watchers    share.Counter // open watches, by user
@@ -195,6 +195,7 @@ func (s *Service) initStores() {
 	}
 
 	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: s.deps.Replica}
+	s.clients = &clientMemory{registry: s.registry, clock: s.clock}
 	s.instanceLimit = &instanceLimit{catalog: s.catalog, config: s.cfg.Load, topArea: s.topArea, reserved: map[string]int64{}}
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -21,10 +20,15 @@ const (
 	restoreWindow = time.Minute
 	// recentCapacity is the number of entries that a recentMap keeps at least.
 	recentCapacity = 20_000
+	// nativeDoor is the listener's name in the principals of the client port.
+	nativeDoor = "native"
 )
 
 // clientMemory holds what a request does not say about its client, but earlier requests to this node did.
 type clientMemory struct {
+	registry *registry.Registry
+	clock    clock.Clock
+
 	mu           sync.Mutex
 	restores     recentMap[restore] // by client ID and user
 	byConnection recentMap[string]  // the client ID that a connection to the client port has used last
@@ -37,8 +41,8 @@ type restore struct {
 }
 
 // expectRestore records that a client with the given versions was told to register again.
-func (m *clientMemory) expectRestore(ctx context.Context, c clock.Clock, client string, versions []registry.Version) {
-	asked := restore{at: c.Now()}
+func (m *clientMemory) expectRestore(ctx context.Context, client string, versions []registry.Version) {
+	asked := restore{at: m.clock.Now()}
 	for _, v := range versions {
 		if v.String() != withheldToken {
 			asked.latest = max(asked.latest, min(v.Clock, math.MaxInt64))
@@ -54,13 +58,13 @@ func (m *clientMemory) expectRestore(ctx context.Context, c clock.Clock, client 
 }
 
 // markRestores sets Restores in a client's registrations, if they are its response to register_again.
-func (m *clientMemory) markRestores(ctx context.Context, c clock.Clock, client string, list []registry.Registration) {
+func (m *clientMemory) markRestores(ctx context.Context, client string, list []registry.Registration) {
 	key := registry.ClientKey(client, auth.FromContext(ctx).Name)
 	m.mu.Lock()
 	asked, ok := m.restores.get(key)
 	m.restores.delete(key)
 	m.mu.Unlock()
-	if !ok || c.Now().Sub(asked.at).Abs() > restoreWindow {
+	if !ok || m.clock.Now().Sub(asked.at).Abs() > restoreWindow {
 		return
 	}
 
@@ -90,48 +94,28 @@ func (m *clientMemory) clientOfConnection(ctx context.Context) string {
 	return client
 }
 
-const nativeDoor = "native"
-
 // actingClient returns the client on whose behalf a request changes an instance, or "" if it is an operator's.
 // Older Go SDKs name no client, so their connection identifies a process whose instance was replaced.
-func (s *Service) actingClient(ctx context.Context, named, area, lower, id string) string {
+func (m *clientMemory) actingClient(ctx context.Context, host hostName, named, area, lower, id string) string {
 	if named != "" {
-		return s.callingHost(ctx).client(named)
+		return host.client(named)
 	}
 
-	if client := s.clients.clientOfConnection(ctx); client != "" && s.registry.WasReplaced(client, area, lower, id) {
+	if client := m.clientOfConnection(ctx); client != "" && m.registry.WasReplaced(client, area, lower, id) {
 		return client
 	}
 	return ""
 }
 
-// deregisterOwn removes an instance if it still belongs to the client.
-func (s *Service) deregisterOwn(ctx context.Context, client, area, lower, id string) (*api.Deregistered, error) {
-	if s.registry.ClientOf(area, lower, id) == client {
-		if _, err := s.authorizeInstance(ctx, area, lower, id); err != nil {
-			return nil, err
-		}
-		chunk, removed := s.registry.DeregisterOwn(client, area, lower, id)
-		s.catalog.pushTombstones(ctx, chunk)
-		return &api.Deregistered{Instances: removed}, nil
-	}
-
-	// This node may be behind, so the applier compares the clients.
-	if x := s.catalog.directory().Instance(area, lower, id); x != nil && s.recordsPersistentClients() {
-		return s.deregisterPersistent(ctx, client, area, lower, id)
-	}
-	return &api.Deregistered{}, nil
-}
-
 // rejectReplaced returns a conflict if an instance exists, and belongs to another client than the given one.
-func (s *Service) rejectReplaced(client, area, lower, id string) error {
+func (c *catalog) rejectReplaced(client, area, lower, id string) error {
 	if client == "" {
 		return nil
 	}
 
-	holder := s.registry.ClientOf(area, lower, id)
+	holder := c.registry.ClientOf(area, lower, id)
 	exists := holder != ""
-	if x := s.catalog.directory().Instance(area, lower, id); x != nil {
+	if x := c.directory().Instance(area, lower, id); x != nil {
 		holder, exists = x.Client, true
 	}
 	if !exists || holder == client {

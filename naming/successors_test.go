@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
-	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -137,7 +137,7 @@ func TestTheSuccessorKeepsItsInstanceAfterARestart(t *testing.T) {
 func TestAPersistentInstancePassesToItsLastClient(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startService(t)
-		upgrade := state.SetClusterVersion(table.ClientsVersion)
+		upgrade := state.SetClusterVersion(clusterversion.LateResults)
 		_, err := replica.Submit(t.Context(), s.deps.Replica, upgrade.Kind, upgrade.Payload)
 		require.NoError(t, err)
 

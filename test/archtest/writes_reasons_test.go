@@ -93,6 +93,7 @@ var writesTwice = map[string]string{
 
 	// The result of the first write is later completed or garbage-collected, or is valid on its own.
 	"cmd/nekoq/internal/cli/lock.app.runAndRelease":       "a lock that is not released expires with its lease",
+	"client.Registered.Update":                            "the first is a heartbeat, which only finds out whether the instance was replaced",
 	"client.Packages.send":                                upload,
 	"hosts/internal/packages.Service.upload":              upload,
 	"cmd/nekoq/internal/cli/app.app.applyFile":            upload,

@@ -38,9 +38,6 @@ const (
 	KindChangeGroup   command.Kind = 0x3007 // ChangeGroup → Changed
 )
 
-// ClientsVersion is the cluster version from which a persistent instance records its client.
-const ClientsVersion = clusterversion.LateResults
-
 // Register declares tables, appliers and the directory.
 func Register(reg *state.Registry) {
 	reg.Table(Services, "naming_services")
@@ -304,7 +301,7 @@ func (x *RegisterAll) Fields(c *record.Codec) {
 	if c.Since(clusterversion.StaticChecks, x.NewCheckType != "" || x.Client != "") {
 		c.String(&x.NewCheckType)
 	}
-	if c.Since(ClientsVersion, x.Client != "") {
+	if c.Since(clusterversion.LateResults, x.Client != "") {
 		c.String(&x.Client)
 	}
 }
@@ -319,7 +316,7 @@ type Deregister struct {
 // Fields defines the binary encoding.
 func (x *Deregister) Fields(c *record.Codec) {
 	x.Name.Fields(c)
-	if c.Since(ClientsVersion, x.Client != "") {
+	if c.Since(clusterversion.LateResults, x.Client != "") {
 		c.String(&x.Client)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
+	"nekoq/services/testkit/formats"
 	"nekoq/services/testkit/replay"
 )
 
@@ -155,6 +156,21 @@ func TestOnlyTheMessageThatKillsItsConsumerIsDeadLettered(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// isolationSamples let two messages time out together. The next take isolates the first.
+func isolationSamples() []formats.Command {
+	workers := []queuetable.Worker{{Name: "app", MaxMessages: 2, MaxBytes: large, HeldFor: 1}}
+	take := formats.Command{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "suspects", Workers: workers})}
+	publish := queuetable.Publish{Topic: "suspects", Messages: [][]byte{body(1), body(1)}}
+	return []formats.Command{
+		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "suspects"})},
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "suspects", Spec: topology.QueueSpec{MaxDeliveries: 2}})},
+		{Kind: topology.KindBind, Payload: record.Encode(&topology.Binding{Topic: "suspects", Queue: "suspects"})},
+		{Kind: queuetable.KindPublish, Payload: publish.Encode()},
+		take,
+		take,
 	}
 }
 

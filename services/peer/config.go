@@ -28,7 +28,7 @@ type Config struct {
 	RedialMin        time.Duration `koanf:"redial_min" doc:"Delay after the first failed attempt to reach a node; it doubles up to redial_max."`
 	RedialMax        time.Duration `koanf:"redial_max" doc:"Maximum delay between attempts to reach a node."`
 	PingInterval     time.Duration `koanf:"peer_ping_interval" doc:"How often each node pings every other node."`
-	DeadAfter        time.Duration `koanf:"dead_after" doc:"How long a node may be silent before it is reported as dead. It is never removed automatically. A read replica that lags by this much is not ready."`
+	DeadAfter        time.Duration `koanf:"dead_after" doc:"How long a node may be silent before it is reported as dead. It is never removed automatically. A node that lags by this much is behind: it is not ready, and clients prefer another."`
 	CatchUpEntries   int64         `koanf:"catch_up_entries" doc:"Maximum lag, in log entries, at which a joining node can become a voter."`
 	CatchUpHold      time.Duration `koanf:"catch_up_hold" doc:"How long a joining node must stay caught up before it becomes a voter."`
 	HashInterval     time.Duration `koanf:"hash_interval" doc:"How often the leader compares the nodes' state hashes. 0 disables the comparison."`

@@ -155,4 +155,6 @@ type Attached struct {
 	// Disk returns the free and the reserved bytes on the data directory's disk, and an error if the node
 	// would reject writes for lack of space. It may be nil.
 	Disk func() (free, reserve int64, full error)
+	// Meter measures the node's lag. If it is nil, the node is never behind.
+	Meter LagMeter
 }

@@ -134,7 +134,7 @@ func (g *group) try(o setup) (*fakeNode, error) {
 	if g.store != nil {
 		store = g.store(o.id, m)
 	}
-	svc.Attach(Attached{Store: store, Replica: n, Raft: n, Disk: n.disk})
+	svc.Attach(Attached{Store: store, Replica: n, Raft: n, Disk: n.disk, Meter: n})
 	g.mu.Lock()
 	g.nodes[o.id] = n
 	g.mu.Unlock()
@@ -330,6 +330,14 @@ func (n *fakeNode) View(context.Context, replica.Consistency) (*state.View, repl
 	}
 	return n.m.View(), replica.Lag{}, nil
 }
+
+func (n *fakeNode) Lag() replica.Lag {
+	n.g.mu.Lock()
+	defer n.g.mu.Unlock()
+	return replica.Lag{Known: true, Behind: n.held}
+}
+
+func (n *fakeNode) NoteProgress(time.Time, uint64, replica.Lag) {}
 
 func (n *fakeNode) Leader() (string, uint64) {
 	n.g.mu.Lock()

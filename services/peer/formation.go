@@ -39,7 +39,6 @@ type formation struct {
 	hello       func(target string) handshake.Hello
 	dialAddress func(ctx context.Context, addr, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error)
 	fail        func(error)
-	onFormed    func() // runs in a goroutine of its own
 
 	ctx          context.Context // ends with tasks.ctx, or earlier on drain
 	cancel       context.CancelFunc
@@ -136,7 +135,6 @@ func (f *formation) run() {
 
 	f.clocks.compare()
 	f.formed.Store(true)
-	f.tasks.spawn(f.onFormed)
 }
 
 // setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.

@@ -33,7 +33,6 @@ func startFormation(t *testing.T, f *fixture) *formation {
 		clocks:   f.clocks,
 		pinger:   f.pinger,
 		fail:     func(err error) { t.Error(err) },
-		onFormed: func() {},
 		ctx:      ctx,
 		cancel:   cancel,
 		done:     make(chan struct{}),

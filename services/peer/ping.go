@@ -97,9 +97,11 @@ func (p *pinger) pingOnce(id string) {
 // ping fetches and records a node's report, and compares the clocks again.
 func (p *pinger) ping(ctx context.Context, id string) (api.Report, error) {
 	sentAt := p.clock.Now()
+	sent := time.Now() // the meter uses the monotonic clock
 	r, err := callJSON[api.Done, api.Report](ctx, p.cluster, id, methodPing, api.Done{})
 	if err == nil {
 		p.health.recordReport(id, r, p.clock.Now().Sub(sentAt))
+		p.cluster.attached.noteProgress(sent, &r)
 	}
 	p.clocks.compare()
 	return r, err

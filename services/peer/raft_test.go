@@ -73,7 +73,7 @@ func run(t *testing.T, id, dir string, ln net.Listener, cfg peer.Config) *realNo
 	})
 	require.NoError(t, err)
 	node.Register(svc.Mux())
-	svc.Attach(peer.Attached{Store: m, Replica: node, Raft: peer.Adapt[raftnode.Server](node)})
+	svc.Attach(peer.Attached{Store: m, Replica: node, Raft: peer.Adapt[raftnode.Server](node), Meter: node})
 	require.NoError(t, svc.Start(t.Context()))
 	n := &realNode{t: t, id: id, dir: dir, addr: svc.Address(), m: m, raft: node, svc: svc, up: true}
 	t.Cleanup(func() { n.stop(true) })

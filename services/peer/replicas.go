@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"nekoq/internal/clusterversion"
-	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
@@ -20,24 +19,6 @@ const replicaGrace = 5 * time.Minute
 // IsReplica reports whether a member is a read replica. This node knows its own role before it has the log.
 func (s *Service) IsReplica(id string) bool {
 	return s.roster.isReplica(id)
-}
-
-// IsBehind reports whether this node is a read replica that has not caught up since it started, or lags by more than dead_after.
-func (s *Service) IsBehind() bool { return s.roster.selfIsReplica.Load() && !s.caughtUp.Load() }
-
-// monitorLag runs while this node is a read replica. It measures the lag with reads, because the commit
-// index that the leader sends never exceeds the entries that came with it.
-func (s *Service) monitorLag() {
-	for s.roster.selfIsReplica.Load() {
-		ctx, cancel := context.WithTimeout(s.formation.ctx, s.cfg.DeadAfter)
-		_, err := replica.Read(ctx, s.attached.Replica, replica.Recent, (*state.View).Index)
-		cancel()
-
-		s.caughtUp.Store(err == nil)
-		if !sleep.On(s.formation.ctx, s.clock, s.cfg.PingInterval) {
-			return
-		}
-	}
 }
 
 // CheckReplicasSupported returns version_too_old until all nodes support read replicas. It must precede a request
@@ -57,7 +38,8 @@ func errReplicasTooNew(version uint32) error {
 // stopIfRotationMissed stops a read replica if dialErr shows that it shares no CA with the voter id any more.
 // It cannot learn the new CA from nodes that it cannot authenticate.
 func (s *Service) stopIfRotationMissed(id string, dialErr error) {
-	if !s.IsBehind() || s.roster.isReplica(id) || !trust.IsUntrusted(dialErr) {
+	isReplicaBehind := s.roster.selfIsReplica.Load() && s.IsBehind()
+	if !isReplicaBehind || s.roster.isReplica(id) || !trust.IsUntrusted(dialErr) {
 		return
 	}
 	s.fail(errs.New(errs.IdentityRefused,

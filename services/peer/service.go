@@ -48,7 +48,6 @@ type Service struct {
 
 	// This node's progress as a non-voter.
 	flushedAt atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
-	caughtUp  atomic.Bool   // set by monitorLag
 
 	// The parts, each of which is built on earlier ones.
 	roster    *roster
@@ -219,7 +218,6 @@ func (s *Service) initFormation() {
 		hello:       s.hello,
 		dialAddress: s.dialAddress,
 		fail:        s.fail,
-		onFormed:    s.monitorLag,
 		ctx:         ctx,
 		cancel:      cancel,
 		done:        make(chan struct{}),

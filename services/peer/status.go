@@ -39,7 +39,7 @@ func (s *Service) notReadyReason() string {
 	} else if !s.clocks.knowsTime() {
 		return "this node's clock has not been compared with the other voters' yet"
 	} else if s.IsBehind() {
-		return fmt.Sprintf("this read replica is catching up; it is ready once it lags by less than %s (cluster.dead_after)", s.cfg.DeadAfter)
+		return s.behindReason()
 	}
 	return ""
 }
@@ -54,6 +54,7 @@ func (s *Service) report() api.Report {
 		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.clocks.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
 	}
 	r.Ready = r.Reason == ""
+	r.Lag = lagForReport(s.attached.lag()) // first, so that it holds for the index
 	r.AppliedIndex, _ = s.attached.Store.Applied()
 	r.LeaderID, r.Term = s.attached.Replica.Leader()
 	r.Silence = s.health.silences()
@@ -147,6 +148,10 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 		n.Reason = r.Reason
 		n.AppliedIndex = r.AppliedIndex
 		n.Disk = r.Disk
+		if r.Lag != nil {
+			n.LagAge = operation.Duration(time.Duration(r.Lag.Age).Round(time.Millisecond))
+			n.Behind = r.Lag.Behind
+		}
 		n.ClockAhead = operation.Duration(s.clocks.offset(m.ID).Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason

@@ -38,14 +38,42 @@ type Result struct {
 	Data     []byte
 }
 
-// Lag describes how far a stale view may be behind the leader.
+// Lag describes how far a stale view may be behind the leader. It relies on no other node's clock.
 type Lag struct {
-	// Entries is the leader's last known commit index minus the view's index.
+	// Entries is the number of committed entries that the view is known to lack.
 	Entries uint64
-	// Age is the time since the last contact with the leader, or 0 on the leader.
+	// Age is the time since the latest moment at which the view is known to have had all committed entries.
+	// It is an upper bound, which reaches the interval of the pings on a follower that keeps up.
 	Age time.Duration
-	// Known is false if the node has had no contact with a leader since it started.
+	// Known is false if the node has not caught up with a leader since it started. Age then counts from its start.
 	Known bool
+	// Behind is true if Age is unknown, or exceeds cluster.dead_after.
+	Behind bool
+	// Leaderless is true if the node knows of no leader now.
+	Leaderless bool
+}
+
+// IsCurrent reports whether the node has a leader and keeps up with it.
+func (l Lag) IsCurrent() bool { return !l.Behind && !l.Leaderless }
+
+// LeaderKnown reports whether the node has a leader, and has caught up with one since it started.
+func (l Lag) LeaderKnown() bool { return l.Known && !l.Leaderless }
+
+// LagMonitor follows the lag of a node's latest state.
+type LagMonitor interface {
+	Lag() Lag
+	// UntilBehind returns a context that ends when Lag.Behind next becomes true.
+	UntilBehind() context.Context
+}
+
+// LagOf returns the lag of a stale view, without reading it. A state that cannot be read is behind.
+func LagOf(ctx context.Context, r Viewer) Lag {
+	view, lag, err := r.View(context.WithoutCancel(ctx), Stale)
+	if err != nil {
+		return Lag{Behind: true}
+	}
+	view.Release()
+	return lag
 }
 
 // Proposer proposes commands. cmd.Time is ignored, because the leader stamps it. Propose returns a result

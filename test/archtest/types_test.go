@@ -19,7 +19,7 @@ var largeTypes = map[string]int{
 	"mq/mqtt.connection":             60,
 	"pipelines.Service":              65,
 	"server/consul.Door":             108,
-	"services/replica/raftnode.Node": 81,
+	"services/replica/raftnode.Node": 80,
 	"services/state.Machine":         66,
 	"test/bench.settings":            176,
 	"warehouse.Service":              64,

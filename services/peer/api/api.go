@@ -65,7 +65,9 @@ type Node struct {
 	LastSeen     *time.Time `json:"last_seen,omitempty"`
 	AppliedIndex uint64     `json:"applied_index"`
 	// Lag is the number of log entries by which the node trails the most up-to-date node.
-	Lag uint64 `json:"lag"`
+	Lag    uint64             `json:"lag"`
+	LagAge operation.Duration `json:"lag_age,omitzero" doc:"Time since the node last was known to have applied all committed entries. On a follower that keeps up, it reaches cluster.peer_ping_interval."`
+	Behind bool               `json:"behind,omitempty" doc:"The node has not caught up since it started, or lags by more than cluster.dead_after."`
 	// State is the result of the last state hash comparison: "equal", "diverged" or "unknown".
 	State    string `json:"state_hash"`
 	Version  uint32 `json:"supported_version"`
@@ -137,6 +139,15 @@ type Report struct {
 	Trust *Standing `json:"trust,omitempty"`
 	// ManualUpgrade is true if the node has cluster.auto_upgrade = false.
 	ManualUpgrade bool `json:"manual_upgrade,omitempty"`
+	// Lag is the lag of AppliedIndex. Older versions do not send it.
+	Lag *Lag `json:"lag,omitempty"`
+}
+
+// Lag is a node's own measurement of its lag. The fields are those of replica.Lag.
+type Lag struct {
+	Age    operation.Duration `json:"age"`
+	Known  bool               `json:"known"`
+	Behind bool               `json:"behind"`
 }
 
 // Standing is a node's progress in applying the cluster's configuration of CAs and keys.

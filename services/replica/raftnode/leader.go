@@ -97,13 +97,14 @@ func (v *leaderView) setServing(term uint64) {
 // drops those that it cannot deliver immediately.
 const leaderPoll = 200 * time.Millisecond
 
-// runLeaderObserver keeps n.leader up to date.
+// runLeaderObserver keeps n.leader up to date, and notices when the node falls behind.
 func (n *Node) runLeaderObserver(r *raft.Raft, observations <-chan raft.Observation) {
 	t := clock.System().NewTicker(leaderPoll)
 	defer t.Stop()
 	for {
 		_, id := r.LeaderWithID()
 		n.leader.setLeader(string(id), r.CurrentTerm())
+		n.lag.check()
 
 		select {
 		case <-observations:
@@ -162,10 +163,13 @@ func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	term := r.CurrentTerm()
 	for ctx.Err() == nil {
+		began := time.Now()
 		f := r.Barrier(n.cfg.ElectionTimeout)
 		err := n.await(f)
 		if err == nil {
 			n.leader.barrier.Store(f.(raft.IndexFuture).Index())
+			applied, _ := n.machine.Applied()
+			n.lag.noteLeadership(confirmation{term: term, began: began}, applied)
 			break
 		}
 

@@ -90,6 +90,10 @@ func (n *Node) register(reg prometheus.Registerer) error {
 		}),
 		gauge("last_log_index", "Last index in the Raft log.", func() float64 { return float64(n.logs.last.Load()) }),
 		gauge("applied_index", "Last log index that is visible to reads.", func() float64 { i, _ := n.machine.Applied(); return float64(i) }),
+		gauge("lag_seconds", "Time since this node last was known to have applied all committed entries.", func() float64 {
+			return n.Lag().Age.Seconds()
+		}),
+		gauge("lag_entries", "Committed entries that this node is known to lack.", func() float64 { return float64(n.Lag().Entries) }),
 		gauge("log_bytes_since_snapshot", "Bytes of log written since the last snapshot.", func() float64 {
 			return float64(n.logs.sinceSnapshot())
 		}),

@@ -58,6 +58,10 @@ type Options struct {
 	IsReplica func(id string) bool
 	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
 	ClockKnown <-chan struct{}
+	// MaxLag is the age of the state above which the node is behind. The default is five seconds.
+	MaxLag time.Duration
+	// OnLagChange is called after the node has become current, or has ceased to be. It may be nil.
+	OnLagChange func()
 }
 
 // Node is one member of the Raft group.
@@ -91,6 +95,7 @@ type Node struct {
 	responses responseStore
 	pipelines *pipelines
 	leader    *leaderView
+	lag       *lagMeter
 	loops     onleader.Set
 
 	readsAsLeader         readBatcher
@@ -121,7 +126,10 @@ type Node struct {
 	closed            chan struct{}
 }
 
-var _ replica.Replica = (*Node)(nil)
+var (
+	_ replica.Replica    = (*Node)(nil)
+	_ replica.LagMonitor = (*Node)(nil)
+)
 
 // New opens the log and checks it against the state, without starting the node. Its errors are
 // *errs.Error; one with the code corrupt names the file and explains how to recover.
@@ -146,6 +154,7 @@ func New(opts Options) (*Node, error) {
 	n.queue, n.forward = newQueues(opts.Config, opts.Machine)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.leader = newLeaderView(n.ctx)
+	n.lag = newLagMeter(n, &opts)
 	n.confirmers.peers = map[string]*confirmer{}
 	n.readsAsLeader = readBatcher{
 		fetch:       n.confirmLeadership,
@@ -323,6 +332,8 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.runSnapshots(r) })
 	n.helpers.Go(func() { n.logs.runTrim(n.ctx.Done()) })
 	n.helpers.Go(func() { leader.Every(n.ctx, clock.System(), n.cfg.DiskCheckInterval, n.measureDisk) })
+	n.helpers.Go(n.lag.askNewLeaders)
+	n.helpers.Go(n.lag.announce)
 	n.helpers.Go(n.alarms.run)
 	n.helpers.Go(n.watchMachine)
 
@@ -339,6 +350,7 @@ func (n *Node) setUpTransport() *transport {
 	n.reachability.isFollower = n.isFollower
 	trans.waitToResend, trans.reachability = n.waitToResend, &n.reachability
 	trans.retainLog = n.retainForTransfer
+	trans.onHeartbeat = n.lag.noteHeartbeat
 	if n.mayBeSoleVoter() {
 		trans.enableLoopback(n.ctx, n.helpers.Go)
 	}

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -43,11 +41,12 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 	}
 
 	if c == replica.Stale {
+		known := n.lag.marks.load()
 		v := n.machine.View()
 		if v == nil {
 			return nil, replica.Lag{}, errClosed()
 		}
-		return v, n.lag(v.Index()), nil
+		return v, n.lag.measure(known, v.Index()), nil
 	}
 
 	timeout := n.initialReadTimeout(ctx)
@@ -182,33 +181,6 @@ func (n *Node) readError(ctx context.Context, err error) error {
 	return errs.New(errs.NoLeader, "no leader confirmed the read in time").Wrap(err)
 }
 
-// lag returns how far a stale view at index may be behind.
-func (n *Node) lag(index uint64) replica.Lag {
-	r := n.raft.Load()
-	if r == nil {
-		return replica.Lag{}
-	}
-
-	var l replica.Lag
-	if commit := r.CommitIndex(); commit > index {
-		l.Entries = commit - index
-		// No-ops and barriers at the end of the log never reach the state.
-		if l.Entries <= n.logs.countStatelessTail() && commit >= n.logs.last.Load() {
-			l.Entries = 0
-		}
-	}
-
-	if r.State() == raft.Leader {
-		l.Known = true
-		return l
-	}
-
-	if at := r.LastContact(); !at.IsZero() {
-		l.Known, l.Age = true, time.Since(at)
-	}
-	return l
-}
-
 // readIndex returns the leader's commit index and term, without confirming the term. It fails unless this
 // node is serving as the leader.
 func (n *Node) readIndex() (index, term uint64, err error) {
@@ -232,7 +204,12 @@ var recentIndexRequest = []byte{1}
 // fetchLinearizableIndex runs one read round on a follower. The request holds this node's term (8 bytes),
 // which older leaders ignore.
 func (n *Node) fetchLinearizableIndex() (uint64, error) {
-	return n.fetchReadIndex(binary.BigEndian.AppendUint64(nil, n.raft.Load().CurrentTerm()))
+	sent := time.Now()
+	index, err := n.fetchReadIndex(binary.BigEndian.AppendUint64(nil, n.raft.Load().CurrentTerm()))
+	if err == nil {
+		n.lag.note(sent, index)
+	}
+	return index, err
 }
 
 func (n *Node) fetchRecentIndex() (uint64, error) { return n.fetchReadIndex(recentIndexRequest) }

@@ -35,6 +35,7 @@ type transport struct {
 	backtracked       sync.Map                             // raft.ServerID → term; see allowBacktrack
 	waitToResend      func(term uint64) bool               // Node.waitToResend; nil disables resending
 	retainLog         func(raft.ServerID) (release func()) // Node.retainForTransfer
+	onHeartbeat       func(raft.ServerID, confirmation)    // a follower has accepted one
 }
 
 var (
@@ -55,6 +56,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 		}),
 		reachability:      &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
 		retainLog:         func(raft.ServerID) func() { return func() {} },
+		onHeartbeat:       func(raft.ServerID, confirmation) {},
 		maxBytes:          cfg.MaxAppendBytes,
 		maxHeartbeatDelay: cfg.LeaderLease / 7,
 	}
@@ -151,6 +153,9 @@ func (t *transport) sendHeartbeat(
 
 	t.reachability.noteHeartbeat(id)
 	t.pipelines.noteRoundTrip(id, time.Since(start))
+	if resp.Success && resp.Term == req.Term {
+		t.onHeartbeat(id, confirmation{term: req.Term, began: start})
+	}
 	return nil
 }
 

@@ -127,6 +127,10 @@ type Stream[Q, M any] struct {
 	Summary, Text string
 	Needs         func(req *Q) []auth.Demand
 
+	// IsWatch says that the stream reports the changes that its node sees, and can resume on any node. A
+	// client moves it away from a node that is behind.
+	IsWatch bool
+
 	// HasBacklog, if set, asks the node that req names whether its stream starts with an existing message.
 	// A forwarded long poll needs it, because its wait may end while that message is in transit.
 	HasBacklog func(ctx context.Context, nodes Nodes, req *Q) (bool, error)

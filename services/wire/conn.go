@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/services/command"
@@ -22,6 +23,7 @@ type Conn struct {
 	keepalive *keepalive
 	hello     serverHello
 	maxOut    int // longest frame that both sides accept
+	behind    atomic.Bool
 
 	// callPool holds *pendingCall values. It is not global, because a channel cannot move between
 	// testing/synctest bubbles.
@@ -132,7 +134,7 @@ func (c *Conn) handshake(ctx context.Context) error {
 
 	out, err := appendHello(appendPreamble(nil), clientHello{
 		Token: c.opts.Token, Agent: c.opts.Agent, MaxFrame: int(c.opts.Limits.MaxFrameBytes), Window: c.opts.Limits.WindowBytes,
-		Messages: messagesVersion,
+		Messages: messagesVersion, Status: c.opts.OnBehind != nil,
 	})
 	if err != nil {
 		return err
@@ -162,6 +164,7 @@ func (c *Conn) handshake(ctx context.Context) error {
 	if err := parseHello(fr.body, &c.hello); err != nil {
 		return err
 	}
+	c.behind.Store(c.hello.Behind)
 	c.fr.limit = int(c.opts.Limits.MaxFrameBytes)
 	c.maxOut = min(c.fr.limit, max(c.hello.MaxFrame, maxHelloBytes))
 
@@ -445,6 +448,8 @@ func (c *Conn) handleFrame(fr frame) error {
 		}
 		sendControl(c.w, framePong, 0, fr.body)
 	case framePong:
+	case frameStatus:
+		return c.handleStatus(fr.body)
 	case frameGoaway:
 		e, err := parseError(fr.body)
 		if err != nil {

@@ -34,6 +34,7 @@ import (
 //	end, cancel    empty
 //	ping, pong     8 bytes, echoed unchanged
 //	goaway         like error: the reason why no new request is accepted
+//	status         flags u8, on ID 0; see status.go
 const (
 	frameHello    byte = 1
 	frameRequest  byte = 2
@@ -47,6 +48,7 @@ const (
 	framePing     byte = 10
 	framePong     byte = 11
 	frameGoaway   byte = 12
+	frameStatus   byte = 13
 )
 
 const (

@@ -148,6 +148,8 @@ type ServerOptions struct {
 	// After runs once a request has completed.
 	After  func(Result)
 	Logger *slog.Logger
+	// Behind is the status that clients see as Conn.Behind. Call Server.AnnounceStatus when it changes. It may be nil.
+	Behind func() bool
 }
 
 // Admission is the result of ServerOptions.Admit.
@@ -167,6 +169,8 @@ type Options struct {
 	Limits Limits
 	// OnGoaway is called when the server starts to drain the connection. It must not block.
 	OnGoaway func()
+	// OnBehind is called when Conn.Behind becomes true after the handshake. It must not block.
+	OnBehind func()
 }
 
 // clientHello and serverHello are exchanged as JSON in the handshake. Unknown fields are ignored, so
@@ -178,6 +182,8 @@ type clientHello struct {
 	Window   int64  `json:"window"`
 	// Messages is the client's messagesVersion, or 0 if the client predates this field.
 	Messages int `json:"messages,omitempty"`
+	// Status asks for status frames.
+	Status bool `json:"status,omitempty"`
 }
 
 // messagesVersion is the version of the methods' payload formats. It lets a server recognize older clients.
@@ -191,6 +197,7 @@ type serverHello struct {
 	MaxRequests int        `json:"max_requests"`
 	MaxStreams  int        `json:"max_streams"`
 	Info        ServerInfo `json:"info"`
+	Behind      bool       `json:"behind,omitempty"`
 }
 
 func appendHello(b []byte, v any) ([]byte, error) {

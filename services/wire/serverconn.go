@@ -40,6 +40,7 @@ type serverConn struct {
 	window        int64 // initial credit of each stream, chosen by the client
 	maxOut        int   // longest frame that the client accepts
 	messages      int   // the client's messagesVersion
+	status        clientStatus
 
 	// For ServerOptions.Screen; only the reading goroutine uses them.
 	agent       string
@@ -179,6 +180,7 @@ func (sc *serverConn) handshake() error {
 
 	hello := serverHello{
 		MaxFrame: int(sc.limits.MaxFrameBytes), MaxRequests: sc.limits.MaxRequests, MaxStreams: sc.limits.MaxStreams,
+		Behind: sc.srv.isBehind(),
 	}
 	if opts.Hello != nil {
 		hello.Info = opts.Hello()
@@ -192,6 +194,9 @@ func (sc *serverConn) handshake() error {
 	}
 	if _, err := sc.conn.Write(out); err != nil {
 		return err
+	}
+	if h.Status {
+		sc.subscribeToStatus(hello.Behind)
 	}
 	sc.fr.limit = int(sc.limits.MaxFrameBytes)
 	return sc.conn.SetDeadline(time.Time{})

@@ -19,7 +19,7 @@ func newClientPort(n *node) *clientport.Listener {
 	s := clientport.New(n.clientMux, wire.ServerOptions{
 		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
 		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
-		After: m.After, Logger: n.log,
+		Behind: n.lag.isOutdated, After: m.After, Logger: n.log,
 	}, door, func() bool { return auth.AllowsAll(n.auth) })
 	m.Connections(s.Conns)
 

@@ -82,6 +82,7 @@ type node struct {
 	clientMux   *wire.Mux
 	cluster     cluster
 	tasks       *console.Tasks
+	lag         lagMonitor
 	maintenance *maintenance.Service
 	site        *site.Guard // attached by compReplica
 

@@ -86,16 +86,18 @@ func (r *replication) createRaft(ctx context.Context) error {
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
 		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Disk: r.disk,
 		Everywhere: changesAccess, IsReplica: p.IsReplica, ClockKnown: r.clock.(*clustertime.Clock).Known,
+		MaxLag: r.cfg.Cluster.Peer.DeadAfter, OnLagChange: r.clientPort.AnnounceStatus,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
 	}
 
 	raft.Register(p.Mux())
-	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
+	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk, Meter: raft})
 	r.peers = p
 	r.raft = raft
 	r.replica = siteWiring{r.node}.guard(raft) // it needs the cluster's ID from the peers
+	r.lag.raft.Store(raft)
 	r.useDiskAlarm(raft.DiskAlarm)
 	r.access.UseLag(p.IsBehind)
 	r.access.Attach(raft)
@@ -181,11 +183,14 @@ func (r *replication) ready(ctx context.Context) error {
 	if r.local != nil {
 		return nil
 	}
+	if err := r.raft.Storage(); err != nil { // first, because it is also why the node falls behind
+		return err
+	}
 	if err := r.peers.Ready(ctx); err != nil {
 		return err
 	}
 	if leader, _ := r.raft.Leader(); leader == "" {
 		return errs.New(errs.NoLeader, "no leader: writes and linearizable reads wait for an election; stale reads still work")
 	}
-	return r.raft.Storage()
+	return nil
 }

@@ -99,7 +99,7 @@ func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 			list:    operation.Typed(gate, &api.List, operationOf(all, api.List.Name)),
 		},
 		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.inbound.Door("dns"), Clock: w.clock,
-		Logger: w.log, Metrics: w.metrics, Admit: w.checkCurrent,
+		Logger: w.log, Metrics: w.metrics, Admit: w.checkCurrent, IsBehind: w.lag.isOutdated,
 	}, w.cfg.DNS)
 	if err != nil || w.deps.InProcess {
 		return d, err
@@ -122,7 +122,7 @@ func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) 
 	d, err := consul.New(consul.Deps{
 		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
 		Members: w.consulMembers, Replica: w.replica, Groups: discovery, Instance: discovery.QueryInstance, Lock: discovery.LockInstances,
-		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkCurrent,
+		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkCurrent, Lag: &w.lag,
 		Version: version, Door: w.inbound.Door("consul"), History: history, Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}, w.cfg.Consul)
 	if err != nil || w.deps.InProcess {

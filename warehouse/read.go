@@ -38,7 +38,7 @@ func (s *Service) view(ctx context.Context, stale bool) (view, error) {
 func (v *view) header(rev uint64) api.Header {
 	h := api.Header{Revision: rev, StoreRevision: v.Revision()}
 	if v.stale {
-		h.Stale = &api.Lag{Entries: v.lag.Entries, Age: operation.Duration(v.lag.Age), LeaderKnown: v.lag.Known}
+		h.Stale = &api.Lag{Entries: v.lag.Entries, Age: operation.Duration(v.lag.Age), LeaderKnown: v.lag.LeaderKnown()}
 	}
 	return h
 }

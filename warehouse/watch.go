@@ -182,7 +182,7 @@ func (w *Watcher) compactedError(compact uint64) error {
 
 // Next blocks until the next batch. Batches contain whole revisions, in order, without gaps or
 // duplicates. After warehouse.watch_progress without events, it returns an empty batch with the revision
-// reached. It may be called again after a context error; any other error ends the watch.
+// reached, unless the node is behind. It may be called again after a context error; any other error ends the watch.
 func (w *Watcher) Next(ctx context.Context) (api.WatchBatch, error) {
 	for {
 		if w.closed {
@@ -252,6 +252,8 @@ func (w *Watcher) waitLive(ctx context.Context) (api.WatchBatch, error) {
 		return api.WatchBatch{}, nil
 	case err == nil:
 		return w.liveBatch(ctx, evs)
+	case timedOut && replica.LagOf(ctx, w.s.replica).Behind:
+		return api.WatchBatch{}, nil // a notification would claim that nothing has changed
 	case timedOut:
 		b, _, err := w.progress(ctx)
 		return b, err

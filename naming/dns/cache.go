@@ -93,7 +93,8 @@ type queryParams struct {
 	id          uint16
 	rd, cd      bool // the flags "recursion desired" and "checking disabled"
 	edns, do    bool
-	limit       int // maximum response size in bytes
+	stale       bool // add staleOption; only with edns
+	limit       int  // maximum response size in bytes
 	tcp         bool
 	name        string // the name in the client's case; empty on the fast path
 	rawQuestion []byte // the encoded question; set only on the fast path
@@ -110,6 +111,7 @@ func (rs *responder) paramsOf(req *dns.Msg, tcp bool) *queryParams {
 	}
 	if opt := req.IsEdns0(); opt != nil {
 		q.edns, q.do = true, opt.Do()
+		q.stale = rs.isStale()
 	}
 	return q
 }
@@ -121,6 +123,9 @@ func (p *packedResponse) appendTo(dst []byte, q *queryParams) []byte {
 	limit := q.limit
 	if q.edns {
 		limit -= optBytes
+	}
+	if q.stale {
+		limit -= len(staleOption)
 	}
 	end, n := len(p.msg), len(p.recordEnds)
 	if end > limit {
@@ -167,10 +172,17 @@ func (p *packedResponse) appendTo(dst []byte, q *queryParams) []byte {
 		if q.do {
 			dst[len(dst)-4] |= 1 << 7
 		}
+		if q.stale {
+			dst[len(dst)-1] = byte(len(staleOption))
+			dst = append(dst, staleOption...)
+		}
 	}
 	binary.BigEndian.PutUint16(dst[base+10:], uint16(extras))
 	return dst
 }
+
+// staleOption is the extended DNS error "Stale Answer" (RFC 8914, section 4.4): code, length and info code.
+var staleOption = []byte{0, dns.EDNS0EDE, 0, 2, 0, byte(dns.ExtendedErrorCodeStaleAnswer)}
 
 // optBytes is the length of an OPT record without options.
 const optBytes = 11

@@ -54,6 +54,7 @@ func (rs *responder) appendCached(dst, msg []byte) []byte {
 	}
 	if q.edns {
 		q.limit = min(max(q.limit, dns.MinMsgSize), rs.cfg.MaxUDPBytes)
+		q.stale = rs.isStale()
 	}
 	return p.appendTo(dst, &q)
 }

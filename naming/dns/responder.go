@@ -38,6 +38,7 @@ type responder struct {
 
 	upstream *forwarder
 	areas    iter.Seq[string] // nil means only the default area
+	isBehind func() bool      // see Deps.IsBehind
 }
 
 func newResponder(cfg Config, datacenter string, discovery Discovery, authz auth.Authorizer, clk clock.Clock) *responder {
@@ -103,6 +104,8 @@ func (rs *responder) appendResponse(ctx context.Context, dst []byte, req *dns.Ms
 
 // readAllServices is the permission for queries that reveal more than one service, such as reverse lookups.
 var readAllServices = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", End: "\xff"}}}
+
+func (rs *responder) isStale() bool { return rs.isBehind != nil && rs.isBehind() }
 
 // authEnabled reports whether queries must be authorized.
 func (rs *responder) authEnabled() bool { return !auth.AllowsAll(rs.authz) }

@@ -33,6 +33,7 @@ type Deps struct {
 	Areas      iter.Seq[string]      // the current names of all areas; nil means only the default area
 	Auth       auth.Authorizer       // nil allows everything
 	Admit      func() error          // fails if the node serves nothing; may be nil
+	IsBehind   func() bool           // reports that the node may have missed changes; may be nil
 	Door       *doors.Door           // the listener's connection and memory limits; nil means unlimited
 	Clock      clock.Clock           // nil selects the system clock
 	Logger     *slog.Logger          // nil discards
@@ -73,6 +74,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 		failed: make(chan error, 1),
 	}
 	s.responder.areas = d.Areas
+	s.responder.isBehind = d.IsBehind
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
 	all := prometheus.NewCounterVec(prometheus.CounterOpts{

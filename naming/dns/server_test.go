@@ -187,6 +187,23 @@ func TestANodeThatServesNothingIgnoresItsCache(t *testing.T) {
 	}
 }
 
+func TestANodeThatIsBehindMarksItsAnswers(t *testing.T) {
+	find, cfg := &book{}, DefaultConfig()
+	find.set("default", "web", instance("a", 80, "10.0.0.1"))
+	cfg.Listen = "127.0.0.1:0"
+	current, fallBehind := context.WithCancel(t.Context())
+	defer fallBehind()
+	d := openWith(t, Deps{Discovery: find, IsBehind: func() bool { return current.Err() != nil }}, cfg)
+	require.Empty(t, ask(t, d, "web.service.consul.", dns.TypeA, 512).IsEdns0().Option)
+
+	fallBehind()
+	for _, size := range []uint16{0, 512} {
+		response := ask(t, d, "web.service.consul.", dns.TypeA, size)
+		require.Len(t, response.Answer, 1)
+		require.Equal(t, []dns.EDNS0{&dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeStaleAnswer}}, response.IsEdns0().Option)
+	}
+}
+
 func TestNames(t *testing.T) {
 	heavy, odd := 2.5, instance("a", 80, "10.0.0.1", "fd00::1")
 	odd.Weight, odd.Tags, odd.Ports = &heavy, []string{"Blue"}, []api.Port{{Name: "grpc", Port: 9000}}

@@ -34,12 +34,14 @@ export default function Keys({url, rest}) {
 		${isNew && html`<${NewKey} folder=${path.slice(0, path.lastIndexOf('/') + 1)} close=${() => askForNew(false)} />`}<${Lag} /></div>`;
 }
 
-// Lag says when this node has lost its leader. The pages of keys read its own state, so that they go on then; it holds all that
+// Lag says when this node has lost its leader or is behind. The pages of keys read its own state, so that they go on then; it holds all that
 // was written through it, and a save names the version that it replaces.
 function Lag() {
 	const {data} = useGet('/v1/warehouse/status?stale=true', {every: 5000}), {stale} = data ?? {}, age = stale && secondsOf(stale.lag_age);
-	return (age > 5 || stale?.leader_known === false) && html`<div class="lag note warn" role="status">
-		${t`This node has no leader. The keys are shown as of ${ago(Date.now() - 1000 * age)}, and writes are unavailable.`}</div>`;
+	const since = ago(Date.now() - 1000 * (age ?? 0)), leaderless = stale?.leader_known === false;
+	return (age > 5 || leaderless) && html`<div class="lag note warn" role="status">
+		${leaderless ? t`This node has no leader. The keys are shown as of ${since}, and writes are unavailable.`
+			: t`This node is behind the leader. The keys are shown as of ${since}.`}</div>`;
 }
 
 // NewKey goes to the address of a key that isn't there: who writes a value there makes it.

@@ -90,10 +90,15 @@ func (s *Door) blockingParams(r *request) (index uint64, timeout time.Duration) 
 }
 
 // waitContext returns the context for a blocking query's wait. It ends at the timeout, with the request,
-// when the listener drains, or when the caller is refused.
+// when the listener drains, when the node falls behind, or when the caller is refused.
 func (s *Door) waitContext(r *request, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := longpoll.WithWait(r.Context(), timeout)
 	stop := context.AfterFunc(s.ctx, cancel)
+
+	stopOnLag := func() bool { return false }
+	if s.deps.Lag != nil {
+		stopOnLag = context.AfterFunc(s.deps.Lag.UntilBehind(), cancel)
+	}
 
 	endWait := func() {}
 	if r.number("index") > 0 {
@@ -101,6 +106,7 @@ func (s *Door) waitContext(r *request, timeout time.Duration) (context.Context, 
 	}
 	return ctx, func() {
 		endWait()
+		stopOnLag()
 		stop()
 		cancel()
 	}
@@ -126,6 +132,9 @@ func (s *Door) blockingCatalogRead(r *request, query string, read func() (catalo
 
 		memory.FromContext(ctx).Release()
 		if err := wait(ctx); err != nil && ctx.Err() == nil {
+			return err
+		}
+		if err := s.confirmCatalogRead(r); err != nil {
 			return err
 		}
 	}
@@ -155,12 +164,14 @@ func (s *Door) poll(r *request, timeout time.Duration, respond func(final bool) 
 	defer cancel()
 
 	done, err := longpoll.Until(ctx, func(context.Context) (bool, longpoll.Wait, error) {
+		r.chooseConsistency()
 		if responded, err := respond(false /* final */); responded || err != nil {
 			return true, nil, err
 		}
 		return false, longpoll.After(s.clock, pollInterval), nil
 	})
 	if !done {
+		r.chooseConsistency()
 		_, err = respond(true /* final */)
 	}
 	return err

@@ -55,7 +55,9 @@ func (s *Door) blockingRead(r *request, read func(ctx context.Context, stale boo
 	defer cancel()
 
 	for {
-		stale := r.allowsStale()
+		r.chooseConsistency()
+		stale := r.consistency.stale
+		r.consistency.confirmed = !stale
 		res, err := read(r.Context(), stale)
 		if err == nil && stale && held > res.revision { // this node may lag behind the client's last one
 			res, err = read(r.Context(), false /* stale */)

@@ -3,12 +3,43 @@ package consul
 import (
 	"context"
 	"math"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"nekoq/services/replica"
 )
+
+// consistency records how a request was read, for the headers of its response.
+type consistency struct {
+	lag       replica.Lag // measured before the read
+	stale     bool        // the client accepts this node's own state
+	confirmed bool        // the leader has confirmed the state
+	ofCatalog bool
+}
+
+// age returns how old the state may be. As in Consul, it is the longest duration if that is unknown.
+func (c consistency) age() time.Duration {
+	switch {
+	case c.confirmed:
+		return 0
+	case !c.lag.Known:
+		return math.MaxInt64
+	}
+	return c.lag.Age
+}
+
+// level returns the value of X-Consul-Effective-Consistency.
+func (c consistency) level(asksConsistent bool) string {
+	switch {
+	case c.stale || (!c.confirmed && !c.lag.IsCurrent()):
+		return "stale"
+	case asksConsistent:
+		return "consistent"
+	}
+	return "leader"
+}
 
 func (s *Door) knowsLeader() bool {
 	if s.deps.Replica == nil {
@@ -18,44 +49,42 @@ func (s *Door) knowsLeader() bool {
 	return id != ""
 }
 
-// lastContact returns the time since this node last heard from a leader. As in Consul, it is the longest
-// duration if the node has heard from none since it started.
-func (s *Door) lastContact(ctx context.Context) time.Duration {
+func (s *Door) lag(ctx context.Context) replica.Lag {
 	if s.deps.Replica == nil {
-		return 0
+		return replica.Lag{Known: true}
 	}
-
-	view, lag, err := s.deps.Replica.View(ctx, replica.Stale)
-	if err == nil {
-		view.Release()
-	}
-	if !lag.Known {
-		return math.MaxInt64
-	}
-	return lag.Age
+	return replica.LagOf(ctx, s.deps.Replica)
 }
 
-// allowsStale reports whether the client accepts a read from this node's own state.
-func (r *request) allowsStale() bool {
+// chooseConsistency decides whether the next read may use this node's own state. As in Consul, a node that
+// exceeds max_stale asks the leader.
+func (r *request) chooseConsistency() {
+	c := &r.consistency
+	c.lag = r.listener.lag(r.Context())
+	c.confirmed = false
+	c.stale = r.has("stale")
 	if limit := r.duration("max_stale"); limit > 0 {
-		return r.listener.lastContact(r.Context()) <= limit
+		c.stale = c.age() <= limit
 	}
-	return r.has("stale")
 }
 
-// asksForConfirmation reports whether the request is consistent, or has a max_stale that this node exceeds.
-func (r *request) asksForConfirmation() bool {
-	if r.has("consistent") {
-		return true
+// prepareRead chooses the consistency of a request that is about to be handled.
+func (r *request) prepareRead(rt *route) error {
+	r.consistency.ofCatalog = strings.HasPrefix(rt.path, "catalog/") || strings.HasPrefix(rt.path, "health/")
+	if r.Method != http.MethodGet {
+		r.consistency.confirmed = true
+		return nil
 	}
-	return r.duration("max_stale") != 0 && !r.allowsStale()
+	return r.listener.confirmCatalogRead(r)
 }
 
-// confirmCatalogRead waits until this node has caught up with the leader, if a read of the catalog asks
-// for that. Other reads of the catalog need no leader.
-func (s *Door) confirmCatalogRead(r *request, rt *route) error {
-	isCatalog := strings.HasPrefix(rt.path, "catalog/") || strings.HasPrefix(rt.path, "health/")
-	if !isCatalog || s.deps.Replica == nil || !r.asksForConfirmation() {
+// confirmCatalogRead waits until this node has caught up with the leader, if a read of the catalog is
+// consistent, or has a max_stale that this node exceeds. Other reads of the catalog need no leader.
+func (s *Door) confirmCatalogRead(r *request) error {
+	r.chooseConsistency()
+	exceedsMaxStale := r.duration("max_stale") != 0 && !r.consistency.stale
+	needsLeader := r.has("consistent") || exceedsMaxStale
+	if !r.consistency.ofCatalog || !needsLeader || s.deps.Replica == nil {
 		return nil
 	}
 
@@ -66,21 +95,22 @@ func (s *Door) confirmCatalogRead(r *request, rt *route) error {
 		return err
 	}
 	view.Release()
+
+	r.consistency.confirmed = true
 	s.catalog.expire() // the cache may predate a write through another node
 	return nil
 }
 
 // setLeaderHeaders sets the headers by which clients judge the age of a response.
 func (r *request) setLeaderHeaders() {
-	known, consistency, age := r.listener.knowsLeader(), "leader", time.Duration(0)
-	if !known || r.allowsStale() {
-		consistency, age = "stale", r.listener.lastContact(r.Context())
-	} else if r.has("consistent") {
-		consistency = "consistent"
-	}
+	c, h := r.consistency, r.w.Header()
+	h.Set("X-Consul-KnownLeader", strconv.FormatBool(r.listener.knowsLeader()))
+	h.Set("X-Consul-LastContact", strconv.FormatInt(c.age().Milliseconds(), 10))
+	h.Set("X-Consul-Effective-Consistency", c.level(r.has("consistent")))
 
-	h := r.w.Header()
-	h.Set("X-Consul-KnownLeader", strconv.FormatBool(known))
-	h.Set("X-Consul-LastContact", strconv.FormatInt(age.Milliseconds(), 10))
-	h.Set("X-Consul-Effective-Consistency", consistency)
+	// The cache of a Consul agent reports in this way that it has lost the servers.
+	if r.has("cached") && !c.confirmed && !c.lag.IsCurrent() {
+		h.Set("X-Cache", "HIT")
+		h.Set("Age", strconv.FormatInt(int64(c.age()/time.Second), 10))
+	}
 }

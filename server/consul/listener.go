@@ -64,6 +64,8 @@ type Deps struct {
 	Members func() []Member
 	// Replica reports the contact with the leader. If it is nil, this node counts as the leader.
 	Replica replica.Replica
+	// Lag ends blocking queries when this node falls behind. It may be nil.
+	Lag replica.LagMonitor
 	// Identify authenticates a token. If it is nil, tokens are ignored.
 	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
 	// ByCertificate authenticates a caller without a token by its client certificate. A principal without
@@ -195,6 +197,8 @@ type request struct {
 	area     string    // selected by the parameter dc; empty for the default area
 	pathArg  string    // the path after the route's prefix: a name, an ID or a key
 	filter   predicate // compiled on first use
+
+	consistency consistency
 }
 
 // handler writes the response to a request, or returns an error for ServeHTTP to write.
@@ -254,7 +258,7 @@ func (s *Door) serve(r *request, path string) error {
 	if err := s.checkParams(r, rt); err != nil {
 		return err
 	}
-	if err := s.confirmCatalogRead(r, rt); err != nil {
+	if err := r.prepareRead(rt); err != nil {
 		return err
 	}
 	return rt.handle(s, r)

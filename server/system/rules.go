@@ -136,6 +136,9 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 	return []api.Notice{n}
 }
 
+// minNoticedLag gives a node that has just started time to catch up.
+const minNoticedLag = 5 * time.Second
+
 func checkMembers(c *api.Cluster) (notices []api.Notice) {
 	for _, m := range c.Nodes {
 		n := api.Notice{Subject: m.ID, Link: linkNode + m.ID}
@@ -154,6 +157,10 @@ func checkMembers(c *api.Cluster) (notices []api.Notice) {
 			} else if c.Quorum.State != api.QuorumLost { // removing a node requires a quorum
 				n.Remedy += ". If it is lost for good, remove it before another node fails"
 			}
+		case m.Behind && c.LeaderID != "" && time.Duration(m.LagAge) > minNoticedLag:
+			age := time.Duration(m.LagAge).Round(time.Second)
+			n.Code, n.Severity, n.Text = "member_behind", api.Warn, fmt.Sprintf("Node %s is %s behind the leader", m.ID, age)
+			n.Remedy = "It catches up automatically. If the lag grows, check its disk and network"
 		case m.Lag > maxLagEntries:
 			n.Code, n.Severity, n.Text = "member_behind", api.Warn, fmt.Sprintf("Node %s is %d log entries behind the others", m.ID, m.Lag)
 			n.Remedy = "It catches up automatically. If the lag grows, check its disk and network"

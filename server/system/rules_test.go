@@ -58,6 +58,10 @@ func TestClusterRules(t *testing.T) {
 	require.Equal(t, []string{"no_leader cluster bad"}, evaluate(func(c *api.Cluster) { c.LeaderID = "" }))
 	require.Equal(t, []string{"no_spare cluster warn"}, evaluate(func(c *api.Cluster) { c.Nodes = c.Nodes[:2] }))
 	require.Equal(t, []string{"member_behind n2 warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].Lag = 100_000 }))
+	require.Equal(t, []string{"member_behind n2 warn"}, evaluate(func(c *api.Cluster) {
+		c.Nodes[1].Behind = true
+		c.Nodes[1].LagAge = operation.Duration(time.Minute)
+	}))
 	require.Equal(t, []string{"state_differs n2 bad"}, evaluate(func(c *api.Cluster) { c.Nodes[1].State = api.HashDiverged }))
 	require.Equal(t, []string{"versions_differ cluster warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].Software = "v2" }))
 	require.Equal(t, []string{"clock_off n2 warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].ClockAhead = operation.Duration(time.Minute) }))

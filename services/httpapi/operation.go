@@ -373,7 +373,7 @@ func Waiting[Q, A any](ctx context.Context, req Q, do func(ctx context.Context, 
 	if !ok || w.Waits() <= 0 {
 		return do(ctx, req)
 	}
-	timedOut, err := LongPoll(ctx, w.Waits()+waitGrace, func(ctx context.Context) (err error) {
+	timedOut, err := longPoll(ctx, w.Waits()+waitGrace, nil /* watch */, func(ctx context.Context) (err error) {
 		resp, err = do(ctx, req)
 		return err
 	})

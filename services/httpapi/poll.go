@@ -71,15 +71,22 @@ func (s *Server) parseWait(v string) (time.Duration, error) {
 // http.max_waiting instead of http.max_concurrent_requests.
 //
 // timedOut is true if fn returned because wait elapsed; the handler should then respond that nothing
-// changed. During a drain the error is shutting_down.
+// changed. The wait elapses early on a node that is behind. During a drain the error is shutting_down.
 func LongPoll(ctx context.Context, wait time.Duration, fn func(ctx context.Context) error) (timedOut bool, err error) {
+	return longPoll(ctx, wait, requestOf(ctx), fn)
+}
+
+// longPoll is LongPoll. The node's lag shortens the wait only if watch, the request, is not nil.
+func longPoll(ctx context.Context, wait time.Duration, watch *request, fn func(ctx context.Context) error) (timedOut bool, err error) {
 	ctx, cancel, err := beginWait(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer cancel()
-	waitCtx, stop := longpoll.WithWait(ctx, wait)
+	waitCtx, stop := longpoll.WithWait(ctx, limitWhileBehind(watch, wait))
 	defer stop()
+	defer endWhenBehind(watch, stop)()
+
 	err = fn(waitCtx)
 	if err == nil || waitCtx.Err() == nil || !isContextError(err) {
 		return false, err

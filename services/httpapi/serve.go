@@ -81,6 +81,7 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 			Fail(c, err)
 			return
 		}
+		s.setLagHeaders(c)
 		if rt.effect >= operation.Write && !rt.streamed && r.reqHeader[idempotencyKey] != nil {
 			s.serveIdempotent(c, r, h)
 			return

@@ -24,6 +24,7 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/replica"
 	"nekoq/services/telemetry"
 )
 
@@ -49,6 +50,8 @@ type Deps struct {
 	Ready    func(ctx context.Context) error
 	ReadyFor func(ctx context.Context, service string) error
 	Report   func(ctx context.Context) string
+	// Lag makes responses say how far the node is behind. If it is nil, they do not.
+	Lag replica.LagMonitor
 }
 
 // Server is the REST listener.
@@ -60,6 +63,7 @@ type Server struct {
 	identify   func(r *http.Request) (auth.Principal, error)
 	gate       *operation.Gate
 	tasks      Tasks
+	lag        replica.LagMonitor
 	tracing    *telemetry.Tracing
 	connLimits *doors.Door
 	metrics    *telemetry.HTTP
@@ -114,7 +118,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{
 		log: deps.Log, accessLog: deps.AccessLog, authz: deps.Auth, identify: deps.Identify, connLimits: deps.Door, tasks: deps.Tasks,
 		requestDone: make(chan struct{}, 1), failed: make(chan error, 1), patched: map[string]bool{}, disabled: map[string]error{},
-		bind: func() {},
+		bind: func() {}, lag: deps.Lag,
 	}
 
 	s.cfg.Store(&cfg)

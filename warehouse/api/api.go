@@ -55,9 +55,9 @@ type Header struct {
 
 // Lag describes how far a stale read may be behind the leader.
 type Lag struct {
-	Entries     uint64             `json:"lag_entries" doc:"Log entries that this node knows of but has not applied yet."`
-	Age         operation.Duration `json:"lag_age" doc:"Time since the last contact with the leader."`
-	LeaderKnown bool               `json:"leader_known" doc:"False if this node has had no contact with a leader since it started."`
+	Entries     uint64             `json:"lag_entries" doc:"Committed log entries that this node is known to lack."`
+	Age         operation.Duration `json:"lag_age" doc:"Time since this node last was known to have applied all committed entries. The result is at most this old."`
+	LeaderKnown bool               `json:"leader_known" doc:"False if this node has no leader, or has not caught up with one since it started. In the second case, lag_age counts from its start."`
 }
 
 // GetRequest reads a key at Revision, or at the latest revision if Revision is 0.

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	peerapi "nekoq/services/peer/api"
+	"nekoq/services/replica"
 )
 
 const healthTimeout = 5 * time.Second
@@ -44,6 +45,13 @@ func requireGet(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("Allow", http.MethodGet)
 	http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
 	return false
+}
+
+// followsLeader reports whether this node has a leader and keeps up with it. To a client, a node that is
+// behind is as bad as one without a leader, and etcd has no other error that makes it try another.
+func followsLeader(ctx context.Context, r replica.Replica) bool {
+	id, _ := r.Leader()
+	return id != "" && !replica.LagOf(ctx, r).Behind
 }
 
 // unhealthyReason returns the reason that /health reports, or "" if the node is healthy.

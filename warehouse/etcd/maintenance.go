@@ -49,6 +49,9 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	} else {
 		out.Leader = s.memberID(leader)
 	}
+	if leader != "" && lag.Behind {
+		out.Errors = append(out.Errors, "etcdserver: the member is catching up with the leader")
+	}
 	out.IsLearner = s.hasRole(learnerRoles...)
 
 	alarms, err := s.alarms(ctx)

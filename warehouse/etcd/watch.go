@@ -22,6 +22,7 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/grpcserver"
+	"nekoq/services/replica"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
 )
@@ -502,6 +503,10 @@ func (w *watchStream) forwardProgress(id int64, watch *watchState, rev uint64) e
 func (w *watchStream) progressLoop() {
 	d := w.listener.cfg.WatchProgressInterval
 	leader.Every(w.ctx, w.listener.clock, d+rand.N(max(d/10, time.Millisecond)), func() {
+		if replica.LagOf(w.ctx, w.listener.deps.Replica).Behind {
+			return // a notification would claim that nothing has changed
+		}
+
 		w.mu.Lock()
 		for id, watch := range w.watches {
 			if watch.progressNotify && watch.idle && !watch.progressRequested {
@@ -567,14 +572,14 @@ func eventsToProto(in []api.Event) []*mvccpb.Event {
 	return out
 }
 
-// requireLeader implements etcd's require-leader metadata. If the request has it and this node knows no
-// leader, it returns an error. A stream passes cancel, which is called if the node later has no leader
+// requireLeader implements etcd's require-leader metadata. If the request has it and this node follows no
+// leader, it returns an error. A stream passes cancel, which is called if the node later follows none
 // for maxLeaderlessChecks checks in a row.
 func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc) error {
 	if v, _ := grpcserver.Header(ctx, rpctypes.MetadataRequireLeaderKey); v != rpctypes.MetadataHasLeader {
 		return nil
 	}
-	if id, _ := s.deps.Replica.Leader(); id == "" {
+	if !followsLeader(ctx, s.deps.Replica) {
 		return rpctypes.ErrGRPCNoLeader
 	}
 	if cancel == nil {
@@ -585,7 +590,7 @@ func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc
 		missed := 0
 		leader.Every(ctx, s.clock, leaderCheckInterval, func() {
 			missed++
-			if id, _ := s.deps.Replica.Leader(); id != "" {
+			if followsLeader(ctx, s.deps.Replica) {
 				missed = 0
 			}
 			if missed == maxLeaderlessChecks {

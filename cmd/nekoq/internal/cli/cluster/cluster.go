@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -83,6 +84,8 @@ func printCluster(t *output.Table, s api.Cluster) {
 		var lag any = n.Lag
 		if !n.Alive && n.LastSeen == nil {
 			lag = "unknown"
+		} else if n.Behind {
+			lag = fmt.Sprintf("%d (%s)", n.Lag, time.Duration(n.LagAge).Round(time.Second))
 		}
 		t.Row(n.ID, output.NodeRole(n), output.NodeState(n), lag, n.State, n.Address, n.NativeAddress, n.HTTPAddress, n.Software, n.Reason)
 	}

@@ -193,9 +193,9 @@ func addReadFlags(cmd *cobra.Command, withRevision bool) func() []client.KVOptio
 
 func describeLag(lag *keys.Lag) string {
 	if !lag.LeaderKnown {
-		return "no contact with a leader since the server started"
+		return fmt.Sprintf("the server follows no leader, and has not been current for %s", lag.Age)
 	}
-	return fmt.Sprintf("%s behind, last leader contact %s ago", output.Count(lag.Entries, "entry"), lag.Age)
+	return fmt.Sprintf("%s behind, current as of %s ago", output.Count(lag.Entries, "entry"), lag.Age)
 }
 
 func showKey(t *output.Table, kv keys.KV) {

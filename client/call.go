@@ -95,7 +95,7 @@ func hasValidText(req any) bool {
 // request is called each time the stream is opened. After a lost connection it should return a request
 // that resumes at the reader's position, or nil if the stream cannot be resumed.
 func Watch[Q, M any](ctx context.Context, c *Client, s *operation.Stream[Q, M], request func() *Q) (*Messages[M], error) {
-	st, err := c.openStream(ctx, s.Method, func() ([]byte, error) {
+	st, err := c.openStream(ctx, s.Method, s.IsWatch, func() ([]byte, error) {
 		req := request()
 		if req == nil {
 			return nil, errNotResumable

@@ -266,14 +266,14 @@ func (c *Client) Server(ctx context.Context) (wire.ServerInfo, error) {
 
 // read sends a request that is safe to repeat. It retries on other endpoints until the deadline.
 func (c *Client) read(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
-	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}}
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, avoidsBehind: m >= firstServiceMethod}
 	return r.run(ctx)
 }
 
 // readLarge is read for requests that may have a large response. It does not retry if the connection
 // breaks, because a request that exhausts a server's memory would crash one server after another.
 func (c *Client) readLarge(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
-	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, large: true}
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, large: true, avoidsBehind: m >= firstServiceMethod}
 	return r.run(ctx)
 }
 

@@ -438,7 +438,7 @@ func TestStreamResumes(t *testing.T) {
 			})
 		}
 		last := byte(0)
-		s, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
+		s, err := c.openStream(t.Context(), mWatch, false /* isWatch */, func() ([]byte, error) { return []byte{last}, nil })
 		require.NoError(t, err)
 		defer s.close()
 		for i := byte(1); i <= 100; i++ {

@@ -44,6 +44,7 @@ type ConfListener struct {
 	c           *Client
 	sub         ConfSubscription
 	cur         atomic.Pointer[ConfSet]
+	stream      atomic.Pointer[stream]
 	ctx         context.Context
 	cancel      context.CancelFunc
 	done        chan struct{}
@@ -118,7 +119,10 @@ func (l *ConfListener) Current() *ConfSet { return l.cur.Load() }
 func (l *ConfListener) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.err
+	if l.err != nil {
+		return l.err
+	}
+	return l.stream.Load().behindErr()
 }
 
 // Close ends the subscription and waits for a running callback. It must not be called from a callback.
@@ -186,6 +190,7 @@ func (l *ConfListener) watch(onVersion func()) error {
 		return err
 	}
 	defer m.Close()
+	l.stream.Store(m.s)
 
 	m.s.onStatus = func(err error) {
 		// A server sends nothing if it has no newer version, so an accepted stream is enough to clear the

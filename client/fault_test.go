@@ -154,7 +154,7 @@ func TestOverTCP(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a", info.NodeID)
 	last := byte(0)
-	s, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{last}, nil })
+	s, err := c.openStream(t.Context(), mWatch, false /* isWatch */, func() ([]byte, error) { return []byte{last}, nil })
 	require.NoError(t, err)
 	defer s.close()
 	for i := byte(1); i <= 10; i++ {
@@ -241,7 +241,7 @@ func TestCancelWhileDown(t *testing.T) {
 			ends <- err
 		}()
 		go func() {
-			_, err := c.openStream(t.Context(), mWatch, func() ([]byte, error) { return []byte{0}, nil })
+			_, err := c.openStream(t.Context(), mWatch, false /* isWatch */, func() ([]byte, error) { return []byte{0}, nil })
 			ends <- err
 		}()
 		require.NoError(t, c.Close())

@@ -132,7 +132,12 @@ func (w *InstanceWatch) Next(ctx context.Context) (*Instances, error) {
 func (w *InstanceWatch) Current() *Instances { return w.lookup.cur.Load() }
 
 // Err returns the reason why the list may be stale, such as unreachable servers, or nil if the watch is healthy.
-func (w *InstanceWatch) Err() error { return w.lookup.currentErr() }
+func (w *InstanceWatch) Err() error {
+	if err := w.lookup.currentErr(); err != nil {
+		return err
+	}
+	return w.lookup.stream.Load().behindErr()
+}
 
 // Close ends the watch, and fails a Next that is waiting. It may be called more than once.
 func (w *InstanceWatch) Close() {

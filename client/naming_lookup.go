@@ -48,6 +48,7 @@ type lookup struct {
 	cur       atomic.Pointer[Instances]
 	confirmed atomic.Bool  // cur came from a server, not from the cache file
 	lastUsed  atomic.Int64 // Unix ns
+	stream    atomic.Pointer[stream]
 
 	watches int // open InstanceWatches; guarded by owner.mu
 
@@ -201,6 +202,7 @@ func (l *lookup) watch() error {
 		return err
 	}
 	defer m.Close()
+	l.stream.Store(m.s)
 	m.s.onStatus = func(err error) { l.setErr(err) }
 	if l.confirmed.Load() {
 		l.setErr(nil) // the server accepted the stream, and sends only newer lists

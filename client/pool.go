@@ -33,10 +33,12 @@ type pool struct {
 	used       atomic.Bool // a request was made since followLeader last checked
 	followOnce sync.Once
 	onReplicas atomic.Bool // the first node that the client reached was a read replica
+	search     nodeSearch
 }
 
 func newPool(c *Client, addrs []string, discovery bool) *pool {
 	p := &pool{c: c, discovery: discovery}
+	p.search = nodeSearch{pool: p, watches: map[*stream]struct{}{}}
 	var endpoints []*endpoint
 	for _, a := range addrs {
 		if !slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.addr == a }) {
@@ -307,6 +309,8 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 		Token:  []byte(cfg.Token),
 		Agent:  cfg.Name,
 		Limits: wire.Limits{MaxFrameBytes: cfg.MaxFrameBytes, Handshake: cfg.DialTimeout},
+
+		OnBehind: ep.p.search.noteBehind,
 	}
 	conn, err := wire.NewConn(ctx, nc, opts)
 	switch code := errs.CodeOf(err); {

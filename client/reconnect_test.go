@@ -18,7 +18,7 @@ func TestFailFastReconnectsWhenAsked(t *testing.T) {
 		"read":  func(ctx context.Context, c *Client) error { _, err := c.read(ctx, mRead, nil); return err },
 		"write": func(ctx context.Context, c *Client) error { _, err := c.write(ctx, mWrite, nil); return err },
 		"stream": func(ctx context.Context, c *Client) error {
-			s, err := c.openStream(ctx, mWatch, func() ([]byte, error) { return []byte{0}, nil })
+			s, err := c.openStream(ctx, mWatch, false /* isWatch */, func() ([]byte, error) { return []byte{0}, nil })
 			if err == nil {
 				s.close()
 			}

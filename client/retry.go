@@ -26,6 +26,8 @@ type retrier struct {
 	write bool
 	sess  *session
 	large bool // a read whose response may overload a server
+	// avoidsBehind is set for a request that any node serves alike, but better if it is current.
+	avoidsBehind bool
 
 	maybeApplied    bool // an attempt may have taken effect
 	expiredSessions int
@@ -63,7 +65,13 @@ func (r *retrier) retry(ctx context.Context, attempt func(*endpoint) error) erro
 	for {
 		ep := r.c.pool.pick(&r.failed)
 		if ep != nil {
-			err := attempt(ep)
+			var err error
+			if r.avoidsBehind {
+				ep, err = r.c.pool.search.avoidBehind(ctx, ep, &r.failed, r.req.Deadline)
+			}
+			if err == nil {
+				err = attempt(ep)
+			}
 			if err == nil || !r.shouldRetry(ep, err) {
 				return r.finalError(err)
 			}

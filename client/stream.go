@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -20,9 +21,13 @@ type stream struct {
 	ctx          context.Context
 	cancel       context.CancelFunc
 
-	mu     sync.Mutex
-	cur    *wire.Stream
-	closed bool
+	mu      sync.Mutex
+	cur     *wire.Stream
+	closed  bool
+	leaving bool // leave has closed cur
+
+	isWatch bool                      // see operation.Stream.IsWatch
+	conn    atomic.Pointer[wire.Conn] // of cur, or of the last one
 
 	failed   failures
 	lastErr  error // cause of the last interruption
@@ -43,16 +48,19 @@ func (s *stream) notifyStatus(err error) {
 // openStream opens a stream that lasts until ctx ends. buildRequest is called now, and again from recv
 // for every reconnect, so it can resume after the last message received. The first connection has the
 // deadline of an ordinary request; reconnects are retried indefinitely.
-func (c *Client) openStream(ctx context.Context, method wire.Method, buildRequest func() ([]byte, error)) (*stream, error) {
+func (c *Client) openStream(ctx context.Context, method wire.Method, isWatch bool, buildRequest func() ([]byte, error)) (*stream, error) {
 	req, err := buildRequest() // once for all endpoints, since a stream that cannot resume builds no second one
 	if err != nil {
 		return nil, errs.From(err)
 	}
 
-	s := &stream{c: c, method: method, buildRequest: buildRequest, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
+	s := &stream{c: c, method: method, isWatch: isWatch, buildRequest: buildRequest, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
+	if isWatch {
+		c.pool.search.addWatch(s)
+	}
 
-	r := retrier{c: c}
+	r := retrier{c: c, avoidsBehind: isWatch}
 	err = r.retry(ctx, func(ep *endpoint) error { return s.connect(ep, req, r.req.Deadline) })
 	if err != nil {
 		s.cancel()
@@ -81,6 +89,10 @@ func (s *stream) connect(ep *endpoint, req []byte, deadline time.Time) error {
 		return errStreamClosed
 	}
 	s.cur = ws
+	s.conn.Store(conn)
+	if s.isWatch && conn.Behind() {
+		s.c.pool.search.noteBehind()
+	}
 	return nil
 }
 
@@ -113,7 +125,8 @@ func (s *stream) recv(ctx context.Context) ([]byte, error) {
 		cur.Close()
 		s.mu.Lock()
 		s.cur = nil
-		closed := s.closed
+		closed, leaving := s.closed, s.leaving
+		s.leaving = false
 		s.mu.Unlock()
 
 		// Reopen the stream only after a temporary failure.
@@ -126,6 +139,10 @@ func (s *stream) recv(ctx context.Context) ([]byte, error) {
 			s.finalErr = errs.From(s.ctx.Err())
 		case err == io.EOF:
 			s.finalErr = io.EOF
+		case leaving && code == errs.Canceled:
+			s.retry.Reset()
+			s.failed = failures{}
+			s.c.cfg.Logger.Debug("a watch leaves a server that is behind")
 		case !canFailOver(code) && code != errs.WatcherTooSlow:
 			s.finalErr = err
 		default:
@@ -173,7 +190,7 @@ func (s *stream) reopen(ctx context.Context) error {
 	if err != nil {
 		err = errs.From(err)
 	} else {
-		err = s.connect(ep, req, time.Now().Add(s.c.cfg.DialTimeout))
+		ep, err = s.reconnect(ep, req)
 	}
 	switch {
 	case err == nil:
@@ -190,6 +207,18 @@ func (s *stream) reopen(ctx context.Context) error {
 		s.finalErr = err
 	}
 	return nil
+}
+
+// reconnect opens the stream at ep or, for a watch, at a better endpoint. It returns the one that it used.
+func (s *stream) reconnect(ep *endpoint, req []byte) (*endpoint, error) {
+	deadline := time.Now().Add(s.c.cfg.DialTimeout)
+	if s.isWatch {
+		var err error
+		if ep, err = s.c.pool.search.avoidBehind(s.ctx, ep, &s.failed, deadline); err != nil {
+			return ep, err
+		}
+	}
+	return ep, s.connect(ep, req, deadline)
 }
 
 // sleep waits for d. It sets finalErr if the stream or the client ends first.

@@ -25,7 +25,7 @@ var (
 		Name: "apps.get", Method: 0x0842, Route: "GET " + appRoute, Summary: "Get an app with its rollout and instances", Needs: readApp,
 	}
 	WatchApp = operation.Stream[AppRef, App]{
-		Name: "apps.watch", Method: 0x0843, Route: "GET " + appRoute + "/status", Summary: "Watch an app",
+		Name: "apps.watch", Method: 0x0843, Route: "GET " + appRoute + "/status", Summary: "Watch an app", IsWatch: true,
 		Text: "Sends the app at once, and again after each change.", Needs: readApp,
 	}
 	ListReleases = operation.Call[AppRef, ReleaseList]{

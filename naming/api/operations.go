@@ -60,7 +60,7 @@ var (
 		Needs: func(r *QueryRequest) []auth.Demand { return onService(auth.Read, r.Area, r.Service) },
 	}
 	Watch = operation.Stream[WatchRequest, Instances]{
-		Name: "naming.watch", Method: 0x0311, Route: "GET " + service + "/instances", Summary: "Watch the instances of a service",
+		Name: "naming.watch", Method: 0x0311, Route: "GET " + service + "/instances", Summary: "Watch the instances of a service", IsWatch: true,
 		Text:  "Sends the whole list after each change. Changes in quick succession are combined.",
 		Needs: func(r *WatchRequest) []auth.Demand { return onService(auth.Read, r.Area, r.Service) },
 	}
@@ -74,7 +74,7 @@ var (
 		Needs: func(r *ListRequest) []auth.Demand { return onAllServices(r.Area) },
 	}
 	WatchList = operation.Stream[WatchListRequest, ServiceList]{
-		Name: "naming.list_watch", Method: 0x0316, Route: "GET " + route + "/services", Summary: "Watch the list of services",
+		Name: "naming.list_watch", Method: 0x0316, Route: "GET " + route + "/services", Summary: "Watch the list of services", IsWatch: true,
 		Text:  "Sends the whole list when a service is added or removed or its tags change, at most once per second.",
 		Needs: func(r *WatchListRequest) []auth.Demand { return onAllServices(r.Area) },
 	}

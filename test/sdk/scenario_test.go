@@ -64,6 +64,7 @@ var scenarios = []struct {
 	{"worker-cut-off", (*stage).cutOffWorkers},
 	{"run-timed-out", (*stage).timeOutRuns},
 	{"process-replaced", (*stage).replaceProcesses},
+	{"node-behind", (*stage).strandWatches},
 }
 
 func TestScenarios(t *testing.T) {

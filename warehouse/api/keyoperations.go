@@ -20,7 +20,7 @@ var (
 		Needs: func(r *GetRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Read, r.Key)} },
 	}
 	WatchKey = operation.Stream[WatchKeyRequest, GetResult]{
-		Name: "warehouse.key_watch", Method: 0x0203, Route: "GET " + keyRoute, Summary: "Wait for a key to change",
+		Name: "warehouse.key_watch", Method: 0x0203, Route: "GET " + keyRoute, Summary: "Wait for a key to change", IsWatch: true,
 		Text: "With wait, this is a long poll that returns when the key changes after revision or the wait expires. " +
 			"With Accept: text/event-stream, it streams the key after each change; intermediate versions may be skipped.",
 		Needs: func(r *WatchKeyRequest) []auth.Demand { return []auth.Demand{OnKey(auth.Watch, r.Key)} },
@@ -70,7 +70,7 @@ var (
 		Needs: (*Txn).Needs,
 	}
 	Watch = operation.Stream[WatchRequest, WatchBatch]{
-		Name: "warehouse.watch", Method: 0x0204, Route: "GET " + route + "/watch", Summary: "Watch keys",
+		Name: "warehouse.watch", Method: 0x0204, Route: "GET " + route + "/watch", Summary: "Watch keys", IsWatch: true,
 		Text: "Returns the changes after revision. With Accept: text/event-stream, it streams put, delete and progress events, whose IDs are revisions to resume from " +
 			"(Last-Event-ID). Otherwise it is a long poll that returns the changes and the revision for the next request.",
 		Needs: func(r *WatchRequest) []auth.Demand {
@@ -82,7 +82,7 @@ var (
 		},
 	}
 	WatchFolder = operation.Stream[WatchFolderRequest, FolderStep]{
-		Name: "warehouse.folder_watch", Method: 0x020f, Route: "GET " + route + "/folders/{path...}", Summary: "Watch a folder",
+		Name: "warehouse.folder_watch", Method: 0x020f, Route: "GET " + route + "/folders/{path...}", Summary: "Watch a folder", IsWatch: true,
 		Text: "The path must end with a slash. With Accept: text/event-stream, it streams a list event with the existing keys, followed by created, modified and " +
 			"deleted events, whose IDs are revisions to resume from. Otherwise it returns the existing keys or, with revision, long-polls for later changes for up to wait.",
 		Needs: func(r *WatchFolderRequest) []auth.Demand {

@@ -92,7 +92,7 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 		},
 
 		Watch: operation.Stream[WatchClaimRequest, Claim]{
-			Name: "warehouse." + noun + "_watch", Method: firstMethod + 3, Route: "GET " + path, Summary: "Watch the holder",
+			Name: "warehouse." + noun + "_watch", Method: firstMethod + 3, Route: "GET " + path, Summary: "Watch the holder", IsWatch: true,
 			Text:  "With wait, this is a long poll that returns when the holder's fencing token differs from token or the wait expires. With Accept: text/event-stream, it streams every change of holder.",
 			Needs: func(r *WatchClaimRequest) []auth.Demand { return on(auth.Watch, r.Name) },
 		},

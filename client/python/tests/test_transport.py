@@ -93,6 +93,41 @@ def test_connection_is_reused(proxied: nekoq.Client, proxy: Proxy, name: str) ->
     assert len({seen.port for seen in proxy.seen}) == 1
 
 
+def behind(revision: int) -> bytes:
+    body = json.dumps({"revision": revision})
+    head = "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: application/json"
+    return f"{head}\r\nNekoq-Behind: true\r\n\r\n{body}".encode()
+
+
+def test_read_leaves_a_node_that_is_behind(
+    connect: Connect, proxy: Proxy, nekoq_server: LocalSwitch, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("random.randrange", lambda _: 0)
+    monkeypatch.setattr("nekoq._core.transport._PROBE_SECONDS", PATIENCE)
+    client = connect(proxy.url, nekoq_server.url)
+    proxy.canned = [behind(-1)]
+
+    for _ in range(2):
+        assert client.call("warehouse-status", {"stale": True})["revision"] >= 0
+    assert len(proxy.seen) == 1
+
+
+def test_read_stays_if_no_node_is_ready(
+    connect: Connect, proxy: Proxy, nekoq_server: LocalSwitch, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("random.randrange", lambda _: 0)
+    monkeypatch.setattr("nekoq._core.transport._PROBE_SECONDS", PATIENCE)
+    monkeypatch.setattr("nekoq._core.transport._SEARCH_PAUSE_SECONDS", PATIENCE)
+    with Proxy(nekoq_server.url) as other:
+        client = connect(proxy.url, other.url)
+        proxy.canned = [behind(-1), behind(-2)]
+        other.canned = [problem(503, "no_leader")]
+
+        for revision in (-1, -2):
+            assert client.call("warehouse-status", {"stale": True})["revision"] == revision
+        assert [seen.path for seen in other.seen] == ["/readyz"]
+
+
 def test_threads_share_a_client(client: nekoq.Client, name: str) -> None:
     def round_trip(n: int) -> int:
         client.kv.put(f"{name}/{n}", str(n))

@@ -24,6 +24,12 @@ const UPKEEP = new Set<OperationName>([
   "warehouse-lease-revoke",
 ]);
 
+/** A node that has no leader, or lags far behind it, adds this header to its responses. */
+const BEHIND = "nekoq-behind";
+const PROBE_MS = 1000;
+/** Unreachable nodes must not delay every read of an outage. */
+const SEARCH_PAUSE_MS = 5000;
+
 /** Each pool has `maxConnections` slots. */
 type Pool = "requests" | "upkeep" | "polls";
 
@@ -45,6 +51,8 @@ export class Transport {
   readonly #endpoints: Endpoint[];
   readonly #closed = new AbortController();
   #current: number;
+  #search: Promise<void> | undefined;
+  #searchAt = 0;
 
   readonly #logsIn: boolean;
   #token: string;
@@ -106,7 +114,7 @@ export class Transport {
           this.#throwIfAborted(signal);
           index = this.#current;
           const limit = Math.min(attemptTimeout, deadline - performance.now());
-          return (this.#endpoints[index] as Endpoint).exchange(request, limit, signal, unref);
+          return this.#attempt(index, request, limit, options);
         });
         if (response.status >= 300) throw decodeError(response);
         if (!request.acceptsHTML && response.headers["content-type"]?.startsWith("text/html")) {
@@ -135,6 +143,38 @@ export class Transport {
         await sleep(pause, [signal, this.#closed.signal], unref);
       }
     }
+  }
+
+  /** Sends a request to one node. If that is behind, reads move to a node that is ready, or stay if none is. */
+  async #attempt(index: number, request: EncodedRequest, timeout: number, { signal, unref }: RequestOptions): Promise<HttpResponse> {
+    const deadline = performance.now() + timeout;
+    const send = (to: number) => (this.#endpoints[to] as Endpoint).exchange(request, deadline - performance.now(), signal, unref);
+    const response = await send(index);
+    if (request.method !== "GET" || !response.headers[BEHIND]) return response;
+
+    const isPoll = request.wait > 0;
+    if (this.#current === index && (isPoll || performance.now() >= this.#searchAt)) {
+      this.#search ??= this.#moveToReadyNode().finally(() => (this.#search = undefined));
+      await race(this.#search, deadline - performance.now(), [signal], unref);
+    }
+
+    // A watch continues on the other node with its next poll.
+    if (this.#current === index || isPoll) return response;
+    return send(this.#current).catch(() => response);
+  }
+
+  async #moveToReadyNode(): Promise<void> {
+    const start = this.#current;
+    const probe = encodeRequest("readyz", {});
+    for (let step = 1; step < this.#endpoints.length && !this.#closed.signal.aborted; step++) {
+      const index = (start + step) % this.#endpoints.length;
+      const response = await (this.#endpoints[index] as Endpoint).exchange(probe, PROBE_MS, this.#closed.signal).catch(() => undefined);
+      if (response?.status === 200) {
+        this.#current = index;
+        return;
+      }
+    }
+    this.#searchAt = performance.now() + SEARCH_PAUSE_MS;
   }
 
   async #withSlot<T>(pool: Pool | undefined, deadline: number, { signal, unref }: RequestOptions, send: () => Promise<T>): Promise<T> {

@@ -29,6 +29,21 @@ it("fails over, and stays with the node that responds", async ({ connect, proxy,
   assert.equal(proxy.seen.length, failures);
 });
 
+it("moves a read from a node that is behind to one that is ready, or stays", async ({ connect, proxy }) => {
+  const behind = (response) => response.writeHead(200, { "Content-Type": "application/json", "Nekoq-Behind": "true" }).end('{"revision":-1}');
+  const status = (text, code) => (response) => response.writeHead(code).end(text);
+  const client = connect([proxy.url, proxy.url]);
+  const read = async () => (await client.call("warehouse-status", { stale: true })).revision;
+
+  proxy.canned = [behind, status("ok", 200), json('{"revision":7}')];
+  assert.equal(await read(), 7);
+  assert.notEqual(proxy.seen[0].port, proxy.seen[2].port);
+
+  proxy.canned = [behind, status("no leader", 503)];
+  assert.equal(await read(), -1);
+  assert.equal(proxy.requests("/readyz").length, 2);
+});
+
 it("honours Retry-After", async ({ proxied, proxy, name }) => {
   proxy.canned = [(response) => response.writeHead(429, { "Retry-After": "1" }).end("busy")];
   await proxied.kv.get(name);

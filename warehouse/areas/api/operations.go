@@ -42,7 +42,7 @@ var (
 		Text: "Returns the area followed by its ancestors, ending with the root.", Needs: needsOfGet,
 	}
 	Watch = operation.Stream[WatchRequest, Change]{
-		Name: "areas.watch", Method: 0x0246, Route: "GET " + route, Summary: "Watch areas",
+		Name: "areas.watch", Method: 0x0246, Route: "GET " + route, Summary: "Watch areas", IsWatch: true,
 		Text: "With Accept: text/event-stream, it streams a tree event with all areas, followed by a change event for each change; " +
 			"event IDs are revisions to resume from. With wait, it is a long poll that returns when the tree is newer than revision, or with changed: false when the wait expires.",
 		Needs: func(*WatchRequest) []auth.Demand { return onArea(auth.Watch, "") },

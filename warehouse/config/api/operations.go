@@ -155,7 +155,7 @@ var (
 		Needs: func(r *EffectiveRequest) []auth.Demand { return onEffective(auth.Read, r) },
 	}
 	Listen = operation.Stream[EffectiveRequest, Effective]{
-		Name: "config.listen", Method: 0x0273, Route: "GET " + route + "/effective/{group}",
+		Name: "config.listen", Method: 0x0273, Route: "GET " + route + "/effective/{group}", IsWatch: true,
 		Also:    []string{"GET " + route + "/effective/{group}/{key}"},
 		Summary: "Watch the effective configuration",
 		Text: "With hash and wait, this is a long poll. With Accept: text/event-stream, it streams changes; " +

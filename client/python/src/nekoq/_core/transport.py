@@ -34,6 +34,11 @@ LONG_POLL = "20s"
 # These have connections of their own, so that a burst of calls cannot cost a lease or a message.
 _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse-lease-keepalive"}
 
+# A node that has no leader, or lags far behind it, adds this header to its responses.
+_BEHIND = "nekoq-behind"
+_PROBE_SECONDS = 1
+_SEARCH_PAUSE_SECONDS = 5  # unreachable nodes must not delay every read of an outage
+
 
 class Backoff:
     """Exponentially growing pauses with jitter."""
@@ -93,6 +98,8 @@ class Transport:
         self.failure: BaseException | None = None  # of a consumer or worker
         self._idle = {endpoint: deque[Connection]() for endpoint in self.settings.endpoints}
         self._logging_in = False
+        self._searching = False
+        self._search_at = -math.inf
 
         limit = self.settings.max_connections
         self._calls = Semaphore(self.runtime, limit)
@@ -210,6 +217,57 @@ class Transport:
     async def _attempt(
         self, endpoint: Endpoint, request: Request, headers: str, deadline: float
     ) -> Response:
+        response = await self._exchange(endpoint, request, headers, deadline)
+        if request.method == "GET" and _BEHIND in response.headers:
+            other = await self._leave(endpoint, deadline, is_poll=bool(request.wait))
+            if other and not request.wait:  # a watch continues there with its next poll
+                with contextlib.suppress(Error):
+                    response = await self._exchange(other, request, headers, deadline)
+
+        if response.status >= 300:
+            raise decode_error(response)
+        is_html = response.headers.get("content-type", "").startswith("text/html")
+        if is_html and not request.accepts_html:
+            detail = f"{endpoint.authority}: the response is an HTML page; check the URL and proxy"
+            raise _NoResponseError("unavailable", detail, retryable=True)
+        return response
+
+    async def _leave(self, behind: Endpoint, deadline: float, *, is_poll: bool) -> Endpoint | None:
+        """Move from a node that is behind to one that is ready, and return it. Stay if none is."""
+        endpoints = self.settings.endpoints
+        with self.state:
+            is_due = is_poll or time.monotonic() >= self._search_at
+            searches = is_due and not self._searching and endpoints[self._current] == behind
+            self._searching |= searches
+
+        if searches:
+            try:
+                await self._search(deadline)
+            finally:
+                with self.state:
+                    self._searching = False
+        elif is_due:
+            await self.state.until(lambda: not self._searching, deadline - time.monotonic())
+
+        current = endpoints[self._current]
+        return None if current == behind else current
+
+    async def _search(self, deadline: float) -> None:
+        """Make the next node that is ready the current one."""
+        endpoints, start = self.settings.endpoints, self._current
+        probe = encode_request("readyz", {})
+        for step in range(1, len(endpoints)):
+            index = (start + step) % len(endpoints)
+            limit = min(deadline, time.monotonic() + _PROBE_SECONDS)
+            with contextlib.suppress(Error):
+                if (await self._exchange(endpoints[index], probe, "", limit)).status == 200:
+                    self._current = index
+                    return
+        self._search_at = time.monotonic() + _SEARCH_PAUSE_SECONDS
+
+    async def _exchange(
+        self, endpoint: Endpoint, request: Request, headers: str, deadline: float
+    ) -> Response:
         if request.content_type:
             headers += f"Content-Type: {request.content_type}\r\n"
         if request.method != "GET":
@@ -226,7 +284,7 @@ class Transport:
             connection = await self._connect(endpoint, deadline)
 
         try:
-            response = await connection.exchange(head.encode() + request.body, deadline)
+            return await connection.exchange(head.encode() + request.body, deadline)
         except OSError as error:
             _close_all(idle)  # they are probably broken too
             raise _connection_error(_NoResponseError, endpoint, error) from error
@@ -239,14 +297,6 @@ class Transport:
                 idle.append(connection)
             else:
                 connection.close()
-
-        if response.status >= 300:
-            raise decode_error(response)
-        is_html = response.headers.get("content-type", "").startswith("text/html")
-        if is_html and not request.accepts_html:
-            detail = f"{endpoint.authority}: the response is an HTML page; check the URL and proxy"
-            raise _NoResponseError("unavailable", detail, retryable=True)
-        return response
 
     async def _connect(self, endpoint: Endpoint, deadline: float) -> Connection:
         settings = self.settings

@@ -1,0 +1,176 @@
+package coordination
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
+)
+
+func lagOf(t *testing.T, n *nodes.Node) replica.Lag {
+	return replica.LagOf(t.Context(), n.App.Replica())
+}
+
+func getFrom(t *testing.T, n *nodes.Node, path string) *http.Response {
+	res, err := loopback.Client(t).Get(n.URL(path))
+	require.NoError(t, err)
+	require.NoError(t, res.Body.Close())
+	return res
+}
+
+func TestIdleNodesAreCurrent(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{})
+		leader := c.Leader()
+		for range 20 {
+			time.Sleep(730 * time.Millisecond)
+			require.Equal(t, replica.Lag{Known: true}, lagOf(t, leader))
+			for _, n := range c.Running(leader) {
+				require.True(t, lagOf(t, n).IsCurrent())
+				require.Less(t, lagOf(t, n).Age, 2*time.Second)
+			}
+		}
+	})
+}
+
+// A follower whose disk hangs still has a leader, and its pings still work.
+func TestVoterWithASlowDiskSaysThatItIsBehind(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		disks := map[*nodes.Node]*pausableDisk{}
+		c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+			disks[n] = &pausableDisk{}
+			n.Deps.BeforeSync = disks[n].wait
+			n.Config.Consul.Listen = loopback.Addr(t)
+		}})
+		n := c.Followers()[0]
+		consul := newConsulServer(t, n.Config.Consul.Listen)
+		consul.expect(t, "PUT kv/a 1", 200, "true")
+
+		resume := disks[n].pause()
+		defer resume()
+		_, err := c.Client(c.Leader()).KV().Put(t.Context(), "b", nil)
+		require.NoError(t, err)
+		began := time.Now()
+
+		// Waits end when the node falls behind.
+		index := consul.send(t, "GET kv/a?stale").header.Get("X-Consul-Index")
+		blocked := consul.send(t, "GET kv/a?stale&wait=1m&index="+index)
+		require.Less(t, time.Since(began), 30*time.Second)
+		age, err := strconv.Atoi(blocked.header.Get("X-Consul-LastContact"))
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, age, 5000)
+
+		res := getFrom(t, n, "/v1/warehouse/areas?stale=true")
+		require.Equal(t, "true", res.Header.Get("Nekoq-Behind"))
+		require.Equal(t, "true", res.Header.Get("Nekoq-Leader-Known"))
+		require.NotEqual(t, "0", res.Header.Get("Nekoq-Lag-Entries"))
+		require.Equal(t, http.StatusServiceUnavailable, getFrom(t, n, "/readyz").StatusCode)
+
+		catalog := consul.send(t, "GET catalog/services?cached").header
+		require.Equal(t, "stale", catalog.Get("X-Consul-Effective-Consistency"))
+		require.NotEmpty(t, catalog.Get("Age"))
+		require.NotEqual(t, http.StatusOK, consul.send(t, "GET kv/a?max_stale=2s").status)
+
+		resume()
+		n.WaitReady()
+		require.Empty(t, getFrom(t, n, "/v1/warehouse/areas?stale=true").Header.Get("Nekoq-Behind"))
+	})
+}
+
+func TestClientLeavesANodeThatIsCutOff(t *testing.T) {
+	for _, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				ctx, c := t.Context(), nodes.NewCluster(t, nodes.Options{})
+				n := c.Leader()
+				if role == "follower" {
+					n = c.Followers()[0]
+				}
+				_, err := c.Client(n).KV().Put(ctx, "a", []byte("old"))
+				require.NoError(t, err)
+
+				cfg := c.ClientConfig(n)
+				cfg.NoDiscovery, cfg.AnyNode = false, true
+				kv := nodes.Connect(t, cfg).KV()
+				watch, err := kv.Watch(ctx, "a")
+				require.NoError(t, err)
+				defer watch.Close()
+
+				c.Isolate(n)
+				_, err = c.Client(c.Leader(n)).KV().Put(ctx, "a", []byte("new"))
+				require.NoError(t, err)
+
+				waitCtx, cancel := context.WithTimeout(ctx, 30*time.Second)
+				defer cancel()
+				events, err := watch.Next(waitCtx)
+				require.NoError(t, err)
+				require.Equal(t, "new", string(events[0].KV.Value))
+
+				requireStaleValue(t, kv, "new")
+				requireStaleValue(t, c.Client(n).KV(), "old")
+
+				cfg.FailFast = true // like the CLI, whose first request finds the node behind
+				requireStaleValue(t, nodes.Connect(t, cfg).KV(), "new")
+			})
+		})
+	}
+}
+
+func TestClientStaysWhenNoNodeIsCurrent(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		ctx, c := t.Context(), nodes.NewCluster(t, nodes.Options{})
+		sdk := c.Client()
+		_, err := sdk.KV().Put(ctx, "a", []byte("old"))
+		require.NoError(t, err)
+		instances, err := sdk.Naming().Watch("web", client.InstanceFilter{})
+		require.NoError(t, err)
+		defer instances.Close()
+		_, err = instances.Next(ctx)
+		require.NoError(t, err)
+
+		c.Isolate(c.Nodes[0])
+		c.Isolate(c.Nodes[1])
+		time.Sleep(10 * time.Second)
+		requireStaleValue(t, sdk.KV(), "old")
+		require.Equal(t, errs.NotReady, errs.CodeOf(instances.Err()))
+
+		c.Heal()
+		c.WaitReady()
+		time.Sleep(time.Second)
+		require.NoError(t, instances.Err())
+	})
+}
+
+func requireStaleValue(t *testing.T, kv *client.KV, want string) {
+	t.Helper()
+	got, err := kv.Get(t.Context(), "a", client.Stale())
+	require.NoError(t, err)
+	require.Equal(t, want, string(got.Value))
+}
+
+// pausableDisk blocks a node's writes while it is paused.
+type pausableDisk struct{ resumed atomic.Pointer[chan struct{}] }
+
+func (d *pausableDisk) pause() (resume func()) {
+	resumed := make(chan struct{})
+	d.resumed.Store(&resumed)
+	return sync.OnceFunc(func() { close(resumed) })
+}
+
+func (d *pausableDisk) wait() {
+	if resumed := d.resumed.Load(); resumed != nil {
+		<-*resumed
+	}
+}

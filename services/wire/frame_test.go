@@ -106,7 +106,7 @@ func TestReaderSplits(t *testing.T) {
 		for range rapid.IntRange(0, 12).Draw(t, "frames") {
 			size := rapid.OneOf(rapid.IntRange(0, 100), rapid.IntRange(0, 3*limit)).Draw(t, "size")
 			f := frame{
-				typ: byte(rapid.IntRange(int(frameHello), int(frameGoaway)).Draw(t, "type")), id: rapid.Uint32().Draw(t, "id"),
+				typ: byte(rapid.IntRange(int(frameHello), int(frameStatus)).Draw(t, "type")), id: rapid.Uint32().Draw(t, "id"),
 				body: bytes.Repeat([]byte{byte(size)}, size),
 			}
 			stream = appendFrame(stream, f.typ, f.id, f.body)
@@ -144,7 +144,7 @@ func TestReaderRejectsInvalidFrames(t *testing.T) {
 	for name, in := range map[string][]byte{
 		"too short":    head(4, frameRequest),
 		"no type":      head(5, 0),
-		"unknown type": head(5, frameGoaway+1),
+		"unknown type": head(5, frameStatus+1),
 		"far too long": head(skipFactor*1000+1, frameRequest),
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -70,7 +70,7 @@ func (f *frameReader) next() (frame, error) {
 	if length < minLength {
 		return frame{}, violation("a frame declares %d bytes, less than its own header", length)
 	}
-	if fr.typ < frameHello || fr.typ > frameGoaway {
+	if fr.typ < frameHello || fr.typ > frameStatus {
 		return frame{}, violation("unknown frame type %d", fr.typ)
 	}
 

@@ -21,6 +21,8 @@ func NodeState(n api.Node) string {
 		return "dead since " + UTC(*n.LastSeen)
 	case !n.Alive:
 		return "dead"
+	case n.Behind:
+		return "behind"
 	case n.Ready:
 		return "ready"
 	}

@@ -33,6 +33,12 @@ var errBehind = errs.New(errs.NotReady, "the server has no leader or lags far be
 // isBehind reports whether conn is open, and leads to a node that is behind.
 func isBehind(conn *wire.Conn) bool { return conn != nil && conn.Behind() && conn.Err() == nil }
 
+// mayShareCluster is false for connections to different sites. A cluster that was still forming has named no ID.
+func mayShareCluster(a, b *wire.Conn) bool {
+	first, second := a.ServerInfo().ClusterID, b.ServerInfo().ClusterID
+	return first == second || first == "" || second == ""
+}
+
 // nodeSearch finds a node that is current, for the reads and watches of one that is behind.
 type nodeSearch struct {
 	pool *pool
@@ -79,7 +85,7 @@ func (s *nodeSearch) find(ctx context.Context, behind *wire.Conn, f *failures, u
 	candidates := s.pool.candidates(f)
 	isCurrent := func(ep *endpoint) bool {
 		conn := ep.openConn()
-		return conn != nil && !conn.Behind() && conn.ServerInfo().ClusterID == behind.ServerInfo().ClusterID
+		return conn != nil && !conn.Behind() && mayShareCluster(conn, behind)
 	}
 	if i := slices.IndexFunc(candidates, isCurrent); i >= 0 {
 		return candidates[i]

@@ -2,10 +2,11 @@ package coordination
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"strconv"
-	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,17 +49,12 @@ func TestIdleNodesAreCurrent(t *testing.T) {
 // A follower whose disk hangs still has a leader, and its pings still work.
 func TestVoterWithASlowDiskSaysThatItIsBehind(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		disks := map[*nodes.Node]*pausableDisk{}
-		c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
-			disks[n] = &pausableDisk{}
-			n.Deps.BeforeSync = disks[n].wait
-			n.Config.Consul.Listen = loopback.Addr(t)
-		}})
+		c := startConsulCluster(t)
 		n := c.Followers()[0]
 		consul := newConsulServer(t, n.Config.Consul.Listen)
 		consul.expect(t, "PUT kv/a 1", 200, "true")
 
-		resume := disks[n].pause()
+		resume := n.Disk.Stall()
 		defer resume()
 		_, err := c.Client(c.Leader()).KV().Put(t.Context(), "b", nil)
 		require.NoError(t, err)
@@ -101,13 +97,22 @@ func TestClientLeavesANodeThatIsCutOff(t *testing.T) {
 				_, err := c.Client(n).KV().Put(ctx, "a", []byte("old"))
 				require.NoError(t, err)
 
-				cfg := c.ClientConfig(n)
-				cfg.NoDiscovery, cfg.AnyNode = false, true
+				// The watch starts on n, because the client reaches no other node yet.
+				var reachesAll atomic.Bool
+				cfg, network := c.ClientConfig(), loopback.For(t)
+				cfg.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+					if addr != n.Config.Native.Listen && !reachesAll.Load() {
+						return nil, syscall.ECONNREFUSED
+					}
+					return network.Dial(ctx, addr)
+				}
+				cfg.AnyNode = true
 				kv := nodes.Connect(t, cfg).KV()
 				watch, err := kv.Watch(ctx, "a")
 				require.NoError(t, err)
 				defer watch.Close()
 
+				reachesAll.Store(true)
 				c.Isolate(n)
 				_, err = c.Client(c.Leader(n)).KV().Put(ctx, "a", []byte("new"))
 				require.NoError(t, err)
@@ -121,8 +126,11 @@ func TestClientLeavesANodeThatIsCutOff(t *testing.T) {
 				requireStaleValue(t, kv, "new")
 				requireStaleValue(t, c.Client(n).KV(), "old")
 
-				cfg.FailFast = true // like the CLI, whose first request finds the node behind
-				requireStaleValue(t, nodes.Connect(t, cfg).KV(), "new")
+				// The CLI makes one request, which starts at a random endpoint.
+				cfg.FailFast = true
+				for range 10 {
+					requireStaleValue(t, nodes.Connect(t, cfg).KV(), "new")
+				}
 			})
 		})
 	}
@@ -158,19 +166,4 @@ func requireStaleValue(t *testing.T, kv *client.KV, want string) {
 	got, err := kv.Get(t.Context(), "a", client.Stale())
 	require.NoError(t, err)
 	require.Equal(t, want, string(got.Value))
-}
-
-// pausableDisk blocks a node's writes while it is paused.
-type pausableDisk struct{ resumed atomic.Pointer[chan struct{}] }
-
-func (d *pausableDisk) pause() (resume func()) {
-	resumed := make(chan struct{})
-	d.resumed.Store(&resumed)
-	return sync.OnceFunc(func() { close(resumed) })
-}
-
-func (d *pausableDisk) wait() {
-	if resumed := d.resumed.Load(); resumed != nil {
-		<-*resumed
-	}
 }

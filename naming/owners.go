@@ -21,7 +21,7 @@ func (s *Service) isUpgraded() bool { return hasVersion(s.deps.Replica, clusterv
 
 // recordsPersistentClients reports whether every node can store the client of a persistent instance.
 func recordsPersistentClients(r replica.Viewer) bool {
-	return hasVersion(r, clusterversion.LateResults)
+	return hasVersion(r, clusterversion.InstanceClients)
 }
 
 func hasVersion(r replica.Viewer, wanted uint32) bool {

@@ -137,7 +137,7 @@ func TestTheSuccessorKeepsItsInstanceAfterARestart(t *testing.T) {
 func TestAPersistentInstancePassesToItsLastClient(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startService(t)
-		upgrade := state.SetClusterVersion(clusterversion.LateResults)
+		upgrade := state.SetClusterVersion(clusterversion.InstanceClients)
 		_, err := replica.Submit(t.Context(), s.deps.Replica, upgrade.Kind, upgrade.Payload)
 		require.NoError(t, err)
 

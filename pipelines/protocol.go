@@ -23,7 +23,7 @@ func protocolOf(view *state.View) int {
 	switch version := view.ClusterVersion(); {
 	case version < clusterversion.RuntimeProtocol:
 		return 0
-	case version < clusterversion.LateResults:
+	case version < clusterversion.PipelineCertificates:
 		return 1
 	}
 	return api.Protocol
@@ -32,22 +32,22 @@ func protocolOf(view *state.View) int {
 // requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.
 func requireCertificates(view *state.View, spec *api.Spec) error {
 	version := view.ClusterVersion()
-	if version >= clusterversion.LateResults {
+	if version >= clusterversion.PipelineCertificates {
 		return nil
 	}
 
 	if usesCertificates(spec) {
-		return state.ErrVersionTooOld(certificatesFeature, clusterversion.LateResults, version)
+		return state.ErrVersionTooOld(certificatesFeature, clusterversion.PipelineCertificates, version)
 	}
 	for field, c := range spec.Credentials() {
 		if len(c.Value) > oldMaxCredentialBytes {
 			feature := fmt.Sprintf("%s with more than %d bytes", field, oldMaxCredentialBytes)
-			return state.ErrVersionTooOld(feature, clusterversion.LateResults, version)
+			return state.ErrVersionTooOld(feature, clusterversion.PipelineCertificates, version)
 		}
 	}
 	if sizeOf(spec) > oldMaxSpecBytes {
 		feature := fmt.Sprintf("a definition of more than %d bytes", oldMaxSpecBytes)
-		return state.ErrVersionTooOld(feature, clusterversion.LateResults, version)
+		return state.ErrVersionTooOld(feature, clusterversion.PipelineCertificates, version)
 	}
 	return nil
 }

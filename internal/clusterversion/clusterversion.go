@@ -116,11 +116,12 @@ const (
 	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections
 
 	// The other services.
-	ConfigDependants = 5 // a change of a configuration item is checked against the items that refer to it
-	KeyHistoryShares = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
-	LateResults      = 5 // a host's result replaces the outcome that a timeout has assumed
-	ResumedCounters  = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
-	SpreadIDs        = 5 // the options of generators whose lowest bits vary, or whose time has another unit
-	StaleDrafts      = 5 // a draft records the release that it was prepared from
-	StartDeadlines   = 5 // a run that has waited too long for its start ends as missed
+	ConfigDependants     = 5 // a change of a configuration item is checked against the items that refer to it
+	InstanceClients      = 5 // a persistent instance records the client that registered it
+	KeyHistoryShares     = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
+	LateResults          = 5 // a host's result replaces the outcome that a timeout has assumed
+	PipelineCertificates = 5 // version 2 of the protocol of pipeline runtimes, with client certificates and larger credentials
+	ResumedCounters      = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
+	StaleDrafts          = 5 // scheduled releases and canaries keep the release that they were prepared from
+	StartDeadlines       = 5 // a run that has waited too long for its start ends as missed
 )

@@ -301,7 +301,7 @@ func (x *RegisterAll) Fields(c *record.Codec) {
 	if c.Since(clusterversion.StaticChecks, x.NewCheckType != "" || x.Client != "") {
 		c.String(&x.NewCheckType)
 	}
-	if c.Since(clusterversion.LateResults, x.Client != "") {
+	if c.Since(clusterversion.InstanceClients, x.Client != "") {
 		c.String(&x.Client)
 	}
 }
@@ -316,7 +316,7 @@ type Deregister struct {
 // Fields defines the binary encoding.
 func (x *Deregister) Fields(c *record.Codec) {
 	x.Name.Fields(c)
-	if c.Since(clusterversion.LateResults, x.Client != "") {
+	if c.Since(clusterversion.InstanceClients, x.Client != "") {
 		c.String(&x.Client)
 	}
 }

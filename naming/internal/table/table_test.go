@@ -40,7 +40,7 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(3).Payload},
 		{Kind: KindChangeGroup, Payload: record.Encode(&ChangeGroup{Head: name, Deregister: []Name{{"a", "b", "c"}}, Register: []RegisterOne{{"default", db}}})},
 		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"other", db}}, NewCheckType: "static"})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.LateResults).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.InstanceClients).Payload},
 		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"other", db}}, Client: "new"})},
 		{Kind: KindDeregister, Payload: record.Encode(&Deregister{Name: Name{"other", "db", "one"}, Client: "old"})},
 		{Kind: KindDeregister, Payload: record.Encode(&Deregister{Name: Name{"other", "db", "one"}, Client: "new"})},

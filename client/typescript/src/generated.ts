@@ -776,7 +776,7 @@ export interface Assignment {
   shard?: number;
   /** Number of shards of the run. */
   shards?: number;
-  /** Timeout of the attempt. */
+  /** Time that the attempt has left until its timeout. The worker must then stop it, even without contact to a server. */
   timeout?: string;
   /** Fencing token, which increases with each attempt. Include it in the run's writes to other systems. */
   token: number;
@@ -989,6 +989,8 @@ export interface BackupStatus {
   dir: string;
   /** Why the last upload or backup failed. */
   error?: string;
+  /** Parts of the periods in which an event log may be restored without some of its messages; at most 20, oldest first. */
+  event_log_gaps?: EventLogGap[];
   /** How complete the uploaded event logs are; absent unless the node uploads them. */
   event_logs?: EventLogStatus;
   /** Steps of the upload whose last attempt failed. */
@@ -1401,6 +1403,8 @@ export interface Command {
   area?: string;
   /** For the type command: its arguments. No shell interprets them. */
   args?: string[];
+  /** Number of hosts that are timed_out or lost because they have not reported. Their reports will replace these outcomes. */
+  assumed?: number;
   /** Hosts in each batch, such as 3 or 10%. A batch starts when the previous one has finished. By default all hosts run in parallel. */
   batch?: string;
   /** For the type command: a name from the host's allow-list. */
@@ -1761,6 +1765,8 @@ export interface Credential {
 export interface DatabaseSink {
   /** Table to write to. Defaults to the table that a change comes from. */
   table?: string;
+  /** CA certificates and client certificate. */
+  tls?: DatabaseTLS;
   /** Connection URL. */
   url: Credential;
 }
@@ -1770,8 +1776,19 @@ export interface DatabaseSource {
   exclude_columns?: string[];
   /** Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key. */
   tables: string[];
+  /** CA certificates and client certificate. */
+  tls?: DatabaseTLS;
   /** Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database. */
   url: Credential;
+}
+
+export interface DatabaseTLS {
+  /** CA certificates in PEM that the server's certificate is verified with. */
+  ca?: Credential;
+  /** Client certificate in PEM, followed by any intermediate certificates. Requires key. */
+  cert?: Credential;
+  /** Private key of the client certificate in PEM, without a passphrase. */
+  key?: Credential;
 }
 
 export interface Death {
@@ -2165,6 +2182,15 @@ export interface Email {
 export interface EnableRequest {
   /** Password for user root, if that user does not exist yet. */
   password?: string;
+}
+
+export interface EventLogGap {
+  /** First moment. */
+  from: string;
+  /** Last moment. */
+  to: string;
+  /** Topic of the event log; absent if the gap is of several logs. */
+  topic?: string;
 }
 
 export interface EventLogStatus {
@@ -2765,9 +2791,9 @@ export interface HostsRelease {
 export interface HostsResult {
   /** For an attached cluster: the results of its hosts. */
   children?: HostsResult[];
-  /** Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts or loop. */
+  /** Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded. */
   code?: string;
-  /** Explanation of an outcome other than ok. */
+  /** Explanation of an outcome other than ok, or of the code already_succeeded. */
   error?: string;
   /** Exit status of a command; 128 plus the signal if it was killed. */
   exit_status?: number;
@@ -2775,6 +2801,8 @@ export interface HostsResult {
   finished?: string;
   /** Name of the host. */
   host: string;
+  /** True if the host's report has replaced an assumed outcome. */
+  late?: boolean;
   /** True if stdout and stderr are not the exact output; the output operation returns that. */
   more?: boolean;
   /** When the command was sent to the host. */
@@ -3127,6 +3155,8 @@ export interface Item {
   scheduled?: Scheduled;
   /** JSON Schema that the content must match. */
   schema?: Content;
+  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  warnings?: StaleWarning[];
 }
 
 export interface ItemChange {
@@ -3175,6 +3205,8 @@ export interface ItemContent {
   schema?: Content;
   /** Whether the content is secret. Secret content is returned only with reveal. */
   secret?: boolean;
+  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
 }
@@ -3552,11 +3584,11 @@ export interface KeyVersion {
 }
 
 export interface Lag {
-  /** Time since the last contact with the leader. */
+  /** Time since this node last was known to have applied all committed entries. The result is at most this old. */
   lag_age: string;
-  /** Log entries that this node knows of but has not applied yet. */
+  /** Committed log entries that this node is known to lack. */
   lag_entries: number;
-  /** False if this node has had no contact with a leader since it started. */
+  /** False if this node has no leader, or has not caught up with one since it started. In the second case, lag_age counts from its start. */
   leader_known: boolean;
 }
 
@@ -3648,6 +3680,8 @@ export interface Level {
   secret?: boolean;
   /** Source of the value: own (the group itself), quoted (an included group) or global (the global group). */
   via: "own" | "quoted" | "global";
+  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
 }
@@ -4825,6 +4859,8 @@ export interface NamingReportBody {
   area?: string;
   /** Check name. Default: ttl. */
   check?: string;
+  /** Client ID that the registration returned. If set, the report is rejected once another client has registered the instance. */
+  client?: string;
   /** Output of the check. The first 8 KiB are kept. */
   output?: string;
   /** Result of the check. */
@@ -4908,12 +4944,16 @@ export interface Node {
   address: string;
   alive: boolean;
   applied_index: number;
+  /** The node has not caught up since it started, or lags by more than cluster.dead_after. */
+  behind?: boolean;
   clock_ahead?: string;
   disk?: Disk;
   http_address?: string;
   id: string;
   incarnation?: string;
   lag: number;
+  /** Time since the node last was known to have applied all committed entries. On a follower that keeps up, it reaches cluster.peer_ping_interval. */
+  lag_age?: string;
   last_seen?: string;
   leader: boolean;
   maintenance?: Maintenance;
@@ -5041,7 +5081,7 @@ export interface Options {
   start?: string;
   /** For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}. */
   template?: string;
-  /** For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41. */
+  /** For snowflake: bits for the time in milliseconds, 32 to 48. They must last ten more years. Default: 41. */
   time_bits?: number;
   /** For format: IANA time zone of the dates. Default: UTC. */
   time_zone?: string;
@@ -5871,7 +5911,7 @@ export interface Registered {
 export interface RegisteredInstance {
   /** Area of the service. */
   area: string;
-  /** ID of the client whose heartbeats keep the instance alive. */
+  /** ID of the client to which the instance belongs. Its heartbeats keep an ephemeral instance alive. */
   client: string;
   /** Instance ID. */
   id: string;
@@ -6579,6 +6619,8 @@ export interface SchedulingRegisterRequest {
 }
 
 export interface SchedulingRegistered {
+  /** Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on. */
+  kill_grace?: string;
   /** Lease duration. If the worker does not poll for this long, its runs are lost. */
   lease: string;
   /** Whether all nodes accept trace_context in polls and in the stream of runs. */
@@ -7059,6 +7101,19 @@ export interface Spec {
   source: Source;
   /** Steps that each record passes, in order. */
   steps?: PipelinesStep[];
+}
+
+export interface StaleWarning {
+  /** Release that the content was prepared from. 0 if there was none, or if it is no longer known. */
+  base: number;
+  /** Changes from base to latest, in unified diff format. Omitted if they are secret, exceed 16 KiB, or the caller may not read the item. */
+  diff?: string;
+  /** Last of the releases that the content undoes. */
+  latest: number;
+  /** The warning as a sentence. */
+  message: string;
+  /** The stale content: draft, scheduled or gray:NAME, or release if this request has published it. */
+  which: string;
 }
 
 export interface Stamp {
@@ -7686,6 +7741,8 @@ export interface ValidateRequest {
 }
 
 export interface Validity {
+  /** Whether the error is about an item that refers to this one. The content can then still be saved as a draft. */
+  breaks_dependant?: boolean;
   /** Content type used for validation. */
   content_type: string;
   /** Validation error, with its position. */
@@ -7909,7 +7966,7 @@ export interface WarehouseStep {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
-  /** What an import omitted from the item, and why. */
+  /** What an import omitted from the item, or which releases a stale content undoes. */
   warning?: string;
 }
 
@@ -10950,6 +11007,8 @@ export interface NamingDeregisterInput {
   area?: string;
   /** Instance ID. */
   id: string;
+  /** Client ID that the registration returned. If set, the instance stays once another client has registered it. */
+  client?: string;
 }
 
 export type NamingDeregisterOutput = Deregistered;
@@ -11120,6 +11179,8 @@ export interface NamingReportInput {
   area?: string;
   /** Check name. Default: ttl. */
   check?: string;
+  /** Client ID that the registration returned. If set, the report is rejected once another client has registered the instance. */
+  client?: string;
   /** Output of the check. The first 8 KiB are kept. */
   output?: string;
   /** Result of the check. */
@@ -13721,7 +13782,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue", "vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-client-deregister": { method: "DELETE", path: "/v1/naming/clients/{client}", pathParams: ["client"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "naming-deregister": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
+  "naming-deregister": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}", pathParams: ["service", "id"], queryParams: ["area", "client"], body: null, idempotencyKey: true, streams: false },
   "naming-edit": { method: "PUT", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area", "new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-heartbeat": { method: "POST", path: "/v1/naming/clients/{client}/heartbeat", pathParams: ["client"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-history": { method: "GET", path: "/v1/naming/services/{service}/history", pathParams: ["service"], queryParams: ["area", "id"], body: null, idempotencyKey: false, streams: false },
@@ -14118,7 +14179,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-webhook-list": { "queue": "", "vhost": "" },
   "mq-webhook-set": { "queue": "", "new": "", "if_revision": "", "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
   "naming-client-deregister": { "client": "" },
-  "naming-deregister": { "service": "", "area": "", "id": "" },
+  "naming-deregister": { "service": "", "area": "", "id": "", "client": "" },
   "naming-edit": { "service": "", "area": "", "id": "", "new": "", "if_revision": "", "drain": "", "metadata": "", "offline": "", "priority": "", "reason": "", "weight": "" },
   "naming-heartbeat": { "client": "", "tokens": "" },
   "naming-history": { "service": "", "area": "", "id": "" },
@@ -14129,7 +14190,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Port": { "name": "", "port": "" },
   "Registration": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
   "naming-register": { "client": "", "forever": "", "instances": "Registration", "new": "", "remove_after": "", "unhealthy_after": "" },
-  "naming-report": { "service": "", "id": "", "area": "", "check": "", "output": "", "status": "" },
+  "naming-report": { "service": "", "id": "", "area": "", "check": "", "client": "", "output": "", "status": "" },
   "naming-service-delete": { "service": "", "area": "" },
   "naming-service-set": { "service": "", "area": "", "new": "", "if_revision": "", "balance": "", "check": "Check", "description": "", "owner": "", "protect": "" },
   "naming-subscribers": { "limit": "", "page_token": "", "service": "", "subscriber": "" },
@@ -14160,13 +14221,14 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "HTTPSink": { "batch": "", "concurrency": "", "headers": "*Credential", "rate": "", "secret": "Credential", "timeout": "", "unordered": "", "url": "Credential" },
   "SASL": { "mechanism": "", "password": "Credential", "user": "" },
   "Kafka": { "brokers": "", "ca": "Credential", "sasl": "SASL", "tls": "", "topic": "" },
-  "DatabaseSink": { "table": "", "url": "Credential" },
+  "DatabaseTLS": { "ca": "Credential", "cert": "Credential", "key": "Credential" },
+  "DatabaseSink": { "table": "", "tls": "DatabaseTLS", "url": "Credential" },
   "Plugin": { "config": "", "name": "", "secrets": "*Credential" },
   "Sink": { "file": "FileSink", "http": "HTTPSink", "kafka": "Kafka", "mysql": "DatabaseSink", "plugin": "Plugin", "postgres": "DatabaseSink", "topic": "" },
   "FileMove": { "settle": "", "to": "" },
   "Multiline": { "continuation": "", "end": "", "max_lines": "", "start": "", "timeout": "" },
   "FileSource": { "delimiter": "", "exclude": "", "format": "", "move": "FileMove", "multiline": "Multiline", "path": "" },
-  "DatabaseSource": { "exclude_columns": "", "tables": "", "url": "Credential" },
+  "DatabaseSource": { "exclude_columns": "", "tables": "", "tls": "DatabaseTLS", "url": "Credential" },
   "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
   "Route": { "topic": "", "when": "" },
   "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },

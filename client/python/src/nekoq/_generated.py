@@ -753,7 +753,7 @@ class Assignment(TypedDict):
     shards: NotRequired[int]
     """Number of shards of the run."""
     timeout: NotRequired[str]
-    """Timeout of the attempt."""
+    """Time that the attempt has left until its timeout. The worker must then stop it, even without contact to a server."""
     token: int
     """Fencing token, which increases with each attempt. Include it in the run's writes to other systems."""
     traceparent: NotRequired[str]
@@ -933,6 +933,8 @@ class BackupStatus(TypedDict):
     """The node's backup.dir; empty if none is configured."""
     error: NotRequired[str]
     """Why the last upload or backup failed."""
+    event_log_gaps: NotRequired[list[EventLogGap]]
+    """Parts of the periods in which an event log may be restored without some of its messages; at most 20, oldest first."""
     event_logs: NotRequired[EventLogStatus]
     """How complete the uploaded event logs are; absent unless the node uploads them."""
     failures: NotRequired[list[Failure]]
@@ -1342,6 +1344,8 @@ class Command(TypedDict):
     """Select only hosts in this area or below it."""
     args: NotRequired[list[str]]
     """For the type command: its arguments. No shell interprets them."""
+    assumed: NotRequired[int]
+    """Number of hosts that are timed_out or lost because they have not reported. Their reports will replace these outcomes."""
     batch: NotRequired[str]
     """Hosts in each batch, such as 3 or 10%. A batch starts when the previous one has finished. By default all hosts run in parallel."""
     command: NotRequired[str]
@@ -1689,6 +1693,8 @@ class Credential(TypedDict):
 class DatabaseSink(TypedDict):
     table: NotRequired[str]
     """Table to write to. Defaults to the table that a change comes from."""
+    tls: NotRequired[DatabaseTLS]
+    """CA certificates and client certificate."""
     url: Credential
     """Connection URL."""
 
@@ -1698,8 +1704,19 @@ class DatabaseSource(TypedDict):
     """Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."""
     tables: list[str]
     """Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."""
+    tls: NotRequired[DatabaseTLS]
+    """CA certificates and client certificate."""
     url: Credential
     """Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."""
+
+
+class DatabaseTLS(TypedDict):
+    ca: NotRequired[Credential]
+    """CA certificates in PEM that the server's certificate is verified with."""
+    cert: NotRequired[Credential]
+    """Client certificate in PEM, followed by any intermediate certificates. Requires key."""
+    key: NotRequired[Credential]
+    """Private key of the client certificate in PEM, without a passphrase."""
 
 
 class Death(TypedDict):
@@ -2083,6 +2100,13 @@ class Email(TypedDict):
 class EnableRequest(TypedDict):
     password: NotRequired[str]
     """Password for user root, if that user does not exist yet."""
+
+
+EventLogGap = TypedDict("EventLogGap", {  # noqa: RUF100, UP013
+    "from": "str",
+    "to": "str",
+    "topic": "NotRequired[str]",
+})
 
 
 class EventLogStatus(TypedDict):
@@ -2668,15 +2692,17 @@ class HostsResult(TypedDict):
     children: NotRequired[list[HostsResult]]
     """For an attached cluster: the results of its hosts."""
     code: NotRequired[str]
-    """Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts or loop."""
+    """Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded."""
     error: NotRequired[str]
-    """Explanation of an outcome other than ok."""
+    """Explanation of an outcome other than ok, or of the code already_succeeded."""
     exit_status: NotRequired[int]
     """Exit status of a command; 128 plus the signal if it was killed."""
     finished: NotRequired[str]
     """When the outcome was recorded."""
     host: str
     """Name of the host."""
+    late: NotRequired[bool]
+    """True if the host's report has replaced an assumed outcome."""
     more: NotRequired[bool]
     """True if stdout and stderr are not the exact output; the output operation returns that."""
     started: NotRequired[str]
@@ -3029,6 +3055,8 @@ class Item(TypedDict):
     """Release scheduled for a later time."""
     schema: NotRequired[Content]
     """JSON Schema that the content must match."""
+    warnings: NotRequired[list[StaleWarning]]
+    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
 
 
 ItemChange = TypedDict("ItemChange", {  # noqa: RUF100, UP013
@@ -3073,6 +3101,8 @@ class ItemContent(TypedDict):
     """JSON Schema that the content must match."""
     secret: NotRequired[bool]
     """Whether the content is secret. Secret content is returned only with reveal."""
+    warnings: NotRequired[list[StaleWarning]]
+    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -3448,11 +3478,11 @@ class KeyVersion(TypedDict):
 
 class Lag(TypedDict):
     lag_age: str
-    """Time since the last contact with the leader."""
+    """Time since this node last was known to have applied all committed entries. The result is at most this old."""
     lag_entries: int
-    """Log entries that this node knows of but has not applied yet."""
+    """Committed log entries that this node is known to lack."""
     leader_known: bool
-    """False if this node has had no contact with a leader since it started."""
+    """False if this node has no leader, or has not caught up with one since it started. In the second case, lag_age counts from its start."""
 
 
 class Lease(TypedDict):
@@ -3543,6 +3573,8 @@ class Level(TypedDict):
     """Whether the content is secret. Secret content is returned only with reveal."""
     via: Literal["own", "quoted", "global"]
     """Source of the value: own (the group itself), quoted (an included group) or global (the global group)."""
+    warnings: NotRequired[list[StaleWarning]]
+    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -4676,6 +4708,8 @@ class NamingReportBody(TypedDict):
     """Area of the service. Default: the area named default."""
     check: NotRequired[str]
     """Check name. Default: ttl."""
+    client: NotRequired[str]
+    """Client ID that the registration returned. If set, the report is rejected once another client has registered the instance."""
     output: NotRequired[str]
     """Output of the check. The first 8 KiB are kept."""
     status: Literal["passing", "warning", "critical"]
@@ -4759,12 +4793,16 @@ class Node(TypedDict):
     address: str
     alive: bool
     applied_index: int
+    behind: NotRequired[bool]
+    """The node has not caught up since it started, or lags by more than cluster.dead_after."""
     clock_ahead: NotRequired[str]
     disk: NotRequired[Disk]
     http_address: NotRequired[str]
     id: str
     incarnation: NotRequired[str]
     lag: int
+    lag_age: NotRequired[str]
+    """Time since the node last was known to have applied all committed entries. On a follower that keeps up, it reaches cluster.peer_ping_interval."""
     last_seen: NotRequired[str]
     leader: bool
     maintenance: NotRequired[Maintenance]
@@ -4893,7 +4931,7 @@ class Options(TypedDict):
     template: NotRequired[str]
     """For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."""
     time_bits: NotRequired[int]
-    """For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41."""
+    """For snowflake: bits for the time in milliseconds, 32 to 48. They must last ten more years. Default: 41."""
     time_zone: NotRequired[str]
     """For format: IANA time zone of the dates. Default: UTC."""
     worker_bits: NotRequired[int]
@@ -5701,7 +5739,7 @@ class RegisteredInstance(TypedDict):
     area: str
     """Area of the service."""
     client: str
-    """ID of the client whose heartbeats keep the instance alive."""
+    """ID of the client to which the instance belongs. Its heartbeats keep an ephemeral instance alive."""
     id: str
     """Instance ID."""
     service: str
@@ -6384,6 +6422,8 @@ class SchedulingRegisterRequest(TypedDict):
 
 
 class SchedulingRegistered(TypedDict):
+    kill_grace: NotRequired[str]
+    """Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on."""
     lease: str
     """Lease duration. If the worker does not poll for this long, its runs are lost."""
     trace_context: NotRequired[bool]
@@ -6850,6 +6890,19 @@ class Spec(TypedDict):
     """Where records come from. Changing it requires a reset, except for tables, columns and credentials."""
     steps: NotRequired[list[PipelinesStep]]
     """Steps that each record passes, in order."""
+
+
+class StaleWarning(TypedDict):
+    base: int
+    """Release that the content was prepared from. 0 if there was none, or if it is no longer known."""
+    diff: NotRequired[str]
+    """Changes from base to latest, in unified diff format. Omitted if they are secret, exceed 16 KiB, or the caller may not read the item."""
+    latest: int
+    """Last of the releases that the content undoes."""
+    message: str
+    """The warning as a sentence."""
+    which: str
+    """The stale content: draft, scheduled or gray:NAME, or release if this request has published it."""
 
 
 class Stamp(TypedDict):
@@ -7474,6 +7527,8 @@ class ValidateRequest(TypedDict):
 
 
 class Validity(TypedDict):
+    breaks_dependant: NotRequired[bool]
+    """Whether the error is about an item that refers to this one. The content can then still be saved as a draft."""
     content_type: str
     """Content type used for validation."""
     error: NotRequired[str]
@@ -7691,7 +7746,7 @@ class WarehouseStep(TypedDict):
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
     warning: NotRequired[str]
-    """What an import omitted from the item, and why."""
+    """What an import omitted from the item, or which releases a stale content undoes."""
 
 
 class Webhook(TypedDict):
@@ -10860,6 +10915,8 @@ class NamingDeregisterInput(TypedDict):
     """Area of the service. Default: the area named default."""
     id: str
     """Instance ID."""
+    client: NotRequired[str]
+    """Client ID that the registration returned. If set, the instance stays once another client has registered it."""
 
 
 NamingDeregisterOutput: TypeAlias = Deregistered
@@ -11038,6 +11095,8 @@ class NamingReportInput(TypedDict):
     """Area of the service. Default: the area named default."""
     check: NotRequired[str]
     """Check name. Default: ttl."""
+    client: NotRequired[str]
+    """Client ID that the registration returned. If set, the report is rejected once another client has registered the instance."""
     output: NotRequired[str]
     """Output of the check. The first 8 KiB are kept."""
     status: Literal["passing", "warning", "critical"]
@@ -13377,7 +13436,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue", "vhost"), None, False, False),
     "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new", "if_revision"), "json", True, False),
     "naming-client-deregister": OperationInfo("DELETE", "/v1/naming/clients/{client}", ("client",), (), None, True, False),
-    "naming-deregister": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}", ("service", "id"), ("area",), None, True, False),
+    "naming-deregister": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}", ("service", "id"), ("area", "client"), None, True, False),
     "naming-edit": OperationInfo("PUT", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area", "new", "if_revision"), "json", True, False),
     "naming-heartbeat": OperationInfo("POST", "/v1/naming/clients/{client}/heartbeat", ("client",), (), "json", True, False),
     "naming-history": OperationInfo("GET", "/v1/naming/services/{service}/history", ("service",), ("area", "id"), None, False, False),

@@ -115,7 +115,7 @@ func (l *siteLog) during(d time.Duration) []string {
 func TestSiteHoldsTheLeaderLoopsThatActOnOtherSystems(t *testing.T) {
 	held := slices.DeleteFunc(inProcess(t, nil).Site().Loops(), func(name string) bool { return site.LoopRuns(name, state.SiteHeld) })
 	require.ElementsMatch(t, []string{
-		"jobs", "job alerts", "job email", "webhooks", "pipelines", "alert rules", "scheduled configuration releases",
+		"jobs", "job alerts", "job email", "job revisions", "webhooks", "pipelines", "alert rules", "scheduled configuration releases",
 		"app rollouts", "hosts.liveness", "hosts.deadlines", "hosts.owners", "hosts.uplink",
 	}, held, "add a new loop here, or to site.LoopRuns if the clients of a held cluster need it")
 }

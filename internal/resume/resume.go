@@ -62,10 +62,10 @@ type Counter struct {
 // A counter skips at most half of its remaining numbers. If the line is beyond that, ok is false, because
 // another restore may issue the same numbers.
 func (l Line) Resume(c Counter, now time.Time) (reached uint64, ok bool) {
-	if now.Before(c.Known) {
-		now = c.Known
+	caughtUp := c.Known.Add(grace)
+	if now.Before(c.Known) { // no time is known to have passed, so only a steeper line gives a margin
+		now, caughtUp = c.Known, c.Known
 	}
-	caughtUp := c.Known.Add(min(now.Sub(c.Known), grace))
 	usedByNow := float64(c.Used) * c.age(now) / c.age(c.Known)
 
 	for l.at(c.age(caughtUp)) <= float64(c.Reached) || l.at(c.age(now)) < headroom*usedByNow {
@@ -77,10 +77,16 @@ func (l Line) Resume(c Counter, now time.Time) (reached uint64, ok bool) {
 		limit = min(c.Limit, Max)
 	}
 	halfway := c.Reached + (limit-min(c.Reached, limit))/2
-	if onLine := l.at(c.age(now)); onLine <= float64(halfway) {
-		return uint64(onLine), true
+	if l.at(c.age(now)) > float64(halfway) {
+		return halfway, false
 	}
-	return halfway, false
+	return approach(c.Reached, uint64(l.at(c.age(c.Known))), uint64(l.at(c.age(now)))), true
+}
+
+// approach returns lineNow for a counter that had reached at most lineThen. One that was ahead rises half as fast
+// until the line meets it. Choosing another line for it would put an early restore above a later one.
+func approach(reached, lineThen, lineNow uint64) uint64 {
+	return max(lineNow, reached+(lineNow-lineThen)/2)
 }
 
 // Serial is Resume for a 32-bit counter that is as old as its cluster, or whose age is not recorded.

@@ -51,6 +51,25 @@ func TestAClockBehindTheBackupLowersNothing(t *testing.T) {
 	require.Greater(t, Revision(revision, known, time.Unix(0, 0)), revision+revisionStep)
 }
 
+func TestRestoresOfOneBackupRiseWhileTheLineCatchesUp(t *testing.T) {
+	known := created.Add(40 * time.Second)
+	for _, ahead := range []uint64{0, 1, 100, 264, 265, 5000} { // the line is at 1,000, and rises by 264 within the grace
+		counter := Counter{Created: created, Known: known, Reached: 1000 + ahead}
+		revision := revisionLine(known) + ahead*50_000
+		lastNumber, lastRevision := counter.Reached, revision
+
+		for delay := time.Second; delay < 3*grace; delay += time.Second {
+			number, _ := Root(100).Resume(counter, known.Add(delay))
+			require.Greater(t, number, lastNumber, "%d ahead, after %s", ahead, delay)
+			lastNumber = number
+
+			resumed := Revision(revision, known, known.Add(delay))
+			require.Greater(t, resumed, lastRevision, "%d ahead, after %s", ahead, delay)
+			lastRevision = resumed
+		}
+	}
+}
+
 // requireRising restores random backups of an original and its copies. Each cluster starts where restore puts it,
 // issues up to perSecond numbers a second, and must start above all that came before it.
 func requireRising(t *testing.T, start uint64, perSecond float64, restore func(backup Counter, now time.Time) uint64) {

@@ -21,12 +21,11 @@ func Revision(revision uint64, known, now time.Time) uint64 {
 		now = known
 	}
 
-	caughtUp := revisionLine(known.Add(min(now.Sub(known), grace)))
-	if revision < caughtUp {
-		return revisionLine(now)
+	var offset uint64
+	if caughtUp := revisionLine(known.Add(grace)); revision >= caughtUp {
+		offset = ((revision-caughtUp)/revisionStep + 1) * revisionStep
 	}
-	steps := (revision-caughtUp)/revisionStep + 1
-	return revisionLine(now) + steps*revisionStep
+	return approach(revision+1, revisionLine(known)+offset, revisionLine(now)+offset)
 }
 
 func revisionLine(t time.Time) uint64 {

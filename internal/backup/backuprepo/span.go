@@ -64,30 +64,12 @@ func (r *Repo) LaterClusters(ctx context.Context, after time.Time) (ids []string
 	return ids, nil
 }
 
-// ClustersEndingAfter returns the other clusters in the store whose backups reach beyond a time.
-func (r *Repo) ClustersEndingAfter(ctx context.Context, after time.Time) (others []*Repo, _ error) {
-	dirs, err := r.Store.Dirs(ctx)
-	if err != nil {
-		return nil, err
+// EndsAfter reports whether the cluster has backups that reach beyond a time.
+func (r *Repo) EndsAfter(ctx context.Context, after time.Time) (bool, error) {
+	bases, _, err := r.Bases(ctx)
+	if err != nil || len(bases) == 0 {
+		return false, err
 	}
-
-	for _, dir := range dirs {
-		other := &Repo{Store: r.Store, Cluster: dir, Keys: r.Keys}
-		bases, _, err := other.Bases(ctx)
-		if err != nil {
-			return others, err
-		}
-		if dir == r.Cluster || len(bases) == 0 {
-			continue
-		}
-
-		covered, err := other.readSpan(ctx, bases)
-		if err != nil {
-			return others, err
-		}
-		if covered.end.After(after) {
-			others = append(others, other)
-		}
-	}
-	return others, nil
+	covered, err := r.readSpan(ctx, bases)
+	return covered.end.After(after), err
 }

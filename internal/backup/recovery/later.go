@@ -33,12 +33,24 @@ func (l *laterReader) sources(ctx context.Context, own backuprepo.Catalog, at Mo
 		repos = append(repos, l.own)
 	}
 
-	// A cluster that ended before this one began is its predecessor, or was read when this one was made.
-	others, err := l.own.ClustersEndingAfter(ctx, own.Bases[0].Time)
+	clusters, err := l.own.Store.Dirs(ctx)
 	if err != nil {
 		l.warnf("counters may repeat the numbers of other clusters at the URL, which cannot be listed: %s", errs.From(err).Message)
 	}
-	return append(repos, others...)
+	for _, cluster := range clusters {
+		if cluster == l.own.Cluster {
+			continue
+		}
+
+		// A cluster that ended before this one began is its predecessor, or was read when this one was made.
+		other := &backuprepo.Repo{Store: l.own.Store, Cluster: cluster, Keys: l.own.Keys}
+		if isLater, err := other.EndsAfter(ctx, own.Bases[0].Time); err != nil {
+			l.warnOfUnread(cluster, err)
+		} else if isLater {
+			repos = append(repos, other)
+		}
+	}
+	return repos
 }
 
 // read calls use with the newest states of repos, each of which is in a temporary file until use returns.
@@ -81,12 +93,16 @@ func (l *laterReader) replayToEnd(ctx context.Context, repo *backuprepo.Repo, m 
 	case repo == l.own && isUnusable(err):
 		l.Warnf("IDs resume by an estimate, because the end of the backup cannot be read: %s", errs.From(err).Message)
 	case repo != l.own && ctx.Err() == nil:
-		l.warnf("if cluster %s is another copy of this one, counters may repeat its numbers, because its backups cannot be read to their end: %s",
-			repo.Cluster, errs.From(err).Message)
+		l.warnOfUnread(repo.Cluster, err)
 	default:
 		return false, err
 	}
 	return !r.moment.IsZero(), nil
+}
+
+func (l *laterReader) warnOfUnread(cluster string, err error) {
+	l.warnf("if cluster %s is another copy of this one, counters may repeat its numbers, because its backups cannot be read to their end: %s",
+		cluster, errs.From(err).Message)
 }
 
 func (l *laterReader) warnf(format string, args ...any) {

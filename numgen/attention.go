@@ -3,6 +3,7 @@ package numgen
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"nekoq/internal/share"
 	"nekoq/internal/statetable"
@@ -27,7 +28,7 @@ func (s *Service) Rules() []console.Rule {
 	}
 	return []console.Rule{
 		{Code: "clock_behind_ids", Judge: s.checkClock},
-		{Code: "ids_ahead_of_restore", Judge: s.checkHeldCopy},
+		{Code: "ids_ahead_of_restore", Judge: s.checkRestoredCopy},
 		generators.Rule(),
 		s.workerRule(idgen.DefaultSnowflake().WorkerBits),
 		s.workerRule(idgen.WideWorkerBits),
@@ -72,15 +73,21 @@ func (s *Service) checkClock(context.Context) []console.Notice {
 	}}
 }
 
-// checkHeldCopy names the generators whose numbers another restore would repeat. A held copy has no backups, so
-// only its operator can carry that over.
-func (s *Service) checkHeldCopy(ctx context.Context) []console.Notice {
+// trialPeriod is how long after its restore a copy may well be discarded for another.
+const trialPeriod = 24 * time.Hour
+
+// checkRestoredCopy names the generators whose numbers another restore would repeat. If the copy uploads no
+// backups, only its operator can carry that over.
+func (s *Service) checkRestoredCopy(ctx context.Context) []console.Notice {
+	now := s.clock.Now()
 	var names []string
 	err := replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) error {
-		if state.SiteOf(v).Mode != state.SiteHeld {
+		isOnTrial := !s.uploadsBackups && now.Sub(table.RestoredAt(v)) < trialPeriod
+		if !isOnTrial && state.SiteOf(v).Mode != state.SiteHeld {
 			return nil
 		}
-		overtakings, err := table.Overtakings(v, s.clock.Now())
+
+		overtakings, err := table.Overtakings(v, now)
 		for _, o := range overtakings {
 			names = append(names, fmt.Sprintf("%s (%d)", o.Name, o.Next))
 		}
@@ -92,10 +99,10 @@ func (s *Service) checkHeldCopy(ctx context.Context) []console.Notice {
 
 	return []console.Notice{{
 		Code: "ids_ahead_of_restore", Severity: console.Warn, Subject: "ID generators",
-		Text: "This held copy has issued IDs so fast that another restore would repeat them. These generators have reached: " +
-			statetable.Abridge(names),
-		Remedy: "If you keep the copy, resume it. If you restore again, wait until this notice has ended, " +
-			"or create these generators again there with a higher start",
+		Text: "This restored copy has issued IDs so fast that another restore of the same backup would repeat them. " +
+			"These generators have reached: " + statetable.Abridge(names),
+		Remedy: "If you keep the copy, back it up. Otherwise wait until this notice has ended, " +
+			"or create these generators again with a higher start after the next restore",
 		Link: "/portal/ids",
 	}}
 }

@@ -45,6 +45,9 @@ type Deps struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
 	Auth    auth.Authorizer // nil gives the leases of clients no owner
+
+	// UploadsBackups says that the node has a backup URL, where later restores find its counters.
+	UploadsBackups bool
 }
 
 // Register declares numgen's tables and commands. Every node calls it, even if it does not serve IDs.
@@ -59,6 +62,8 @@ type Service struct {
 	clock   clock.Clock
 	log     *slog.Logger
 	metrics *metrics
+
+	uploadsBackups bool
 
 	mu      sync.RWMutex
 	handles map[string]*handle
@@ -76,7 +81,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	s := &Service{
-		replica: d.Replica, events: d.Events, auth: d.Auth, clock: d.Clock, log: d.Logger,
+		replica: d.Replica, events: d.Events, auth: d.Auth, clock: d.Clock, log: d.Logger, uploadsBackups: d.UploadsBackups,
 		handles: make(map[string]*handle), workers: make(map[uint]*idgen.Worker),
 	}
 	s.cfg.Store(&cfg)

@@ -456,6 +456,30 @@ func TestRestoreWithoutTheKeyNeedsAttention(t *testing.T) {
 	})
 }
 
+func TestACopyThatOvertakesItsLineNeedsAttention(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		old, _ := startSwitch(t, "", nil)
+		require.Less(t, serveBody(old.App(), "POST", "/v1/numgen/generators", strings.NewReader(`{"name":"orders","kind":"sequence"}`)).Code, 300)
+
+		dir := t.TempDir()
+		_, err := restoreBackup(t, takeBackup(t, old.Client()), dir)
+		require.NoError(t, err)
+		restored, _ := startSwitch(t, dir, nil)
+		isReported := func() bool {
+			return strings.Contains(serveBody(restored.App(), "GET", "/v1/system/attention", nil).Body.String(), "ids_ahead_of_restore")
+		}
+		require.False(t, isReported())
+
+		for range 3 {
+			require.Equal(t, 200, serveBody(restored.App(), "POST", "/v1/numgen/generators/orders/ids", strings.NewReader(`{"count":10000}`)).Code)
+		}
+		wait.For(t, "a notice names the generator", isReported)
+
+		time.Sleep(time.Minute)
+		require.False(t, isReported(), "the line has passed the burst")
+	})
+}
+
 // electing is a JetStream that has no leader at first, and then none for one stream.
 type electing struct {
 	backup.Streams

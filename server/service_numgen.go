@@ -13,7 +13,10 @@ var numgenService = service{
 	name: "numgen", toggle: "numgen",
 	register: func(reg *state.Registry, _ byType) { numgen.Register(reg) },
 	start: func(ctx context.Context, n *node) (running, error) {
-		deps := numgen.Deps{Replica: n.replica, Events: n.hub, Clock: n.clock, Logger: n.log, Metrics: n.metrics, Auth: n.auth}
+		deps := numgen.Deps{
+			Replica: n.replica, Events: n.hub, Clock: n.clock, Logger: n.log, Metrics: n.metrics, Auth: n.auth,
+			UploadsBackups: n.cfg.Backup.URL != "",
+		}
 		s, err := numgen.New(deps, n.cfg.Numgen)
 		if err != nil {
 			return running{}, err

@@ -15,6 +15,12 @@ type Overtaking struct {
 	Next uint64
 }
 
+// RestoredAt returns the time of the last restore that made counters jump, or the Unix epoch.
+func RestoredAt(r state.Reader) time.Time {
+	rec, _, _ := readRestoreRecord(r) // the appliers report a corrupt row
+	return time.Unix(int64(rec.at), 0)
+}
+
 // Overtakings returns the generators of a restored state that are above their lines at the time now.
 func Overtakings(r state.Reader, now time.Time) (all []Overtaking, _ error) {
 	generators, err := listAll(r)

@@ -121,9 +121,15 @@ func TestPromotionCannotCreateACycle(t *testing.T) {
 		f := startConfig(t)
 		a := at("default/app/a")
 		f.publish("default/app/a", "end")
-		_, err := f.conf.Gray(f.ctx, client.ConfGray{Address: a, Name: "g", Rule: &client.ConfRule{Percent: 5}, Bytes: []byte("${app/b}")})
+
+		// The canary's own clients get another b, so they see no cycle.
+		beta := &client.ConfRule{Labels: map[string][]string{"track": {"beta"}}}
+		_, err := f.conf.Gray(f.ctx, client.ConfGray{Address: at("default/app/b"), Name: "g", Rule: beta, Bytes: []byte("end")})
+		f.ok(err)
+		_, err = f.conf.Gray(f.ctx, client.ConfGray{Address: a, Name: "g", Rule: beta, Bytes: []byte("${app/b}")})
 		f.ok(err)
 		f.publish("default/app/b", "${app/a}")
+
 		_, err = f.conf.GrayPromote(f.ctx, a, "g", "")
 		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		_, err = f.conf.GrayPromote(f.ctx, a, "none", "")

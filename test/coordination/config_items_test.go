@@ -296,7 +296,7 @@ func TestInvalidReferences(t *testing.T) {
 		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		f.publish("default/app/b", "end")
 		f.requireEffective(client.ConfQuery{Group: "app"}, "a=end b=end")
-		// A cycle created by moving an area is reported on read.
+		// Moving an area cannot create a cycle either.
 		_, err = f.sw.Client().Areas().Create(f.ctx, "south", "", "")
 		f.ok(err)
 		f.publish("default/other/x", "end")
@@ -304,12 +304,8 @@ func TestInvalidReferences(t *testing.T) {
 		f.publish("eu/app/b", "${other/x}")
 		under := "eu"
 		_, err = f.sw.Client().Areas().Update(f.ctx, client.AreaChanges{Name: "south", Parent: &under})
-		f.ok(err)
-		e, err := f.conf.GetAll(f.ctx, client.ConfQuery{Area: "south", Group: "app", Key: "a"})
-		f.ok(err)
-		if len(e.Values[0].Problems) != 1 || !strings.Contains(e.Values[0].Problems[0], "reference cycle") {
-			t.Fatalf("%+v", e.Values)
-		}
+		f.requireRejected(err, errs.InvalidArgument, "cycle")
+		f.requireEffective(client.ConfQuery{Area: "south", Group: "app"}, "a=end b=end")
 		prev := "leaf"
 		for i := range 8 {
 			name := "n" + string(rune('0'+i))

@@ -106,6 +106,15 @@ func (c *centre) publish(a api.Address, content string) {
 	require.NoError(c.t, c.try(a, content))
 }
 
+// publishUnchecked publishes without the check of dependants, as an older release did.
+func (c *centre) publishUnchecked(a api.Address, content string) {
+	c.t.Helper()
+	require.NoError(c.t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) error {
+		require.NoError(c.t, errorOf(c.Publish(ctx, api.PublishRequest{Address: a, Bytes: []byte(content)})))
+		return errorOf(replica.Submit(c.ctx, c.replica, state.KindSteps, state.Steps(d.Steps)))
+	}))
+}
+
 func (c *centre) trySecret(a api.Address, content string) error {
 	return errorOf(c.Publish(c.ctx, api.PublishRequest{Address: a, Bytes: []byte(content), Secret: new(true)}))
 }
@@ -280,17 +289,25 @@ func TestAnInvalidDependantBlocksNoRepair(t *testing.T) {
 		user := api.Address{Area: "default", Group: "mysql", Key: "user"}
 		c.publish(database, `["${mysql/user}", "${mysql/password}"]`)
 
-		// An older release has accepted these without a check.
-		require.NoError(t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) error {
-			for _, a := range []api.Address{user, password} {
-				require.NoError(t, errorOf(c.Publish(ctx, api.PublishRequest{Address: a, Bytes: []byte(withQuote)})))
-			}
-			return errorOf(replica.Submit(c.ctx, c.replica, state.KindSteps, state.Steps(d.Steps)))
-		}))
+		c.publishUnchecked(user, withQuote)
+		c.publishUnchecked(password, withQuote)
 
 		c.publish(user, "ann")
 		c.publish(password, "first")
 		require.Error(t, c.try(user, withQuote))
+	})
+}
+
+func TestAnExistingCycleIsReportedOnRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(asiaDatabase, quotedPassword)
+		c.publishUnchecked(password, "${shop/db.json}")
+
+		e, err := c.Effective(c.ctx, api.EffectiveRequest{Area: "asia", Group: "shop"})
+		require.NoError(t, err)
+		require.Len(t, e.Values[0].Problems, 1)
+		require.Contains(t, e.Values[0].Problems[0], "reference cycle")
 	})
 }
 

@@ -86,6 +86,9 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 
 	w.commit(tx)
 	write.Guard.leaveMarks(tx)
+	if len(ops) == 0 {
+		tx.Note(state.Note{}) // it only guards the change of an area, which has its own audit record
+	}
 	return record.Encode(&out), nil
 }
 

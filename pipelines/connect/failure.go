@@ -86,7 +86,7 @@ func isSkipped(t *api.Task, bad *connector.Record) bool {
 // that of the definition with which the attempt began.
 func (t *task) fail(cause error, revision uint64) {
 	request := &api.FailRequest{
-		Lease: t.lease, Revision: revision, Reason: redactorOf(t.spec.Load())(cause.Error()), NeedsReset: connector.NeedsReset(cause),
+		Lease: t.lease, Revision: revision, Reason: statusFormatter(t.spec.Load())(cause.Error()), NeedsReset: connector.NeedsReset(cause),
 	}
 	if failure, ok := errors.AsType[recordFailure](cause); ok {
 		request.Record = failure.record

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -170,6 +171,24 @@ func (s *status) snapshot(now time.Time) api.Status {
 		shown.State, shown.Reason = api.Pending, errNoRoom.Error()+memoryRemedy
 	}
 	return shown
+}
+
+// oneLine joins the lines of an error. It drops a repeated line, as a driver writes for its tries with and without TLS.
+func oneLine(text string) string {
+	var lines []string
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, strings.ReplaceAll(line, "\t", " "))
+		}
+	}
+	lines = slices.Compact(lines)
+
+	for i := range len(lines) - 1 {
+		if line := lines[i]; !strings.ContainsAny(line[len(line)-1:], ":;,.") {
+			lines[i] += ";"
+		}
+	}
+	return strings.Join(lines, " ")
 }
 
 // clip makes any text valid UTF-8 of at most limit bytes and an ellipsis.

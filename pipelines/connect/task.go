@@ -126,8 +126,8 @@ func (t *task) report() api.Report {
 		status.Waiting = ""
 	}
 	if status.Reason != "" || status.LastError != "" {
-		redact := redactorOf(t.spec.Load())
-		status.Reason, status.Waiting, status.LastError = redact(status.Reason), redact(status.Waiting), redact(status.LastError)
+		format := statusFormatter(t.spec.Load())
+		status.Reason, status.Waiting, status.LastError = format(status.Reason), format(status.Waiting), format(status.LastError)
 	}
 	if t.runtime.protocol.Load() == 0 {
 		status.Waiting, status.UnreadBytes = "", 0
@@ -139,6 +139,12 @@ func (t *task) report() api.Report {
 func redactorOf(t *api.Task) func(string) string {
 	redactor := credential.Redactor(t)
 	return func(text string) string { return clip(redactor.Text(text), maxTextBytes) }
+}
+
+// statusFormatter is redactorOf for the texts of a status, which tables and alerts show on one line.
+func statusFormatter(t *api.Task) func(string) string {
+	redactor := credential.Redactor(t)
+	return func(text string) string { return clip(oneLine(redactor.Text(text)), maxTextBytes) }
 }
 
 func (t *task) setState(state, reason string) {

@@ -339,3 +339,20 @@ func TestOpenTransactionShowsInTheStatus(t *testing.T) {
 		wait.For(t, "the wait ends", func() bool { return f.source.Progress().Waiting == "" })
 	})
 }
+
+func TestSilentBrokerIsReported(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, api.ModeCopy)
+		warnings := make(chan error, 10)
+		f.env.OnWarning = func(err error) { warnings <- err }
+		f.produce(0, "a")
+		f.produce(1, "a") // so that the copy needs each broker
+
+		f.cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			return nil, nil, true // no response, once
+		})
+		f.expect("a", "a")
+		require.Len(t, warnings, 1)
+		require.ErrorContains(t, <-warnings, "was silent for")
+	})
+}

@@ -132,6 +132,9 @@ func (s *Service) validate(ctx context.Context, r *api.ApplyRequest) (*change, e
 	if err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error { return s.prepare(ctx, view, c) }); err != nil {
 		return nil, err
 	}
+	if err := checkLiteralTLS(c.spec); err != nil {
+		return nil, err
+	}
 	if err := steps.ValidateContext(withCallersTurn(ctx), c.spec.Steps); err != nil { // may wait, so it holds no view
 		return nil, err
 	}

@@ -60,5 +60,5 @@ func withoutCertificates(field, value string) string {
 }
 
 func isOnlyCertificates(text string) bool {
-	return strings.Contains(text, "-----BEGIN CERTIFICATE-----") && !strings.Contains(text, "PRIVATE KEY")
+	return strings.Contains(text, " CERTIFICATE-----") && !strings.Contains(text, "PRIVATE KEY")
 }

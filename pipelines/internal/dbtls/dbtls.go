@@ -10,14 +10,14 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/pemtext"
 	"nekoq/services/pki"
 )
 
 // Option is a text in PEM, or "", with the name by which users know it.
-type Option struct{ Name, Value string }
+type Option pemtext.Text
 
 // Options are the certificates of a connection.
 type Options struct{ CA, Cert, Key Option }
@@ -43,7 +43,7 @@ func (o *Option) replace(field string, c *api.Credential) error {
 	case o.Value != "":
 		return fmt.Errorf("both %s and the URL option %s are set: keep one of them", field, o.Name)
 	}
-	*o = Option{field, c.Value}
+	*o = Option{Name: field, Value: c.Value}
 	return nil
 }
 
@@ -64,9 +64,9 @@ const (
 func (o *Options) Config(host string, level Verification, chainOnly string) (*tls.Config, error) {
 	var roots *x509.CertPool
 	if o.CA.Value != "" {
-		roots = x509.NewCertPool()
-		if !roots.AppendCertsFromPEM([]byte(o.CA.Value)) {
-			return nil, o.CA.notPEM("the CA certificates themselves")
+		var err error
+		if roots, err = pemtext.Text(o.CA).Roots(); err != nil {
+			return nil, err
 		}
 	}
 
@@ -97,27 +97,11 @@ func (o *Options) Config(host string, level Verification, chainOnly string) (*tl
 	return config, nil
 }
 
-func (o *Options) clientCertificate() (none tls.Certificate, _ error) {
-	switch {
-	case o.Cert.Value == "" || o.Key.Value == "":
-		return none, fmt.Errorf("%s and %s belong together: set both", o.Cert.Name, o.Key.Name)
-	case !strings.Contains(o.Cert.Value, "-----BEGIN "):
-		return none, o.Cert.notPEM("the certificate itself")
-	case !strings.Contains(o.Key.Value, "-----BEGIN "):
-		return none, o.Key.notPEM("the key itself")
-	case strings.Contains(o.Key.Value, "BEGIN ENCRYPTED"), strings.Contains(o.Key.Value, "4,ENCRYPTED"):
-		return none, fmt.Errorf("%s has a passphrase: remove it with `openssl pkey`, and store the key as a secret", o.Key.Name)
+func (o *Options) clientCertificate() (tls.Certificate, error) {
+	if o.Cert.Value == "" || o.Key.Value == "" {
+		return tls.Certificate{}, fmt.Errorf("%s and %s belong together: set both", o.Cert.Name, o.Key.Name)
 	}
-
-	certificate, err := tls.X509KeyPair([]byte(o.Cert.Value), []byte(o.Key.Value))
-	if err != nil {
-		return none, fmt.Errorf("%s and %s must be a certificate and its key: %w", o.Cert.Name, o.Key.Name, err)
-	}
-	return certificate, nil
-}
-
-func (o Option) notPEM(what string) error {
-	return fmt.Errorf("%s cannot name a file: use %s in PEM, percent-encoded if in a URL", o.Name, what)
+	return pemtext.KeyPair(pemtext.Text(o.Cert), pemtext.Text(o.Key))
 }
 
 // verifyHost checks the name in the first certificate of a verified chain, as psql and mysql do: the Common Name

@@ -74,7 +74,7 @@ func TestServerIsVerifiedAsByPsql(t *testing.T) {
 		"other CA":               {issue(t, stranger, "db.test", plain), "db.test", VerifyHost, "unknown authority"},
 		"other CA, chain only":   {issue(t, stranger, "db.test", plain), "db.test", VerifyChain, "unknown authority"},
 	} {
-		options := Options{CA: Option{"ca", ca.certPEM + constrained.certPEM}}
+		options := Options{CA: Option{Name: "ca", Value: ca.certPEM + constrained.certPEM}}
 		config, err := options.Config(test.host, test.level, "verify-ca")
 		require.NoError(t, err, name)
 
@@ -112,6 +112,6 @@ func TestClientCertificate(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 
-	inURL := Options{Key: Option{"sslkey", client.keyPEM}}
+	inURL := Options{Key: Option{Name: "sslkey", Value: client.keyPEM}}
 	require.ErrorContains(t, inURL.Add(&api.DatabaseTLS{Key: &api.Credential{Value: client.keyPEM}}), "both tls.key and the URL option sslkey")
 }

@@ -24,6 +24,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/pemtext"
 )
 
 const (
@@ -79,8 +80,9 @@ func (r timeoutReporter) OnBrokerRead(broker kgo.BrokerMetadata, _ int16, _ int,
 func dialer(env connector.Env, spec *api.Kafka) (func(context.Context, string, string) (net.Conn, error), error) {
 	var roots *x509.CertPool
 	if spec.CA != nil {
-		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM([]byte(spec.CA.Value)) {
-			return nil, errors.New("ca holds no certificate; give the certificates themselves in PEM, not a file name")
+		var err error
+		if roots, err = (pemtext.Text{Name: "kafka.ca", Value: spec.CA.Value}).Roots(); err != nil {
+			return nil, err
 		}
 	}
 

@@ -145,7 +145,11 @@ func TestTLSAndSASL(t *testing.T) {
 			spec.TLS, spec.SASL = true, &api.SASL{Mechanism: mechanism, User: "user", Password: api.Credential{Value: "hunter2"}}
 			require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "certificate")
 
-			spec.CA = &api.Credential{Value: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw}))}
+			ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw}))
+			spec.CA = &api.Credential{Value: ca[:100]}
+			require.Contains(t, Source.Check(f.ctx, f.env)[0].Message, "kafka.ca is truncated")
+
+			spec.CA.Value = "\ufeff" + ca
 			message := Sink.Check(f.ctx, f.env)[0].Message
 			require.Contains(t, message, "sasl")
 			require.NotContains(t, message, "hunter2")

@@ -19,19 +19,19 @@ import (
 
 func TestInvalidURLs(t *testing.T) {
 	for text, want := range map[string]string{
-		"postgres://u:secret@db/shop":                      "must have the form",
-		"mysql://u:secret@tcp(db:3306)/shop":               "the URL must",
-		"mysql://u:secret/x@db/shop":                       "must have the form",
-		"mysql://u:secret@/shop":                           "one TCP host",
-		"mysql://u:secret@db:0/shop":                       "port",
-		"mysql://u:secret@db/shop%00":                      "%00",
-		"mysql://u:secret@db/shop?allowAllFiles=true":      "not supported",
-		"mysql://u:secret@db/shop?ssl-ca=ca.pem":           "cannot name a file",
-		"mysql://u:secret@db/shop?ssl-mode=VERIFY_CA":      "needs CA certificates",
-		"mysql://u:secret@db/shop?ssl-cert=a&ssl-key=b":    "cannot name a file",
-		"mysql://u:secret@db/?ssl-mode=DISABLED&ssl-key=b": "would ignore",
-		"mysql://u:secret@db/shop?ssl-mode=yes":            "use DISABLED",
-		"mysql://u:secret@db/shop?connect-timeout=601":     "1 to 600",
+		"postgres://u:secret@db/shop":                       "must have the form",
+		"mysql://u:secret@tcp(db:3306)/shop":                "the URL must",
+		"mysql://u:secret/x@db/shop":                        "must have the form",
+		"mysql://u:secret@/shop":                            "one TCP host",
+		"mysql://u:secret@db:0/shop":                        "port",
+		"mysql://u:secret@db/shop%00":                       "%00",
+		"mysql://u:secret@db/shop?allowAllFiles=true":       "not supported",
+		"mysql://u:secret@db/shop?ssl-ca=ca.pem":            "cannot name a file",
+		"mysql://u:secret@db/shop?ssl-mode=VERIFY_CA":       "needs CA certificates",
+		"mysql://u:secret@db/shop?ssl-cert=a.crt&ssl-key=b": "cannot name a file",
+		"mysql://u:secret@db/?ssl-mode=DISABLED&ssl-key=b":  "would ignore",
+		"mysql://u:secret@db/shop?ssl-mode=yes":             "use DISABLED",
+		"mysql://u:secret@db/shop?connect-timeout=601":      "1 to 600",
 	} {
 		_, err := parseURL(text, nil)
 		wantError(t, err, want)

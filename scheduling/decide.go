@@ -137,6 +137,9 @@ func countMisfires(now uint64, rules *table.Rules, countTo func(until uint64) ui
 		skipped--
 	case rules.Missed == table.MissedAll:
 		skipped = max(min(olderThan(rules.MissedWindow), late), late-min(late, rules.MaxMissed))
+		if rules.RunsLatest {
+			skipped = min(skipped, total-1)
+		}
 	}
 	if rules.StartWithin > 0 {
 		skipped = max(skipped, olderThan(rules.StartWithin))

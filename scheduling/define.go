@@ -39,7 +39,7 @@ func (s *Service) buildDefinition(
 	if err := s.setRules(&d.Rules, area, spec); err != nil {
 		return nil, err
 	}
-	if err := setStartRules(&d.Rules, spec, r.ClusterVersion()); err != nil {
+	if err := setStartWithin(&d.Rules, spec, r.ClusterVersion()); err != nil {
 		return nil, err
 	}
 	if err := s.checkHostsTarget(ctx, r, spec); err != nil {

@@ -94,3 +94,13 @@ func (sc *scheduler) findJobsWithMissedRuns(v *state.View, now uint64) (jobs []u
 	}
 	return jobs, nil
 }
+
+// runsLatest returns the value of table.Rules.RunsLatest. The default window of the policy all must not skip
+// the due time that the policy once would run.
+func runsLatest(v *state.View, job uint32, head *table.Head, plan *table.Plan, now uint64) (bool, error) {
+	if head.Rules.Missed != table.MissedAll || now <= plan.Cursor+head.Rules.MissedWindow {
+		return false, nil
+	}
+	named, _, err := table.ReadNamedMisfire(v, job, head)
+	return named.Window == "", err
+}

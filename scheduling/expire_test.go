@@ -128,14 +128,87 @@ func TestRunsThatWaitedAreJudgedByTheMisfirePolicy(t *testing.T) {
 	}
 }
 
-func TestWaitingRunsAreJudgedFromTheUpgradeOn(t *testing.T) {
-	b := newDeadlineBench(t)
-	b.setMinutely(api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}})
-	b.pass(150)
-	require.Equal(t, []int{60, 120}, b.dueIn(api.Waiting))
+func TestAnOlderJobIsJudgedOnlyByAPolicyThatItNames(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec    api.JobSpec
+		waiting []int
+	}{
+		"allow":         {api.JobSpec{Concurrency: api.Allow}, []int{60, 120, 180, 240}},
+		"forbid":        {api.JobSpec{}, []int{60}},
+		"other options": {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Most: 1}}, []int{60, 120, 180, 240}},
+		"once":          {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "once"}}, []int{240}},
+		"once, queued":  {api.JobSpec{Concurrency: api.Queue, QueueMost: 9, Misfire: api.Misfire{Policy: "once"}}, []int{240}},
+		"skip":          {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}}, nil},
+	} {
+		b := newDeadlineBench(t)
+		b.setMinutely(c.spec)
+		b.pass(130)
+		require.Contains(t, b.dueIn(api.Waiting), 60, name)
 
-	b.upgrade().pass(1)
-	require.Equal(t, []int{60, 120}, b.dueIn(api.Skipped))
+		b.upgrade().setMinutely(c.spec)
+		b.pass(60)
+		c.spec.Description = "changed"
+		b.setMinutely(c.spec)
+		b.pass(70)
+		require.Equal(t, c.waiting, b.dueIn(api.Waiting), name)
+	}
+}
+
+func TestThePolicyAllKeepsEveryTimeThatComesWhileRunsWait(t *testing.T) {
+	const times = 110 // more than the default of misfire.most
+	for _, concurrency := range []string{api.Forbid, api.Queue, api.Replace, api.Allow} {
+		b := newDeadlineBench(t).upgrade()
+		b.set(t, "job", &api.JobSpec{
+			Schedule: &api.Schedule{Cron: "* * * * * *"}, Concurrency: concurrency, Misfire: api.Misfire{Policy: "all"}, KeepRuns: 2 * times,
+		})
+		b.pass(times)
+
+		b.now += 48 * 3_600_000 // longer than the default of misfire.window
+		b.leader.expireRuns(t.Context(), b.now)
+		b.join(laneNode, 8)
+		b.finishAll()
+		require.Len(t, b.dueIn(api.Succeeded), times, concurrency)
+	}
+}
+
+func TestOnlyANamedWindowSkipsTheLatestTimeOfAnOutage(t *testing.T) {
+	const day = 86_400
+	for window, runs := range map[operation.Duration]int{0: 1, seconds(day): 0} {
+		b := newDeadlineBench(t).upgrade()
+		b.set(t, "job", &api.JobSpec{Schedule: &api.Schedule{At: timeOf(b.now + 1000)}, Misfire: api.Misfire{Policy: "all", Window: window}})
+		b.fire(t, 1)
+
+		b.now += 2 * day * 1000
+		b.pass(2)
+		require.Len(t, b.dueIn(api.Waiting), runs, window)
+	}
+}
+
+func TestRunsThatWaitThroughAPauseAreJudged(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec api.JobSpec
+		runs []int
+	}{
+		"once":         {api.JobSpec{Misfire: api.Misfire{Grace: seconds(90)}}, []int{120}},
+		"skip":         {api.JobSpec{Misfire: api.Misfire{Policy: "skip", Grace: seconds(90)}}, nil},
+		"all":          {api.JobSpec{Misfire: api.Misfire{Policy: "all"}}, []int{60, 120}},
+		"start_within": {api.JobSpec{Misfire: api.Misfire{Policy: "all"}, StartWithin: seconds(90)}, nil},
+	} {
+		for _, isResumed := range []bool{false, true} {
+			b := newDeadlineBench(t).upgrade()
+			c.spec.Concurrency = api.Allow
+			b.setMinutely(c.spec)
+			b.pass(125)
+			require.Equal(t, []int{60, 120}, b.dueIn(api.Waiting), name)
+
+			b.apply(t, table.KindPause, &table.Pause{Jobs: []uint32{1}, Paused: true})
+			b.pass(120)
+			b.apply(t, table.KindPause, &table.Pause{Jobs: []uint32{1}, Paused: !isResumed})
+			b.join(laneNode, 8)
+			b.finishAll()
+			require.Equal(t, c.runs, b.dueIn(api.Succeeded), name)
+		}
+	}
 }
 
 func TestAnOverdueRunDoesNotStartBeforeTheLeaderHasEndedIt(t *testing.T) {
@@ -232,8 +305,26 @@ func TestARunThatStartsLateAlerts(t *testing.T) {
 	require.Equal(t, []string{"late: late by 30s"}, b.notices())
 }
 
+func TestALateSuccessAlertsOfTheRecovery(t *testing.T) {
+	b := newDeadlineBench(t).upgrade()
+	b.apply(t, table.KindSetAlarm, &table.Alarm{Name: "ops"})
+	b.join(laneNode, 1)
+	b.setMinutely(api.JobSpec{})
+	b.pass(60)
+
+	tracked := table.TrackedCommand{Key: b.running[0], Command: 7, Attempt: 1}
+	b.apply(t, table.KindTrack, &tracked)
+	b.apply(t, table.KindCancel, &table.Cancel{Items: []table.CancelItem{{Key: tracked.Key, Outcome: table.TimedOut, Force: true}}})
+	require.Len(t, b.notices(), 1)
+
+	for range 2 {
+		b.apply(t, table.KindRevise, &table.Revision{TrackedCommand: tracked, Result: table.Result{Outcome: table.Succeeded}})
+	}
+	require.Equal(t, []string{"failed: a run has succeeded"}, b.notices()[1:])
+}
+
 func (b *deadlineBench) notices() (texts []string) {
-	codes := map[uint8]string{table.TroubleSkipped: "skipped", table.TroubleLate: "late"}
+	codes := map[uint8]string{table.TroubleSkipped: "skipped", table.TroubleLate: "late", table.TroubleFailed: "failed"}
 	view := b.m.View()
 	defer view.Release()
 	require.NoError(b.t, table.EachNotice(view, 0, func(_ uint64, n *table.Notice) {
@@ -261,7 +352,7 @@ func TestStartWithinIsValidated(t *testing.T) {
 		{api.MaxStartWithin + 1, clusterversion.StartDeadlines, errs.InvalidArgument},
 		{time.Minute, clusterversion.StartDeadlines - 1, errs.VersionTooOld},
 	} {
-		err := setStartRules(&table.Rules{}, &api.JobSpec{StartWithin: operation.Duration(c.within)}, c.version)
+		err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: operation.Duration(c.within)}, c.version)
 		require.True(t, errs.Has(err, c.want), "%+v: %v", c, err)
 	}
 }

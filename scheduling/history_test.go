@@ -80,6 +80,8 @@ func (b *bench) decide(t require.TestingT, job uint32) *table.Fire {
 	head, plan, ok, err := table.ReadJob(view, job)
 	require.NoError(t, err)
 	require.True(t, ok)
+	head.Rules.RunsLatest, err = runsLatest(view, job, head, plan, b.now)
+	require.NoError(t, err)
 	f, ok := decide(b.now, head, plan, b.s.schedulesOf(view, job, head))
 	if !ok {
 		return nil

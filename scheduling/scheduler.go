@@ -212,6 +212,9 @@ func (sc *scheduler) decideJob(v *state.View, route *router, job uint32, now uin
 	if err != nil || !exists {
 		return f, false, err
 	}
+	if head.Rules.RunsLatest, err = runsLatest(v, job, head, plan, now); err != nil {
+		return f, false, err
+	}
 	f, ok = decide(now, head, plan, sc.schedulesOf(v, job, head))
 	if !ok {
 		sc.agenda.set(job, plan.Next)

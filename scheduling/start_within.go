@@ -12,11 +12,8 @@ import (
 	"nekoq/services/wire"
 )
 
-// setStartRules validates start_within, and sets the rules that judge a run while it waits.
-func setStartRules(rules *table.Rules, spec *api.JobSpec, version uint32) error {
-	if version >= clusterversion.StartDeadlines {
-		rules.OnceInQueue = rules.Concurrency == table.Queue && spec.Misfire.Policy == "once"
-	}
+// setStartWithin validates start_within, and copies it to rules.
+func setStartWithin(rules *table.Rules, spec *api.JobSpec, version uint32) error {
 	if spec.StartWithin == 0 {
 		return nil
 	}
@@ -63,12 +60,16 @@ func hostDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline
 	if err != nil || !exists {
 		return none, err
 	}
+	rules, _, err := table.WaitingRules(v, k.Job, head)
+	if err != nil {
+		return none, err
+	}
 
 	next := plan.Next
 	if plan.Replan { // Next is no due time
 		next = 0
 	}
-	return head.Rules.HostDeadline(run, next), nil
+	return rules.HostDeadline(run, next), nil
 }
 
 // limitExpire returns how long a command waits for offline hosts, and whether the deadline has shortened that.

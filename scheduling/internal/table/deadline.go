@@ -37,10 +37,10 @@ func (r *Rules) StartDeadline(run *Run) Deadline {
 		limit("start_within", r.StartWithin)
 	}
 	switch {
-	case !r.canMisfire(run):
+	case run.Cause != BySchedule:
 	case r.Missed == MissedSkip:
 		limit("misfire.grace", r.Grace)
-	case r.Missed == MissedAll:
+	case r.Missed == MissedAll && r.MissedWindow > 0:
 		limit("misfire.window", max(r.MissedWindow, r.Grace))
 	}
 	return deadline
@@ -50,7 +50,7 @@ func (r *Rules) StartDeadline(run *Run) Deadline {
 // is the job's next due time, or 0.
 func (r *Rules) HostDeadline(run *Run, next uint64) Deadline {
 	deadline := r.StartDeadline(run)
-	pilesUp := r.Missed == MissedOnce && r.Concurrency == Allow && r.canMisfire(run)
+	pilesUp := r.Missed == MissedOnce && r.Concurrency == Allow && run.Cause == BySchedule
 	if !pilesUp || next == 0 {
 		return deadline
 	}
@@ -61,22 +61,15 @@ func (r *Rules) HostDeadline(run *Run, next uint64) Deadline {
 	return deadline
 }
 
-// canMisfire reports whether the misfire policy applies to a waiting run. A job with the policy Queue has asked
-// to keep its waiting runs, which outranks a misfire policy that it has only by default.
-func (r *Rules) canMisfire(run *Run) bool {
-	keepsQueue := r.Concurrency == Queue && r.Missed == MissedOnce && !r.OnceInQueue
-	return run.Cause == BySchedule && !keepsQueue
-}
-
 // isMisfire reports whether a waiting run has outlasted the grace period.
 func (r *Rules) isMisfire(run *Run, now uint64) bool {
-	return r.canMisfire(run) && now > run.Due+r.Grace
+	return run.Cause == BySchedule && now > run.Due+r.Grace
 }
 
 // nextCheck returns the first time after now at which a waiting run becomes a misfire or misses its deadline.
 func (r *Rules) nextCheck(run *Run, now uint64) uint64 {
 	last := r.StartDeadline(run).At
-	if r.canMisfire(run) && !r.isMisfire(run, now) {
+	if run.Cause == BySchedule && !r.isMisfire(run, now) {
 		last = min(last, run.Due+r.Grace)
 	}
 	if last == Never {

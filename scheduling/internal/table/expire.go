@@ -64,9 +64,13 @@ func CheckWaiting(r state.Reader, job uint32, now uint64) (Check, error) {
 	if err != nil {
 		return Check{}, err
 	}
+	rules, cost, err := WaitingRules(r, job, head)
+	if err != nil {
+		return Check{}, err
+	}
 
-	missed, next := head.Rules.findMissed(unstarted, now, false /* isDueAgain */)
-	return Check{HasMissed: len(missed) > 0, Next: next, Scanned: scanned}, nil
+	missed, next := rules.findMissed(unstarted, now, false /* isDueAgain */)
+	return Check{HasMissed: len(missed) > 0, Next: next, Scanned: scanned + cost}, nil
 }
 
 // JobsWithOpenRuns returns the jobs that have an unfinished run.
@@ -108,8 +112,15 @@ func (rt *runTx) hasDeadlines() bool { return rt.tx.AtLeastVersion(clusterversio
 func (rt *runTx) isSpent() bool { return rt.tx.OverBudget() || rt.scanned >= MaxScanned }
 
 // isOverdue reports whether a whole run that has had no attempt is past its deadline.
-func (rt *runTx) isOverdue(rules *Rules, run *Run) bool {
-	return run.Attempt == 0 && run.Shards == 0 && rt.hasDeadlines() && rt.now > rules.StartDeadline(run).At
+func (rt *runTx) isOverdue(head *Head, job uint32, run *Run) bool {
+	if run.Attempt > 0 || run.Shards > 0 || !rt.hasDeadlines() {
+		return false
+	}
+	if rt.now <= head.Rules.StartDeadline(run).At { // waitingRules never shortens it
+		return false
+	}
+	rules, err := rt.waitingRules(job, head)
+	return err != nil || rt.now > rules.StartDeadline(run).At // the leader's check reports the error
 }
 
 // requestCheck tells the leader when to look for missed runs of a job.
@@ -123,11 +134,15 @@ func (rt *runTx) requestCheck(job uint32, at uint64) {
 // one had in its lane, as a value of Run.NotBefore, or Never.
 func (rt *runTx) endMissed(head *Head, plan *Plan, job uint32, isDueAgain bool) (place uint64, err error) {
 	unstarted, scanned, err := readUnstarted(rt.tx, job)
+	rt.scanned += scanned
+	if err != nil || len(unstarted) == 0 {
+		return Never, err
+	}
+	rules, err := rt.waitingRules(job, head)
 	if err != nil {
 		return Never, err
 	}
-	rt.scanned += scanned
-	missed, _ := head.Rules.findMissed(unstarted, rt.now, isDueAgain)
+	missed, _ := rules.findMissed(unstarted, rt.now, isDueAgain)
 	if len(missed) == 0 {
 		return Never, nil
 	}
@@ -197,14 +212,14 @@ func (rt *runTx) inheritPlace(head *Head, job uint32, place uint64) error {
 	return nil
 }
 
-// isCatchingUp reports whether the oldest open run of a job is a misfire that still waits.
-func (rt *runTx) isCatchingUp(rules *Rules, job uint32) (catchingUp bool, err error) {
+// isStalled reports whether the oldest open run of a job still waits for its start.
+func (rt *runTx) isStalled(job uint32) (stalled bool, err error) {
 	if !rt.hasDeadlines() {
 		return false, nil
 	}
 	err = statetable.Scan(rt.tx, Runs, key32(job), keyAfter(job), func(_ []byte, oldest Run) bool {
-		catchingUp = oldest.Attempt == 0 && rules.isMisfire(&oldest, rt.now)
+		stalled = oldest.Attempt == 0
 		return false
 	})
-	return catchingUp, err
+	return stalled, err
 }

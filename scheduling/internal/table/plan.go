@@ -216,7 +216,7 @@ func (rt *runTx) startDueRuns(head *Head, plan *Plan, f *Firing, holders []uint6
 	case policy == MissedAll && len(f.Runs) > 1:
 		alwaysQueue = true
 	case policy == MissedAll && meetsOpenRuns:
-		alwaysQueue, err = rt.isCatchingUp(&head.Rules, f.Job)
+		alwaysQueue, err = rt.isStalled(f.Job)
 	case policy == MissedOnce && meetsOpenRuns && rt.hasDeadlines():
 		place, err = rt.endMissed(head, plan, f.Job, true /* isDueAgain */)
 	}
@@ -453,7 +453,7 @@ func (g *Dispatch) Fields(c *record.Codec) {
 func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	rt := newRunTx(tx)
 	for _, g := range p.Items {
-		if tx.OverBudget() {
+		if rt.isSpent() {
 			break // the remaining runs keep waiting, and the leader finds them again
 		}
 		run, ok, err := statetable.Read[Run](tx, Runs, g.Key.bytes())
@@ -468,7 +468,7 @@ func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		startsNow := run.Attempt == 0 && g.Key.Part == 0 && !rt.isOverdue(&head.Rules, &run)
+		startsNow := run.Attempt == 0 && g.Key.Part == 0 && !rt.isOverdue(head, g.Key.Job, &run)
 		if startsNow && rt.hasDeadlines() && rt.reportIfLate(head, plan, g.Key, &run) {
 			putPlan(tx, g.Key.Job, plan)
 		}

@@ -91,19 +91,15 @@ type Rules struct {
 
 	Missed       uint8
 	Grace        uint64
-	MissedWindow uint64
+	MissedWindow uint64 // 0 for no limit, in the result of WaitingRules
 	MaxMissed    uint64
 
-	// Fields does not include these, because they were added after the rules had become part of other records.
-	StartWithin uint64 // 0 for no deadline
-	OnceInQueue bool   // the job has the policy Queue, and names MissedOnce itself
-}
+	// StartWithin is 0 for no deadline. Fields does not include it, because it was added after the rules had become
+	// part of other records.
+	StartWithin uint64
 
-func (r *Rules) hasStartFields() bool { return r.StartWithin != 0 || r.OnceInQueue }
-
-func (r *Rules) startFields(c *record.Codec) {
-	c.Uint(&r.StartWithin)
-	c.Bool(&r.OnceInQueue)
+	// RunsLatest makes MissedAll run the latest due time even beyond MissedWindow. It is not stored: the leader sets it.
+	RunsLatest bool
 }
 
 // Fields defines the stored encoding.
@@ -144,6 +140,10 @@ type Head struct {
 	Stamp      Stamp
 	Rules      Rules
 	SendsEmail bool // each finished run gets a row in Emails
+
+	// JudgesWaiting applies the default misfire policy to waiting runs. Jobs from before
+	// clusterversion.StartDeadlines never get it.
+	JudgesWaiting bool
 }
 
 // Fields defines the stored encoding.
@@ -154,11 +154,14 @@ func (h *Head) Fields(c *record.Codec) {
 	c.Uint(&h.Created)
 	h.Stamp.Fields(c)
 	h.Rules.Fields(c)
-	if c.More(h.SendsEmail || h.Rules.hasStartFields()) {
+
+	hasStartFields := h.Rules.StartWithin != 0 || h.JudgesWaiting
+	if c.More(h.SendsEmail || hasStartFields) {
 		c.Bool(&h.SendsEmail)
 	}
-	if c.More(h.Rules.hasStartFields()) {
-		h.Rules.startFields(c)
+	if c.More(hasStartFields) {
+		c.Uint(&h.Rules.StartWithin)
+		c.Bool(&h.JudgesWaiting)
 	}
 }
 

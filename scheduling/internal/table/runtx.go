@@ -39,6 +39,8 @@ type runTx struct {
 	wakeLeader bool // flush must emit TopicWork
 	hasAlarms  *bool
 	scanned    int // rows that were read in search of missed runs
+
+	rules map[uint32]*Rules // cached results of WaitingRules
 }
 
 func newRunTx(tx *state.Tx) *runTx {
@@ -89,7 +91,7 @@ func (rt *runTx) eventFor(holder uint64) *HolderEvent {
 // dispatch assigns a run to the holders that the leader picked, splitting it if the job requires that.
 // Without picks, the run waits in its lane. So does an overdue run, until the leader ends it.
 func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
-	if rt.isOverdue(&head.Rules, run) {
+	if rt.isOverdue(head, k.Job, run) {
 		picks = nil
 	}
 	if !head.Rules.Split || run.Shards > 0 || len(picks) == 0 {

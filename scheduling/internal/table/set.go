@@ -51,8 +51,8 @@ func (s *Set) Fields(c *record.Codec) {
 		record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
 	})
 
-	hasStartFields := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.Rules.hasStartFields() })
-	hasEmailFlags := hasStartFields || slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
+	hasDeadlines := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.Rules.StartWithin != 0 })
+	hasEmailFlags := hasDeadlines || slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
 	if c.Since(clusterversion.Owners, !s.Owner.IsZero() || hasEmailFlags) {
 		s.Owner.Fields(c)
 	}
@@ -66,9 +66,9 @@ func (s *Set) Fields(c *record.Codec) {
 			c.Bool(&s.Jobs[i].SendsEmail)
 		}
 	}
-	if c.Since(clusterversion.StartDeadlines, hasStartFields) {
+	if c.Since(clusterversion.StartDeadlines, hasDeadlines) {
 		for i := range s.Jobs {
-			s.Jobs[i].Rules.startFields(c)
+			c.Uint(&s.Jobs[i].Rules.StartWithin)
 		}
 	}
 }
@@ -371,7 +371,9 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 
 	head := Head{Area: d.Area, Name: d.Name, Version: old.Version + 1, Created: old.Created, Stamp: stampOf(tx, cmd), Rules: d.Rules}
 	head.SendsEmail = d.SendsEmail
+	head.JudgesWaiting = old.JudgesWaiting
 	if !exists {
+		head.JudgesWaiting = rt.hasDeadlines()
 		head.Created = rt.now
 		plan.Cursor = rt.now
 	}

@@ -110,7 +110,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRewind},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.StartDeadlines).Payload},
 		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{{
-			Area: "default", Name: "e", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.StartWithin, r.OnceInQueue = 1, true }),
+			Area: "default", Name: "e", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.StartWithin = 1000 }),
 		}}})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "e", Cause: ByHand})},
 		{Kind: KindExpire, Payload: record.Encode(&Expire{Jobs: []uint32{5, 9}})},

@@ -19,11 +19,17 @@ import (
 
 // LateResults is an optional extension of Hosts, for hosts that report after an attempt has ended.
 type LateResults interface {
-	// DispatchAttempt is Hosts.Dispatch for a command that ends at the deadline. Unless retryOf is 0, it
-	// is not executed on a host that reports a late success of that command.
-	DispatchAttempt(ctx context.Context, key string, t *api.HostsTarget, deadline time.Time, retryOf uint64) (command uint64, err error)
+	// DispatchAttempt is Hosts.Dispatch for a command that is tied to an attempt.
+	DispatchAttempt(ctx context.Context, key string, t *api.HostsTarget, attempt HostAttempt) (command uint64, err error)
 	// Progress returns whether every host has an outcome, and how many of these are only assumed.
 	Progress(ctx context.Context, command uint64) (finished bool, assumed int, err error)
+}
+
+// HostAttempt relates a command on hosts to its run and job.
+type HostAttempt struct {
+	Deadline time.Time // ends the command on all hosts
+	RetryOf  uint64    // a host that reports a late success of that command does not execute this one; 0 for none
+	Series   string    // a host finishes earlier commands of the series before it begins this one; "" for none
 }
 
 // lateResults returns nil unless the hosts service and all nodes support them.
@@ -72,8 +78,11 @@ func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.H
 	}
 
 	// The attempt times out no earlier than this, so no host still executes it when the next one starts.
-	deadline := timeOf(a.run.Started).Add(timeout)
-	command, err := late.DispatchAttempt(ctx, key, target, deadline, retryOf)
+	attempt := HostAttempt{Deadline: timeOf(a.run.Started).Add(timeout), RetryOf: retryOf}
+	if a.spec.Concurrency != api.Allow { // the command of a killed or replaced run may still be running
+		attempt.Series = "job/" + a.vars.Area + "/" + a.vars.Job
+	}
+	command, err := late.DispatchAttempt(ctx, key, target, attempt)
 	if err != nil {
 		return 0, err
 	}

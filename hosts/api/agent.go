@@ -107,6 +107,8 @@ type Task struct {
 	Labels   map[string]string  `json:"labels,omitempty" doc:"For an attached cluster: the labels that select its hosts."`
 	Path     []string           `json:"path,omitempty" doc:"For an attached cluster: the IDs of the clusters above its parent that the command passed."`
 	RetryOf  string             `json:"retry_of,omitempty" doc:"For an attached cluster: the key of the first task that this one repeats."`
+
+	RepeatsSuccesses bool `json:"repeats_successes,omitempty" doc:"For an attached cluster: true if the retry omits only the hosts whose success came late."`
 }
 
 // TaskRef names a Task.

@@ -125,6 +125,10 @@ type DispatchRequest struct {
 	RetryOf uint64 `json:"-"`
 	// Deadline ends the command on all hosts, even before their Timeout. Only the server sets it.
 	Deadline time.Time `json:"-"`
+	// Series names commands with a Deadline that must not overlap on a host. Only the server sets it.
+	Series string `json:"-"`
+	// RepeatsSuccesses makes a retry omit only the hosts whose success came late. Only the server sets it.
+	RepeatsSuccesses bool `json:"-"`
 }
 
 // The states of a Result. All but the first three are outcomes. These are final, except that
@@ -156,7 +160,7 @@ const (
 	CodeNoHosts        = "no_hosts"
 	CodeLoop           = "loop"
 
-	// CodeAlreadySucceeded is that of a retry that was not executed, because of a late success.
+	// CodeAlreadySucceeded is that of a retry that was not executed, because of an earlier success.
 	CodeAlreadySucceeded = "already_succeeded"
 )
 

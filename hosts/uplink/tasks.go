@@ -116,6 +116,7 @@ func (s *session) begin(ctx context.Context, task *api.Task, r *api.DispatchRequ
 		return nil, errs.New(errs.FailedPrecond, "%s", response.Refusal)
 	}
 
+	r.RepeatsSuccesses = task.RepeatsSuccesses
 	if r.RetryOf, err = s.commandOf(ctx, task.RetryOf); err != nil {
 		return nil, err
 	}

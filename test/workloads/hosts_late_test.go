@@ -88,3 +88,21 @@ func TestCommandOfAJobEndsWithItsAttempt(t *testing.T) {
 		wait.For(t, "the run has failed", func() bool { return s.runsOf("migrate")[0].State == jobs.Failed })
 	})
 }
+
+func TestRunWaitsOnAHostForTheCommandOfTheRunThatItReplaces(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startHosts(t)
+		db := s.host("db", "db")
+		s.applyJobs(`{name: migrate, concurrency: replace, target: {hosts: {all: true, command: migrate}}}`)
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+		replaced := db.nextTask()
+		require.Positive(t, db.confirm(replaced).TimeLeft)
+
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+		successor := db.nextTask()
+		require.True(t, db.confirm(successor).Wait)
+
+		db.finish(replaced, api.OK, "")
+		require.Positive(t, db.confirm(successor).TimeLeft)
+	})
+}

@@ -89,6 +89,7 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 	task.Input = slices.Clone(task.Input)
 	if host.Cluster {
 		task.Labels, task.Path = spec.Selector.Labels, spec.Path
+		task.RepeatsSuccesses = spec.RepeatsSuccesses
 		task.RetryOf, err = originKey(view, spec)
 	}
 	return task, err
@@ -117,11 +118,18 @@ func (s *Service) confirm(ctx context.Context, r *api.TaskRef) (*api.Permit, err
 		if err != nil {
 			return err
 		}
+		mustWait, err := table.FollowsRunning(view, r.ID, spec, host.Name)
+		if err != nil {
+			return err
+		}
 
-		if s.ownerMay(spec, host.Ref()) {
-			*permit = earlier.Restrict(table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano()))
-		} else {
+		if !s.ownerMay(spec, host.Ref()) {
 			permit.Refusal = spec.Owner.User + " may no longer run the command on this host"
+			return nil
+		}
+		*permit = earlier.Restrict(table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano()))
+		if mustWait && permit.Refusal == "" {
+			*permit = api.Permit{Wait: true}
 		}
 		return nil
 	})

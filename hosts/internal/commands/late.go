@@ -72,6 +72,7 @@ func linkAttempt(view *state.View, r *api.DispatchRequest, spec *table.Spec) err
 	}
 	if !r.Deadline.IsZero() {
 		spec.Deadline = r.Deadline.UnixNano()
+		spec.Series = r.Series
 	}
 	if r.RetryOf == 0 {
 		return nil
@@ -84,8 +85,15 @@ func linkAttempt(view *state.View, r *api.DispatchRequest, spec *table.Spec) err
 	if err != nil {
 		return err
 	}
+	spec.RepeatsSuccesses = r.RepeatsSuccesses
 	spec.Origin = earlier.OriginOf(r.RetryOf)
-	return nil
+
+	_, err = table.GetCommand(view, spec.Origin)
+	if errs.Has(err, errs.NotFound) { // successes are recorded only under a command that is kept
+		spec.Origin = r.RetryOf
+		return nil
+	}
+	return err
 }
 
 // originKey returns the task key of the first command that a retry repeats, or "".

@@ -12,12 +12,12 @@ import (
 
 // A host that stays silent gets the outcome timed_out or lost. That is an assumption, which the host's
 // report replaces whenever it arrives. A command and its retries share an origin, the ID of the first of
-// them. None of them begins on a host while another has an assumed outcome there, or after its late success.
+// them. None of them begins on a host while another is running or has an assumed outcome there, or after its success.
 
 // The tables of late results.
 const (
-	Assumptions   state.TableID = 0x18a // hostKey(host, ID) → Assumption
-	LateSuccesses state.TableID = 0x18b // origin, host → CommandRef
+	Assumptions state.TableID = 0x18a // hostKey(host, ID) → Assumption
+	Successes   state.TableID = 0x18b // origin, host → Success
 )
 
 // Assumption is a row of Assumptions: a command whose outcome on a host is not the host's own report.
@@ -27,6 +27,18 @@ type Assumption struct{ Command, Origin uint64 }
 func (a *Assumption) Fields(c *record.Codec) {
 	c.Uint(&a.Command)
 	c.Uint(&a.Origin)
+}
+
+// Success is a row of Successes: a command that has succeeded on a host late, or as a retry.
+type Success struct {
+	Command uint64
+	Late    bool
+}
+
+// Fields is the stored form.
+func (s *Success) Fields(c *record.Codec) {
+	c.Uint(&s.Command)
+	c.Bool(&s.Late)
 }
 
 // ScanAssumptions calls fn for the assumed outcomes of a host, oldest first.
@@ -123,11 +135,15 @@ func (e *execution) replace(res *Result, outcome Outcome) {
 	e.put(res)
 	e.dropAssumption(res.Host.Name)
 	e.addWeight(len(outcome.Children) / bytesPerWeight)
+	e.recordSuccess(res)
+}
 
+// recordSuccess keeps later retries from a host, if its result is a success.
+func (e *execution) recordSuccess(res *Result) {
 	origin := e.spec.OriginOf(e.ID)
 	_, isKept := e.tx.Get(Commands, CommandKey(origin)) // the row is pruned with the origin
-	if isKept && outcome.State == api.OK && outcome.Code != api.CodeAlreadySucceeded {
-		e.tx.Put(LateSuccesses, resultKey(origin, res.Host.Name), record.Encode(&CommandRef{ID: e.ID}))
+	if isKept && res.State == api.OK && res.Code != api.CodeAlreadySucceeded {
+		e.tx.Put(Successes, resultKey(origin, res.Host.Name), record.Encode(&Success{Command: e.ID, Late: res.Late}))
 	}
 }
 
@@ -145,7 +161,7 @@ func (e *execution) reported(p *Report) (Outcome, error) {
 
 // EarlierAttempts is what a host has done with the commands that a retry repeats.
 type EarlierAttempts struct {
-	Succeeded uint64 // the command whose success the host has reported late, or 0
+	Succeeded uint64 // the command whose success must not be repeated, or 0
 	Assumed   bool   // the host has yet to report on one of them
 }
 
@@ -154,19 +170,21 @@ func EarlierAttemptsOn(r state.Reader, host string, spec *Spec) (earlier Earlier
 	if spec.Origin == 0 {
 		return earlier, nil
 	}
-	success, _, err := statetable.Read[CommandRef](r, LateSuccesses, resultKey(spec.Origin, host))
+	success, _, err := statetable.Read[Success](r, Successes, resultKey(spec.Origin, host))
 	if err != nil {
 		return earlier, err
 	}
 
-	earlier.Succeeded = success.ID
+	if success.Late || !spec.RepeatsSuccesses {
+		earlier.Succeeded = success.Command
+	}
 	err = ScanAssumptions(r, host, func(a *Assumption) {
 		earlier.Assumed = earlier.Assumed || a.Origin == spec.Origin
 	})
 	return earlier, err
 }
 
-// outcome is that of a retry after a late success.
+// outcome is that of a retry after a success.
 func (a EarlierAttempts) outcome() Outcome {
 	why := fmt.Sprintf("not executed again, because command %d has succeeded on this host", a.Succeeded)
 	return Outcome{State: api.OK, Code: api.CodeAlreadySucceeded, Error: why}
@@ -181,6 +199,34 @@ func (a EarlierAttempts) Restrict(permit api.Permit) api.Permit {
 		return api.Permit{Wait: true}
 	}
 	return permit
+}
+
+// FollowsRunning reports whether a host is still running an earlier command with the same origin or series.
+func FollowsRunning(r state.Reader, id uint64, spec *Spec, host string) (bool, error) {
+	if spec.Origin == 0 && spec.Series == "" {
+		return false, nil
+	}
+	var running []uint64
+	err := ScanOpen(r, host, func(d *Deadline) {
+		if d.Running && d.Command < id {
+			running = append(running, d.Command)
+		}
+	})
+	if err != nil {
+		return false, err
+	}
+
+	for _, other := range running {
+		earlier, err := GetSpec(r, other)
+		if err != nil {
+			return false, err
+		}
+		sameSeries := spec.Series != "" && earlier.Series == spec.Series
+		if sameSeries || earlier.OriginOf(other) == spec.Origin {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // abandonAssumptions makes the assumed outcomes of a removed host final.

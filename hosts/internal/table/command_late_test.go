@@ -80,6 +80,45 @@ func TestRetryRepeatsNoLateSuccess(t *testing.T) {
 	replay.Check(t, registerWithEveryArea, f.log)
 }
 
+func TestRetryRepeatsNoSuccessOfAnotherRetry(t *testing.T) {
+	f, id := newSilentFleet(t, clusterversion.LateResults)
+	f.report(id, "a", api.Failed)
+	f.report(id, "b", api.Failed)
+	retry := Spec{BatchSize: 2, MaxFailed: -1, Origin: id}
+	first := f.dispatch(retry)
+	f.report(first, "a", api.OK)
+	f.report(first, "b", api.Failed)
+	require.Equal(t, []string{api.OK, api.Running}, f.states(f.dispatch(retry)))
+
+	retry.RepeatsSuccesses = true
+	require.Equal(t, []string{api.Running, api.Running}, f.states(f.dispatch(retry)))
+}
+
+func TestCommandFollowsThoseOfItsOriginOrSeries(t *testing.T) {
+	f, origin := newSilentFleet(t, clusterversion.LateResults)
+	running := f.dispatch(Spec{BatchSize: 2, MaxFailed: -1, Origin: origin, Series: "job"})
+	f.report(running, "b", api.Failed)
+
+	view := f.machine.View()
+	defer view.Release()
+	for name, c := range map[string]struct {
+		id   uint64
+		spec Spec
+		host string
+		want bool
+	}{
+		"same origin":    {running + 1, Spec{Origin: origin}, "a", true},
+		"same series":    {running + 1, Spec{Series: "job"}, "a", true},
+		"another series": {running + 1, Spec{Series: "other"}, "a", false},
+		"it has ended":   {running + 1, Spec{Series: "job"}, "b", false},
+		"itself":         {running, Spec{Series: "job"}, "a", false},
+	} {
+		follows, err := FollowsRunning(view, c.id, &c.spec, c.host)
+		require.NoError(t, err)
+		require.Equal(t, c.want, follows, name)
+	}
+}
+
 func TestAssumptionsEndWithTheirHostOrCommand(t *testing.T) {
 	f, id := newSilentFleet(t, clusterversion.LateResults)
 	f.must(KindHostRemove, &f.hosts()[0])

@@ -45,6 +45,11 @@ type Spec struct {
 	Owner     owner.Owner
 	Origin    uint64 // for a retry: the first command that it repeats
 	Deadline  int64  // when it ends on all hosts, whatever Timeout allows; 0 for none
+
+	// Series names commands that must not overlap on a host; "" for none.
+	Series string
+	// RepeatsSuccesses makes a retry omit only the hosts whose success came late, as those of jobs do.
+	RepeatsSuccesses bool
 }
 
 // OriginOf returns the origin of the command with this Spec and ID.
@@ -60,6 +65,13 @@ func (s *Spec) endsAt(started int64) int64 {
 
 func (s *Spec) isAttempt() bool { return s.Origin != 0 || s.Deadline != 0 }
 
+func (s *Spec) attemptFields(c *record.Codec) {
+	c.Uint(&s.Origin)
+	c.Int(&s.Deadline)
+	c.String(&s.Series)
+	c.Bool(&s.RepeatsSuccesses)
+}
+
 // Fields is the stored form.
 func (s *Spec) Fields(c *record.Codec) {
 	s.fieldsWithoutOwner(c)
@@ -67,8 +79,7 @@ func (s *Spec) Fields(c *record.Codec) {
 		s.Owner.Fields(c)
 	}
 	if c.More(s.isAttempt()) {
-		c.Uint(&s.Origin)
-		c.Int(&s.Deadline)
+		s.attemptFields(c)
 	}
 }
 

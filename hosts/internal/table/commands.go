@@ -47,8 +47,7 @@ func (d *Dispatch) Fields(c *record.Codec) {
 		d.Spec.Owner.Fields(c)
 	}
 	if c.Since(clusterversion.LateResults, d.Spec.isAttempt()) {
-		c.Uint(&d.Spec.Origin)
-		c.Int(&d.Spec.Deadline)
+		d.Spec.attemptFields(c)
 	}
 }
 
@@ -95,7 +94,7 @@ func registerCommands(reg *state.Registry) {
 	reg.Table(CommandKeys, "host_command_keys")
 	reg.Table(CommandLoad, "host_command_load")
 	reg.Table(Assumptions, "host_assumptions")
-	reg.Table(LateSuccesses, "host_late_successes")
+	reg.Table(Successes, "host_successes")
 
 	reg.Handle(KindDispatch, "host_dispatch", clusterversion.Hosts, statetable.Decoded(applyDispatch))
 	reg.Handle(KindResult, "host_result", clusterversion.Hosts, statetable.Decoded(applyResult))
@@ -181,6 +180,9 @@ func applyResult(tx *state.Tx, p Report) ([]byte, error) {
 	}
 
 	e.finish(res, outcome)
+	if e.spec.Origin != 0 { // no retry selects a host that the first command has succeeded on in time
+		e.recordSuccess(res)
+	}
 	e.addWeight(len(outcome.Children) / bytesPerWeight)
 	_, err = e.advance()
 	return nil, err
@@ -350,7 +352,7 @@ func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 	if err := e.pruneAssumptions(); err != nil {
 		return nil, err
 	}
-	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes, LateSuccesses} {
+	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes, Successes} {
 		statetable.DeleteRange(tx, t, CommandKey(p.ID), CommandKey(p.ID+1))
 	}
 	if e.spec.DedupeKey != "" {

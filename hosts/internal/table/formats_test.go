@@ -52,7 +52,7 @@ func restoreSamples() []formats.Command {
 func lateSamples() []formats.Command {
 	const enrolment, first = 1071, 1073 // revisions, after the jump of the restore
 	hosts := []HostRef{{Name: "late1", Area: "prod", Revision: enrolment}}
-	retry := Spec{BatchSize: 1, Timeout: int64(time.Minute), Origin: first, Deadline: 1_900_000_000e9}
+	retry := Spec{BatchSize: 1, Timeout: int64(time.Minute), Origin: first, Deadline: 1_900_000_000e9, Series: "job", RepeatsSuccesses: true}
 	return []formats.Command{
 		sampleOf(KindInviteCreate, &Invite{ID: "late", Area: "prod", UsesLeft: 1, Expires: int64(time.Hour)}),
 		sampleOf(KindEnrol, &Enrolment{Invite: "late", Name: "late1"}),

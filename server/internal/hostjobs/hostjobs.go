@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"nekoq/hosts"
 	"nekoq/hosts/api"
@@ -54,10 +53,10 @@ func (h Runner) AreasBelow(area string) []string {
 }
 
 func (h Runner) Dispatch(ctx context.Context, key string, t *jobs.HostsTarget) (uint64, error) {
-	return h.DispatchAttempt(ctx, key, t, time.Time{}, 0)
+	return h.DispatchAttempt(ctx, key, t, scheduling.HostAttempt{})
 }
 
-func (h Runner) DispatchAttempt(ctx context.Context, key string, t *jobs.HostsTarget, deadline time.Time, retryOf uint64) (uint64, error) {
+func (h Runner) DispatchAttempt(ctx context.Context, key string, t *jobs.HostsTarget, attempt scheduling.HostAttempt) (uint64, error) {
 	s, err := h.Service()
 	if err != nil {
 		return 0, err
@@ -72,8 +71,10 @@ func (h Runner) DispatchAttempt(ctx context.Context, key string, t *jobs.HostsTa
 	}
 
 	request := dispatchRequest(key, t)
-	request.Deadline = deadline
-	request.RetryOf = retryOf
+	request.Deadline = attempt.Deadline
+	request.Series = attempt.Series
+	request.RetryOf = attempt.RetryOf
+	request.RepeatsSuccesses = true
 	command, err := s.Dispatch(ctx, request)
 	if err != nil {
 		return 0, err

@@ -163,12 +163,13 @@ type workSession struct {
 	deadlineTimer *time.Timer // calls enforceLease
 	givenUp       atomic.Bool // the deadline has interrupted runs
 
-	reportNow  chan struct{} // a run has finished, or more is left to report
+	reportNow  chan struct{} // a run has started or finished, or more is left to report
 	reportSoon chan struct{} // a run has new output or progress
 	running    *sync.WaitGroup
 
 	streaming      atomic.Bool // the assignment stream is working
 	lastFullReport time.Time   // when a report last listed all runs
+	listedToken    uint64      // the highest token that a successful report has listed
 
 	mu                 sync.Mutex
 	deadline           time.Time // until which runs may continue without another report
@@ -316,7 +317,7 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	}
 	s.mu.Unlock()
 	if req.ReportOnly {
-		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 })
+		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 && r.Token <= s.listedToken })
 	}
 
 	sent := time.Now()
@@ -325,6 +326,9 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 		return false, err
 	}
 	s.extendLease(sent)
+	for _, run := range req.Running {
+		s.listedToken = max(s.listedToken, run.Token)
+	}
 	for _, rejected := range resp.Refused {
 		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
@@ -369,6 +373,7 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 		ctx, cancel := context.WithCancelCause(runCtx)
 		run := &JobRun{Assignment: a, session: s, cancel: cancel}
 		s.runs[a.Run] = run
+		wake.Notify(s.reportNow) // until a report lists the run, the server does not know that it has started
 		s.running.Go(func() { s.execute(ctx, run) })
 	}
 }

@@ -281,6 +281,44 @@ func TestARunThatHasStartedKeepsItsRetriesAndShards(t *testing.T) {
 	require.Equal(t, []int{60}, b.dueIn(api.Succeeded))
 }
 
+func TestARunThatNoWorkerHasConfirmedIsJudgedAgain(t *testing.T) {
+	skip := api.Misfire{Policy: "skip"}
+	for name, c := range map[string]struct {
+		spec               api.JobSpec
+		confirms, isListed bool
+		want               string
+	}{
+		"skip":                 {api.JobSpec{Misfire: skip}, true, false, api.Lost},
+		"start_within":         {api.JobSpec{StartWithin: seconds(20)}, true, false, api.Lost},
+		"once":                 {api.JobSpec{}, true, false, api.Lost},
+		"shards":               {api.JobSpec{Misfire: skip, Routing: api.Routing{Mode: "shard", Shards: 2}}, true, false, api.Lost},
+		"all":                  {api.JobSpec{Misfire: api.Misfire{Policy: "all"}}, true, false, api.Succeeded},
+		"the worker has begun": {api.JobSpec{Misfire: skip}, true, true, api.Succeeded},
+		"an older worker":      {api.JobSpec{Misfire: skip}, false, false, api.Succeeded},
+	} {
+		b := newDeadlineBench(t).upgrade()
+		holder := table.Holder{Node: "n1", Lanes: []string{laneNode}, Slots: 8, Confirms: c.confirms}
+		joined, err := propose[table.Joined](t.Context(), b, table.KindJoin, &table.Join{Holder: holder, TTL: 60_000})
+		require.NoError(t, err)
+		b.setMinutely(c.spec)
+		b.pass(60)
+
+		if c.isListed {
+			run := b.rows(t, 1)[0]
+			reports := b.s.findConfirmations(t.Context(), []api.RunningRun{{Run: run.ID, Token: run.Token}})
+			b.apply(t, table.KindEnd, &table.End{Items: reports})
+		}
+		b.join(laneNode, 0) // ends the first registration
+		b.apply(t, table.KindLose, &table.Lose{Holder: joined.Holder})
+		b.running = nil
+
+		b.pass(70)
+		b.join(laneNode, 8)
+		b.finishAll()
+		require.Contains(t, b.dueIn(c.want), 60, name)
+	}
+}
+
 func TestAMissedRunAlertsAndStartsNoDependentJob(t *testing.T) {
 	b := newDeadlineBench(t).upgrade()
 	b.apply(t, table.KindSetAlarm, &table.Alarm{Name: "ops"})

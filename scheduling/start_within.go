@@ -50,6 +50,35 @@ func keepStartWithin(ctx context.Context, r state.Reader, area, name string, spe
 	return err
 }
 
+// confirmsRuns reports whether the caller is a worker that polls as soon as it has received a run. Older Go clients
+// and CLIs take up to a third of their lease for that, so their silence proves nothing.
+func confirmsRuns(ctx context.Context) bool {
+	return !wire.ClientPredates(ctx, wire.MessagesWithStartWithin)
+}
+
+// findConfirmations returns a progress report for each unconfirmed run that a worker lists without progress.
+func (s *Service) findConfirmations(ctx context.Context, running []api.RunningRun) (reports []table.AttemptResult) {
+	if len(running) == 0 {
+		return nil
+	}
+
+	// Errors can be ignored, because later polls list the runs again.
+	_ = s.withView(ctx, func(v *state.View) error {
+		for _, listed := range running {
+			k, _, err := parseRunID(listed.Run)
+			if err != nil || listed.Progress != 0 {
+				continue
+			}
+			run, _, err := table.ReadRun(v, k)
+			if err == nil && run.Unconfirmed && run.Token == listed.Token {
+				reports = append(reports, table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Running})
+			}
+		}
+		return nil
+	})
+	return reports
+}
+
 // hostDeadline returns until when an attempt may wait for offline hosts. Retries have no deadline.
 func hostDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
 	none := table.Deadline{At: table.Never}

@@ -54,6 +54,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	if s.hasVersion(ctx, clusterversion.RunUsers) {
 		h.Owner = caller
 	}
+	h.Confirms = s.hasVersion(ctx, clusterversion.StartDeadlines) && confirmsRuns(ctx)
 
 	lease := s.cfg.Load().WorkerLease
 	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,
@@ -217,6 +218,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		s.markTimedOut(ctx, &end)
 		ends = append(ends, end)
 	}
+	ends = append(ends, s.findConfirmations(ctx, req.Running)...)
 	for _, run := range req.Running {
 		if run.Progress == 0 {
 			continue

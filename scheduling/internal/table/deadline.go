@@ -84,6 +84,14 @@ type missedRun struct {
 	reason string
 }
 
+// result is Lost after an unconfirmed attempt, because its worker may have died just after beginning it.
+func (m *missedRun) result(now uint64) Result {
+	if m.Run.Unconfirmed {
+		return Result{Outcome: Lost, Reason: m.reason + "; " + m.Run.Worker + " never confirmed the run", Ended: now}
+	}
+	return Result{Outcome: Skipped, Reason: m.reason, Ended: now}
+}
+
 // findMissed applies start_within and the misfire policy to a job's unstarted runs, which are ordered oldest first.
 // It returns the missed ones, newest first, and when to check the others again. isDueAgain says that a newer
 // scheduled run is about to be added.

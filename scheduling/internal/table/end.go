@@ -92,6 +92,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 		return Repeated, nil
 	}
 
+	run.Unconfirmed = false
 	if e.Outcome == Running {
 		run.Percent = e.Percent
 		rt.tx.Put(Runs, e.Key.bytes(), record.Encode(&run))
@@ -131,6 +132,9 @@ func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result R
 	rt.release(head.Rules.Lane, k, run, unresponsive)
 	if prevState == Running && rt.scheduleRetry(&head.Rules, k, run, &result) {
 		rt.assignOrQueue(head, k, run, 0)
+		if run.Unconfirmed {
+			rt.requestCheck(k.Job, rt.now)
+		}
 		return nil
 	}
 

@@ -78,7 +78,7 @@ func JobsWithOpenRuns(r state.Reader) []uint32 {
 	return slices.Compact(statetable.Keys(r, Runs, nil, nil, decodeKey32))
 }
 
-// readUnstarted returns the runs of a job that have had no attempt, oldest first. A split run has started if any
+// readUnstarted returns the runs of a job that have not started, oldest first. A split run has started if any
 // of its parts has, and is represented by the first.
 func readUnstarted(r state.Reader, job uint32) (unstarted []OpenRun, scanned int, err error) {
 	started := uint64(0) // the latest run that is known to have started
@@ -96,7 +96,7 @@ func readUnstarted(r state.Reader, job uint32) (unstarted []OpenRun, scanned int
 		if k.Part == 0 {
 			unstarted = append(unstarted, OpenRun{k, run})
 		}
-		if run.Attempt > 0 {
+		if run.hasStarted() {
 			started = k.Run
 			unstarted = unstarted[:len(unstarted)-1]
 		}
@@ -111,9 +111,9 @@ func (rt *runTx) hasDeadlines() bool { return rt.tx.AtLeastVersion(clusterversio
 // isSpent reports whether the command has used up its budget of writes or of reads.
 func (rt *runTx) isSpent() bool { return rt.tx.OverBudget() || rt.scanned >= MaxScanned }
 
-// isOverdue reports whether a whole run that has had no attempt is past its deadline.
+// isOverdue reports whether a whole run that has not started is past its deadline.
 func (rt *runTx) isOverdue(head *Head, job uint32, run *Run) bool {
-	if run.Attempt > 0 || run.Shards > 0 || !rt.hasDeadlines() {
+	if run.hasStarted() || run.Shards > 0 || !rt.hasDeadlines() {
 		return false
 	}
 	if rt.now <= head.Rules.StartDeadline(run).At { // waitingRules never shortens it
@@ -148,19 +148,24 @@ func (rt *runTx) endMissed(head *Head, plan *Plan, job uint32, isDueAgain bool) 
 	}
 
 	place = Never
+	outcome := Skipped // Lost if any run is, because dependent jobs follow that
 	for _, m := range slices.Backward(missed) {
 		if m.Run.Cause == BySchedule && m.Run.State == Ready {
 			place = min(place, m.Run.NotBefore)
 		}
-		if err := rt.skipRun(head, plan, m); err != nil {
+		result := m.result(rt.now)
+		if result.Outcome == Lost {
+			outcome = Lost
+		}
+		if err := rt.skipRun(head, plan, m, &result); err != nil {
 			return Never, err
 		}
 	}
-	return place, rt.startSuccessors(head, plan, job, Skipped, tracecontext.Trace{})
+	return place, rt.startSuccessors(head, plan, job, outcome, tracecontext.Trace{})
 }
 
 // skipRun moves an unstarted run to the history, without its parts.
-func (rt *runTx) skipRun(head *Head, plan *Plan, m missedRun) error {
+func (rt *runTx) skipRun(head *Head, plan *Plan, m missedRun, result *Result) error {
 	for _, k := range partKeys(rt.tx, m.Key, false /* wholeJob */) {
 		part, _, err := statetable.Read[Run](rt.tx, Runs, k.bytes())
 		if err != nil {
@@ -176,7 +181,7 @@ func (rt *runTx) skipRun(head *Head, plan *Plan, m missedRun) error {
 		plan.Active--
 	}
 	m.Run.Shards = 0
-	rt.moveToHistory(head, plan, m.Key, &m.Run, &Result{Outcome: Skipped, Reason: m.reason, Ended: rt.now})
+	rt.moveToHistory(head, plan, m.Key, &m.Run, result)
 	return nil
 }
 
@@ -218,7 +223,7 @@ func (rt *runTx) isStalled(job uint32) (stalled bool, err error) {
 		return false, nil
 	}
 	err = statetable.Scan(rt.tx, Runs, key32(job), keyAfter(job), func(_ []byte, oldest Run) bool {
-		stalled = oldest.Attempt == 0
+		stalled = !oldest.hasStarted()
 		return false
 	})
 	return stalled, err

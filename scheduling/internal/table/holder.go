@@ -30,13 +30,18 @@ type Holder struct {
 	Gone   bool // its lease has ended, and its runs are lost
 
 	Owner owner.Owner // who registered the worker; zero without authentication, or before clusterversion.RunUsers
+
+	Confirms bool // it is a worker that reports each run as soon as it has received it
 }
 
 // Fields defines the stored encoding.
 func (h *Holder) Fields(c *record.Codec) {
 	h.fields(c)
-	if c.More(!h.Owner.IsZero()) {
+	if c.More(!h.Owner.IsZero() || h.Confirms) {
 		h.Owner.Fields(c)
+	}
+	if c.More(h.Confirms) {
+		c.Bool(&h.Confirms)
 	}
 }
 
@@ -119,8 +124,13 @@ type Join struct {
 func (j *Join) Fields(c *record.Codec) {
 	j.Holder.fields(c)
 	c.Uint(&j.TTL)
-	if c.Since(clusterversion.RunUsers, !j.Holder.Owner.IsZero()) {
+	if c.Since(clusterversion.RunUsers, !j.Holder.Owner.IsZero() || j.Holder.Confirms) {
 		j.Holder.Owner.Fields(c)
+	}
+	if c.Since(clusterversion.StartDeadlines, j.Holder.Confirms) {
+		features := []byte{packBits(j.Holder.Confirms)} // with a length, so that a truncated payload is noticed
+		c.Bytes(&features)
+		j.Holder.Confirms = len(features) > 0 && features[0]&1 != 0
 	}
 }
 

@@ -319,6 +319,18 @@ type Run struct {
 	Result    *Result
 
 	Trace tracecontext.Trace // set by KindStartTraced, and inherited by dependent runs
+
+	// Unconfirmed is set while no worker has reported on any attempt. The worker may have been dead already, so
+	// the run counts as unstarted if it has to wait again.
+	Unconfirmed bool
+}
+
+// hasStarted reports whether a run is exempt from start_within and the misfire policy.
+func (r *Run) hasStarted() bool {
+	if r.Unconfirmed {
+		return r.State != Ready
+	}
+	return r.Attempt > 0
 }
 
 // Fields defines the stored encoding.
@@ -348,9 +360,12 @@ func (r *Run) Fields(c *record.Codec) {
 	c.Uint(&r.Pin)
 	record.Optional(c, &r.Result, record.Struct)
 
-	if c.More(!r.Trace.IsZero()) {
+	if c.More(!r.Trace.IsZero() || r.Unconfirmed) {
 		c.String(&r.Trace.Parent)
 		c.String(&r.Trace.State)
+	}
+	if c.More(r.Unconfirmed) {
+		c.Bool(&r.Unconfirmed)
 	}
 }
 

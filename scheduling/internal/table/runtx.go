@@ -141,6 +141,9 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 		return false
 	}
 
+	canBeMissed := run.Cause == BySchedule || head.Rules.StartWithin > 0
+	run.Unconfirmed = h.Confirms && canBeMissed && !run.hasStarted()
+
 	run.State = Running
 	run.Token = rt.tx.Next()
 	run.Holder = holder

@@ -118,6 +118,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRevise, Payload: record.Encode(&Revision{
 			TrackedCommand: TrackedCommand{Key: RunKey{4, 1, 0}, Command: 7}, Result: Result{Outcome: Succeeded, Output: "ok"}, Certain: true,
 		})},
+		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, Confirms: true}, TTL: 1000})},
 	})
 }
 

@@ -90,8 +90,8 @@ type Dependency struct {
 type Misfire struct {
 	Policy string             `json:"policy,omitempty" enum:"once,skip,all" doc:"Handling of missed scheduled times: once runs only the latest, skip runs none, and all runs each of them, limited by window and most. Default once."`
 	Grace  operation.Duration `json:"grace,omitempty" doc:"A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."`
-	Window operation.Duration `json:"window,omitempty" doc:"With the policy all: the maximum age of a missed time that still runs. Default 24h."`
-	Most   int                `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"With the policy all: the maximum number of catch-up runs; the newest are kept. Default 100."`
+	Window operation.Duration `json:"window,omitempty" doc:"With the policy all: the maximum age of a missed time that still runs. By default, 24h for all but the latest time of an outage, and none for waiting runs."`
+	Most   int                `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs."`
 }
 
 // Retry is the retry policy for failed runs.

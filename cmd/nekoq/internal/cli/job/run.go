@@ -134,7 +134,7 @@ func findRun(ctx context.Context, c *client.Client, text string) (string, error)
 		return "", err
 	}
 	if len(page.Runs) == 0 {
-		return "", errs.New(errs.NotFound, "job %s has not run yet", text)
+		return "", errs.New(errs.NotFound, "job %s has not run yet; `nekoq job history` lists any times that it has skipped", text)
 	}
 	return page.Runs[0].ID, nil
 }

@@ -81,10 +81,13 @@ func (c *checker) awaitFirst(ctx context.Context) {
 
 // Check brings the status up to date, unless that was just done or takes too long.
 func (u *Uploader) Check(ctx context.Context) {
-	t := u.term.Load()
-	if t == nil {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	t, err := u.leading(ctx)
+	if err != nil {
 		return
 	}
+
 	done := make(chan struct{})
 	select {
 	case t.checker.requests <- done:
@@ -93,8 +96,6 @@ func (u *Uploader) Check(ctx context.Context) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	select {
 	case <-done:
 	case <-ctx.Done():

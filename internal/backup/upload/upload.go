@@ -20,6 +20,7 @@ import (
 	"nekoq/internal/backup/logtail"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -100,6 +101,7 @@ type Uploader struct {
 	Deps
 	terms    chan context.Context // the newest term that Run has not begun
 	term     atomic.Pointer[term]
+	newTerm  wake.Broadcast
 	uploaded atomic.Uint64 // index of the last uploaded entry, as far as this node knows
 	health   *health
 	marker   markerWatch
@@ -124,6 +126,8 @@ func New(d Deps) *Uploader {
 const (
 	uploadInterval = time.Second
 	pollInterval   = 5 * time.Second
+	// termTimeout is how long a request waits for the leader to begin its term.
+	termTimeout = 5 * time.Second
 )
 
 // Run works until ctx ends.
@@ -238,6 +242,7 @@ func (u *Uploader) lead(ctx context.Context) {
 	repeat(pruning, uploadInterval, expiry.step)
 
 	u.term.Store(t)
+	u.newTerm.Notify()
 	wg.Wait()
 	u.term.Store(nil)
 	u.health.endTerm()
@@ -261,10 +266,22 @@ func (u *Uploader) leading(ctx context.Context) (*term, error) {
 	if u.mode(ctx) == state.SiteHeld {
 		return nil, errs.New(errs.FailedPrecond, "this cluster is held and uploads nothing; run `nekoq cluster resume` first")
 	}
-	if t := u.term.Load(); t != nil {
-		return t, nil
+
+	// A term begins a little after the election, or after the end of a hold.
+	ctx, cancel := context.WithTimeout(ctx, termTimeout)
+	defer cancel()
+	for {
+		begun := u.newTerm.Next()
+		if t := u.term.Load(); t != nil {
+			return t, nil
+		}
+		if !u.Replica.IsLeader() {
+			return nil, errs.New(errs.NoLeader, "node %s does not upload backups now; only the leader does", u.Replica.NodeID())
+		}
+		if !wake.Wait(ctx, begun) {
+			return nil, errs.New(errs.NoLeader, "node %s leads, but has not begun to upload backups yet; try again", u.Replica.NodeID())
+		}
 	}
-	return nil, errs.New(errs.NoLeader, "node %s does not upload backups now; only the leader does", u.Replica.NodeID())
 }
 
 // Describe fills in what this node knows about the uploads.

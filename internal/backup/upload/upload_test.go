@@ -179,3 +179,22 @@ func TestAHandoverCanBeUndoneUntilThePromotion(t *testing.T) {
 		require.Error(t, f.uploader.mode(ctx).CheckWritable())
 	})
 }
+
+func TestRequestsRightAfterAResumeWaitForTheTerm(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		holdAndResume := func() {
+			f.propose(state.SetSite(state.SiteActive, state.SiteHeld))
+			f.restart()
+			f.propose(state.SetSite(state.SiteHeld, state.SiteActive))
+		}
+
+		holdAndResume()
+		_, err := f.uploader.Upload(t.Context(), false /* allowIncomplete */)
+		require.NoError(t, err)
+
+		holdAndResume()
+		f.uploader.Check(t.Context())
+		require.NotEmpty(t, f.status().Periods)
+	})
+}

@@ -27,7 +27,7 @@ var backupService = service{
 		s := backup.New(backup.Deps{
 			Replica: n.replica, Machine: n.machine, Disk: n.disk, Clock: n.clock, Logger: n.log, Describe: sources.describe,
 			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: n.cluster, Expected: n.isCluster(),
-			SawPromotion: n.site.SawPromotion,
+			FirstPromotionSeen: n.site.FirstPromotionSeen,
 		}, n.cfg.Backup)
 		if n.cfg.Backup.URL != "" {
 			remote, err := sources.remote()

@@ -24,15 +24,16 @@ func (s *Service) FencePredecessors(keys *seal.Keyring) {
 	})
 }
 
-// knowsOfPromotion reports whether the cluster is replaced, as far as this node knows without the store.
-func (s *Service) knowsOfPromotion(mode state.SiteMode) bool {
+// knowsOfPromotion reports whether the cluster is replaced, as far as its nodes know without the store.
+func (s *Service) knowsOfPromotion(ctx context.Context, mode state.SiteMode) (bool, error) {
 	if mode == state.SiteReplaced {
-		return true
+		return true, nil
 	}
-	if s.SawPromotion != nil { // also without backup.url
-		return s.SawPromotion()
+	if s.FirstPromotionSeen != nil { // also without backup.url
+		seenAt, err := s.FirstPromotionSeen(ctx)
+		return !seenAt.IsZero(), err
 	}
-	return s.uploader != nil && s.uploader.SawPromotion()
+	return s.uploader != nil && s.uploader.SawPromotion(), nil
 }
 
 // predecessorNotices reports replaced clusters that may serve beside this one, or whose other standby may.

@@ -61,10 +61,12 @@ type Deps struct {
 	Describe func(m *api.Manifest)
 	// Expected says that having no backups needs attention, as in a cluster.
 	Expected bool
-	// SawPromotion reports whether the node remembers that its standby was promoted. It may be nil.
-	SawPromotion func() bool
-	Clock        clock.Clock  // nil means the system clock
-	Logger       *slog.Logger // nil discards
+	// FirstPromotionSeen returns since when any node remembers that the standby was promoted, or the zero time.
+	// It may be nil.
+	FirstPromotionSeen func(ctx context.Context) (time.Time, error)
+
+	Clock  clock.Clock  // nil means the system clock
+	Logger *slog.Logger // nil discards
 }
 
 // Service takes the backups of one node.

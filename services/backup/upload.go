@@ -121,7 +121,11 @@ func (s *Service) handover(ctx context.Context, req *api.HandoverRequest) (*api.
 		err = s.uploader.Handover(ctx, req.Undo)
 	}
 	if mode := s.mode(ctx); req.Undo && err != nil && mode.CheckWritable() != nil && !errors.Is(err, upload.ErrReplaced) {
-		if s.knowsOfPromotion(mode) {
+		isReplaced, askErr := s.knowsOfPromotion(ctx, mode)
+		if askErr != nil {
+			return nil, askErr
+		}
+		if isReplaced {
 			return nil, upload.ErrReplaced
 		}
 		if !req.Force {

@@ -70,9 +70,6 @@ func (g *Guard) Fence() {
 	g.isSaved = err == nil
 }
 
-// SawPromotion reports whether Fence is still in effect.
-func (g *Guard) SawPromotion() bool { return !g.PromotionSeenAt().IsZero() }
-
 // PromotionSeenAt returns since when Fence is in effect, or the zero time.
 func (g *Guard) PromotionSeenAt() time.Time {
 	g.mu.Lock()

@@ -92,7 +92,7 @@ func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
 	if err := t.checkNotReplaced(ctx); err != nil {
 		return err
 	}
-	if err := t.checkStore(ctx); err != nil {
+	if err := t.checkStoreOfAllNodes(ctx); err != nil {
 		return err
 	}
 
@@ -106,6 +106,18 @@ func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
 		return err
 	}
 	return SetMode(ctx, t.Replica, state.SiteHandingOver, state.SiteActive)
+}
+
+// checkStoreOfAllNodes is checkStore for a marker that any node has seen.
+func (t *term) checkStoreOfAllNodes(ctx context.Context) error {
+	if t.Memory == nil {
+		return t.checkStore(ctx)
+	}
+	seenAt, err := t.Memory.FirstPromotionSeen(ctx)
+	if err != nil {
+		return err
+	}
+	return t.repo.CheckPresentAt(ctx, seenAt)
 }
 
 // publishMode returns once the store has the current state.

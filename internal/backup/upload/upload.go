@@ -50,6 +50,8 @@ type Site interface {
 type Memory interface {
 	// PromotionSeenAt returns the zero time unless Site.Fence is in effect.
 	PromotionSeenAt() time.Time
+	// FirstPromotionSeen returns the earliest PromotionSeenAt of the members that are not down.
+	FirstPromotionSeen(ctx context.Context) (time.Time, error)
 	ForgetPromotion()
 }
 

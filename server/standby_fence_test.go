@@ -10,6 +10,7 @@ import (
 	"nekoq/services/backup/api"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 )
 
 func noticeCodesOf(t *testing.T, c *client.Client) (codes []string) {
@@ -43,5 +44,23 @@ func TestAPromotionWithoutTheStoreStopsTheOldSiteLater(t *testing.T) {
 
 		u.outage()
 		require.ErrorContains(t, u.handover(api.HandoverRequest{Undo: true, Force: true}), "already promoted")
+	})
+}
+
+func TestAForcedUndoAsksEveryNodeAboutAPromotion(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		u := startUploading(t, 3)
+		require.NoError(t, u.handover(api.HandoverRequest{}))
+		u.outage()
+
+		followers := u.cluster.Followers()
+		followers[0].App.Site().Fence()
+		require.ErrorContains(t, u.handover(api.HandoverRequest{Undo: true, Force: true}), "already promoted")
+		u.requireRejects("handed over")
+
+		followers[0].App.Site().ForgetPromotion()
+		followers[1].Kill()
+		_, err := client.Call(wait.Context(t), u.c, &api.Handover, &api.HandoverRequest{Undo: true, Force: true})
+		require.NoError(t, err, "it waits until the node counts as down")
 	})
 }

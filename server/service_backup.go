@@ -80,11 +80,37 @@ func (s backupSources) remote() (r backup.Remote, err error) {
 	case s.cfg.Backup.Continuous:
 		r.Log = s.raft
 	}
-	if s.natsOff() == "" { // the uploads start after the listeners
-		r.EventLogs = func(start logtail.Start) logtail.Reader { return instance[*broker.Door](s.node).FollowLogs(start) }
-	}
+
+	r.EventLogs = s.followEventLogs
+	r.CreatesTopic = broker.CreatesTopic
+	r.DeletesTopic = broker.DeletesTopic
 	r.Store, err = objectstore.Open(s.cfg.Backup.URL, s.disk)
 	return r, err
+}
+
+// followEventLogs returns the reader of the event logs. The uploads start after the listeners.
+func (s backupSources) followEventLogs(start logtail.Start) logtail.Reader {
+	off := s.natsOff()
+	if off == "" {
+		return instance[*broker.Door](s.node).FollowLogs(start)
+	}
+
+	var topics []logtail.Topic
+	var listedAt uint64 // a store revision
+	list := func() []logtail.Topic {
+		view := s.machine.View()
+		if view == nil { // the node has stopped
+			return topics
+		}
+		defer view.Release()
+
+		if view.Revision() != listedAt {
+			topics = broker.EventLogs(view)
+			listedAt = view.Revision()
+		}
+		return topics
+	}
+	return logtail.NewStandIn(start, list, fmt.Errorf("the leader %s has %s; transfer the leadership to another node", s.cfg.Node.ID, off))
 }
 
 // natsOff names the setting that disables the NATS listener, or returns "".

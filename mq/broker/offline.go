@@ -8,6 +8,8 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/table"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -29,6 +31,12 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 
 // EventLogs returns the event logs of a state, for a restore.
 func EventLogs(view *state.View) []logtail.Topic { return eventlog.Topics(view) }
+
+// CreatesTopic reports whether a kind of command may create an event log.
+func CreatesTopic(kind command.Kind) bool { return kind == topology.KindSetTopic }
+
+// DeletesTopic reports whether a kind of command may delete an event log.
+func DeletesTopic(kind command.Kind) bool { return kind == topology.KindDeleteTopic }
 
 // KnownStreams returns the sorted streams in the inventory of a state, without those that were already lost.
 func KnownStreams(view *state.View) (names []string, _ error) {

@@ -53,7 +53,7 @@ export function Uploads({status}) {
 function GapNote({gap}) {
 	const text = gap.topic
 		? t`A restore to a moment from ${moment(gap.from)} to ${moment(gap.to)} may lack messages of event log ${gap.topic}.`
-		: t`A restore to a moment from ${moment(gap.from)} to ${moment(gap.to)} may lack messages of several event logs.`;
+		: t`A restore to a moment from ${moment(gap.from)} to ${moment(gap.to)} may lack messages of any event log.`;
 	return html`<p class="note warn" title=${`${gap.from} – ${gap.to}`}>${text}</p>`;
 }
 

@@ -72,15 +72,33 @@ func (e *EventLogs) Size() (size int64) {
 	return size
 }
 
-// DescribeGaps returns the parts of the gaps of event logs that lie within the first and the last of the periods.
-func DescribeGaps(gaps []logtail.Gap, bases []Base, periods []api.Period) (described []api.EventLogGap) {
+// EventLogTolerance is how far event logs may be behind the state while the uploads keep up.
+const EventLogTolerance = 2 * time.Second
+
+// unread returns what the logs that are behind lack up to end, until they catch up.
+func (p *EventLogProgress) unread(end time.Time) (gaps []logtail.Gap) {
+	switch {
+	case end.Sub(p.Moment) <= EventLogTolerance:
+		return nil
+	case len(p.Behind) == MaxBehind:
+		return []logtail.Gap{{From: p.Moment, To: end}}
+	}
+
+	for _, topic := range p.Behind {
+		gaps = append(gaps, logtail.Gap{Topic: topic, From: p.Moment, To: end})
+	}
+	return gaps
+}
+
+// DescribeGaps returns the times at which event logs may lack messages, within the first and the last of the periods.
+func (p *EventLogProgress) DescribeGaps(bases []Base, periods []api.Period) (described []api.EventLogGap) {
 	if len(periods) == 0 {
 		return nil
 	}
 	begin := periods[0].From
 	end := periods[len(periods)-1].To
 
-	for _, gap := range gaps {
+	for _, gap := range logtail.MergeGaps(p.Gaps, p.unread(end)) {
 		d := api.EventLogGap{Topic: gap.Topic, From: gap.From.UTC().Truncate(time.Millisecond), To: endOfGap(gap, bases, end)}
 		if d.From.Before(begin) {
 			d.From = begin

@@ -10,7 +10,7 @@ import (
 
 // Gap is a period in which an event log had messages that its changes lack.
 type Gap struct {
-	Topic string    `json:"topic,omitempty"` // "" stands for several logs
+	Topic string    `json:"topic,omitempty"` // "" stands for any log
 	From  time.Time `json:"from"`
 	To    time.Time `json:"to"`
 	// Open says that the gap lasts beyond To, up to the next complete full backup. Otherwise the log had removed

@@ -42,7 +42,8 @@ type Identity struct {
 
 // Position is how far an event log has been read.
 type Position struct {
-	Identity
+	Identity          // Created is 0 until the log has been read
+	Name       string // of its topic
 	First      uint64 // the log has no message before this sequence
 	Last       uint64 // it has been read up to this sequence
 	NumDeleted uint64 // how many sequences after First have no message
@@ -53,6 +54,7 @@ type Position struct {
 func (p *Position) Fields(c *record.Codec) {
 	c.Uint(&p.Topic)
 	c.Int(&p.Created)
+	c.String(&p.Name)
 	c.Uint(&p.First)
 	c.Uint(&p.Last)
 	c.Uint(&p.NumDeleted)
@@ -109,7 +111,7 @@ type Reader interface {
 	// Read returns the changes up to now, with about maxBytes of messages. It leaves behind the logs that do not
 	// respond quickly. The changes have no ReadAt yet.
 	Read(ctx context.Context, now time.Time, maxBytes int) Batch
-	// Positions returns the positions of the existing logs after the last Read.
+	// Positions returns the positions of all existing logs after the last Read, also of those that it has yet to read.
 	Positions() []Position
 	Close()
 }

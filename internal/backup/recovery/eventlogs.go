@@ -15,9 +15,6 @@ import (
 	"nekoq/services/state"
 )
 
-// eventLogTolerance is how far event logs may be behind the state while the uploads keep up.
-const eventLogTolerance = 2 * time.Second
-
 // eventLogTopics returns the event logs of the state. ok is false if only full backups have them.
 func (r *replayer) eventLogTopics(m *api.Manifest) (topics []logtail.Topic, ok bool, _ error) {
 	hasLog := m.Continuous || r.eventLogs != nil
@@ -164,7 +161,7 @@ func later(a, b time.Time) time.Time {
 }
 
 func lackAfter(current, moment time.Time) string {
-	if moment.Sub(current) <= eventLogTolerance {
+	if moment.Sub(current) <= backuprepo.EventLogTolerance {
 		return ""
 	}
 	return "any messages after " + backuprepo.FormatTime(current)

@@ -230,7 +230,7 @@ func (v *verifier) summarizeEventLogs() error {
 	}
 	v.out.Incomplete = append(v.out.Incomplete, set.missing()...)
 	if v.eventLogs != nil {
-		v.out.EventLogGaps = backuprepo.DescribeGaps(v.eventLogs.Gaps, v.catalog.Bases, v.out.Periods)
+		v.out.EventLogGaps = v.eventLogs.DescribeGaps(v.catalog.Bases, v.out.Periods)
 	}
 	return nil
 }

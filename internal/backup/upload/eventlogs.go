@@ -31,7 +31,7 @@ const (
 // for the atomic fields.
 type eventLogUploader struct {
 	*term
-	reader   logtail.Reader // nil until the cluster version allows it, and on a node without a broker
+	reader   logtail.Reader // nil until the cluster version allows it, and without Node.EventLogs
 	maxBytes int
 	more     atomic.Bool // the last segment has left messages
 	closed   bool
@@ -40,6 +40,9 @@ type eventLogUploader struct {
 	hasNewGap bool                 // next has a gap, whose index is not known yet
 	readErr   error                // of the batch in next
 	positions positionLog
+
+	lookedAt time.Time // when the reader last listed the topics,
+	lookedTo uint64    // and the entry that was applied by then
 
 	stored atomic.Pointer[storedEventLogs]
 }
@@ -53,7 +56,7 @@ type storedEventLogs struct {
 // prepare makes sure that the log has an entry after position if the event logs have changes, since only a segment
 // with new entries may have those. inherited is as for start.
 func (e *eventLogUploader) prepare(ctx context.Context, inherited backuprepo.Segment, position uint64) error {
-	if err := e.start(ctx, inherited); err != nil {
+	if err := e.start(ctx, inherited, position); err != nil {
 		return err
 	}
 	if applied, _ := e.Machine.Applied(); applied > position || !e.pending() {
@@ -64,7 +67,8 @@ func (e *eventLogUploader) prepare(ctx context.Context, inherited backuprepo.Seg
 }
 
 // start begins to read after the last segment of earlier terms, unless it has begun. That is zero if there is none.
-func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment) error {
+// The stored log ends at position.
+func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment, position uint64) error {
 	if e.reader != nil || e.closed || e.EventLogs == nil {
 		return nil
 	}
@@ -82,9 +86,16 @@ func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment) e
 
 	e.reader = e.EventLogs(start)
 	e.maxBytes = backuprepo.SegmentBytes
+	e.lookedTo = position
+	e.positions.update(e.reader.Positions())
 	e.gaps.add(progress.Gaps)
+	e.gaps.add(gapsOfDeleted(start, e.positions.all, e.Clock.Now()))
+
 	e.next.EventLogProgress = progress
 	e.next.Moment = start.Moment
+	if !start.Unknown {
+		e.stored.Store(&storedEventLogs{EventLogProgress: progress})
+	}
 	return nil
 }
 
@@ -127,7 +138,11 @@ func (e *eventLogUploader) close() {
 
 // pending reports whether the event logs need a segment.
 func (e *eventLogUploader) pending() bool {
-	return e.reader != nil && (e.reader.Pending(e.Clock.Now()) || len(e.next.Changes) > 0)
+	if e.reader == nil {
+		return false
+	}
+	e.noteLook()
+	return e.reader.Pending(e.Clock.Now()) || len(e.next.Changes) > 0
 }
 
 // collect reads what has happened before now. Call it once the end of the segment is fixed, so that no key in
@@ -147,6 +162,7 @@ func (e *eventLogUploader) collect(ctx context.Context, now time.Time, hasNewEnt
 		return
 	}
 
+	e.noteLook()
 	batch := e.reader.Read(ctx, now, e.maxBytes)
 	readAt := e.Clock.Now()
 	for i := range batch.Changes {
@@ -161,7 +177,7 @@ func (e *eventLogUploader) collect(ctx context.Context, now time.Time, hasNewEnt
 	e.next.Moment = batch.Moment
 	e.next.Behind = batch.Behind[:min(len(batch.Behind), backuprepo.MaxBehind)]
 	e.more.Store(batch.More)
-	e.positions.add(batch.Changes)
+	e.positions.update(e.reader.Positions())
 
 	if len(batch.Gaps) > 0 {
 		e.hasNewGap = true
@@ -182,7 +198,7 @@ func (e *eventLogUploader) addTo(s *backuprepo.Segment, content *backuprepo.Cont
 	part := e.next
 	part.Gaps = e.gaps.list()
 	if e.positions.needsCheckpoint(newestBase) {
-		part.Positions = e.reader.Positions()
+		part.Positions = slices.Collect(maps.Values(e.positions.all))
 	} else {
 		part.Positions = slices.Collect(maps.Values(e.positions.changed))
 		part.Checkpoint = e.positions.checkpoint
@@ -244,20 +260,44 @@ func (e *eventLogUploader) describe(s *api.Status) {
 	}
 }
 
+// describeGaps returns the times within the periods at which event logs may lack messages.
+func (e *eventLogUploader) describeGaps(bases []backuprepo.Base, periods []api.Period) []api.EventLogGap {
+	var progress backuprepo.EventLogProgress
+	if stored := e.stored.Load(); stored != nil {
+		progress = stored.EventLogProgress
+	}
+	progress.Gaps = e.gaps.list()
+	return progress.DescribeGaps(bases, periods)
+}
+
 // positionLog decides which positions a segment has. Listing all in each would cost much for many idle logs.
 type positionLog struct {
-	checkpoint backuprepo.Segment // the last that has all; zero at the start of a term
-	size       int                // of the checkpoint
+	all        map[uint64]logtail.Position // by topic, as of the last Read
+	checkpoint backuprepo.Segment          // the last that has all; zero at the start of a term, and after a deletion
+	size       int                         // of the checkpoint
 	changed    map[uint64]logtail.Position
 	written    int // positions in the segments since the checkpoint
 }
 
-func (p *positionLog) add(changes []logtail.Change) {
+// update takes the positions of all existing logs.
+func (p *positionLog) update(positions []logtail.Position) {
 	if p.changed == nil {
 		p.changed = map[uint64]logtail.Position{}
 	}
-	for i := range changes {
-		p.changed[changes[i].Topic] = changes[i].Position
+
+	previous := p.all
+	p.all = make(map[uint64]logtail.Position, len(positions))
+	for _, position := range positions {
+		p.all[position.Topic] = position
+		if position != previous[position.Topic] {
+			p.changed[position.Topic] = position
+		}
+		delete(previous, position.Topic)
+	}
+
+	// The next leader would take a deleted log in the checkpoint for one whose end was missed.
+	if len(previous) > 0 {
+		p.checkpoint = backuprepo.Segment{}
 	}
 }
 
@@ -268,7 +308,7 @@ func (p *positionLog) needsCheckpoint(newestBase uint64) bool {
 
 func (p *positionLog) confirm(s backuprepo.Segment, part *backuprepo.EventLogs) {
 	if part.Checkpoint.Last == 0 {
-		*p = positionLog{checkpoint: s, size: len(part.Positions)}
+		*p = positionLog{all: p.all, checkpoint: s, size: len(part.Positions)}
 	} else {
 		p.written += len(part.Positions)
 	}

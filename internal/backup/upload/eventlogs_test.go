@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -43,11 +44,21 @@ func (l *fakeLogs) change(fn func()) {
 
 func (l *fakeLogs) publish(topic int) { l.change(func() { l.ends[topic]++ }) }
 
+// deleteLast deletes the log with the highest number.
+func (l *fakeLogs) deleteLast() {
+	l.change(func() {
+		l.ends = l.ends[:len(l.ends)-1]
+		l.read = l.read[:len(l.ends)]
+	})
+}
+
 func (l *fakeLogs) follow(start logtail.Start) logtail.Reader {
 	l.change(func() {
 		l.read = make([]uint64, len(l.ends))
 		for _, p := range start.Positions {
-			l.read[p.Topic] = p.Last
+			if p.Topic < uint64(len(l.read)) {
+				l.read[p.Topic] = p.Last
+			}
 		}
 	})
 	return l
@@ -88,7 +99,7 @@ func (l *fakeLogs) Read(_ context.Context, now time.Time, _ int) logtail.Batch {
 }
 
 func positionOf(topic int, last uint64) logtail.Position {
-	return logtail.Position{Identity: logtail.Identity{Topic: uint64(topic)}, Last: last}
+	return logtail.Position{Identity: logtail.Identity{Topic: uint64(topic)}, Name: fmt.Sprint("log", topic), Last: last}
 }
 
 func (l *fakeLogs) Positions() (positions []logtail.Position) {
@@ -255,6 +266,91 @@ func TestAGapThatTheLogStillHasEndsAtTheNextFullBackup(t *testing.T) {
 		pass(2 * heartbeatInterval)
 		want.To = file.Manifest.Taken
 		require.Equal(t, []api.EventLogGap{want}, f.status().EventLogGaps)
+	})
+}
+
+func TestALogThatIsDeletedBetweenTwoTermsHasAGap(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 100)
+		pass(heartbeatInterval)
+		logs.deleteLast()
+		f.write()
+		pass(uploadInterval)
+		lastUpload := time.Now().UTC()
+		f.restart()
+		require.Empty(t, f.status().EventLogGaps, "the leader before has accounted for that deletion")
+
+		f.store.down.Store(true)
+		logs.publish(98)
+		pass(time.Minute)
+		f.stop()
+		logs.deleteLast()
+		deleted := time.Now().UTC()
+		f.write()
+		f.store.down.Store(false)
+		f.start()
+
+		gaps := f.status().EventLogGaps
+		require.Len(t, gaps, 1)
+		require.Equal(t, "log98", gaps[0].Topic)
+		require.WithinRange(t, gaps[0].From, lastUpload, lastUpload.Add(uploadInterval))
+		require.Equal(t, deleted, gaps[0].To)
+	})
+}
+
+func TestALogThatNoLeaderHasSeenHasAGap(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, _ := newLoggingFixture(t, 1)
+		createAndDelete := func() api.EventLogGap {
+			from := time.Now().UTC()
+			f.propose(createTopic)
+			pass(time.Minute)
+			_, _ = f.node.Propose(t.Context(), deleteTopic) // it stands for one that succeeds
+			return api.EventLogGap{From: from, To: time.Now().UTC()}
+		}
+
+		createAndDelete()
+		pass(uploadInterval)
+		require.Empty(t, f.status().EventLogGaps, "that was for the reader to judge")
+
+		f.stop()
+		want := createAndDelete()
+		f.start()
+		require.Equal(t, []api.EventLogGap{want}, f.status().EventLogGaps)
+	})
+}
+
+func TestEventLogsAreBehindUnderALeaderWithoutABrokerAndThenContinue(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 2)
+		logs.publish(0)
+		pass(uploadInterval)
+		from := time.Now().UTC()
+
+		topics := []logtail.Topic{{Name: "log0", Number: 0}, {Name: "log1", Number: 1}}
+		list := func() (current []logtail.Topic) {
+			logs.change(func() { current = topics[:len(logs.ends)] })
+			return current
+		}
+		f.eventLogs = func(start logtail.Start) logtail.Reader {
+			return logtail.NewStandIn(start, list, errors.New("no broker"))
+		}
+		f.restart()
+		logs.publish(0)
+		pass(time.Minute)
+		logs.deleteLast()
+		pass(uploadInterval)
+		deleted := api.EventLogGap{Topic: "log1", From: from, To: time.Now().UTC()}
+
+		status := f.status()
+		require.Equal(t, []string{"log0"}, status.EventLogs.Behind)
+		require.Equal(t, "no broker", status.EventLogs.Error)
+		require.Equal(t, []api.EventLogGap{{Topic: "log0", From: from, To: status.Periods[0].To}, deleted}, status.EventLogGaps)
+
+		f.eventLogs = logs.follow
+		f.restart()
+		f.requireStored(logs)
+		require.Equal(t, []api.EventLogGap{deleted}, f.status().EventLogGaps)
 	})
 }
 

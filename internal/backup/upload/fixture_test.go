@@ -171,6 +171,12 @@ type fixture struct {
 	eventLogs func(logtail.Start) logtail.Reader // may be nil
 }
 
+// These stand for the commands of topics.
+var (
+	createTopic = register.Append("topics", "+")
+	deleteTopic = register.Fail()
+)
+
 const fullEvery = 10 * time.Minute
 
 // newFixture returns once the first full backup is uploaded.
@@ -240,6 +246,9 @@ func (f *fixture) start() {
 			Site:      f.guard,
 			Memory:    f.guard,
 			EventLogs: f.eventLogs,
+
+			CreatesTopic: func(kind command.Kind) bool { return kind == createTopic.Kind },
+			DeletesTopic: func(kind command.Kind) bool { return kind == deleteTopic.Kind },
 		},
 		Replica:  f.node,
 		Take:     f.node.take,

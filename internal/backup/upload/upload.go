@@ -23,6 +23,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -64,8 +65,10 @@ type Node struct {
 	Log       Log // nil uploads only full backups
 	Site      Site
 	Memory    Memory // may be nil
-	// EventLogs starts to read the event logs. It is nil on a node without a broker.
+	// EventLogs starts to read the event logs. It is nil on a node that does not know them.
 	EventLogs func(logtail.Start) logtail.Reader
+	// CreatesTopic and DeletesTopic report whether a kind of command may do so. EventLogs needs them.
+	CreatesTopic, DeletesTopic func(command.Kind) bool
 }
 
 // Packages provides the packages of apps; see backup.Packages.
@@ -305,7 +308,7 @@ func (u *Uploader) Describe(s *api.Status) {
 	known := t.catalog.survey()
 	isStale := !known.finishedAt.IsZero() && time.Since(known.finishedAt) > maxSurveyAge
 	known.describe(s, u.health.hasWorked(listing) && !isStale)
-	s.EventLogGaps = backuprepo.DescribeGaps(t.gaps.list(), known.restorable().Bases, s.Periods)
+	s.EventLogGaps = t.events.describeGaps(known.restorable().Bases, s.Periods)
 	if isStale && u.health.hasWorked(listing) {
 		message := textOf(listing) + " has not finished for more than " + maxSurveyAge.String()
 		s.Failures = append(s.Failures, api.Failure{Step: listing, Message: message, Since: known.finishedAt.UTC()})

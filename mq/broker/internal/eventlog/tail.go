@@ -62,7 +62,7 @@ func (l *Logs) Follow(start logtail.Start) logtail.Reader {
 	t.list(start.Moment)
 	for _, f := range t.followers {
 		f.isUnknown = start.Unknown
-		if p, found := stored[f.topic]; found {
+		if p := stored[f.topic]; p.Created != 0 {
 			f.resume(p)
 		}
 	}
@@ -81,7 +81,7 @@ func (t *tail) list(now time.Time) {
 
 	for name, f := range t.followers {
 		if topic, _ := current.GetTopic(name); !topic.Log || topic.Number != f.topic {
-			if f.isFarBehind(now) {
+			if f.hasLost || f.mayHaveUntaken(now) {
 				t.missed = append(t.missed, logtail.Gap{Topic: name, From: f.currentAt})
 			}
 			f.discard()
@@ -235,9 +235,10 @@ func (t *tail) Positions() (positions []logtail.Position) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.followers {
-		if f.taken.Created != 0 {
-			positions = append(positions, f.taken)
-		}
+		p := f.taken
+		p.Topic = f.topic
+		p.Name = f.name
+		positions = append(positions, p)
 	}
 	return positions
 }

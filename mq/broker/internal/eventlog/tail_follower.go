@@ -224,7 +224,7 @@ func fetchInfo(ctx context.Context, conn *nats.Conn, stream string, numDeleted u
 // observe takes a stream's info, or nil. The log had been read up to reached before that was requested.
 func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
 	isStreamGone := f.created != 0 && (info == nil || info.created != f.created)
-	if isStreamGone && f.isFarBehind(now) {
+	if isStreamGone && f.mayHaveUntaken(now) {
 		f.hasLost = true
 	}
 
@@ -270,10 +270,17 @@ func (f *follower) observe(info *streamInfo, reached uint64, now time.Time) {
 
 func (f *follower) isFarBehind(now time.Time) bool { return now.Sub(f.currentAt) > gapTolerance }
 
+// mayHaveUntaken reports whether the backup would lack messages if the log ended now.
+func (f *follower) mayHaveUntaken(now time.Time) bool {
+	isUnread := f.info == nil && f.stale
+	return len(f.buffer) > 0 || isUnread || f.isFarBehind(now)
+}
+
 // position returns the position after the messages that have left the buffer.
 func (f *follower) position() logtail.Position {
 	p := logtail.Position{
 		Identity:   logtail.Identity{Topic: f.topic, Created: f.created},
+		Name:       f.name,
 		First:      f.info.FirstSeq,
 		Last:       f.after,
 		NumDeleted: uint64(f.info.NumDeleted),

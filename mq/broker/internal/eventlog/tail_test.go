@@ -54,3 +54,16 @@ func TestTheTailReportsMessagesThatWereRemovedBeforeItReadThem(t *testing.T) {
 	require.NoError(t, log.js.DeleteStream(t.Context(), "log"))
 	requireMissed()
 }
+
+func TestTheTailReportsBufferedMessagesOfADeletedStream(t *testing.T) {
+	log := newPlainLog(t)
+	f := log.follower()
+	now := time.Now()
+	f.currentAt = now
+	log.publish("NATS/1.0\r\n\r\n", "body")
+	<-f.startCheck(now)
+
+	require.NoError(t, log.js.DeleteStream(t.Context(), "log"))
+	<-f.startCheck(now)
+	require.Equal(t, []logtail.Gap{{Topic: "log", From: now}}, f.tail.take(now, 1<<20).Missed)
+}

@@ -239,7 +239,7 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 		}
 		for _, gap := range c.EventLogGaps {
 			t.Row(fmt.Sprintf("event log %s may lack messages from %s to %s",
-				cmp.Or(gap.Topic, "(several)"), backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To)))
+				cmp.Or(gap.Topic, "(any)"), backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To)))
 		}
 		printOmissions(t, c.Incomplete)
 		t.Row("the backups need cluster key " + strings.Join(c.ClusterKeys, ", ") + "; store every one of them separately")

@@ -95,6 +95,6 @@ func printEventLogGaps(t *output.Table, gaps []api.EventLogGap) {
 	t.Text("\n")
 	t.Row("MAY LACK MESSAGES FROM", "TO", "EVENT LOG")
 	for _, gap := range gaps {
-		t.Row(backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To), cmp.Or(gap.Topic, "(several)"))
+		t.Row(backuprepo.FormatTime(gap.From), backuprepo.FormatTime(gap.To), cmp.Or(gap.Topic, "(any)"))
 	}
 }

@@ -99,7 +99,7 @@ type EventLogStatus struct {
 
 // EventLogGap is a span of time in which an event log had messages or deletions that were not uploaded.
 type EventLogGap struct {
-	Topic string    `json:"topic,omitempty" doc:"Topic of the event log; absent if the gap is of several logs."`
+	Topic string    `json:"topic,omitempty" doc:"Topic of the event log; absent if the gap may be of any log."`
 	From  time.Time `json:"from" doc:"First moment."`
 	To    time.Time `json:"to" doc:"Last moment."`
 }

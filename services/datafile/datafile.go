@@ -86,11 +86,32 @@ func SaveJSON(path string, v any) error {
 		return err
 	}
 	object = bytes.TrimSuffix(object, []byte("\n}"))
-	return Replace(path, fmt.Appendf(object, "%s\"%08x\"\n}\n", checksumField, crc32.Checksum(object, castagnoli)))
+	content := fmt.Appendf(object, "%s\"%08x\"\n}\n", checksumField, crc32.Checksum(object, castagnoli))
+	if err := checkJSONSize(int64(len(content))); err != nil {
+		return fmt.Errorf("%s cannot be written: %w", path, err)
+	}
+	return Replace(path, content)
+}
+
+// maxJSONBytes keeps a damaged file from exhausting the memory. It is far above what any caller stores.
+const maxJSONBytes = 256 << 20
+
+func checkJSONSize(size int64) error {
+	if size > maxJSONBytes {
+		return fmt.Errorf("it has %d bytes, but the limit is %d", size, maxJSONBytes)
+	}
+	return nil
 }
 
 // LoadJSON verifies the checksum of a file written by SaveJSON, and decodes it into v.
 func LoadJSON(path string, v any) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if err := checkJSONSize(info.Size()); err != nil {
+		return err
+	}
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err

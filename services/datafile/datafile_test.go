@@ -38,6 +38,13 @@ func TestEveryAlterationIsNoticed(t *testing.T) {
 	alter(append(good, ' '))
 }
 
+func TestAHugeFileIsNotRead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "thing.json")
+	require.NoError(t, SaveJSON(path, thing{Name: "n1"}))
+	require.NoError(t, os.Truncate(path, maxJSONBytes+1))
+	require.ErrorContains(t, LoadJSON(path, &thing{}), "the limit is 268435456")
+}
+
 // A write that fails leaves the old content.
 func TestReplaceLeavesTheOldContentWhenItFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "thing")

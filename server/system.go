@@ -143,8 +143,13 @@ func clusterSubject(c system.Cluster) console.Subject {
 		State: func(ctx context.Context) (any, error) {
 			status, err := c.Status(ctx)
 			for i := range status.Nodes {
-				if n := &status.Nodes[i]; n.Alive {
-					n.LastSeen = nil // it would make every poll look like a change
+				// These would make every poll look like a change.
+				n := &status.Nodes[i]
+				if n.Alive {
+					n.LastSeen = nil
+				}
+				if !n.Behind {
+					n.LagAge = 0
 				}
 			}
 			return status, err

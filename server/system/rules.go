@@ -130,6 +130,9 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 	case q.Voters == 2:
 		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "The cluster has two voters. One failure stops writes"
 		n.Remedy = "Add a third node, or promote a read replica"
+	case q.MayFail == 0 && slices.ContainsFunc(c.Nodes, isVoterFarBehind):
+		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "A voter is behind, so one more failure stalls writes"
+		n.Remedy = "Stop no other voter until it has caught up"
 	default:
 		return nil
 	}
@@ -138,6 +141,10 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 
 // minNoticedLag gives a node that has just started time to catch up.
 const minNoticedLag = 5 * time.Second
+
+func isFarBehind(m api.Node) bool { return m.Behind && time.Duration(m.LagAge) > minNoticedLag }
+
+func isVoterFarBehind(m api.Node) bool { return m.Role == api.RoleVoter && isFarBehind(m) }
 
 func checkMembers(c *api.Cluster) (notices []api.Notice) {
 	for _, m := range c.Nodes {
@@ -157,7 +164,7 @@ func checkMembers(c *api.Cluster) (notices []api.Notice) {
 			} else if c.Quorum.State != api.QuorumLost { // removing a node requires a quorum
 				n.Remedy += ". If it is lost for good, remove it before another node fails"
 			}
-		case m.Behind && c.LeaderID != "" && time.Duration(m.LagAge) > minNoticedLag:
+		case isFarBehind(m) && c.LeaderID != "":
 			age := time.Duration(m.LagAge).Round(time.Second)
 			n.Code, n.Severity, n.Text = "member_behind", api.Warn, fmt.Sprintf("Node %s is %s behind the leader", m.ID, age)
 			n.Remedy = "It catches up automatically. If the lag grows, check its disk and network"

@@ -62,6 +62,8 @@ func TestClusterRules(t *testing.T) {
 		c.Nodes[1].Behind = true
 		c.Nodes[1].LagAge = operation.Duration(time.Minute)
 	}))
+	behind := api.Node{Role: api.RoleVoter, Alive: true, Behind: true, LagAge: operation.Duration(time.Minute)}
+	require.Equal(t, "no_spare", checkQuorum(&api.Cluster{LeaderID: "n1", Quorum: api.Quorum{Voters: 3}, Nodes: []api.Node{behind}})[0].Code)
 	require.Equal(t, []string{"state_differs n2 bad"}, evaluate(func(c *api.Cluster) { c.Nodes[1].State = api.HashDiverged }))
 	require.Equal(t, []string{"versions_differ cluster warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].Software = "v2" }))
 	require.Equal(t, []string{"clock_off n2 warn"}, evaluate(func(c *api.Cluster) { c.Nodes[1].ClockAhead = operation.Duration(time.Minute) }))

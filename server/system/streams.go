@@ -75,7 +75,7 @@ func (w WithStreams) Remove(ctx context.Context, r api.RemoveRequest) (api.Done,
 	// Force overrides the cluster's own check too, so its verdict must not stay hidden.
 	status, _ := w.Cluster.Status(ctx)
 	voters := slices.DeleteFunc(status.Nodes, func(n api.Node) bool { return n.ID == r.ID || n.Role != "voter" })
-	if total := len(voters); total > 0 && len(slices.DeleteFunc(voters, func(n api.Node) bool { return !n.Alive })) <= total/2 {
+	if total := len(voters); total > 0 && len(slices.DeleteFunc(voters, func(n api.Node) bool { return !n.Alive || n.Behind })) <= total/2 {
 		return api.Done{}, errs.New(errs.Conflict, "the remaining live nodes would have no quorum, and %s", errs.From(err).Message)
 	}
 	return api.Done{}, err

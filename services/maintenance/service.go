@@ -187,14 +187,14 @@ func (s *Service) nodesInMaintenance(ctx context.Context) (map[string]peer.Maint
 	return all, nil
 }
 
-// servingNodes returns the other live nodes that accept work.
+// servingNodes returns the other live nodes that accept work and are not behind.
 func (s *Service) servingNodes(ctx context.Context, inMaintenance map[string]peer.Maintenance) (nodes []peer.Node) {
 	status, err := s.Cluster.Status(ctx)
 	if err != nil {
 		return nil
 	}
 	for _, n := range status.Nodes {
-		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && n.ID != s.Replica.NodeID() {
+		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && !n.Behind && n.ID != s.Replica.NodeID() {
 			nodes = append(nodes, n)
 		}
 	}
@@ -270,7 +270,7 @@ func (s *Service) Set(ctx context.Context, req *api.SetRequest) (*operation.Empt
 	return &operation.Empty{}, err
 }
 
-// checkDispensable returns an error unless a node other than id is alive and not in maintenance, and all
+// checkDispensable returns an error unless a node other than id is alive, current and not in maintenance, and all
 // data stays available without id.
 func (s *Service) checkDispensable(ctx context.Context, id string) error {
 	inMaintenance, err := s.nodesInMaintenance(ctx)
@@ -284,9 +284,10 @@ func (s *Service) checkDispensable(ctx context.Context, id string) error {
 
 	if !slices.ContainsFunc(status.Nodes, func(n peer.Node) bool {
 		_, excluded := inMaintenance[n.ID]
-		return !excluded && n.Alive && n.ID != id && n.Role != peer.RoleReplica
+		return !excluded && n.Alive && !n.Behind && n.ID != id && n.Role != peer.RoleReplica
 	}) {
-		return errs.New(errs.FailedPrecond, "no other node would be left to serve requests, not counting read replicas; start one, take one out of maintenance, or use force")
+		return errs.New(errs.FailedPrecond, "no other node would be left to serve requests, not counting read replicas and nodes that are behind; "+
+			"start one, let one catch up, take one out of maintenance, or use force")
 	}
 	if _, already := inMaintenance[id]; already || s.CheckData == nil {
 		return nil
@@ -294,7 +295,7 @@ func (s *Service) checkDispensable(ctx context.Context, id string) error {
 	return s.CheckData(ctx, id, slices.Collect(maps.Keys(inMaintenance)))
 }
 
-// Mark sets the Maintenance field of the nodes in c that are in maintenance.
+// Mark sets the Maintenance field of the nodes in c that are in maintenance, which are not ready.
 func (s *Service) Mark(ctx context.Context, c *peer.Cluster) {
 	if !s.attached.Load() {
 		return
@@ -306,6 +307,7 @@ func (s *Service) Mark(ctx context.Context, c *peer.Cluster) {
 	for i := range c.Nodes {
 		if m, ok := inMaintenance[c.Nodes[i].ID]; ok {
 			c.Nodes[i].Maintenance = &m
+			c.Nodes[i].Ready = false
 		}
 	}
 }

@@ -120,28 +120,46 @@ func (s *Service) handleLeave(ctx context.Context, _ api.Done) (api.Done, error)
 func (a *memberAdmin) checkRemoval(m table.Member, force bool) error {
 	remaining := 0
 	alive := 0
-	var dead []string
+	var dead, behind []string
 	for _, srv := range a.attached.Raft.Servers() {
 		if !srv.Voter || srv.ID == m.ID || a.roster.current().Members[srv.ID].State.IsLeaving() {
 			continue
 		}
 		remaining++
-		if a.health.alive(srv.ID) {
-			alive++
-		} else {
+		if !a.health.alive(srv.ID) {
 			dead = append(dead, srv.ID)
+			continue
+		}
+		alive++
+		if a.isStillBehind(srv.ID) {
+			behind = append(behind, srv.ID)
 		}
 	}
 
 	if remaining == 0 && m.State != table.Joining {
 		return errs.New(errs.Conflict, "node %s is the last voter and cannot be removed", m.ID)
 	}
-	if needed := remaining/2 + 1; alive < needed && !force {
+
+	needed := remaining/2 + 1
+	if alive < needed && !force {
 		return errs.New(errs.Conflict,
 			"removing node %s would leave %d voters, of which %d are alive (down: %s), but a quorum needs %d; bring them back first, or use force",
 			m.ID, remaining, alive, strings.Join(dead, ", "), needed)
 	}
+	if current := alive - len(behind); current < needed && !force {
+		return errs.New(errs.Conflict,
+			"removing node %s would leave %d voters, of which %d are current (behind: %s), but writes need %d; let them catch up first, or use force",
+			m.ID, remaining, current, strings.Join(behind, ", "), needed)
+	}
 	return nil
+}
+
+// isStillBehind asks a node again if it was behind, since it may have caught up after its latest report.
+func (a *memberAdmin) isStillBehind(id string) bool {
+	if a.health.isBehind(id) {
+		a.pinger.pingOnce(id)
+	}
+	return a.health.isBehind(id)
 }
 
 // Transfer transfers leadership to the voter req.To or, if that is empty, to the most up-to-date voter.

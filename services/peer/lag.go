@@ -26,6 +26,12 @@ func (a *Attached) lag() replica.Lag {
 	return a.Meter.Lag()
 }
 
+// isBehind reports whether node id was behind at its latest report. Older versions never say so.
+func (h *health) isBehind(id string) bool {
+	r := h.get(id).report
+	return r != nil && r.Lag != nil && r.Lag.Behind
+}
+
 // noteProgress passes the response to a ping to the meter.
 func (a *Attached) noteProgress(sent time.Time, r *api.Report) {
 	if a.Meter != nil {

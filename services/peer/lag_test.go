@@ -23,3 +23,24 @@ func TestReportedLag(t *testing.T) {
 		require.Equal(t, c.want, reportedLag(&c.report), name)
 	}
 }
+
+func TestVoterThatIsBehindIsNoSpare(t *testing.T) {
+	current := api.Node{Alive: true}
+	behind := api.Node{Alive: true, Behind: true}
+	var down api.Node
+	for name, c := range map[string]struct {
+		voters  []api.Node
+		state   string
+		mayFail int
+	}{
+		"all current":     {[]api.Node{current, current, current}, api.QuorumHealthy, 1},
+		"one of three":    {[]api.Node{current, current, behind}, api.QuorumDegraded, 0},
+		"one of five":     {[]api.Node{current, current, current, current, behind}, api.QuorumDegraded, 1},
+		"behind and down": {[]api.Node{current, behind, down}, api.QuorumDegraded, 0},
+		"alone":           {[]api.Node{behind, down, down}, api.QuorumLost, 0},
+	} {
+		q := quorumOf(c.voters)
+		require.Equal(t, c.state, q.State, name)
+		require.Equal(t, c.mayFail, q.MayFail, name)
+	}
+}

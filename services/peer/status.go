@@ -85,6 +85,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 		maxApplied = max(maxApplied, r.AppliedIndex)
 	}
 
+	var voters []api.Node
 	for _, m := range s.roster.list(snap) {
 		n := s.nodeStatus(m, reports[m.ID], out)
 		if n.AppliedIndex < maxApplied {
@@ -92,14 +93,33 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 		}
 		out.Nodes = append(out.Nodes, n)
 		if m.State == table.Voter || m.State == table.Leaving {
-			out.Quorum.Voters++
-			if n.Alive {
-				out.Quorum.Alive++
-			}
+			voters = append(voters, n)
 		}
 	}
-	out.Quorum.Judge()
+	out.Quorum = quorumOf(voters)
 	return out, nil
+}
+
+// quorumOf judges the quorum. A voter that is behind can vote, but it is no spare: if writes needed it, they
+// would wait until it has caught up.
+func quorumOf(voters []api.Node) api.Quorum {
+	q := api.Quorum{Voters: len(voters)}
+	behind := 0
+	for _, n := range voters {
+		if n.Alive {
+			q.Alive++
+		}
+		if n.Behind {
+			behind++
+		}
+	}
+	q.Judge()
+
+	q.MayFail = max(q.MayFail-behind, 0)
+	if behind > 0 && q.State == api.QuorumHealthy {
+		q.State = api.QuorumDegraded
+	}
+	return q
 }
 
 // Members returns the members from the local state, without contacting other nodes. The result is at
@@ -144,7 +164,7 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 	}
 
 	if n.Alive {
-		n.Ready = r.Ready
+		n.Ready = r.Ready && r.LeaderID != "" // as in /readyz
 		n.Reason = r.Reason
 		n.AppliedIndex = r.AppliedIndex
 		n.Disk = r.Disk
@@ -155,6 +175,9 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 		n.ClockAhead = operation.Duration(s.clocks.offset(m.ID).Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason
+		}
+		if n.Reason == "" && r.LeaderID == "" {
+			n.Reason = "this node has no leader"
 		}
 		n.Reason = cmp.Or(n.Reason, s.promotionDelayReason(n))
 	} else {

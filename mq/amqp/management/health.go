@@ -51,8 +51,15 @@ func checkAlarms(r *request, name string) error {
 func checkQuorum(r *request) error {
 	cluster, err := r.Status(r.ctx)
 	isReplica := slices.ContainsFunc(cluster.Nodes, func(n peerapi.Node) bool { return n.ID == cluster.SeenFrom && n.Role == peerapi.RoleReplica })
-	if q := cluster.Quorum; q.Voters > 1 && q.MayFail == 0 && !isReplica {
-		return errs.New(errs.Unavailable, "%d of %d voters are alive, so stopping one would end the quorum", q.Alive, q.Voters)
+
+	others := 0
+	for _, n := range cluster.Nodes {
+		if n.ID != cluster.SeenFrom && n.Role == peerapi.RoleVoter && n.Alive && !n.Behind {
+			others++
+		}
+	}
+	if q := cluster.Quorum; q.Voters > 1 && others < q.Needed && !isReplica {
+		return errs.New(errs.Unavailable, "%d other voters are alive and current, and %d are needed, so stopping this node would end the quorum", others, q.Needed)
 	}
 	return err
 }

@@ -36,9 +36,9 @@ type Quorum struct {
 	Voters int `json:"voters"`
 	Needed int `json:"needed"`
 	Alive  int `json:"alive"`
-	// State is "healthy", "degraded" (a voter is down, but writes continue) or "lost".
+	// State is "healthy", "degraded" (a voter is down or behind) or "lost".
 	State string `json:"state"`
-	// MayFail is how many more voters may fail before writes stop.
+	// MayFail is how many more voters may fail before writes stop. A voter that is behind counts as failed.
 	MayFail int `json:"may_fail"`
 }
 

@@ -30,10 +30,13 @@ func (c consistency) age() time.Duration {
 	return c.lag.Age
 }
 
-// level returns the value of X-Consul-Effective-Consistency.
+// level returns the value of X-Consul-Effective-Consistency. Consul forwards a default read of the catalog to
+// the leader. This node serves it itself, so it claims the leader's level only for a state without lag.
 func (c consistency) level(asksConsistent bool) string {
+	isOutdated := !c.confirmed && !c.lag.IsCurrent()
+	catalogLags := c.ofCatalog && c.age() > 0
 	switch {
-	case c.stale || (!c.confirmed && !c.lag.IsCurrent()):
+	case c.stale || isOutdated || catalogLags:
 		return "stale"
 	case asksConsistent:
 		return "consistent"

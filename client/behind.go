@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -41,7 +42,8 @@ func mayShareCluster(a, b *wire.Conn) bool {
 
 // nodeSearch finds a node that is current, for the reads and watches of one that is behind.
 type nodeSearch struct {
-	pool *pool
+	pool     *pool
+	reported atomic.Bool // Config.OnBehind was called, and no current node has been used since
 
 	mu      sync.Mutex
 	began   time.Time // of the last search for which reads waited
@@ -66,6 +68,16 @@ func (s *nodeSearch) avoidBehind(ctx context.Context, ep *endpoint, f *failures,
 		return other, nil
 	}
 	return ep, nil
+}
+
+// noteUse records that ep serves a read or a watch, and reports the first in a row for which it is behind.
+func (s *nodeSearch) noteUse(ep *endpoint) {
+	switch behind := isBehind(ep.openConn()); {
+	case behind && !s.reported.Swap(true):
+		s.pool.c.cfg.OnBehind(ep.addr)
+	case !behind && s.reported.Load():
+		s.reported.Store(false)
+	}
 }
 
 // waitUntil returns the time until which a request with the given deadline may wait for connections.
@@ -159,11 +171,13 @@ func (s *nodeSearch) moveWatches() {
 	for c.sleep(c.ctx, backoff.Jitter(delay.Next())) == nil {
 		stranded := s.strandedWatches()
 		if len(stranded) == 0 {
+			s.reported.Store(false)
 			return
 		}
 
 		for conn, watches := range stranded {
 			if s.find(c.ctx, conn, &failures{}, time.Now().Add(searchWait)) == nil {
+				s.noteUse(watches[0].endpoint.Load())
 				continue
 			}
 			for _, w := range watches {

@@ -92,7 +92,7 @@ type Config struct {
 	// MaxFrameBytes limits the size of one request or response. Default 32 MiB.
 	MaxFrameBytes int64
 	// Logger receives background events, such as endpoints that fail and recover. By default only panics of
-	// handlers, unrouted messages and denials are logged, to [slog.Default].
+	// handlers, unrouted messages, denials and servers that are behind are logged, to [slog.Default].
 	Logger *slog.Logger
 	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
 	// mean that the name is mistyped. The default logs a warning.
@@ -103,6 +103,9 @@ type Config struct {
 	// OnDenied is called, perhaps concurrently, whenever a server denies the background work of a registration, session,
 	// configuration listener, consumer or worker; see [IsDenied]. The default logs a warning, at most once a minute for each reason.
 	OnDenied func(err error)
+	// OnBehind is called when reads or watches begin to use a server that has no leader or lags far behind it,
+	// because no other is current. They may then miss changes. It must not block. The default logs a warning.
+	OnBehind func(endpoint string)
 	// OnPartialList, if set, makes the client accept lists that the server has filtered by the caller's
 	// permissions, and is called for each of them. If it is nil, such a list fails with the code
 	// forbidden, because a program could mistake the hidden items for deleted ones.
@@ -130,6 +133,11 @@ func (c *Config) setDefaults() {
 	}
 	if c.OnUnrouted == nil {
 		c.OnUnrouted = c.newUnroutedLog()
+	}
+	if c.OnBehind == nil {
+		c.OnBehind = func(endpoint string) {
+			c.faultLogger().Warn("results may be out of date: the server has no leader or is behind, and no other is current", "endpoint", endpoint)
+		}
 	}
 	if c.OnNewGenerator == nil {
 		c.OnNewGenerator = func(name, kind string) {

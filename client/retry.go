@@ -72,6 +72,9 @@ func (r *retrier) retry(ctx context.Context, attempt func(*endpoint) error) erro
 			if err == nil {
 				err = attempt(ep)
 			}
+			if wasServed := err == nil || errs.Has(err, errs.NotFound); wasServed && r.avoidsBehind {
+				r.c.pool.search.noteUse(ep)
+			}
 			if err == nil || !r.shouldRetry(ep, err) {
 				return r.finalError(err)
 			}

@@ -26,8 +26,9 @@ type stream struct {
 	closed  bool
 	leaving bool // leave has closed cur
 
-	isWatch bool                      // see operation.Stream.IsWatch
-	conn    atomic.Pointer[wire.Conn] // of cur, or of the last one
+	isWatch  bool                      // see operation.Stream.IsWatch
+	conn     atomic.Pointer[wire.Conn] // of cur, or of the last one
+	endpoint atomic.Pointer[endpoint]  // of conn
 
 	failed   failures
 	lastErr  error // cause of the last interruption
@@ -89,6 +90,7 @@ func (s *stream) connect(ep *endpoint, req []byte, deadline time.Time) error {
 		return errStreamClosed
 	}
 	s.cur = ws
+	s.endpoint.Store(ep)
 	s.conn.Store(conn)
 	if s.isWatch && conn.Behind() {
 		s.c.pool.search.noteBehind()

@@ -128,6 +128,16 @@ def test_read_stays_if_no_node_is_ready(
         assert [seen.path for seen in other.seen] == ["/readyz"]
 
 
+def test_warns_once_of_a_node_that_is_behind(
+    proxied: nekoq.Client, proxy: Proxy, caplog: pytest.LogCaptureFixture
+) -> None:
+    for warnings in (1, 2):
+        proxy.canned = [behind(-1), behind(-2)]
+        for _ in range(3):  # the last response is current
+            proxied.call("warehouse-status", {"stale": True})
+        assert caplog.text.count("may be out of date") == warnings
+
+
 def test_threads_share_a_client(client: nekoq.Client, name: str) -> None:
     def round_trip(n: int) -> int:
         client.kv.put(f"{name}/{n}", str(n))

@@ -53,6 +53,7 @@ export class Transport {
   #current: number;
   #search: Promise<void> | undefined;
   #searchAt = 0;
+  #warnedBehind = false;
 
   readonly #logsIn: boolean;
   #token: string;
@@ -150,7 +151,11 @@ export class Transport {
     const deadline = performance.now() + timeout;
     const send = (to: number) => (this.#endpoints[to] as Endpoint).exchange(request, deadline - performance.now(), signal, unref);
     const response = await send(index);
-    if (request.method !== "GET" || !response.headers[BEHIND]) return response;
+    if (request.method !== "GET") return response;
+    if (!response.headers[BEHIND]) {
+      this.#warnedBehind = false;
+      return response;
+    }
 
     const isPoll = request.wait > 0;
     if (this.#current === index && (isPoll || performance.now() >= this.#searchAt)) {
@@ -158,9 +163,19 @@ export class Transport {
       await race(this.#search, deadline - performance.now(), [signal], unref);
     }
 
+    if (this.#current === index && response.status < 500) this.#warnBehind(index);
+
     // A watch continues on the other node with its next poll.
     if (this.#current === index || isPoll) return response;
     return send(this.#current).catch(() => response);
+  }
+
+  /** Warns once, until a node that is current has served a read. */
+  #warnBehind(index: number): void {
+    if (this.#warnedBehind) return;
+    this.#warnedBehind = true;
+    const { host } = this.settings.endpoints[index] as URL;
+    this.settings.warn(`results may be out of date: ${host} has no leader or is behind, and no other is ready`);
   }
 
   async #moveToReadyNode(): Promise<void> {

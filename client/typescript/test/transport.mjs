@@ -44,6 +44,15 @@ it("moves a read from a node that is behind to one that is ready, or stays", asy
   assert.equal(proxy.requests("/readyz").length, 2);
 });
 
+it("warns once of a node that is behind", async ({ proxied, proxy, warnings }) => {
+  const behind = (response) => response.writeHead(200, { "Content-Type": "application/json", "Nekoq-Behind": "true" }).end("{}");
+  for (const count of [1, 2]) {
+    proxy.canned = [behind, behind];
+    for (let i = 0; i < 3; i++) await proxied.call("warehouse-status", { stale: true }); // the last response is current
+    assert.equal(warnings.filter((text) => text.includes("may be out of date")).length, count);
+  }
+});
+
 it("honours Retry-After", async ({ proxied, proxy, name }) => {
   proxy.canned = [(response) => response.writeHead(429, { "Retry-After": "1" }).end("busy")];
   await proxied.kv.get(name);

@@ -100,6 +100,7 @@ class Transport:
         self._logging_in = False
         self._searching = False
         self._search_at = -math.inf
+        self._warned_behind = False
 
         limit = self.settings.max_connections
         self._calls = Semaphore(self.runtime, limit)
@@ -223,6 +224,10 @@ class Transport:
             if other and not request.wait:  # a watch continues there with its next poll
                 with contextlib.suppress(Error):
                     response = await self._exchange(other, request, headers, deadline)
+            if not other and response.status < 500:
+                self._warn_behind(endpoint)
+        elif request.method == "GET":
+            self._warned_behind = False
 
         if response.status >= 300:
             raise decode_error(response)
@@ -231,6 +236,17 @@ class Transport:
             detail = f"{endpoint.authority}: the response is an HTML page; check the URL and proxy"
             raise _NoResponseError("unavailable", detail, retryable=True)
         return response
+
+    def _warn_behind(self, endpoint: Endpoint) -> None:
+        """Warn once, until a node that is current has served a read."""
+        with self.state:
+            is_first = not self._warned_behind
+            self._warned_behind = True
+        if is_first:
+            log.warning(
+                "results may be out of date: %s has no leader or is behind, and no other is ready",
+                endpoint.authority,
+            )
 
     async def _leave(self, behind: Endpoint, deadline: float, *, is_poll: bool) -> Endpoint | None:
         """Move from a node that is behind to one that is ready, and return it. Stay if none is."""

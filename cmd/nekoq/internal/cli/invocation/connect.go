@@ -204,6 +204,9 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout, OnDenied: s.OnDenied,
 		FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
 		OnUnrouted: func(_, _ string) {}, // commands report it themselves
+		OnBehind: func(endpoint string) {
+			s.Notef("warning: results may be out of date: the node at %s has no leader or is behind, and no other is current", endpoint)
+		},
 		OnNewGenerator: func(name, kind string) {
 			s.Notef("created generator %q of kind %s; if the name was a typo, run: nekoq id delete %s", name, kind, name)
 		},

@@ -153,9 +153,6 @@ only the value is written. With -o json, the value is base64.`,
 		if err != nil {
 			return err
 		}
-		if res.Stale != nil && (!res.Stale.LeaderKnown || time.Duration(res.Stale.Age) > maxQuietLag) {
-			a.Notef("warning: the result may be out of date: %s", describeLag(res.Stale))
-		}
 		if !res.Found {
 			return errs.New(errs.NotFound, "%s does not exist at revision %d", output.Printable([]byte(args[0]), 0), res.Revision).
 				With(errs.Detail{Field: "key", Value: args[0]})
@@ -193,9 +190,6 @@ func addReadFlags(cmd *cobra.Command, withRevision bool) func() []client.KVOptio
 		return opts
 	}
 }
-
-// maxQuietLag is the age of a stale value above which a warning accompanies it, in every output format.
-const maxQuietLag = 5 * time.Second
 
 func describeLag(lag *keys.Lag) string {
 	if !lag.LeaderKnown {

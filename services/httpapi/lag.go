@@ -14,6 +14,9 @@ import (
 // for another node.
 const behindHeader = "Nekoq-Behind"
 
+// behindComment says the same in an event stream. An event would reach clients that do not expect its type.
+const behindComment = ": behind\n\n"
+
 // setLagHeaders describes the node's state before the handler reads it, so the lag is never understated.
 func (s *Server) setLagHeaders(c *gin.Context) {
 	if s.lag == nil {

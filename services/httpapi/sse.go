@@ -118,6 +118,9 @@ func Stream(c *gin.Context, next func(ctx context.Context) ([]Event, error)) {
 			return
 		}
 
+		if r.srv.lag != nil && !r.srv.lag.Lag().IsCurrent() {
+			out.buf = append(out.buf, behindComment...)
+		}
 		if out.flush() != nil {
 			return
 		}

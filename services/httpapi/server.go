@@ -260,12 +260,13 @@ func (s *Server) Start(context.Context) error {
 }
 
 // ServeAPI serves the routes under /v1/ on the port of another listener, with that listener's TLS mode,
-// memory share and access rules, until Drain or Stop. The portal, metrics and profiles stay on http.listen.
+// memory share and access rules, until Drain or Stop. It also serves /readyz, by which the SDKs find a node that
+// is current. The portal, metrics and profiles stay on http.listen.
 func (s *Server) ServeAPI(door *doors.Door, l net.Listener) {
 	reject := s.newRejectHandler()
 	s.servePort(door, l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasPrefix(r.URL.Path, "/v1/") {
-			reject(w, r, errs.New(errs.NotFound, "this port serves only paths under /v1/; for %s use the port of http.listen", truncate(r.URL.Path)))
+		if !strings.HasPrefix(r.URL.Path, "/v1/") && r.URL.Path != "/readyz" {
+			reject(w, r, errs.New(errs.NotFound, "this port serves only /readyz and paths under /v1/; for %s use the port of http.listen", truncate(r.URL.Path)))
 			return
 		}
 		s.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), listenerKey{}, door.Name())))

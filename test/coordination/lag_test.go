@@ -54,6 +54,13 @@ func TestVoterWithASlowDiskSaysThatItIsBehind(t *testing.T) {
 		consul := newConsulServer(t, n.Config.Consul.Listen)
 		consul.expect(t, "PUT kv/a 1", 200, "true")
 
+		// Only the leader's own state has the leader's consistency.
+		time.Sleep(1500 * time.Millisecond)
+		const level = "X-Consul-Effective-Consistency"
+		require.Equal(t, "stale", consul.send(t, "GET health/service/a").header.Get(level))
+		require.Equal(t, "consistent", consul.send(t, "GET health/service/a?consistent").header.Get(level))
+		require.Equal(t, "leader", newConsulServer(t, c.Leader().Config.Consul.Listen).send(t, "GET health/service/a").header.Get(level))
+
 		resume := n.Disk.Stall()
 		defer resume()
 		_, err := c.Client(c.Leader()).KV().Put(t.Context(), "b", nil)
@@ -79,9 +86,38 @@ func TestVoterWithASlowDiskSaysThatItIsBehind(t *testing.T) {
 		require.NotEmpty(t, catalog.Get("Age"))
 		require.NotEqual(t, http.StatusOK, consul.send(t, "GET kv/a?max_stale=2s").status)
 
+		// It is no spare.
+		leader := c.Client(c.Leader())
+		status, err := leader.ClusterStatus(t.Context())
+		require.NoError(t, err)
+		require.Zero(t, status.Quorum.MayFail)
+		_, err = leader.RemoveMember(t.Context(), c.Running(n, c.Leader())[0].ID(), false /* force */)
+		require.ErrorContains(t, err, "behind: "+n.ID())
+
 		resume()
 		n.WaitReady()
 		require.Empty(t, getFrom(t, n, "/v1/warehouse/areas?stale=true").Header.Get("Nekoq-Behind"))
+	})
+}
+
+// A rolling restart waits for each node's readiness, which must not depend on a write.
+func TestRestartedNodesOfAnIdleClusterBecomeReady(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{})
+		for _, n := range c.Nodes {
+			n.Stop()
+			n.Start().WaitReady()
+		}
+
+		// The SDKs that speak REST probe the client port.
+		res, err := loopback.Client(t).Get("http://" + c.Nodes[0].Config.Native.Listen + "/readyz")
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		require.Equal(t, http.StatusOK, res.StatusCode)
+
+		status, err := c.Client().ClusterStatus(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, 1, status.Quorum.MayFail)
 	})
 }
 
@@ -139,7 +175,10 @@ func TestClientLeavesANodeThatIsCutOff(t *testing.T) {
 func TestClientStaysWhenNoNodeIsCurrent(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), nodes.NewCluster(t, nodes.Options{})
-		sdk := c.Client()
+		var warnings atomic.Int32
+		cfg := c.ClientConfig()
+		cfg.OnBehind = func(string) { warnings.Add(1) }
+		sdk := nodes.Connect(t, cfg)
 		_, err := sdk.KV().Put(ctx, "a", []byte("old"))
 		require.NoError(t, err)
 		instances, err := sdk.Naming().Watch("web", client.InstanceFilter{})
@@ -151,8 +190,20 @@ func TestClientStaysWhenNoNodeIsCurrent(t *testing.T) {
 		c.Isolate(c.Nodes[0])
 		c.Isolate(c.Nodes[1])
 		time.Sleep(10 * time.Second)
+		require.EqualValues(t, 1, warnings.Load(), "for the watch")
 		requireStaleValue(t, sdk.KV(), "old")
 		require.Equal(t, errs.NotReady, errs.CodeOf(instances.Err()))
+		require.EqualValues(t, 1, warnings.Load())
+
+		// Discovery stays ready without a quorum, and the status agrees with /readyz.
+		n := c.Nodes[2]
+		require.Equal(t, http.StatusOK, getFrom(t, n, "/readyz?service=naming").StatusCode)
+		require.Equal(t, http.StatusServiceUnavailable, getFrom(t, n, "/readyz").StatusCode)
+		status, err := c.Client(n).ClusterStatus(ctx)
+		require.NoError(t, err)
+		for _, member := range status.Nodes {
+			require.False(t, member.Ready, member.ID)
+		}
 
 		c.Heal()
 		c.WaitReady()

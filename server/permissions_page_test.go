@@ -83,7 +83,7 @@ Besides the operations marked "none", these need no authentication:
 | listener | available without credentials |
 |---|---|
 | HTTP | ~/healthz~, ~/readyz~, ~/openapi.json~, ~/docs~, the portal's static files, ~/.well-known/nekoq-ca.pem~, ~/sampling~ |
-| client port | the handshake, which reveals the node ID, the cluster ID and the version |
+| client port | the handshake, which reveals the node ID, the cluster ID and the version; ~/readyz~ |
 | etcd | ~Authenticate~, ~/health~, ~/livez~, ~/readyz~, ~/version~; ~MemberList~ if ~warehouse.etcd.open_member_list~ is set |
 | Consul, DNS, NATS, MQTT | nothing |
 

@@ -131,7 +131,7 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "The cluster has two voters. One failure stops writes"
 		n.Remedy = "Add a third node, or promote a read replica"
 	case q.MayFail == 0 && slices.ContainsFunc(c.Nodes, isVoterFarBehind):
-		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "A voter is behind, so one more failure stalls writes"
+		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "The cluster has a voter that is behind. One more failure stalls writes"
 		n.Remedy = "Stop no other voter until it has caught up"
 	default:
 		return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/operation"
@@ -21,24 +22,35 @@ func timeLeft(timeout, started, now uint64) operation.Duration {
 	return operation.Duration(max(left, time.Millisecond))
 }
 
-// clockToleranceMillis is how far this node's clock may be behind that of the leader, which has started an attempt.
-const clockToleranceMillis = 20
+// changedTimeouts returns the time left for those of a worker's attempts whose job has changed since they started.
+func changedTimeouts(v *state.View, worker uint64, running []api.RunningRun, now uint64) (changed []api.RunTimeout) {
+	for _, listed := range running {
+		k, _, err := parseRunID(listed.Run)
+		if err != nil {
+			continue
+		}
+		head, ok, _ := table.ReadHead(v, k.Job)
+		if !ok || head.Stamp.Revision <= listed.Token { // a token is the revision at which its attempt started
+			continue
+		}
 
-// markTimedOut changes the outcome of an attempt that a worker has stopped at its timeout. The worker reports that
-// as a failure, and usually before the leader has cancelled the attempt.
-func (s *Service) markTimedOut(ctx context.Context, end *table.AttemptResult) {
-	if end.Outcome != table.Failed {
+		run, ok, _ := table.ReadRun(v, k)
+		if ok && run.Holder == worker && run.Token == listed.Token {
+			changed = append(changed, api.RunTimeout{Run: listed.Run, Token: run.Token, Timeout: timeLeft(head.Rules.Timeout, run.Started, now)})
+		}
+	}
+	return changed
+}
+
+// explainTimeout adds the job's timeout to the reason of an attempt that its worker reports as timed out.
+func (s *Service) explainTimeout(ctx context.Context, end *table.AttemptResult) {
+	if end.Outcome != table.TimedOut {
 		return
 	}
 
-	_ = s.withView(ctx, func(v *state.View) error { // without a view, it remains a failure
-		run, ok, err := table.ReadRun(v, end.Key)
-		if err != nil || !ok || run.Token != end.Token {
-			return err
-		}
+	_ = s.withView(ctx, func(v *state.View) error { // without a view, the reason stays short
 		head, ok, err := table.ReadHead(v, end.Key.Job)
-		if ok && run.Started+head.Rules.Timeout <= millis(s.clock.Now())+clockToleranceMillis {
-			end.Outcome = table.TimedOut
+		if ok && head.Stamp.Revision <= end.Token { // otherwise the worker may have had an earlier timeout
 			end.Reason = "timed out after " + (time.Duration(head.Rules.Timeout) * time.Millisecond).String()
 		}
 		return err

@@ -364,7 +364,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 	if err := s.authorizeComplete(ctx, req.Run, &end); err != nil {
 		return nil, err
 	}
-	s.markTimedOut(ctx, &end)
+	s.explainTimeout(ctx, &end)
 
 	statuses, err := s.results.submit(ctx, []table.AttemptResult{end})
 	if err != nil {
@@ -637,8 +637,12 @@ func endingFromReport(d *api.DoneRun) (table.AttemptResult, error) {
 		}
 	case api.Killed:
 		end.Outcome, end.Reason = table.Killed, "cancelled"
+	case api.TimedOut:
+		end.Outcome, end.Reason = table.TimedOut, "timed out"
+	case api.Lost:
+		end.Outcome, end.Reason = table.Lost, "the worker could not renew its lease, and stopped the run"
 	default:
-		return end, errs.Invalid("outcome", d.Outcome, "succeeded, failed or killed")
+		return end, errs.Invalid("outcome", d.Outcome, "succeeded, failed, killed, timed_out or lost")
 	}
 	return end, nil
 }

@@ -67,6 +67,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 		Lease:        operation.Duration(lease),
 		KillGrace:    operation.Duration(s.cfg.Load().KillGrace),
 		TraceContext: s.hasVersion(ctx, clusterversion.TracedRuns),
+		Deadlines:    s.hasVersion(ctx, clusterversion.StartDeadlines),
 	}, nil
 }
 
@@ -149,7 +150,15 @@ func (s *Service) Poll(ctx context.Context, req *api.PollRequest) (*api.Polled, 
 		return resp, nil
 	}
 
-	return s.awaitRuns(ctx, id, req, updates, resp)
+	resp, err = s.awaitRuns(ctx, id, req, updates, resp)
+	if err == nil && req.Timeouts {
+		// Without a view, the worker keeps its timeouts. It must still learn that its report was accepted.
+		_ = s.withView(ctx, func(v *state.View) error {
+			resp.Timeouts = changedTimeouts(v, id, req.Running, millis(s.clock.Now()))
+			return nil
+		})
+	}
+	return resp, err
 }
 
 // awaitRuns adds the worker's new and cancelled runs to resp, and waits up to req.Wait for the first.
@@ -215,7 +224,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		if err != nil {
 			return err
 		}
-		s.markTimedOut(ctx, &end)
+		s.explainTimeout(ctx, &end)
 		ends = append(ends, end)
 	}
 	ends = append(ends, s.findConfirmations(ctx, req.Running)...)

@@ -49,8 +49,11 @@ func (r *PollRequest) Fields(c *record.Codec) {
 		c.Uint(&x.Token)
 		c.String(&x.Text)
 	})
-	if c.More(r.TraceContext) {
+	if c.More(r.TraceContext || r.Timeouts) {
 		c.Bool(&r.TraceContext)
+	}
+	if c.More(r.Timeouts) {
+		c.Bool(&r.Timeouts)
 	}
 }
 
@@ -69,11 +72,20 @@ func (p *Polled) Fields(c *record.Codec) {
 		c.String(&x.Code)
 		c.String(&x.Message)
 	})
-	if c.More(slices.ContainsFunc(p.Runs, func(a Assignment) bool { return a.Traceparent != "" })) {
+
+	traced := slices.ContainsFunc(p.Runs, func(a Assignment) bool { return a.Traceparent != "" })
+	if c.More(traced || len(p.Timeouts) > 0) {
 		for i := range p.Runs {
 			c.String(&p.Runs[i].Traceparent)
 			c.String(&p.Runs[i].Tracestate)
 		}
+	}
+	if c.More(len(p.Timeouts) > 0) {
+		record.List(c, &p.Timeouts, func(c *record.Codec, x *RunTimeout) {
+			c.String(&x.Run)
+			c.Uint(&x.Token)
+			record.Int(c, &x.Timeout)
+		})
 	}
 }
 

@@ -130,7 +130,7 @@ type KillRequest struct {
 type CompleteRequest struct {
 	Run     string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned."`
-	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed" doc:"Outcome of the run. Default succeeded."`
+	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed,timed_out,lost" doc:"Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."`
 	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."`
 }
 

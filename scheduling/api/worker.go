@@ -27,6 +27,8 @@ type Registered struct {
 	KillGrace operation.Duration `json:"kill_grace,omitempty" doc:"Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on."`
 
 	TraceContext bool `json:"trace_context,omitempty" doc:"Whether all nodes accept trace_context in polls and in the stream of runs."`
+
+	Deadlines bool `json:"deadlines,omitempty" doc:"Whether all nodes accept timeouts in polls, and the outcomes timed_out and lost."`
 }
 
 // PollRequest is the request that a worker sends in a loop. It renews the worker's lease, reports
@@ -42,6 +44,8 @@ type PollRequest struct {
 	ReportOnly bool `json:"report_only,omitempty" doc:"Return immediately and without runs, for a worker that receives them from its stream. The running field then needs only the runs that report progress."`
 
 	TraceContext bool `json:"trace_context,omitempty" doc:"Include traceparent and tracestate in the assigned runs."`
+
+	Timeouts bool `json:"timeouts,omitempty" doc:"Include the new timeouts of the running runs whose jobs have changed."`
 }
 
 // Waits returns how long the request may block for runs or cancellations. Request deadlines must allow for this time.
@@ -58,7 +62,7 @@ type RunningRun struct {
 type DoneRun struct {
 	Run     string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt."`
-	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed,killed" doc:"Outcome of the run. Use killed if the worker was asked to cancel it. Default succeeded."`
+	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed,killed,timed_out,lost" doc:"Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."`
 	Status  int    `json:"status,omitempty" doc:"Exit status or a similar result code."`
 	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes; send more as log."`
 }
@@ -75,6 +79,15 @@ type Polled struct {
 	Runs    []Assignment `json:"runs,omitempty" doc:"Newly assigned runs."`
 	Cancel  []string     `json:"cancel,omitempty" doc:"Runs that the worker must stop, because they were cancelled, timed out or were reassigned."`
 	Refused []RefusedRun `json:"refused,omitempty" doc:"Results that were rejected."`
+
+	Timeouts []RunTimeout `json:"timeouts,omitempty" doc:"Timeouts that replace those of the assignments, if the poll has set timeouts."`
+}
+
+// RunTimeout is the timeout of an attempt whose job has changed since its assignment.
+type RunTimeout struct {
+	Run     string             `json:"run" doc:"ID of the run."`
+	Token   uint64             `json:"token" doc:"Fencing token of the attempt."`
+	Timeout operation.Duration `json:"timeout" doc:"Time that the attempt has left until its timeout."`
 }
 
 // RefusedRun is a reported result that the server rejected.

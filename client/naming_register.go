@@ -94,13 +94,19 @@ func (reg *registrar) lockSend(ctx context.Context) error {
 
 func (reg *registrar) unlockSend() { <-reg.sendLock }
 
-// send registers instances, and returns their IDs and tokens. The caller holds sendLock.
-func (reg *registrar) send(ctx context.Context, instances []Registration) ([]api.RegisteredInstance, error) {
+// send registers instances, and returns their IDs and tokens. With the tokens of their earlier registrations, it leaves
+// the instances that a successor has. The caller holds sendLock.
+func (reg *registrar) send(ctx context.Context, instances []Registration, tokens ...string) ([]api.RegisteredInstance, error) {
 	times := reg.c.cfg.Naming
-	resp, err := Call(ctx, reg.c, &api.Register, &api.RegisterRequest{
-		Client: reg.id, Instances: instances,
+	req := &api.RegisterRequest{
+		Client: reg.id, Instances: instances, Tokens: tokens,
 		Times: api.Times{UnhealthyAfter: operation.Duration(times.UnhealthyAfter), RemoveAfter: operation.Duration(times.RemoveAfter)},
-	})
+	}
+	resp, err := Call(ctx, reg.c, &api.Register, req)
+	if len(tokens) > 0 && errs.Has(err, errs.ProtocolViolation) { // an older server
+		req.Tokens = nil
+		resp, err = Call(ctx, reg.c, &api.Register, req)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -170,12 +176,13 @@ func (reg *registrar) track(r *Registered) error {
 	return nil
 }
 
-// heartbeatLoop sends heartbeats while there are active instances. It retries sooner after a temporary failure.
+// heartbeatLoop sends heartbeats while there are active instances. It retries sooner after a temporary failure,
+// and while a successor has an instance, to take that back soon if the successor ends.
 func (reg *registrar) heartbeatLoop() {
 	for {
 		reg.mu.Lock()
 		pause := reg.interval
-		if reg.err != nil && errs.From(reg.err).Retryable() {
+		if reg.err != nil && (errs.From(reg.err).Retryable() || errs.Has(reg.err, errs.Conflict)) {
 			pause = min(pause, time.Second)
 		}
 		reg.mu.Unlock()
@@ -248,17 +255,20 @@ func (reg *registrar) registerAgain(ctx context.Context) error {
 	reg.mu.Lock()
 	active := slices.Clone(reg.active)
 	wanted := make([]Registration, len(active))
+	tokens := make([]string, len(active))
 	for i, r := range active {
 		wanted[i] = r.desired
+		tokens[i] = r.token
 	}
 	reg.mu.Unlock()
 
 	for batch := range slices.Chunk(active, maxRegisterBatch) {
-		resp, err := reg.send(ctx, wanted[:len(batch)])
+		resp, err := reg.send(ctx, wanted[:len(batch)], tokens[:len(batch)]...)
 		if err != nil {
 			return err
 		}
 		wanted = wanted[len(batch):]
+		tokens = tokens[len(batch):]
 		reg.mu.Lock()
 		for i, r := range batch {
 			r.token = resp[i].Token
@@ -370,20 +380,18 @@ func (r *Registered) hasLocalSuccessor() bool {
 	return slices.ContainsFunc(r.reg.active, func(other *Registered) bool { return other != r && other.key == r.key })
 }
 
-// checkNotReplaced returns a conflict if an ephemeral instance was registered again since it got the token.
-func (r *Registered) checkNotReplaced(ctx context.Context, token string) error {
+// confirm sends a heartbeat for an ephemeral instance. It returns a conflict if the instance was registered again since
+// it got the token, and register_again if the node does not know the token.
+func (r *Registered) confirm(ctx context.Context, token string) error {
 	if r.hasLocalSuccessor() {
 		return errs.New(errs.Conflict, "instance %s was registered again; use the handle of the later registration", r.key.id)
 	}
 	_, err := Call(ctx, r.reg.c, &api.Heartbeat, &api.HeartbeatRequest{Client: r.reg.id, Tokens: []string{token}})
-	if errs.Has(err, errs.RegisterAgain) {
-		return nil
-	}
 	return err
 }
 
 // Update changes the instance's registration, such as its weight or tags. It fails with the code conflict if another
-// process has since registered the ephemeral instance.
+// process has since registered the instance.
 func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) error {
 	if err := r.reg.lockSend(ctx); err != nil {
 		return err
@@ -396,17 +404,30 @@ func (r *Registered) Update(ctx context.Context, change func(*InstanceSpec)) err
 	if closed {
 		return errs.New(errs.Canceled, "instance %s is deregistered", r.key.id)
 	}
+
+	lost := false
 	if !next.Persistent {
-		if err := r.checkNotReplaced(ctx, token); err != nil {
+		err := r.confirm(ctx, token)
+		lost = errs.Has(err, errs.RegisterAgain)
+		if err != nil && !lost {
 			return err
 		}
+	}
+	var tokens []string
+	if lost || (next.Persistent && r.client != "") {
+		tokens = []string{token}
 	}
 
 	change(&next.InstanceSpec)
 	next.ID = r.key.id
-	resp, err := r.reg.send(ctx, []Registration{next})
+	resp, err := r.reg.send(ctx, []Registration{next}, tokens...)
 	if err != nil {
 		return err
+	}
+	if lost { // only a heartbeat shows whether the node has left the instance to a successor
+		if err := r.confirm(ctx, resp[0].Token); errs.Has(err, errs.Conflict) {
+			return err
+		}
 	}
 
 	r.reg.mu.Lock()

@@ -36,9 +36,8 @@ func TestReplacedRegistrationLeavesItsSuccessor(t *testing.T) {
 				successor, err := next.Naming().Register(ctx, client.Registration{Service: "web", InstanceSpec: spec})
 				require.NoError(t, err)
 
-				if !test.persistent {
-					require.Equal(t, errs.Conflict, errs.CodeOf(old.Update(ctx, func(s *client.InstanceSpec) { s.Disabled = true })))
-				}
+				require.Equal(t, errs.Conflict, errs.CodeOf(old.Update(ctx, func(s *client.InstanceSpec) { s.Disabled = true })))
+				require.NoError(t, successor.Update(ctx, func(s *client.InstanceSpec) { s.Version = "2" }))
 				require.NoError(t, old.Close(ctx))
 				require.Len(t, listed(), 1)
 

@@ -23,6 +23,9 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	if n := len(req.Instances); n == 0 || n > maxRegistrations {
 		return nil, errs.Invalid("instances", n, "1 to 1000 instances")
 	}
+	if n := len(req.Tokens); n != 0 && n != len(req.Instances) {
+		return nil, errs.Invalid("tokens", n, "one token for each instance, or none")
+	}
 	host := s.callingHost(ctx)
 	client := host.client(req.Client)
 	if client != "" {
@@ -76,6 +79,9 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	if persistent == 0 {
 		s.clients.recordConnection(ctx, client)
 		s.clients.markRestores(ctx, client, list)
+		if err := restoreTokens(list, req.Tokens); err != nil {
+			return nil, err
+		}
 	}
 	if host != "" {
 		return resp, s.registerForHost(ctx, host, req.Times, list, resp)
@@ -92,7 +98,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	defer release()
 
 	if persistent != 0 {
-		return resp, s.registerPersistent(ctx, client, list, req.New, resp)
+		return resp, s.registerPersistent(ctx, client, list, req, resp)
 	}
 	if err := s.registerEphemeral(ctx, client, list, req.KeptChecks, resp); err != nil {
 		return nil, err

@@ -136,10 +136,15 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 }
 
 // registerPersistent stores instances in the replicated state, and sets their tokens in out.
-func (s *Service) registerPersistent(ctx context.Context, client string, list []registry.Registration, isNew bool, out *api.Registered) error {
+func (s *Service) registerPersistent(
+	ctx context.Context, client string, list []registry.Registration, req *api.RegisterRequest, out *api.Registered,
+) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
 	if recordsPersistentClients(s.deps.Replica) {
 		p.Client = client
+	}
+	if len(req.Tokens) > 0 {
+		p.IfClient = p.Client
 	}
 
 	rows := make([]state.NamedRow, len(list))
@@ -151,12 +156,12 @@ func (s *Service) registerPersistent(ctx context.Context, client string, list []
 
 		name := table.Name{Area: x.Area, Service: x.Service, ID: x.Spec.ID}
 		rows[i] = name.Row(table.Instances, "instance")
-		if _, _, ephemeral := s.registry.Liveness(x.Area, strings.ToLower(x.Service), x.Spec.ID); ephemeral && isNew {
+		if _, _, ephemeral := s.registry.Liveness(x.Area, strings.ToLower(x.Service), x.Spec.ID); ephemeral && req.New {
 			return rows[i].ErrExists() // the persistent instance would hide it
 		}
 	}
 
-	changed, err := submitTo[table.Changed](ctx, s, replica.CreateOnly(s.deps.Replica, isNew, rows...), table.KindRegister, p)
+	changed, err := submitTo[table.Changed](ctx, s, replica.CreateOnly(s.deps.Replica, req.New, rows...), table.KindRegister, p)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/naming/internal/registry"
+	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -23,6 +24,26 @@ const (
 	// nativeDoor is the listener's name in the principals of the client port.
 	nativeDoor = "native"
 )
+
+// clockToRestore returns the value of Registration.Restores for a version that a client has sent.
+func clockToRestore(v registry.Version) uint64 {
+	if v.String() == withheldToken {
+		return 0
+	}
+	return min(v.Clock, math.MaxInt64)
+}
+
+// restoreTokens sets Restores in registrations from the tokens of the earlier ones, if the client has sent them.
+func restoreTokens(list []registry.Registration, tokens []string) error {
+	for i, token := range tokens {
+		v, ok := registry.ParseVersion(token)
+		if !ok {
+			return errs.Invalid("tokens", token, "the tokens that the registration returned")
+		}
+		list[i].Restores = clockToRestore(v)
+	}
+	return nil
+}
 
 // clientMemory holds what a request does not say about its client, but earlier requests to this node did.
 type clientMemory struct {
@@ -44,9 +65,7 @@ type restore struct {
 func (m *clientMemory) expectRestore(ctx context.Context, client string, versions []registry.Version) {
 	asked := restore{at: m.clock.Now()}
 	for _, v := range versions {
-		if v.String() != withheldToken {
-			asked.latest = max(asked.latest, min(v.Clock, math.MaxInt64))
-		}
+		asked.latest = max(asked.latest, clockToRestore(v))
 	}
 	if asked.latest == 0 {
 		return
@@ -57,7 +76,8 @@ func (m *clientMemory) expectRestore(ctx context.Context, client string, version
 	m.restores.put(registry.ClientKey(client, auth.FromContext(ctx).Name), asked)
 }
 
-// markRestores sets Restores in a client's registrations, if they are its response to register_again.
+// markRestores sets Restores in a client's registrations, if they are its response to register_again. Older
+// SDKs need this, because they send no tokens with that response.
 func (m *clientMemory) markRestores(ctx context.Context, client string, list []registry.Registration) {
 	key := registry.ClientKey(client, auth.FromContext(ctx).Name)
 	m.mu.Lock()
@@ -69,7 +89,7 @@ func (m *clientMemory) markRestores(ctx context.Context, client string, list []r
 	}
 
 	for i := range list {
-		list[i].Restores = asked.latest + uint64(i) // the versions of a client must differ
+		list[i].Restores = asked.latest
 	}
 }
 
@@ -121,9 +141,7 @@ func (c *catalog) rejectReplaced(client, area, lower, id string) error {
 	if !exists || holder == client {
 		return nil
 	}
-	return errs.New(errs.Conflict,
-		"client: another process has registered instance %q of service %q after %q; give each process unique instance IDs", id, lower, client).
-		With(errs.Detail{Field: "client", Value: client, Help: "register again only if this process should own the instance"})
+	return table.ErrReplaced(client, lower, id)
 }
 
 // recentMap is a map of bounded size, which forgets the entries that were not stored for longest.

@@ -34,9 +34,10 @@ func (p *process) ctx() context.Context {
 	return auth.NewContext(p.t.Context(), auth.Principal{Name: auth.Anonymous, Door: nativeDoor, Addr: p.client + ":1"})
 }
 
-func (p *process) register() *process {
+func (p *process) register(tokens ...string) *process {
 	time.Sleep(10 * time.Millisecond)
-	resp, err := p.s.Register(p.ctx(), &api.RegisterRequest{Client: p.client, Instances: []api.Registration{{Service: "web", InstanceSpec: p.spec}}})
+	instances := []api.Registration{{Service: "web", InstanceSpec: p.spec}}
+	resp, err := p.s.Register(p.ctx(), &api.RegisterRequest{Client: p.client, Instances: instances, Tokens: tokens})
 	require.NoError(p.t, err)
 	p.token = resp.Instances[0].Token
 	return p
@@ -129,6 +130,46 @@ func TestTheSuccessorKeepsItsInstanceAfterARestart(t *testing.T) {
 				}
 				require.Equal(t, "new", listedVersion(after))
 				require.Equal(t, errs.Conflict, processes[0].heartbeat())
+			})
+		})
+	}
+}
+
+func TestTokensProtectTheSuccessorOnANodeThatSawNoHeartbeat(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		old := newProcess(t, startService(t), "old").register()
+		old.s = startService(t)
+		newProcess(t, old.s, "new").register()
+
+		old.register(old.token)
+		require.Equal(t, "new", listedVersion(old.s))
+		require.Equal(t, errs.Conflict, old.heartbeat())
+	})
+}
+
+func TestTheSuccessorWinsAfterBothHaveExpired(t *testing.T) {
+	for name, order := range map[string][]int{"old first": {0, 1}, "new first": {1, 0}} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				s := startService(t)
+				processes := []*process{newProcess(t, s, "old"), newProcess(t, s, "new")}
+				for _, p := range processes {
+					p.spec.Checks = nil // with a ttl check, it would not expire
+					p.register()
+				}
+				time.Sleep(time.Minute)
+				require.Empty(t, listedVersion(s))
+
+				// The second node stands for a restart, after which the tokens must still have their order.
+				for _, node := range []*Service{s, startService(t)} {
+					for _, i := range order {
+						processes[i].s = node
+						processes[i].heartbeat()
+						require.NotEmpty(t, listedVersion(node))
+					}
+					require.Equal(t, errs.Conflict, processes[0].heartbeat())
+					require.Equal(t, "new", listedVersion(node))
+				}
 			})
 		})
 	}

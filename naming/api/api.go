@@ -151,7 +151,8 @@ type RegisterRequest struct {
 	Client    string         `json:"client,omitempty" maxBytes:"255" doc:"Client ID of the process, whose heartbeats keep all its instances alive. Default: one client per instance, derived from its area, service and ID."`
 	Instances []Registration `json:"instances" maxCount:"1000" doc:"Instances to register, 1 to 1,000."`
 	Times
-	New bool `json:"new,omitempty" doc:"Fail if one of the instances already exists. Only for persistent instances."`
+	New    bool     `json:"new,omitempty" doc:"Fail if one of the instances already exists. Only for persistent instances."`
+	Tokens []string `json:"tokens,omitempty" maxCount:"1000" maxBytes:"256" doc:"Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since."`
 	// Caller is the caller's address, which replaces wildcard addresses such as 0.0.0.0. Listeners set it.
 	Caller string `json:"-"`
 	// KeptChecks names ttl checks whose TTL this registration does not restart. Listeners set it.

@@ -22,6 +22,7 @@ type specLimits struct {
 
 var (
 	maxInstances  = operation.ListLimit[RegisterRequest]("Instances")
+	maxOldTokens  = operation.ListLimit[RegisterRequest]("Tokens")
 	requestLimits = specLimits{
 		addresses: operation.ListLimit[InstanceSpec]("Addresses"), ports: operation.ListLimit[InstanceSpec]("Ports"),
 		tags: operation.ListLimit[InstanceSpec]("Tags"), metadata: operation.ListLimit[InstanceSpec]("Metadata"),
@@ -48,8 +49,12 @@ func (r *RegisterRequest) Fields(c *record.Codec) {
 	record.Int(c, (*int64)(&r.UnhealthyAfter))
 	record.Int(c, (*int64)(&r.RemoveAfter))
 	c.Bool(&r.Forever)
-	if c.More(r.New) {
+	if c.More(r.New || len(r.Tokens) > 0) {
 		c.Bool(&r.New)
+	}
+	if c.More(len(r.Tokens) > 0) {
+		c.Within(maxOldTokens)
+		record.List(c, &r.Tokens, (*record.Codec).String)
 	}
 }
 

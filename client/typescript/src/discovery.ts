@@ -152,8 +152,7 @@ export class Registration extends Background {
 
   /** @internal */
   async register(signal?: AbortSignal): Promise<void> {
-    const input = { client: this.#client, instances: [this.#instance] };
-    const { instances, interval } = await this.transport.call("naming-register", input, { key: false, signal });
+    const { instances, interval } = await this.#sendRegistration(signal);
     this.#instance.id = instances[0]?.id;
     this.#token = instances[0]?.token ?? "";
     this.#interval = parseDuration(interval);
@@ -169,6 +168,19 @@ export class Registration extends Background {
   protected override async cleanUp(): Promise<void> {
     const timeout = Math.min(DEREGISTER_TIMEOUT, this.transport.settings.timeout);
     await this.transport.call("naming-client-deregister", { client: this.#client }, { key: false, timeout });
+  }
+
+  /** With the token of the earlier registration, the instance stays with any successor. */
+  async #sendRegistration(signal?: AbortSignal): Promise<api.Registered> {
+    const input = { client: this.#client, instances: [this.#instance] };
+    if (this.#token) {
+      try {
+        return await this.transport.call("naming-register", { ...input, tokens: [this.#token] }, { key: false, signal });
+      } catch (error) {
+        if (!hasCode(error, "unknown_field")) throw error; // from an older server
+      }
+    }
+    return this.transport.call("naming-register", input, { key: false, signal });
   }
 
   async #heartbeat(): Promise<void> {

@@ -2069,8 +2069,8 @@ export interface Done {
 }
 
 export interface DoneRun {
-  /** Outcome of the run. Use killed if the worker was asked to cancel it. Default succeeded. */
-  outcome?: "succeeded" | "failed" | "killed";
+  /** Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
+  outcome?: "succeeded" | "failed" | "killed" | "timed_out" | "lost";
   /** Output of the run. The history keeps the last 256 bytes; send more as log. */
   output?: string;
   /** ID of the run. */
@@ -5502,6 +5502,8 @@ export interface Polled {
   refused?: RefusedRun[];
   /** Newly assigned runs. */
   runs?: Assignment[];
+  /** Timeouts that replace those of the assignments, if the poll has set timeouts. */
+  timeouts?: RunTimeout[];
 }
 
 export interface Port {
@@ -5897,6 +5899,8 @@ export interface RegisterRequest {
   new?: boolean;
   /** Time without a heartbeat after which the client's instances are removed. Default: 30s. */
   remove_after?: string;
+  /** Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since. */
+  tokens?: string[];
   /** Time without a heartbeat after which the client's instances become critical. Default: 15s. */
   unhealthy_after?: string;
 }
@@ -6302,6 +6306,15 @@ export interface RunList {
   runs: Run[];
 }
 
+export interface RunTimeout {
+  /** ID of the run. */
+  run: string;
+  /** Time that the attempt has left until its timeout. */
+  timeout: string;
+  /** Fencing token of the attempt. */
+  token: number;
+}
+
 export interface RunningRun {
   /** Progress in percent. */
   progress?: number;
@@ -6619,6 +6632,8 @@ export interface SchedulingRegisterRequest {
 }
 
 export interface SchedulingRegistered {
+  /** Whether all nodes accept timeouts in polls, and the outcomes timed_out and lost. */
+  deadlines?: boolean;
   /** Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on. */
   kill_grace?: string;
   /** Lease duration. If the worker does not poll for this long, its runs are lost. */
@@ -6672,6 +6687,8 @@ export interface SchedulingWorkerPollBody {
   report_only?: boolean;
   /** All runs that the worker is executing. An assigned run that is not listed is redelivered; after 3 deliveries the attempt is lost. */
   running?: RunningRun[];
+  /** Include the new timeouts of the running runs whose jobs have changed. */
+  timeouts?: boolean;
   /** Include traceparent and tracestate in the assigned runs. */
   trace_context?: boolean;
   /** Maximum time to wait for runs or cancellations, such as 10s (a third of the default lease). Default 0s (do not wait). */
@@ -11163,6 +11180,8 @@ export interface NamingRegisterInput {
   new?: boolean;
   /** Time without a heartbeat after which the client's instances are removed. Default: 30s. */
   remove_after?: string;
+  /** Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since. */
+  tokens?: string[];
   /** Time without a heartbeat after which the client's instances become critical. Default: 15s. */
   unhealthy_after?: string;
 }
@@ -12212,6 +12231,8 @@ export interface SchedulingWorkerPollInput {
   report_only?: boolean;
   /** All runs that the worker is executing. An assigned run that is not listed is redelivered; after 3 deliveries the attempt is lost. */
   running?: RunningRun[];
+  /** Include the new timeouts of the running runs whose jobs have changed. */
+  timeouts?: boolean;
   /** Include traceparent and tracestate in the assigned runs. */
   trace_context?: boolean;
 }
@@ -14189,7 +14210,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Check": { "body": "", "failures": "", "follow_redirects": "", "headers": "", "initial": "", "interval": "", "localhost": "", "method": "", "name": "", "passes": "", "remove_after": "", "target": "", "timeout": "", "tls": "", "tls_server_name": "", "tls_verify": "", "type": "", "undamped": "", "warn_after": "" },
   "Port": { "name": "", "port": "" },
   "Registration": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
-  "naming-register": { "client": "", "forever": "", "instances": "Registration", "new": "", "remove_after": "", "unhealthy_after": "" },
+  "naming-register": { "client": "", "forever": "", "instances": "Registration", "new": "", "remove_after": "", "tokens": "", "unhealthy_after": "" },
   "naming-report": { "service": "", "id": "", "area": "", "check": "", "client": "", "output": "", "status": "" },
   "naming-service-delete": { "service": "", "area": "" },
   "naming-service-set": { "service": "", "area": "", "new": "", "if_revision": "", "balance": "", "check": "Check", "description": "", "owner": "", "protect": "" },
@@ -14301,7 +14322,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "DoneRun": { "outcome": "", "output": "", "run": "", "status": "", "token": "" },
   "LogText": { "run": "", "text": "", "token": "" },
   "RunningRun": { "progress": "", "run": "", "token": "" },
-  "scheduling-worker-poll": { "worker": "", "wait": "", "done": "DoneRun", "leaving": "", "log": "LogText", "report_only": "", "running": "RunningRun", "trace_context": "" },
+  "scheduling-worker-poll": { "worker": "", "wait": "", "done": "DoneRun", "leaving": "", "log": "LogText", "report_only": "", "running": "RunningRun", "timeouts": "", "trace_context": "" },
   "scheduling-worker-register": { "area": "", "labels": "", "name": "", "queues": "", "slots": "", "weight": "" },
   "AlertsRule": { "above": "", "blocked": "", "email": "", "for": "", "if_revision": "", "name": "", "new": "", "on": "", "operation": "", "owner": "", "repeat": "", "revision": "", "secret": "", "target": "", "topic": "", "url": "", "window": "" },
   "AppItem": { "area": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "name": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },

@@ -378,7 +378,7 @@ func (m *merger) merge(x *wireEntry) bool {
 	e.head = head
 	alive := found && !s.entries[i].dead
 	e.slot = r.sessionFor(m.client(x), s, i, alive)
-	if alive {
+	if alive && rank(e.clock) >= rank(s.entries[i].clock) { // a stand-in does not keep the later client out
 		r.recordConflict(s, i, r.sessions.list[e.slot].client)
 	}
 	r.put(s, i, found, e, m.from)

@@ -86,7 +86,7 @@ func (r *Registry) IsSuperseded(client string, x *Registration) bool {
 
 // supersedes reports whether the live entry e is another client's, and later than the registration that x restores.
 func (r *Registry) supersedes(e *entry, client string, x *Registration) bool {
-	return x.Restores != 0 && e.clock > x.Restores && r.sessions.list[e.slot].client != client
+	return x.Restores != 0 && rank(e.clock) > rank(x.Restores) && r.sessions.list[e.slot].client != client
 }
 
 // clientOf returns the ID of the client that holds the live instance at i.

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"nekoq/naming/api"
@@ -68,12 +67,11 @@ func (r *Registry) register(client string, x *Registration, enc *encoded) Versio
 		return replaced
 	}
 
-	// A restored version directly follows the lost one, so that it loses against any later registration.
-	clock := r.nextClock()
-	hasLater := found && s.entries[i].clock > x.Restores
-	if x.Restores != 0 && !hasLater && !x.ForceNewVersion {
-		clock = min(clock, x.Restores+1)
+	var stored *entry
+	if found {
+		stored = &s.entries[i]
 	}
+	clock := r.clockFor(x, stored)
 
 	slot := r.sessionFor(client, s, i, alive)
 	r.recordHeartbeat(slot)
@@ -220,9 +218,18 @@ func (r *Registry) missingVersions(slot uint32, versions []Version) []Version {
 		return nil
 	}
 
-	stored := make(map[Version]bool, len(versions))
-	r.eachInSession(slot, func(s *set, i int) { stored[r.version(&s.entries[i])] = true })
-	return slices.DeleteFunc(slices.Clone(versions), func(v Version) bool { return stored[v] })
+	// Restored instances can have equal versions, so each stored one matches only once.
+	stored := make(map[Version]int, len(versions))
+	r.eachInSession(slot, func(s *set, i int) { stored[r.version(&s.entries[i])]++ })
+
+	var missing []Version
+	for _, v := range versions {
+		stored[v]--
+		if stored[v] < 0 {
+			missing = append(missing, v)
+		}
+	}
+	return missing
 }
 
 // clientSlot returns the session of a client, or 0. The name may also have the form area/service/id (see OwnClient).

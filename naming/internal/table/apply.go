@@ -104,6 +104,12 @@ func (n *Name) audit(tx *state.Tx, action, detail string) {
 type InstanceEvent struct{ ID, Status, Actor string }
 
 func applyRegister(tx *state.Tx, cmd *command.Command, p RegisterAll) ([]byte, error) {
+	if p.IfClient != "" {
+		if err := rejectForeign(tx, &p); err != nil {
+			return nil, err
+		}
+	}
+
 	for i := range p.Instances {
 		p.Instances[i].Instance.Client = p.Client
 	}
@@ -112,6 +118,29 @@ func applyRegister(tx *state.Tx, cmd *command.Command, p RegisterAll) ([]byte, e
 		return nil, err
 	}
 	return record.Encode(&result), nil
+}
+
+// rejectForeign returns a conflict if another client has registered one of the instances.
+func rejectForeign(tx *state.Tx, p *RegisterAll) error {
+	for i := range p.Instances {
+		item := &p.Instances[i]
+		name := Name{item.Area, item.Instance.Service, item.Instance.ID}
+		row, exists, err := statetable.Read[Instance](tx, Instances, name.instanceKey())
+		if err != nil {
+			return err
+		}
+		if exists && row.Client != p.IfClient {
+			return ErrReplaced(p.IfClient, name.Service, name.ID)
+		}
+	}
+	return nil
+}
+
+// ErrReplaced returns the error for a client whose instance has passed to another.
+func ErrReplaced(client, service, id string) error {
+	return errs.New(errs.Conflict,
+		"client: another process has registered instance %q of service %q after %q; give each process unique instance IDs", id, service, client).
+		With(errs.Detail{Field: "client", Value: client, Help: "register again only if this process should own the instance"})
 }
 
 // register stores persistent instances. An unchanged instance keeps its revision and emits no event, even if

@@ -293,6 +293,8 @@ type RegisterAll struct {
 	NewCheckType string
 	// Client is the ID of the registering client, or "".
 	Client string
+	// IfClient, if set, rejects the command if one of the instances belongs to another client. It requires Client.
+	IfClient string
 }
 
 // Fields defines the binary encoding.
@@ -303,6 +305,9 @@ func (x *RegisterAll) Fields(c *record.Codec) {
 	}
 	if c.Since(clusterversion.InstanceClients, x.Client != "") {
 		c.String(&x.Client)
+	}
+	if c.Since(clusterversion.InstanceClients, x.IfClient != "") {
+		c.String(&x.IfClient)
 	}
 }
 

@@ -44,6 +44,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"other", db}}, Client: "new"})},
 		{Kind: KindDeregister, Payload: record.Encode(&Deregister{Name: Name{"other", "db", "one"}, Client: "old"})},
 		{Kind: KindDeregister, Payload: record.Encode(&Deregister{Name: Name{"other", "db", "one"}, Client: "new"})},
+		{Kind: KindRegister, Payload: record.Encode(&RegisterAll{Instances: []RegisterOne{{"other", db}}, Client: "new", IfClient: "new"})},
 	})
 }
 

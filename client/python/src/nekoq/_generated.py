@@ -1987,8 +1987,8 @@ class Done(TypedDict):
 
 
 class DoneRun(TypedDict):
-    outcome: NotRequired[Literal["succeeded", "failed", "killed"]]
-    """Outcome of the run. Use killed if the worker was asked to cancel it. Default succeeded."""
+    outcome: NotRequired[Literal["succeeded", "failed", "killed", "timed_out", "lost"]]
+    """Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
     """Output of the run. The history keeps the last 256 bytes; send more as log."""
     run: str
@@ -5347,6 +5347,8 @@ class Polled(TypedDict):
     """Results that were rejected."""
     runs: NotRequired[list[Assignment]]
     """Newly assigned runs."""
+    timeouts: NotRequired[list[RunTimeout]]
+    """Timeouts that replace those of the assignments, if the poll has set timeouts."""
 
 
 class Port(TypedDict):
@@ -5724,6 +5726,8 @@ class RegisterRequest(TypedDict):
     """Fail if one of the instances already exists. Only for persistent instances."""
     remove_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
+    tokens: NotRequired[list[str]]
+    """Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since."""
     unhealthy_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances become critical. Default: 15s."""
 
@@ -6108,6 +6112,15 @@ class RunList(TypedDict):
     """Runs, latest scheduled time first."""
 
 
+class RunTimeout(TypedDict):
+    run: str
+    """ID of the run."""
+    timeout: str
+    """Time that the attempt has left until its timeout."""
+    token: int
+    """Fencing token of the attempt."""
+
+
 class RunningRun(TypedDict):
     progress: NotRequired[int]
     """Progress in percent."""
@@ -6422,6 +6435,8 @@ class SchedulingRegisterRequest(TypedDict):
 
 
 class SchedulingRegistered(TypedDict):
+    deadlines: NotRequired[bool]
+    """Whether all nodes accept timeouts in polls, and the outcomes timed_out and lost."""
     kill_grace: NotRequired[str]
     """Time that the worker has to stop a run after its timeout or its cancellation. The run may then be handed on."""
     lease: str
@@ -6475,6 +6490,8 @@ class SchedulingWorkerPollBody(TypedDict):
     """Return immediately and without runs, for a worker that receives them from its stream. The running field then needs only the runs that report progress."""
     running: NotRequired[list[RunningRun]]
     """All runs that the worker is executing. An assigned run that is not listed is redelivered; after 3 deliveries the attempt is lost."""
+    timeouts: NotRequired[bool]
+    """Include the new timeouts of the running runs whose jobs have changed."""
     trace_context: NotRequired[bool]
     """Include traceparent and tracestate in the assigned runs."""
     wait: NotRequired[str]
@@ -11078,6 +11095,8 @@ class NamingRegisterInput(TypedDict):
     """Fail if one of the instances already exists. Only for persistent instances."""
     remove_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
+    tokens: NotRequired[list[str]]
+    """Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since."""
     unhealthy_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances become critical. Default: 15s."""
 
@@ -12197,6 +12216,8 @@ class SchedulingWorkerPollInput(TypedDict):
     """Return immediately and without runs, for a worker that receives them from its stream. The running field then needs only the runs that report progress."""
     running: NotRequired[list[RunningRun]]
     """All runs that the worker is executing. An assigned run that is not listed is redelivered; after 3 deliveries the attempt is lost."""
+    timeouts: NotRequired[bool]
+    """Include the new timeouts of the running runs whose jobs have changed."""
     trace_context: NotRequired[bool]
     """Include traceparent and tracestate in the assigned runs."""
 

@@ -181,11 +181,22 @@ class Registration(Background):
         return str(self._instance["id"])
 
     async def _register(self) -> None:
-        request = {"client": self._client, "instances": [self._instance]}
-        registered = await self._transport.call("naming-register", request, key=False)
+        registered = await self._send_registration()
         instance = registered["instances"][0]
         self._instance["id"], self._token = instance["id"], instance["token"]
         self._interval = parse_duration(registered["interval"])
+
+    async def _send_registration(self) -> Any:
+        """With the token of the earlier registration, the instance stays with any successor."""
+        request = {"client": self._client, "instances": [self._instance]}
+        if self._token:
+            try:
+                repeated = {**request, "tokens": [self._token]}
+                return await self._transport.call("naming-register", repeated, key=False)
+            except Error as error:
+                if error.code != "unknown_field":  # from an older server
+                    raise
+        return await self._transport.call("naming-register", request, key=False)
 
     async def _run(self) -> None:
         while True:

@@ -4,23 +4,26 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"nekoq/internal/wake"
 	"nekoq/scheduling/api"
-	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // A worker that is cut off gets no cancellation, so it cancels its runs by its own clock.
 
 var (
-	errRunTimedOut  = errors.New("the run has timed out")
-	errLeaseEnding  = errors.New("the worker could not renew its lease, so the run may pass to another worker")
-	errLeaseGivenUp = errs.New(errs.LeaseNotFound, "the worker has given up its lease")
+	errRunTimedOut = errors.New("the run has timed out")
+	errLeaseEnding = errors.New("the worker could not renew its lease, so the run may pass to another worker")
 )
 
 // defaultKillGrace is assumed for a server that does not report its setting.
 const defaultKillGrace = 10 * time.Second
+
+// timeoutCheckLead is how long before a run's timeout the worker polls, to learn whether that has changed.
+const timeoutCheckLead = time.Second
 
 // safeLeaseTime returns how long runs may continue after a successful report was sent. The rest of the lease is
 // for stopping them, and for the fifteenth by which a server may postpone a renewal.
@@ -35,12 +38,41 @@ func stopTime(r *api.Registered) time.Duration {
 // attempt may be running. It is 5 s with the default settings of the server.
 func (r *JobRun) StopTime() time.Duration { return r.session.stopTime }
 
-// withRunTimeout returns a context that ends at the timeout of an assignment.
-func withRunTimeout(ctx context.Context, a *api.Assignment) (context.Context, context.CancelFunc) {
-	if a.Timeout <= 0 {
-		return ctx, func() {}
+// setTimeout cancels the run after the given time, in place of any earlier timeout. The caller holds session.mu.
+func (r *JobRun) setTimeout(left operation.Duration) {
+	r.clearTimeout()
+	if left <= 0 || !r.session.deadlines {
+		return // an older server could not tell this worker of a raised timeout
 	}
-	return context.WithTimeoutCause(ctx, time.Duration(a.Timeout), errRunTimedOut)
+
+	r.timers = append(r.timers, time.AfterFunc(time.Duration(left), func() { r.cancel(errRunTimedOut) }))
+	if check := time.Duration(left) - timeoutCheckLead; check > 0 {
+		r.timers = append(r.timers, time.AfterFunc(check, func() { wake.Notify(r.session.reportNow) }))
+	}
+}
+
+// clearTimeout stops the timers of setTimeout. The caller holds session.mu.
+func (r *JobRun) clearTimeout() {
+	for _, timer := range r.timers {
+		timer.Stop()
+	}
+	r.timers = nil
+}
+
+// outcomeOfError returns what to report for a handler that has returned an error, or "" for nothing. cause is why its
+// context was canceled, if it was. deadlines is whether the servers accept the outcome lost.
+func outcomeOfError(cause error, deadlines bool) string {
+	switch {
+	case cause == nil:
+		return api.Failed
+	case errors.Is(cause, errRunEnded):
+		return api.Killed
+	case errors.Is(cause, errRunTimedOut):
+		return api.TimedOut
+	case errors.Is(cause, errLeaseEnding) && deadlines:
+		return api.Lost
+	}
+	return "" // the attempt is lost when the worker leaves, or has ignored its redeliveries
 }
 
 // extendLease moves the deadline of the runs after a successful request, which was sent at the given time.
@@ -51,37 +83,23 @@ func (s *workSession) extendLease(sent time.Time) {
 	s.deadlineTimer.Reset(time.Until(s.deadline))
 }
 
-// enforceLease cancels the runs if their deadline has passed. The session then ends, because a server would
-// deliver the same attempts again while its lease lasts.
+// enforceLease cancels the runs if their deadline has passed. The session goes on, because the lease may be alive.
 func (s *workSession) enforceLease() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.runs) == 0 || time.Now().Before(s.deadline) {
+	if time.Now().Before(s.deadline) {
 		return
-	}
-
-	if !s.givenUp.Swap(true) {
-		s.givenUpAt = time.Now()
 	}
 	for _, run := range s.runs {
 		run.cancel(errLeaseEnding)
 	}
-	wake.Notify(s.reportNow)
 }
 
-// mayStartRuns reports whether the lease is certain to be valid. The caller holds mu.
-func (s *workSession) mayStartRuns() bool { return !s.givenUp.Load() && time.Now().Before(s.deadline) }
-
-// isOver reports whether a session ends without leaving, after a report with the given result. A stopping worker
-// does not wait for the servers beyond its lease, and a new session does not wait long for handlers that ignore
-// their cancellation.
-func (s *workSession) isOver(reportErr error, stopping bool) bool {
+// isLeaseCertain reports whether the deadline of the runs is still ahead.
+func (s *workSession) isLeaseCertain() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if reportErr != nil {
-		return stopping && !time.Now().Before(s.deadline)
-	}
-	return s.givenUp.Load() && len(s.done) == 0 && time.Since(s.givenUpAt) > s.stopTime
+	return time.Now().Before(s.deadline)
 }
 
 // reportInterval returns the time between two reports. It is shorter while a missed renewal would cancel runs.
@@ -90,4 +108,42 @@ func (s *workSession) reportInterval(idle bool) time.Duration {
 		return s.lease / 3
 	}
 	return s.lease / 6
+}
+
+// runHandlers tracks the handlers of a worker across its sessions.
+type runHandlers struct {
+	sync.WaitGroup
+
+	mu     sync.Mutex
+	active map[string]chan struct{} // by run ID; closed when the handler has returned
+}
+
+// call calls handle once no other handler of the run is active, because one may ignore its cancellation. It returns
+// the cause of ctx if that ends while it waits.
+func (h *runHandlers) call(ctx context.Context, run string, handle func() error) error {
+	for earlier := h.acquire(run); earlier != nil; earlier = h.acquire(run) {
+		if !wake.Wait(ctx, earlier) || ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	defer h.release(run)
+	return handle()
+}
+
+// acquire marks a run as active and returns nil, or else returns the channel of its active handler.
+func (h *runHandlers) acquire(run string) <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if earlier, ok := h.active[run]; ok {
+		return earlier
+	}
+	h.active[run] = make(chan struct{})
+	return nil
+}
+
+func (h *runHandlers) release(run string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	close(h.active[run])
+	delete(h.active, run)
 }

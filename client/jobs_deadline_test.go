@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -28,6 +29,14 @@ type cutOffWorker struct {
 }
 
 func startCutOffWorker(t *testing.T, spec client.JobSpec) *cutOffWorker {
+	return startProxiedWorker(t, spec, func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+}
+
+// startProxiedWorker is startCutOffWorker with another handler.
+func startProxiedWorker(t *testing.T, spec client.JobSpec, handle func(context.Context) error) *cutOffWorker {
 	node := nodes.Local(t)
 	w := &cutOffWorker{t: t, direct: node.Client(), started: make(chan *client.JobRun, 10), stopped: make(chan struct{}, 10)}
 	w.link = faultproxy.New(func(ctx context.Context) (net.Conn, error) {
@@ -39,19 +48,30 @@ func startCutOffWorker(t *testing.T, spec client.JobSpec) *cutOffWorker {
 		return near, w.link.Carry(ctx, far)
 	}})
 
-	spec.Target = client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}
-	require.NoError(t, second(w.direct.Jobs().Set(t.Context(), "", "report", spec)))
-	runUntilCleanup(t, proxied.Jobs().Work, client.JobWorker{Queues: []string{"work"}, Do: func(ctx context.Context, run *client.JobRun) error {
+	w.setJob(spec)
+	do := func(ctx context.Context, run *client.JobRun) error {
 		w.started <- run
-		<-ctx.Done()
-		w.stopped <- struct{}{}
-		return ctx.Err()
-	}})
+		defer func() { w.stopped <- struct{}{} }()
+		return handle(ctx)
+	}
+	runUntilCleanup(t, proxied.Jobs().Work, client.JobWorker{Queues: []string{"work"}, Slots: 2, Do: do})
 
 	run, err := w.direct.Jobs().Run(t.Context(), "", "report", nil)
 	require.NoError(t, err)
 	w.run = run.ID
 	return w
+}
+
+func (w *cutOffWorker) setJob(spec client.JobSpec) {
+	spec.Target = client.JobTarget{Worker: &api.WorkerTarget{Queue: "work"}}
+	require.NoError(w.t, second(w.direct.Jobs().Set(w.t.Context(), "", "report", spec)))
+}
+
+func (w *cutOffWorker) cutFor(d time.Duration) {
+	w.link.Stall(faultproxy.Out)
+	w.link.Stall(faultproxy.Back)
+	time.Sleep(d)
+	w.link.Heal()
 }
 
 func (w *cutOffWorker) state() string {
@@ -122,5 +142,74 @@ func TestRunThatItsWorkerStopsHasTimedOut(t *testing.T) {
 		<-w.stopped
 		time.Sleep(time.Second)
 		require.Equal(t, api.TimedOut, w.state())
+	})
+}
+
+func TestWorkerReportsItsResultIfItsLeaseHasSurvived(t *testing.T) {
+	for want, result := range map[string]error{api.Succeeded: nil, api.Lost: errors.New("interrupted")} {
+		t.Run(want, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				w := startProxiedWorker(t, client.JobSpec{OnLost: "fail"}, func(ctx context.Context) error {
+					<-ctx.Done()
+					time.Sleep(time.Minute)
+					return result
+				})
+				<-w.started
+				w.cutFor(24 * time.Second)
+
+				<-w.stopped
+				time.Sleep(time.Second)
+				require.Equal(t, want, w.state())
+			})
+		})
+	}
+}
+
+func TestAttemptWaitsForTheWorkersEarlierHandler(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		finish := make(chan struct{})
+		w := startProxiedWorker(t, client.JobSpec{}, func(context.Context) error {
+			<-finish
+			return nil
+		})
+		<-w.started
+		w.cutFor(time.Minute)
+		time.Sleep(time.Minute)
+		overlapping := len(w.started)
+		close(finish)
+		require.Zero(t, overlapping)
+
+		require.EqualValues(t, 2, (<-w.started).Attempt)
+		time.Sleep(time.Second)
+		require.Equal(t, api.Succeeded, w.state())
+	})
+}
+
+func TestWorkerFollowsARaisedTimeout(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startCutOffWorker(t, client.JobSpec{Timeout: operation.Duration(8 * time.Second)})
+		<-w.started
+		began := time.Now()
+		time.Sleep(3 * time.Second)
+		w.setJob(client.JobSpec{Timeout: operation.Duration(time.Minute)})
+
+		<-w.stopped
+		require.InDelta(t, 60, time.Since(began).Seconds(), 2)
+		time.Sleep(time.Second)
+		require.Equal(t, api.TimedOut, w.state())
+	})
+}
+
+func TestFailureThatIsReportedLateRemainsAFailure(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startProxiedWorker(t, client.JobSpec{Timeout: operation.Duration(3 * time.Second)}, func(context.Context) error {
+			time.Sleep(time.Second)
+			return errors.New("no such file")
+		})
+		<-w.started
+		w.cutFor(5 * time.Second)
+
+		time.Sleep(time.Second)
+		require.Equal(t, api.Failed, w.state())
 	})
 }

@@ -25,7 +25,7 @@ type JobWorker struct {
 	Queues []string
 	// Do executes one run. An error or a panic fails the run, which is retried if its job says so. ctx is
 	// canceled if the run is killed or times out, and before it is reassigned because this worker is
-	// disconnected. Do must then return within [JobRun.StopTime].
+	// disconnected. Do must then return within [JobRun.StopTime], and with an error unless its work is complete.
 	Do func(ctx context.Context, run *JobRun) error
 	// Slots is the maximum number of concurrent runs. Default 1.
 	Slots int
@@ -64,6 +64,7 @@ type JobRun struct {
 
 	session *workSession
 	cancel  context.CancelCauseFunc
+	timers  []*time.Timer // see setTimeout
 	percent int
 	result  string
 	log     runLog
@@ -124,11 +125,11 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	w.Name = cmp.Or(w.Name, j.c.cfg.instanceName())
 	w.OnContact = contactNotifier(ctx, w.OnContact)
 
-	var running sync.WaitGroup
-	defer running.Wait()
+	handlers := &runHandlers{active: map[string]chan struct{}{}}
+	defer handlers.Wait()
 	retry := backoff.Backoff{Min: retryMin, Max: j.c.cfg.BackoffMax}
 	for {
-		s, err := j.register(ctx, w, &running)
+		s, err := j.register(ctx, w, handlers)
 		w.OnContact(err)
 		if err == nil {
 			retry.Reset()
@@ -149,31 +150,30 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	}
 }
 
-// workSession is one registration of a worker. A worker that has lost or given up its lease starts a new
-// session, and the results of the old session's interrupted runs are discarded.
+// workSession is one registration of a worker. A worker that has lost its lease starts a new session, and the
+// results of the old session's runs are discarded.
 type workSession struct {
 	c      *Client
 	worker JobWorker
 	id     string
 	lease  time.Duration
 
-	traced   bool          // the cluster can send the traces of runs
-	stopTime time.Duration // see JobRun.StopTime
+	traced    bool          // the cluster can send the traces of runs
+	deadlines bool          // the cluster has the features of api.Registered.Deadlines
+	stopTime  time.Duration // see JobRun.StopTime
 
 	deadlineTimer *time.Timer // calls enforceLease
-	givenUp       atomic.Bool // the deadline has interrupted runs
 
 	reportNow  chan struct{} // a run has started or finished, or more is left to report
 	reportSoon chan struct{} // a run has new output or progress
-	running    *sync.WaitGroup
+	handlers   *runHandlers
 
 	streaming      atomic.Bool // the assignment stream is working
 	lastFullReport time.Time   // when a report last listed all runs
 	listedToken    uint64      // the highest token that a successful report has listed
 
 	mu                 sync.Mutex
-	deadline           time.Time // until which runs may continue without another report
-	givenUpAt          time.Time
+	deadline           time.Time          // until which runs may continue without another report
 	runs               map[string]*JobRun // by run ID
 	done               []api.DoneRun
 	log                pendingLog
@@ -181,7 +181,7 @@ type workSession struct {
 	prevFinishedTokens map[string]uint64 // the previous generation of finishedTokens, rotated when full
 }
 
-func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup) (*workSession, error) {
+func (j Jobs) register(ctx context.Context, w JobWorker, handlers *runHandlers) (*workSession, error) {
 	sent := time.Now()
 	r, err := Call(ctx, j.c, &api.Register, &api.RegisterRequest{
 		Area:   w.Area,
@@ -196,9 +196,9 @@ func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup
 	}
 
 	s := &workSession{
-		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
+		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, traced: r.TraceContext,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
-		finishedTokens: map[string]uint64{}, stopTime: stopTime(r),
+		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), deadlines: r.Deadlines,
 	}
 	s.deadlineTimer = time.AfterFunc(s.lease, s.enforceLease)
 	s.extendLease(sent)
@@ -242,18 +242,18 @@ func (s *workSession) serve(ctx context.Context) error {
 		}
 
 		batching = false
-		ending := ctx.Err() != nil || s.givenUp.Load()
+		ending := ctx.Err() != nil
 		idle, err := s.report(reportCtx, runCtx, ending)
 		s.worker.OnContact(err)
 		switch {
 		case idle && ending:
 			_, _ = Call(reportCtx, s.c, &api.Leave, &api.WorkerRequest{Worker: s.id}) // on failure, the lease expires
-			return errLeaseGivenUp
+			return nil
 		case err != nil && !errs.From(err).Retryable() && !isTransient(err):
 			s.c.reportDenial(err) // Work returns only when the runs have ended
 			return err
-		case s.isOver(err, ctx.Err() != nil):
-			return errLeaseGivenUp
+		case err != nil && ctx.Err() != nil && !s.isLeaseCertain():
+			return err // a stopping worker does not wait for the servers beyond its lease
 		}
 
 		next := s.reportInterval(idle)
@@ -291,7 +291,7 @@ func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 // report sends results, output and progress to the server, which also keeps the remaining runs assigned
 // to this worker. idle is true if nothing is running or left to report.
 func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bool, err error) {
-	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced}
+	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced, Timeouts: s.deadlines}
 
 	// A busy worker reconciles all its runs with the server once a second, not with each result.
 	if req.ReportOnly = s.streaming.Load() && time.Since(s.lastFullReport) < time.Second; !req.ReportOnly {
@@ -348,7 +348,7 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	return len(s.runs)+unsent == 0, nil
 }
 
-// applyAssignments starts new runs and cancels those that the server has canceled.
+// applyAssignments starts new runs, and applies the server's cancellations and changed timeouts.
 func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -357,8 +357,13 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 			run.cancel(errRunEnded)
 		}
 	}
+	for _, changed := range p.Timeouts {
+		if run := s.runs[changed.Run]; run != nil && run.Token == changed.Token {
+			run.setTimeout(changed.Timeout)
+		}
+	}
 
-	if !s.mayStartRuns() {
+	if !time.Now().Before(s.deadline) {
 		return // the response to a later report has the runs again, if they are still this worker's
 	}
 	for _, a := range p.Runs {
@@ -372,20 +377,20 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 
 		ctx, cancel := context.WithCancelCause(runCtx)
 		run := &JobRun{Assignment: a, session: s, cancel: cancel}
+		run.setTimeout(a.Timeout)
 		s.runs[a.Run] = run
 		wake.Notify(s.reportNow) // until a report lists the run, the server does not know that it has started
-		s.running.Go(func() { s.execute(ctx, run) })
+		s.handlers.Go(func() { s.execute(ctx, run) })
 	}
 }
 
 // execute calls the worker's Do function.
 func (s *workSession) execute(ctx context.Context, run *JobRun) {
 	defer run.cancel(nil)
-	ctx, stop := withRunTimeout(ctx, &run.Assignment)
-	defer stop()
-
 	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
-	s.c.runHandler(func() error { return s.worker.Do(ctx, run) }, func(err error) { s.finish(ctx, run, err) })
+
+	do := func() error { return s.worker.Do(ctx, run) }
+	s.c.runHandler(func() error { return s.handlers.call(ctx, run.Run, do) }, func(err error) { s.finish(ctx, run, err) })
 }
 
 // finish queues the result of a run for the next report.
@@ -394,12 +399,11 @@ func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	run.clearTimeout()
 	done := api.DoneRun{Run: run.Run, Token: run.Token, Outcome: api.Succeeded, Output: run.result}
 	if err != nil {
-		done.Outcome, done.Output = api.Failed, strings.ToValidUTF8(err.Error(), "\uFFFD")
-		if errors.Is(context.Cause(ctx), errRunEnded) {
-			done.Outcome = api.Killed
-		}
+		done.Outcome = outcomeOfError(context.Cause(ctx), s.deadlines)
+		done.Output = strings.ToValidUTF8(err.Error(), "\uFFFD")
 	}
 	done.Output = truncate(done.Output, maxResultBytes)
 
@@ -411,10 +415,7 @@ func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
 		s.prevFinishedTokens, s.finishedTokens = s.finishedTokens, map[string]uint64{}
 	}
 	s.finishedTokens[run.Run] = run.Token
-	// An interrupted run counts as lost when the worker leaves.
-	cause := context.Cause(ctx)
-	interrupted := done.Outcome == api.Failed && cause != nil && cause != errRunTimedOut
-	if !interrupted && cause != errLeaseEnding {
+	if done.Outcome != "" {
 		s.done = append(s.done, done)
 	}
 	wake.Notify(s.reportNow)

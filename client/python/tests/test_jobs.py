@@ -1,13 +1,16 @@
 import json
 import queue
 import threading
+import time
 from datetime import datetime, timezone
 from decimal import Decimal
 from typing import Any
 
+import pytest
 from support import PATIENCE, Proxy, eventually, start_run
 
 import nekoq
+from nekoq.testing import LocalSwitch
 
 
 def ended(client: nekoq.Client, run: str) -> Any:
@@ -84,6 +87,48 @@ def test_run_that_outlasts_the_grace_does_not_succeed(client: nekoq.Client, name
         run = started.get(timeout=PATIENCE)
     assert run.cancelled.is_set()
     assert client.call("scheduling-run-get", {"run": run.id})["state"] != "succeeded"
+
+
+@pytest.mark.parametrize(("looks", "state"), [(False, "succeeded"), (True, "lost")])
+def test_result_after_the_workers_own_cancellation(
+    nekoq_server: LocalSwitch, name: str, looks: bool, state: str
+) -> None:
+    def handle(run: nekoq.Run) -> None:
+        with run._worker._state:  # as if no server had responded for ten minutes
+            run._worker._cancel_overdue(time.monotonic() + 600)
+        if looks:
+            run.cancelled.wait(PATIENCE)
+
+    with nekoq.Client(nekoq_server.url) as client:
+        client.jobs.work(name, handle)
+        client.jobs.set(name, target={"worker": {"queue": name}}, on_lost="fail")
+        assert ended(client, client.jobs.run(name)["run"])["state"] == state
+
+
+def test_attempt_waits_for_the_earlier_handler(nekoq_server: LocalSwitch, name: str) -> None:
+    events, finish = list[str](), threading.Event()
+
+    def handle(run: nekoq.Run) -> None:
+        events.append(f"begin {run.attempt}")
+        finish.wait(PATIENCE)
+        events.append(f"end {run.attempt}")
+
+    with Proxy(nekoq_server.url) as proxy, nekoq.Client(proxy.url) as client:
+        client.jobs.work(name, handle, concurrency=2)
+        run = start_run(client, name)
+        eventually(lambda: events)
+        workers = client.call("scheduling-worker-list")["workers"]
+        (first,) = (one["worker"] for one in workers if name in one.get("queues", ()))
+        client.call("scheduling-worker-leave", {"worker": first})
+
+        def is_listed_again() -> bool:
+            polls = [seen for seen in proxy.requests("/poll") if f"/{first}/" not in seen.path]
+            return any(run.encode() in seen.body for seen in polls)
+
+        eventually(is_listed_again)
+        finish.set()
+        assert ended(client, run)["state"] == "succeeded"
+    assert events == ["begin 1", "end 1", "begin 2", "end 2"]
 
 
 def test_log_backlog_is_bounded(

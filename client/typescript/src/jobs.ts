@@ -8,7 +8,7 @@ import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
-import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, sleep, type WithDurations } from "./time.js";
+import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
 const MAX_TEXT_BYTES = 32 << 10; // of one result or log entry
@@ -19,7 +19,7 @@ const MAX_POLL_WAIT = 10_000;
 // Runs are cancelled after this part of the lease. The rest is for stopping them, and for the fifteenth
 // by which a server may postpone a renewal.
 const SAFE_LEASE = 3 / 4;
-const STOP_TIME = 1 / 6;
+const TIMEOUT_CHECK_LEAD = 1000; // a poll ends this long before a timeout, which may have changed
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
 type JobOptions<Name extends OperationName> = AnyCase<Omit<WithDurations<Input<Name>>, "job">> & Abortable;
@@ -61,8 +61,12 @@ interface Execution {
   readonly cancel: AbortController;
   /** Whether the server asked to cancel it. */
   killed: boolean;
-  /** Whether its timeout has passed by this process's clock. */
-  timedOut: boolean;
+  /** Why this process has cancelled it by its own clock. */
+  stoppedAs?: "timed_out" | "lost";
+  /** Whether the handler has taken the signal, and so may leave its work unfinished. */
+  watchesSignal: boolean;
+  timeoutAt: number;
+  readonly timeoutAlarm: Alarm;
   droppedChars: number;
 }
 
@@ -71,6 +75,23 @@ interface Report {
   execution: Execution;
   text: string;
   outcome?: DoneRun["outcome"];
+}
+
+function stop(execution: Execution, reason: Execution["stoppedAs"]): void {
+  execution.stoppedAs ??= reason;
+  execution.cancel.abort();
+}
+
+function setTimeLeft(execution: Execution, left: string): void {
+  execution.timeoutAt = performance.now() + parseDuration(left);
+  execution.timeoutAlarm.set(execution.timeoutAt);
+}
+
+/** Returns what to report for a handler that has succeeded or failed. */
+function finalOutcome({ killed, stoppedAs, watchesSignal }: Execution, outcome: Report["outcome"]): Report["outcome"] {
+  if (killed) return "killed";
+  if (outcome === "succeeded" && !watchesSignal) return outcome;
+  return stoppedAs ?? outcome;
 }
 
 export class Jobs {
@@ -134,11 +155,15 @@ export class Worker extends Background {
   #lease = 0;
   /** Until when runs may continue without another poll. */
   #deadline = 0;
-  readonly #deadlineAlarm = new Alarm(() => this.#giveUp());
-  /** When that deadline has interrupted runs. */
-  #givenUpAt: number | undefined;
+  readonly #deadlineAlarm = new Alarm(() => this.#enforceLease());
+  /** Whether the servers accept "timeouts", "timed_out" and "lost". */
+  #serversKnowDeadlines = false;
 
   readonly #running = new Set<Execution>();
+  /** The IDs of the runs that have a handler, even an abandoned one. */
+  readonly #handling = new Set<string>();
+  /** The token of each run's lost attempt; see `#finish`. */
+  readonly #unreported = new Map<string, number>();
   /** In order, so that a log precedes its result. */
   readonly #reports: Report[] = [];
   readonly #progress = new Map<Execution, number>();
@@ -154,10 +179,11 @@ export class Worker extends Background {
   /** @internal */
   async register(signal?: AbortSignal): Promise<void> {
     const sent = performance.now();
-    const { worker, lease } = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
+    const { worker, lease, deadlines = false } = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
     this.#id = worker;
     this.#lease = parseDuration(lease);
-    this.#givenUpAt = undefined;
+    this.#serversKnowDeadlines = deadlines;
+    this.#unreported.clear();
     this.#extendLease(sent);
   }
 
@@ -165,7 +191,7 @@ export class Worker extends Background {
     void this.#report();
     for (;;) {
       try {
-        await this.#serve();
+        for (;;) await this.persist(() => this.#poll(false));
       } catch (error) {
         if (!hasCode(error, "lease_not_found")) throw error;
       }
@@ -173,15 +199,6 @@ export class Worker extends Background {
       this.#abandonRunning();
       await this.persist(() => this.register(this.stopping));
     }
-  }
-
-  /** Polls until the lease is given up, and then ends it, or the same attempts would return. */
-  async #serve(): Promise<void> {
-    while (this.#givenUpAt === undefined) await this.persist(() => this.#poll(false));
-
-    await sleep(this.#givenUpAt + this.#lease * STOP_TIME - performance.now(), [this.stopping]);
-    await this.state.until(() => this.stopping.aborted || this.#reports.length === 0);
-    await this.persist(() => this.#leave(this.stopping));
   }
 
   protected override async cleanUp(): Promise<void> {
@@ -198,11 +215,7 @@ export class Worker extends Background {
     await this.state.until(() => this.#reports.length === 0, this.transport.settings.timeout);
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
-    await this.#leave();
-  }
-
-  async #leave(signal?: AbortSignal): Promise<void> {
-    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout(), signal });
+    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout() });
   }
 
   /** Moves the deadline of the runs after a successful request, which was sent at the given time. */
@@ -211,19 +224,23 @@ export class Worker extends Background {
     this.#deadlineAlarm.set(this.#deadline);
   }
 
-  /** Cancels the runs by this process's clock: a worker that is cut off gets no cancellation. */
-  #giveUp(): void {
-    if (this.#running.size === 0) return;
-    this.warn("cannot renew the lease; cancelling the runs");
-    this.#givenUpAt = performance.now();
-    this.#abandonRunning();
-    this.state.notify();
+  /**
+   * Cancels the runs by this process's clock: a worker that is cut off gets no cancellation.
+   * They stay this worker's until their handlers return, because its lease may still be alive.
+   */
+  #enforceLease(): void {
+    if (this.#running.size > 0) this.warn("cannot renew the lease; cancelling the runs");
+    for (const execution of this.#running) stop(execution, "lost");
   }
 
   /** Only a response confirms a renewal, so a poll is shorter when runs depend on it. */
   #pollWait(): number {
-    if (this.#deadline - performance.now() < this.#lease / 3) return 0;
-    return Math.min(this.#lease / (this.#running.size > 0 ? 6 : 3), MAX_POLL_WAIT);
+    const now = performance.now();
+    if (this.#deadline - now < this.#lease / 3) return 0;
+
+    const checks = [...this.#running].map(({ timeoutAt }) => Math.ceil(timeoutAt - TIMEOUT_CHECK_LEAD - now));
+    const usual = this.#lease / (checks.length > 0 ? 6 : 3);
+    return Math.min(usual, MAX_POLL_WAIT, ...checks.filter((check) => check > 0));
   }
 
   /** A frozen node must be abandoned before the lease expires. */
@@ -247,7 +264,7 @@ export class Worker extends Background {
     const finished = this.#reports.filter(({ outcome }) => outcome).map(({ execution }) => execution);
     const listed = [...this.#running, ...finished].filter(({ killed }) => !killed);
     const wait = formatDuration("wait", leaving ? 0 : this.#pollWait());
-    const input = { running: listed.map(({ ref }) => ref), wait, leaving: leaving || this.#givenUpAt !== undefined };
+    const input = { running: listed.map(({ ref }) => ref), wait, leaving, timeouts: this.#serversKnowDeadlines || undefined };
 
     const sent = performance.now();
     const polled = await this.#request(input, { key: false, signal: leaving ? undefined : this.stopping });
@@ -258,49 +275,97 @@ export class Worker extends Background {
       execution.cancel.abort();
     }
 
+    for (const { run, token, timeout } of polled.timeouts ?? []) {
+      const execution = listed.find(({ ref }) => ref.run === run && ref.token === token);
+      if (execution && this.#running.has(execution)) setTimeLeft(execution, timeout);
+    }
+
     // A later poll has the runs again, if they are still this worker's.
-    if (this.#givenUpAt !== undefined || performance.now() >= this.#deadline) return;
-    for (const assignment of polled.runs ?? []) void this.#execute(assignment);
+    if (performance.now() >= this.#deadline) return;
+    for (const assignment of polled.runs ?? []) {
+      if (this.#unreported.get(assignment.run) !== assignment.token) void this.#execute(assignment);
+    }
   }
 
   async #execute(assignment: Assignment): Promise<void> {
-    const { run: id, job, input = "", params = {}, attempt, due, shard = 0, shards = 0, token } = assignment;
-    const execution: Execution = { ref: { run: id, token }, cancel: new AbortController(), killed: false, timedOut: false, droppedChars: 0 };
-    const { signal } = execution.cancel;
-    const log = (text: string) => this.#log(execution, text);
-    const progress = (percent: number) => this.#setProgress(execution, percent);
+    const { run: id, token, timeout } = assignment;
+    const execution: Execution = {
+      ref: { run: id, token },
+      cancel: new AbortController(),
+      killed: false,
+      watchesSignal: false,
+      timeoutAt: Infinity,
+      timeoutAlarm: new Alarm(() => stop(execution, "timed_out")),
+      droppedChars: 0,
+    };
     this.#running.add(execution);
-
-    const timeout = new Alarm(() => {
-      execution.timedOut = true;
-      execution.cancel.abort();
-    });
-    if (assignment.timeout) timeout.set(performance.now() + parseDuration(assignment.timeout));
+    // An older server could not tell this worker of a raised timeout.
+    if (timeout && this.#serversKnowDeadlines) setTimeLeft(execution, timeout);
 
     let outcome: Report["outcome"] = "succeeded";
     let output: string;
     try {
-      const context = asContext({ id, job, input, params, attempt, due: new Date(due), shard, shards, token, signal, log, progress });
-      const result = await this.#handler(context);
+      const result = await this.#callHandler(execution, assignment);
       output = this.#outputOf(id, result ?? "");
     } catch (error) {
       outcome = "failed";
       output = describe(error);
-      if (!signal.aborted) this.warn(`the handler of run ${id} failed: ${output}`);
-      log(describe(error, { stack: true }));
+      if (!execution.cancel.signal.aborted) this.warn(`the handler of run ${id} failed: ${output}`);
+      this.#log(execution, describe(error, { stack: true }));
     }
-
-    timeout.clear();
-    if (execution.killed) {
-      outcome = "killed";
-    } else if (execution.timedOut) {
-      outcome = "failed";
-      output = "the run has timed out";
-    }
+    execution.timeoutAlarm.clear();
 
     // A run that this worker has abandoned has no result: the job's on_lost applies.
-    if (this.#running.delete(execution)) this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome });
+    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, outcome), output);
     this.state.notify();
+  }
+
+  /** First waits for the handler of the run's earlier attempt, which may ignore its cancellation. */
+  async #callHandler(execution: Execution, assignment: Assignment): Promise<unknown> {
+    const { run: id } = assignment;
+    const { signal } = execution.cancel;
+    while (this.#handling.has(id)) {
+      signal.addEventListener("abort", () => this.state.notify());
+      await this.state.until(() => signal.aborted || !this.#handling.has(id));
+      signal.throwIfAborted();
+    }
+
+    this.#handling.add(id);
+    try {
+      return await this.#handler(this.#contextOf(execution, assignment));
+    } finally {
+      this.#handling.delete(id);
+    }
+  }
+
+  #contextOf(execution: Execution, assignment: Assignment): Run {
+    const { run: id, job, input = "", params = {}, attempt, due, shard = 0, shards = 0, token } = assignment;
+    return asContext({
+      id,
+      job,
+      input,
+      params,
+      attempt,
+      due: new Date(due),
+      shard,
+      shards,
+      token,
+      get signal() {
+        execution.watchesSignal = true;
+        return execution.cancel.signal;
+      },
+      log: (text: string) => this.#log(execution, text),
+      progress: (percent: number) => this.#setProgress(execution, percent),
+    });
+  }
+
+  #finish(execution: Execution, outcome: Report["outcome"], output: string): void {
+    if (outcome === "lost" && !this.#serversKnowDeadlines) {
+      // An older server counts the attempt as lost once its redeliveries have been ignored.
+      this.#unreported.set(execution.ref.run, execution.ref.token);
+    } else {
+      this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome });
+    }
   }
 
   /** A result without a JSON form must not fail work that was done. */

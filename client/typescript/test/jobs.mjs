@@ -63,6 +63,26 @@ it("registers a worker again after it has lost its lease", async ({ client, name
   assert.equal((await ended(client, await startRun(client, name))).state, "succeeded");
 });
 
+it("starts an attempt only after the earlier handler has returned", async ({ client, proxied, proxy, name }) => {
+  const events = [];
+  let first;
+  const isListedAgain = (id) => proxy.requests("/poll").some(({ path, body }) => !path.includes(`/${first}/`) && body.includes(id));
+  const handle = async ({ id, attempt }) => {
+    events.push(`begin ${attempt}`);
+    await eventually(() => first && isListedAgain(id));
+    events.push(`end ${attempt}`);
+  };
+  await proxied.jobs.work(name, handle, { concurrency: 2 });
+  const run = await startRun(client, name);
+  await eventually(() => events.length > 0);
+
+  const { workers } = await client.call("scheduling-worker-list", {});
+  first = workers.find(({ queues }) => queues?.includes(name)).worker;
+  await client.call("scheduling-worker-leave", { worker: first });
+  assert.equal((await ended(client, run)).state, "succeeded");
+  assert.deepEqual(events, ["begin 1", "end 1", "begin 2", "end 2"]);
+});
+
 it("does not report success for a run that outlasts the grace period", async ({ client, name }) => {
   let run;
   const worker = await client.jobs.work(name, (started) => aborted((run = started).signal), { grace: 0 });

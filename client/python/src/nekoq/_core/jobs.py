@@ -18,7 +18,7 @@ from ..errors import Error
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration, parse_time
 from .job_output import encode_output
-from .runtime import Handler, sleep
+from .runtime import Handler
 from .transport import Transport, log
 
 if TYPE_CHECKING:
@@ -32,7 +32,24 @@ _MAX_POLL_WAIT = 10.0
 # Runs are cancelled after this part of the lease. The rest is for stopping them, and for the
 # fifteenth by which a server may postpone a renewal.
 _SAFE_LEASE = 3 / 4
-_STOP_TIME = 1 / 6
+_TIMEOUT_CHECK_LEAD = 1.0  # a poll ends this long before a timeout, which may have changed
+
+
+class _Cancellation(threading.Event):
+    """Remembers whether the handler has seen it set, and so may have left its work unfinished."""
+
+    noticed = False
+
+    def is_set(self) -> bool:
+        return self._notice(super().is_set())
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self._notice(super().wait(timeout))
+
+    def _notice(self, is_set: bool) -> bool:
+        if is_set:
+            self.noticed = True
+        return is_set
 
 
 class Run:
@@ -49,16 +66,18 @@ class Run:
         self.shards: int = assignment.get("shards", 0)
         self.token: int = assignment["token"]
         """A fencing token that increases with each attempt."""
-        self.cancelled = threading.Event()
+        self._cancellation = _Cancellation()
+        self.cancelled: threading.Event = self._cancellation
         """Set when the handler should stop. A coroutine is also cancelled."""
 
         self._worker = worker
         self._scope = worker._runtime.scope()
         self._killed = False  # by the server
-        self._timed_out = False  # by this worker's clock
+        self._stopped_as: str | None = None  # "timed_out" or "lost", by this worker's clock
         self._deadline = math.inf
-        if timeout := assignment.get("timeout"):
-            self._deadline = time.monotonic() + parse_duration(timeout)
+        # An older server could not tell the worker of a raised timeout.
+        if worker._servers_know_deadlines and assignment.get("timeout"):
+            self._set_timeout(assignment["timeout"])
         self._dropped = 0
 
     def __repr__(self) -> str:
@@ -78,9 +97,20 @@ class Run:
     def _entry(self, **members: object) -> dict[str, object]:
         return {"run": self.id, "token": self.token, **members}
 
+    def _set_timeout(self, left: str) -> None:
+        self._deadline = time.monotonic() + parse_duration(left)
+
     def _cancel(self) -> None:
         self.cancelled.set()
         self._scope.cancel()
+
+    def _final_outcome(self, outcome: str) -> str:
+        """Return what to report for a handler that has succeeded or failed."""
+        if self._killed:
+            return "killed"
+        if outcome == "succeeded" and not self._cancellation.noticed:
+            return outcome
+        return self._stopped_as or outcome
 
 
 class _Report(NamedTuple):
@@ -181,10 +211,12 @@ class Worker(Background):
         self._id = ""
         self._lease = 0.0
         self._deadline = 0.0  # until which runs may continue without another poll
-        self._given_up_at: float | None = None  # when that deadline has interrupted runs
-        self._has_new_runs = False  # wakes the watchdog
+        self._deadlines_changed = False  # wakes the watchdog
+        self._servers_know_deadlines = False  # they accept "timeouts", "timed_out" and "lost"
 
         self._running: set[Run] = set()
+        self._handling: set[str] = set()  # IDs of runs with a handler, even an abandoned one
+        self._unreported: set[tuple[str, int]] = set()  # lost attempts; see _finish
         self._reports: deque[_Report] = deque()  # in order, so that a log precedes its result
         self._pending_chars = 0
         self._progress: dict[Run, int] = {}
@@ -201,27 +233,20 @@ class Worker(Background):
         registered = await self._transport.call("scheduling-worker-register", self._profile)
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
         self._deadline = sent + self._lease * _SAFE_LEASE
-        self._given_up_at = None
+        self._servers_know_deadlines = registered.get("deadlines", False)
+        self._unreported.clear()
 
     async def _run(self) -> None:
         while True:
             try:
-                await self._serve()
+                while True:
+                    await self._persist(lambda: self._poll(self._poll_wait()))
             except Error as error:
                 if error.code != "lease_not_found":
                     raise
             log.warning("the lease of the %s has expired; registering again", self._name)
             self._abandon_running()
             await self._persist(self._register)
-
-    async def _serve(self) -> None:
-        """Poll until the lease is given up, and then end it, or the same attempts would return."""
-        while (given_up_at := self._given_up_at) is None:
-            await self._persist(lambda: self._poll(self._poll_wait()))
-
-        await sleep(self._runtime, given_up_at + self._lease * _STOP_TIME - time.monotonic())
-        await self._state.until(lambda: not self._reports)
-        await self._persist(lambda: self._request("scheduling-worker-leave", {}, key=False))
 
     async def _clean_up(self) -> None:
         try:
@@ -266,32 +291,36 @@ class Worker(Background):
         """Cancel runs by this process's clock: a worker that is cut off gets no cancellation."""
         while True:
             with self._state:
-                self._has_new_runs = False
+                self._deadlines_changed = False
                 self._cancel_overdue(time.monotonic())
-                deadlines = [run._deadline for run in self._running if not run._timed_out]
-                due = min([self._deadline, *deadlines]) if self._running else None
+                deadlines = [run._deadline for run in self._running if not run._stopped_as]
+                due = min([self._deadline, *deadlines]) if deadlines else None
 
             pause = None if due is None else due - time.monotonic()
-            await self._state.until(lambda: self._has_new_runs, pause)
+            await self._state.until(lambda: self._deadlines_changed, pause)
 
     def _cancel_overdue(self, now: float) -> None:
-        if self._running and now >= self._deadline:
-            log.warning("the %s cannot renew its lease; cancelling its runs", self._name)
-            self._given_up_at = now
-            self._abandon_running()
-
+        """The runs stay this worker's until their handlers return: its lease may still be alive."""
         for run in self._running:
-            if now >= run._deadline and not run._timed_out:
-                run._timed_out = True
-                run._cancel()
+            if run._stopped_as or now < min(run._deadline, self._deadline):
+                continue
+            run._stopped_as = "timed_out" if run._deadline <= self._deadline else "lost"
+            if run._stopped_as == "lost":
+                log.warning("the %s cannot renew its lease; cancelling run %s", self._name, run.id)
+            run._cancel()
 
     # Polling
 
     def _poll_wait(self) -> float:
         """Only a response confirms a renewal, so a poll is shorter when runs depend on it."""
-        if self._deadline - time.monotonic() < self._lease / 3:
+        now = time.monotonic()
+        if self._deadline - now < self._lease / 3:
             return 0
-        return min(self._lease / (6 if self._running else 3), _MAX_POLL_WAIT)
+
+        with self._state:
+            checks = [run._deadline - _TIMEOUT_CHECK_LEAD - now for run in self._running]
+        usual = self._lease / (6 if checks else 3)
+        return min(usual, _MAX_POLL_WAIT, *(check for check in checks if check > 0))
 
     async def _poll(self, wait: float, *, leaving: bool = False) -> None:
         # A run that is not listed is assigned again, so it stays listed until its result has
@@ -301,32 +330,43 @@ class Worker(Background):
             listed = [run for run in self._running | finished if not run._killed]
 
         running = [run._entry() for run in listed]
-        leaving = leaving or self._given_up_at is not None
         request = {"running": running, "wait": duration(wait), "leaving": leaving}
+        if self._servers_know_deadlines:
+            request["timeouts"] = True
         sent = time.monotonic()
         polled = await self._request("scheduling-worker-poll", request, key=False)
         self._deadline = sent + self._lease * _SAFE_LEASE
 
         cancelled = set(polled.get("cancel") or ())
+        timeouts = {(t["run"], t["token"]): t["timeout"] for t in polled.get("timeouts") or ()}
         for run in listed:
             if run.id in cancelled:
                 run._killed = True
                 run._cancel()
+            elif left := timeouts.get((run.id, run.token)):
+                with self._state:
+                    run._set_timeout(left)
+                    self._deadlines_changed = True
 
         for assignment in polled.get("runs") or ():
             run = Run(self, assignment)
             with self._state:
-                if self._given_up_at is not None or time.monotonic() >= self._deadline:
+                if time.monotonic() >= self._deadline:
                     return  # a later poll has the run again, if it is still this worker's
+                if (run.id, run.token) in self._unreported:
+                    continue
                 self._running.add(run)
-                self._has_new_runs = True
+                self._deadlines_changed = True
             self._spawn(self._execute(run))
+
+    # Executing
 
     async def _execute(self, run: Run) -> None:
         outcome, output = "failed", ""
 
         async def handle() -> None:
             nonlocal outcome, output
+            await self._await_turn(run)
             try:
                 result = await self._runtime.call(self._handler, run)
                 outcome, output = "succeeded", encode_output(result)
@@ -334,6 +374,9 @@ class Worker(Background):
                 log.exception("the handler of run %s failed", run.id)
                 run.log(traceback.format_exc())
                 output = describe(error)
+            finally:
+                with self._state:
+                    self._handling.discard(run.id)
 
         try:
             await run._scope.run(handle())
@@ -341,13 +384,26 @@ class Worker(Background):
             with self._state:
                 # A run that this worker has abandoned has no result: the job's on_lost applies.
                 if run in self._running:
-                    self._note_dropped(run)
-                    if run._killed:
-                        outcome = "killed"
-                    elif run._timed_out:
-                        outcome, output = "failed", "the run has timed out"
-                    self._enqueue(_Report(run, clip(output, _MAX_TEXT_BYTES), outcome))
+                    self._finish(run, run._final_outcome(outcome), output)
                 self._running.discard(run)
+
+    async def _await_turn(self, run: Run) -> None:
+        """Wait for the handler of the run's earlier attempt, which may ignore its cancellation."""
+        while True:
+            with self._state:
+                if run.id not in self._handling:
+                    self._handling.add(run.id)
+                    return
+            await self._state.until(lambda: run.id not in self._handling)
+
+    def _finish(self, run: Run, outcome: str, output: str) -> None:
+        self._note_dropped(run)
+        if outcome == "lost" and not self._servers_know_deadlines:
+            # An older server counts the attempt as lost once its redeliveries have been ignored.
+            self._unreported.add((run.id, run.token))
+            return
+
+        self._enqueue(_Report(run, clip(output, _MAX_TEXT_BYTES), outcome))
 
     # Reporting
 

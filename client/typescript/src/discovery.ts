@@ -177,7 +177,7 @@ export class Registration extends Background {
       try {
         return await this.transport.call("naming-register", { ...input, tokens: [this.#token] }, { key: false, signal });
       } catch (error) {
-        if (!hasCode(error, "unknown_field")) throw error; // from an older server
+        if (!hasCode(error, "unknown_field")) throw error; // an older server knows no tokens
       }
     }
     return this.transport.call("naming-register", input, { key: false, signal });

@@ -194,7 +194,7 @@ class Registration(Background):
                 repeated = {**request, "tokens": [self._token]}
                 return await self._transport.call("naming-register", repeated, key=False)
             except Error as error:
-                if error.code != "unknown_field":  # from an older server
+                if error.code != "unknown_field":  # an older server knows no tokens
                     raise
         return await self._transport.call("naming-register", request, key=False)
 

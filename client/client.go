@@ -199,6 +199,8 @@ type Client struct {
 	generatorKinds syncmap.Map // generator name -> idgen.Kind; see Numgen.Packed
 	denialLog      logLimit
 
+	omitConsumerIDUntil atomic.Int64 // Unix time; see MQ.Take
+
 	registrar *registrar
 	lookups   *lookups
 	publisher *publisher

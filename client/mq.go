@@ -98,7 +98,16 @@ func (m MQ) Take(ctx context.Context, r TakeMessages) ([]Message, error) {
 		ctx, stop = context.WithTimeout(ctx, time.Duration(r.Wait)+m.c.cfg.Timeout)
 		defer stop()
 	}
+
+	if time.Now().Unix() < m.c.omitConsumerIDUntil.Load() {
+		r.ConsumerID = ""
+	}
 	resp, err := value(Call(ctx, m.c, &api.Take, &r))
+	if r.ConsumerID != "" && errs.Has(err, errs.UnknownField) { // an older server, which may be upgraded soon
+		m.c.omitConsumerIDUntil.Store(time.Now().Add(time.Minute).Unix())
+		r.ConsumerID = ""
+		resp, err = value(Call(ctx, m.c, &api.Take, &r))
+	}
 	return resp.Messages, err
 }
 

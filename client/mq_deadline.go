@@ -11,6 +11,9 @@ import (
 // minExtension keeps a very short ack wait, such as the first step of a back-off, from canceling handlers.
 const minExtension = time.Second
 
+// reasonLost is the reason of a retry that the server counts as a lost delivery, and not as a handler's failure.
+const reasonLost = "the client disconnected"
+
 // ackDeadline is the earliest time at which the server may redeliver a message. It counts from before the request
 // that received or extended the message, because the server's time may have started at any moment since.
 type ackDeadline struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/faultproxy"
@@ -20,15 +21,17 @@ import (
 // distantConsumer has a faulty link to the queue "work", whose messages are ordered by key.
 type distantConsumer struct {
 	t       *testing.T
+	client  *client.Client
 	near    client.MQ
 	link    *faultproxy.Link
-	started chan context.Context // of each handler, which runs until it is canceled and then succeeds
+	started chan context.Context // of each handler, which runs until it is canceled and then succeeds, unless its message is "fails"
 }
 
 func startDistantConsumer(t *testing.T, ackWait time.Duration) *distantConsumer {
 	address := nodes.Local(t).Config.Native.Listen
 	d := &distantConsumer{t: t, started: make(chan context.Context, 10)}
-	d.near = nodes.Connect(t, client.Config{Endpoints: []string{address}}).MQ()
+	d.client = nodes.Connect(t, client.Config{Endpoints: []string{address}})
+	d.near = d.client.MQ()
 	require.NoError(t, second(d.near.CreateTopic(t.Context(), "orders", client.TopicSpec{OrderBy: "key"})))
 	require.NoError(t, second(d.near.CreateQueue(t.Context(), "work", client.QueueSpec{AckWait: operation.Duration(ackWait)})))
 	require.NoError(t, second(d.near.Bind(t.Context(), client.Binding{Topic: "orders", Queue: "work"})))
@@ -41,9 +44,12 @@ func startDistantConsumer(t *testing.T, ackWait time.Duration) *distantConsumer 
 		return own, d.link.Carry(ctx, other)
 	}})
 
-	runUntilCleanup(t, far.MQ().Subscribe, client.Subscription{Queue: "work", Prefetch: 2, Handle: func(ctx context.Context, _ *client.Message) error {
+	runUntilCleanup(t, far.MQ().Subscribe, client.Subscription{Queue: "work", Prefetch: 2, Handle: func(ctx context.Context, m *client.Message) error {
 		d.started <- ctx
 		<-ctx.Done()
+		if string(m.Bytes()) == "fails" {
+			return ctx.Err()
+		}
 		return nil
 	}})
 	time.Sleep(100 * time.Millisecond) // it waits in a long poll
@@ -89,6 +95,22 @@ func TestCutOffHandlerIsCanceledBeforeItsMessageMoves(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestErrorOfACanceledHandlerIsALoss(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startDistantConsumer(t, 10*time.Second)
+		d.publish("fails")
+		handler := <-d.started
+		d.link.Stall(faultproxy.Back) // the extensions arrive, so the receipt stays valid
+		<-handler.Done()
+		d.link.Heal()
+		<-d.started
+
+		page, err := client.Call(t.Context(), d.client, &api.Peek, &api.PeekRequest{Queue: "work"})
+		require.NoError(t, err)
+		require.Equal(t, "the client disconnected", page.Messages[0].Past[0].Reason)
+	})
 }
 
 func TestLateResponseStartsNoHandler(t *testing.T) {

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"strings"
@@ -70,6 +71,9 @@ const (
 	stallTime      = time.Second      // how long messages may wait while no handler starts
 	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
+
+// consumerID is the same for all subscriptions of a process, because they crash together.
+var consumerID = sync.OnceValue(rand.Text)
 
 // Subscribe consumes the messages of a queue until ctx ends, across lost connections and leader changes.
 // It returns nil once ctx has ended and all handlers have returned. It returns an error only for a
@@ -181,7 +185,7 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 		requested := time.Now()
 		messages, err := c.mq.Take(ctx, TakeMessages{
 			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait),
-			AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member,
+			AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member, ConsumerID: consumerID(),
 		})
 
 		switch {
@@ -296,11 +300,15 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		c.finish(outcome{d: d, action: api.Return}) // the server either rejects the receipt or releases the message
 		return
 	}
-	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(d, err)) })
+	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(ctx, d, err)) })
 }
 
-// outcomeOf converts the result of a handler, and logs a failure.
-func (c *consumer) outcomeOf(d *delivery, err error) outcome {
+// outcomeOf converts the result of a handler, and logs a failure. A handler that expire has canceled has not failed.
+func (c *consumer) outcomeOf(ctx context.Context, d *delivery, err error) outcome {
+	if err != nil && errors.Is(context.Cause(ctx), errNotExtended) {
+		return outcome{d: d, action: api.Retry, reason: reasonLost}
+	}
+
 	o := outcome{d: d, action: api.Ack}
 	if err != nil {
 		o.action, o.delay, o.reason = api.Retry, -1, truncate(err.Error(), maxReasonBytes)

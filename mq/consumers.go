@@ -131,12 +131,8 @@ func (d *consumerDirectory) addLocal(ctx context.Context, queue string, set cons
 	defer d.members.mu.Unlock()
 	for _, g := range topo.GroupsOf(queue) {
 		for _, m := range d.members.groups[groupKey{queue, g.Name}] {
-			name := m.name
-			if _, listed := set[[2]string{g.Name, ""}]; name == "" && !listed {
-				name = unnamedSubscriber
-			}
-			if _, listed := set[[2]string{g.Name, name}]; listed {
-				set.add(api.Consumer{Group: g.Name, Name: name, Waiting: m.waiting})
+			if _, listed := set[[2]string{g.Name, m.name}]; listed {
+				set.add(api.Consumer{Group: g.Name, Name: m.name, Waiting: m.waiting})
 			}
 		}
 	}

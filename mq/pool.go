@@ -318,6 +318,7 @@ type groupState struct {
 	queuetable.Supply
 	ready     bool          // there may be deliverable messages
 	rotates   bool          // takes can change the rotation
+	isolates  bool          // takes can name their holders
 	recheckIn time.Duration // when to read again if no event arrives
 }
 
@@ -339,6 +340,7 @@ func (p *pool) readGroup() (groupState, error) {
 		g.recheckIn = duration(holdMillis)
 	}
 	g.rotates = view.ClusterVersion() >= clusterversion.PoolRotation
+	g.isolates = view.ClusterVersion() >= clusterversion.PrefetchedMessages
 	g.Supply, err = queuetable.ReadSupply(view, &group.Group)
 	return g, err
 }
@@ -380,6 +382,9 @@ func (t *takePlan) workers(waiting []*waiter) (workers []queuetable.Worker) {
 		}
 		worker := w.worker
 		worker.MaxMessages = min(worker.MaxMessages, quota)
+		if !t.isolates {
+			worker.Holder = 0
+		}
 		workers, quota = append(workers, worker), quota-worker.MaxMessages
 	}
 	return workers

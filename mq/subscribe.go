@@ -20,16 +20,12 @@ import (
 
 const defaultPrefetch = 32
 
-// unnamedSubscriber is the name under which a stream without one holds messages. The applier isolates a message
-// that may kill its consumer by name, and would otherwise take each batch for that of another consumer.
-const unnamedSubscriber = "subscriber"
-
 // Subscribe opens a stream of a group's messages. At most req.Prefetch stored messages are unacknowledged at a time.
 func (s *Service) Subscribe(ctx context.Context, req *api.SubscribeRequest) (operation.Source[api.Taken], error) {
 	if req.Prefetch < 0 || req.Prefetch > queuetable.MaxTake {
 		return nil, errs.Invalid("prefetch", req.Prefetch, "1 to "+itoa(queuetable.MaxTake))
 	}
-	c := s.sessions.open(groupKey{req.Queue, req.Group}, cmp.Or(req.Member, unnamedSubscriber), originOf(ctx))
+	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, originOf(ctx))
 	return &subscription{s: s, caller: auth.FromContext(ctx), session: c, req: *req, prefetch: cmp.Or(req.Prefetch, defaultPrefetch)}, nil
 }
 

@@ -69,7 +69,8 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 	}
 
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
-		Name: c.key.name, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: millis(time.Duration(req.AckWait)),
+		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: millis(time.Duration(req.AckWait)),
+		Holder: queuetable.HolderOf(req.ConsumerID),
 	}}
 	if req.Wait > 0 {
 		w.deadline = s.clock.Now().Add(time.Duration(req.Wait))

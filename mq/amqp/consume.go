@@ -229,7 +229,13 @@ func (ch *channel) closeConsuming() {
 	for _, c := range consumers {
 		ch.consuming.stop(c)
 	}
-	ch.requeueUnacked(0, queuetable.ReasonDisconnected)
+
+	// A client that closes its channel or connection has not crashed, so its deliveries count as in RabbitMQ.
+	reason := ""
+	if ch.conn.reading.Err() != nil {
+		reason = queuetable.ReasonDisconnected
+	}
+	ch.requeueUnacked(0, reason)
 
 	var numbers []uint64
 	for _, c := range consumers {
@@ -260,7 +266,7 @@ func (c *connection) unregister(numbers ...uint64) {
 }
 
 // getterName stands for the consumer tag in the deliveries of basic.get.
-const getterName = queuetable.GetMember
+const getterName = "basic.get"
 
 type consumerName struct{ queue, tag string }
 

@@ -217,24 +217,37 @@ func TestDeliveryCountEndsAtTheLimit(t *testing.T) {
 	})
 }
 
-func TestLostChannelDeadLettersOnlyWhatItHeldAlone(t *testing.T) {
+func TestClosedChannelDeadLettersAllThatItHeld(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		b.queueOfNumbers(4, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
-		for _, held := range []string{"1 2 3", "1*"} {
+		for _, held := range []string{"1 2 3", "1* 2* 3*", "4"} {
 			s := b.subscribeWithPrefetch(3, nil)
 			require.Equal(t, held, s.got())
 			require.NoError(t, s.Close())
 		}
+	})
+}
 
-		s := b.subscribeWithPrefetch(3, nil)
-		require.Equal(t, "2*", s.got())
-		require.Equal(t, int64(1), s.last.Headers["x-delivery-count"])
-		require.NoError(t, s.last.Ack(false))
-		require.Equal(t, "3*", s.got())
+func TestLostConnectionDeadLettersOnlyWhatItHeldAlone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.queueOfNumbers(3, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
+		for _, held := range []string{"1 2 3", "1* 2* 3*", "1*"} {
+			socket := b.socket()
+			user, secret := b.login()
+			conn, err := amqp091.Open(socket, amqp091.Config{
+				SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: user, Password: secret}}, Vhost: "/",
+			})
+			require.NoError(t, err)
+			require.Equal(t, held, subscribeTo(t, openChannel(t, conn), "c", nil).got())
+			require.NoError(t, socket.Close())
+			time.Sleep(time.Second)
+		}
 
-		time.Sleep(31 * time.Second) // a consumer may keep a message for long
-		require.Equal(t, "4", s.got())
+		// Consumers with one tag do not wait for each other.
+		require.Equal(t, "2*", b.subscribeWithPrefetch(3, nil).got())
+		require.Equal(t, "3*", b.subscribeWithPrefetch(3, nil).got())
 	})
 }
 

@@ -4,16 +4,26 @@ import (
 	"context"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // contentHeaderOverhead is the size of a header frame without its properties.
 const contentHeaderOverhead = frame.Overhead + 12
+
+// holderAt returns the connection's identity for a take, or 0 while the cluster is too old for one.
+func (c *connection) holderAt(view *state.View) uint64 {
+	if view.ClusterVersion() < clusterversion.PrefetchedMessages {
+		return 0
+	}
+	return c.holder
+}
 
 // toDeliver converts a taken message. The result has no tags, and aliases stored.
 func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *queuetable.Entry, encoded []byte) (frame.BasicDeliver, error) {
@@ -94,7 +104,14 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 		return frame.PreconditionFailed.Errorf("the channel has reached the limit of %d unacknowledged messages; acknowledge some", maxUnacked)
 	}
 
-	get := amqptable.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []queuetable.Receiver{{Name: getterName, MaxMessages: 1}}}
+	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	getter := queuetable.Receiver{Name: getterName, MaxMessages: 1, Holder: c.holderAt(view)}
+	view.Release()
+
+	get := amqptable.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []queuetable.Receiver{getter}}
 	for {
 		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, queue)
 		if err != nil {

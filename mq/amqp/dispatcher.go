@@ -269,8 +269,11 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 		ready = 0
 	}
 
+	if ready > 0 && queuetable.MayHaveSuspects(view, d.group) { // only the applier knows who can take them
+		ready = max(ready, uint64(len(d.consumers.all)))
+	}
 	candidates := d.consumers.next(use.Active, int(min(ready, queuetable.MaxTake)))
-	receivers := assign(take, candidates, ready)
+	receivers := assign(view, take, candidates, ready)
 	if len(receivers) == 0 && len(candidates) > 0 && ready > 0 {
 		d.wake() // another queue has just used their channel's credit
 	}
@@ -326,7 +329,7 @@ func (d *dispatcher) awaitTurn(view *state.View) (overdue bool) {
 }
 
 // assign reserves credit for the ready messages in round robin, and adds the consumers that got any to the take.
-func assign(take *amqptable.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
+func assign(view *state.View, take *amqptable.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
 	for left := min(ready, queuetable.MaxTake); left > 0 && len(candidates) > 0; {
 		next := candidates[:0]
 		for _, c := range candidates {
@@ -342,7 +345,9 @@ func assign(take *amqptable.Deliver, candidates []*consumer, ready uint64) (rece
 	}
 
 	for _, c := range receivers {
-		take.Receivers = append(take.Receivers, queuetable.Receiver{Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room())})
+		take.Receivers = append(take.Receivers, queuetable.Receiver{
+			Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room()), Holder: c.ch.conn.holderAt(view),
+		})
 	}
 	return receivers
 }

@@ -2,11 +2,13 @@ package amqp
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"time"
 
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/doors"
 )
 
@@ -150,6 +152,8 @@ func (c *connection) open() error {
 	if c.session, err = c.listener.sessions.Join(c.reading); err != nil {
 		return c.exception(err, m)
 	}
+	c.holder = queuetable.HolderOf(fmt.Sprint(Name, c.session.Client()))
+
 	c.out.send(0, &frame.ConnectionOpenOk{})
 	return nil
 }

@@ -164,6 +164,8 @@ type TakeRequest struct {
 	Wait    operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
 	AckWait operation.Duration `json:"ack_wait,omitempty" doc:"Time within which each message must be acknowledged. Defaults to the queue's ack_wait."`
 	Member  string             `json:"member,omitempty" maxBytes:"1024" doc:"Name of the consumer, shown with its unacknowledged messages."`
+
+	ConsumerID string `json:"consumer_id,omitempty" maxBytes:"128" doc:"Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."`
 }
 
 // Waits returns how long the request may block for messages. Request deadlines must allow for this time.

@@ -96,11 +96,12 @@ func (q *queueConsumer) consume(ctx context.Context) error {
 	}
 
 	taken, err := c.listener.service.deps.MQ.Take(ctx, &api.TakeRequest{
-		Queue:   q.queueName,
-		Max:     min(credit, q.batch),
-		Wait:    holdTime,
-		AckWait: holdTime,
-		Member:  c.clientID,
+		Queue:      q.queueName,
+		Max:        min(credit, q.batch),
+		Wait:       holdTime,
+		AckWait:    holdTime,
+		Member:     c.clientID,
+		ConsumerID: c.clientID,
 	})
 	if err != nil {
 		return err

@@ -136,7 +136,7 @@ func TestMessageThatKillsItsClientDiesAlone(t *testing.T) {
 			sender.publish("orders", payload)
 		}
 
-		for _, held := range []int{3, 1} {
+		for _, held := range []int{3, 3, 1} {
 			d := b.connect(mqtt.Options{ID: "worker"}).subscribe("$queue/work", 1)
 			for range held {
 				d.expect(mqtt.Publish)

@@ -3,6 +3,7 @@ package connect
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"slices"
@@ -69,7 +70,7 @@ func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait t
 	take := client.TakeMessages{
 		Queue: queue, Group: env.Task.Spec.Source.Group, Max: env.MaxRecords(),
 		Wait: operation.Duration(takeWait), AckWait: operation.Duration(ackWait),
-		Member: "pipeline " + env.Task.Pipeline + "/" + strconv.Itoa(env.Task.Index),
+		Member: "pipeline " + env.Task.Pipeline + "/" + strconv.Itoa(env.Task.Index), ConsumerID: rand.Text(),
 	}
 	return &queueSource{
 		client: c, mq: c.MQ(), take: take, follows: env.Task.Spec.Follows(), ordered: env.Task.Spec.Parallel <= 1, mayHaveOrphans: true,

@@ -263,6 +263,7 @@ def test_message_is_lost_without_a_word_from_the_server(
     def handle(message: nekoq.Message) -> None:
         running.put(message)
         finish.wait(PATIENCE)
+        raise nekoq.Reject("cancelled")
 
     with proxied.mq.consume(name, handle, ack_wait=1.5):
         message = running.get(timeout=PATIENCE)
@@ -273,6 +274,22 @@ def test_message_is_lost_without_a_word_from_the_server(
         eventually(lambda: message.lost)
         proxy.down = False
         finish.set()
+
+        retry, *_ = eventually(lambda: proxy.requests("/receipts/retry"))
+        assert json.loads(retry.body)["reason"] == "the client disconnected"
+
+
+def test_consumer_omits_its_id_for_an_older_server(
+    proxied: nekoq.Client, proxy: Proxy, name: str
+) -> None:
+    make_queue(proxied, name)
+    head = b"HTTP/1.0 400 Bad Request\r\nContent-Type: application/problem+json\r\n\r\n"
+    proxy.canned = [head + json.dumps({"code": "unknown_field", "detail": "consumer_id"}).encode()]
+
+    with proxied.mq.consume(name, lambda _: None):
+        first, second, *_ = proxy.requests("/take")
+    assert "consumer_id" in json.loads(first.body)
+    assert "consumer_id" not in json.loads(second.body)
 
 
 def test_late_delivery_starts_no_handler(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:

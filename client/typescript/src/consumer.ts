@@ -1,12 +1,13 @@
 // A consumer: one loop takes messages, workers handle them, and one loop reports on them.
 
+import { randomUUID } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 
 import { AckDeadline } from "./ack-deadline.js";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
-import type { MqMessage } from "./generated.js";
+import type { MqMessage, MqTakeOutput } from "./generated.js";
 import { asContext, checkOptions } from "./options.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
@@ -20,6 +21,10 @@ const MAX_BUSY_TIME = 20;
 const MAX_REASON_BYTES = 256;
 const MAX_DELAY = 100 * 365 * 864e5;
 const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
+/** The consumers of a process share an ID, because they crash together. */
+const CONSUMER_ID = randomUUID();
+/** How long a server that rejects the ID is not sent one. */
+const OLDER_SERVER_TIME = 60_000;
 
 export interface ConsumeOptions extends Stoppable {
   group?: string;
@@ -127,6 +132,8 @@ type Outcome = Pick<Input<"mq-settle">, "action" | "delay" | "reason">;
 
 const ACK: Outcome = { action: "ack" };
 const RETURN: Outcome = { action: "return" };
+/** By this reason, the server counts a lost delivery, and not a handler's failure. */
+const LOST: Outcome = { action: "retry", reason: "the client disconnected" };
 
 /** Returns the outcome that a handler has asked for by throwing, if any. */
 function requestedOutcome(error: unknown): Outcome | undefined {
@@ -169,6 +176,7 @@ export class Consumer extends Background {
   /** A moving average. */
   #handlerTime = 0;
   #lastStart = 0;
+  #omitIdUntil = 0;
   /** Whether messages were returned, and no handler has finished quickly since. */
   #stalled = false;
   #stallCheckAt = Infinity;
@@ -253,7 +261,7 @@ export class Consumer extends Background {
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
     const input = { ...this.#source, max: Math.max(this.#room(), 1), wait };
     const requestedAt = performance.now();
-    const { messages } = await this.transport.call("mq-take", input, { key: false, signal });
+    const { messages } = await this.#callTake(input, signal);
 
     const now = performance.now();
     for (const item of messages) {
@@ -268,6 +276,18 @@ export class Consumer extends Background {
       if (message.order && !lane) this.#lanes.set(message.order, []);
     }
     this.state.notify();
+  }
+
+  async #callTake(input: Input<"mq-take">, signal: AbortSignal | undefined): Promise<MqTakeOutput> {
+    if (performance.now() >= this.#omitIdUntil) {
+      try {
+        return await this.transport.call("mq-take", { ...input, consumer_id: CONSUMER_ID }, { key: false, signal });
+      } catch (error) {
+        if (!hasCode(error, "unknown_field")) throw error;
+        this.#omitIdUntil = performance.now() + OLDER_SERVER_TIME;
+      }
+    }
+    return this.transport.call("mq-take", input, { key: false, signal });
   }
 
   #dispatch(): void {
@@ -324,6 +344,8 @@ export class Consumer extends Background {
       await this.#handler(message);
       return ACK;
     } catch (error) {
+      if (message.signal.aborted) return LOST;
+
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
       return requested ?? retry(describe(error));

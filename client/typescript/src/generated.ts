@@ -10776,6 +10776,8 @@ export interface MqTakeInput {
   wait?: string;
   /** Time within which each message must be acknowledged. Defaults to the queue's ack_wait. */
   ack_wait?: string;
+  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. */
+  consumer_id?: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
   /** Maximum number of messages. Default 1. */
@@ -14186,7 +14188,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
   "mq-subscribe": { "queue": "", "group": "", "prefetch": "", "ack_wait": "", "member": "", "auto_ack": "", "wait": "" },
-  "mq-take": { "queue": "", "wait": "", "ack_wait": "", "group": "", "max": "", "member": "" },
+  "mq-take": { "queue": "", "wait": "", "ack_wait": "", "consumer_id": "", "group": "", "max": "", "member": "" },
   "mq-topic-delete": { "topic": "", "if_revision": "" },
   "mq-topic-get": { "topic": "", "stale": "", "consistency": "" },
   "mq-topic-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "vhost": "", "consistency": "" },

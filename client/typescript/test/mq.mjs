@@ -94,13 +94,21 @@ it("aborts a handler without a word from the server", async ({ client, proxied, 
   await makeQueue(client, name);
   await client.mq.publish(name, "slow");
   let lost = 0;
-  await proxied.mq.consume(name, ({ signal }) => aborted(signal).then(() => lost++), { ackWait: 1500, grace: 0 });
+  const handle = async ({ signal }) => {
+    await aborted(signal);
+    lost++;
+    throw new Reject("aborted");
+  };
+  await proxied.mq.consume(name, handle, { ackWait: 1500, grace: 0 });
   const extension = await eventually(() => proxy.requests("/receipts/extend")[0]);
   assert.equal(JSON.parse(extension.body).delay, "1500ms");
 
   proxy.down = true;
   await eventually(() => lost);
   proxy.down = false;
+
+  const retry = await eventually(() => proxy.requests("/receipts/retry")[0]);
+  assert.equal(JSON.parse(retry.body).reason, "the client disconnected");
 });
 
 it("starts no handler for a delivery that came too late", async ({ client, proxied, proxy, name }) => {

@@ -2,6 +2,7 @@ package table
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +26,8 @@ const (
 	untilLapse      = suspectsAckWait + 2*leasetable.Slack
 )
 
-// suspects is a queue of one-letter messages. A capital letter kills the consumer that handles it.
+// suspects is a queue of one-letter messages. A capital letter kills the consumer that handles it. Each letter is
+// also an ordering key, in either case.
 type suspects struct {
 	*leasedQueue
 	letters string
@@ -44,7 +46,7 @@ func newSuspects(t *testing.T, version uint32, orderBy string, maxDeliveries uin
 
 	p := queuetable.Publish{Topic: "t"}
 	for _, name := range letters {
-		p.Messages = append(p.Messages, stored.EncodeMessage(&stored.Message{Key: "k", Data: []byte{byte(name)}}))
+		p.Messages = append(p.Messages, stored.EncodeMessage(&stored.Message{Key: strings.ToLower(string(name)), Data: []byte{byte(name)}}))
 	}
 	q.apply(queuetable.KindPublish, p.Encode())
 	return &suspects{q, letters}
@@ -64,8 +66,9 @@ func (q *suspects) takeFor(w queuetable.Worker) []letter {
 	return q.lettersOf(stored.Intact(record.Decode[queuetable.Taken](q.apply(queuetable.KindTake, record.Encode(&take)))))
 }
 
-func (q *suspects) take(member string, limit uint64) []letter {
-	return q.takeFor(queuetable.Worker{Name: member, MaxMessages: limit})
+// take is a request of a consumer with an ID, or of one without if that is empty.
+func (q *suspects) take(id string, limit uint64) []letter {
+	return q.takeFor(queuetable.Worker{Name: "app", MaxMessages: limit, Holder: queuetable.HolderOf(id)})
 }
 
 func (q *suspects) settle(action queuetable.Action, reason string, letters ...letter) {
@@ -108,7 +111,7 @@ func (q *suspects) protocols() map[string]protocol {
 	node := q.open("node")
 	poll := func(limit uint64) []letter { return q.take("app", limit) }
 	push := func(limit uint64) []letter {
-		receivers := []queuetable.Receiver{{Name: "app", MaxMessages: limit, MaxBytes: large}}
+		receivers := []queuetable.Receiver{{Name: "app", MaxMessages: limit, MaxBytes: large, Holder: queuetable.HolderOf("app")}}
 		return q.lettersOf(q.deliver(amqptable.Deliver{Client: node, Receivers: receivers}).Taken)
 	}
 	disconnect := func(held []letter) { q.settle(queuetable.Retry, queuetable.ReasonDisconnected, held...) }
@@ -122,14 +125,11 @@ func (q *suspects) protocols() map[string]protocol {
 }
 
 // consume prefetches with several requests. A killer takes even the acknowledgements of its neighbours with it.
-func (q *suspects) consume(p protocol) (handled string, mostAttempts uint64) {
-	for range 100 {
+func (q *suspects) consume(p protocol) (handled string, crashes int) {
+	for range 1000 {
 		held := slices.Concat(p.take(1), p.take(2), p.take(2))
-		for _, l := range held {
-			mostAttempts = max(mostAttempts, l.attempt)
-		}
-
 		if names := namesOf(held); names != strings.ToLower(names) {
+			crashes++
 			p.die(held)
 		} else {
 			handled += names
@@ -139,29 +139,45 @@ func (q *suspects) consume(p protocol) (handled string, mostAttempts uint64) {
 			break
 		}
 	}
-	return handled, mostAttempts
+	return handled, crashes
+}
+
+// only returns the letters from first to last, in their order.
+func only(first, last rune, letters string) string {
+	return strings.Map(func(r rune) rune {
+		if r < first || r > last {
+			return -1
+		}
+		return r
+	}, letters)
 }
 
 func TestOnlyTheMessageThatKillsItsConsumerIsDeadLettered(t *testing.T) {
-	for _, name := range []string{"timeout", "disconnect", "leased disconnect", "lost node"} {
-		for _, orderBy := range []string{"", "key"} {
-			for _, limit := range []uint64{2, 4} {
-				t.Run(fmt.Sprint(name, "/", orderBy, "/", limit), func(t *testing.T) {
-					q := newSuspects(t, clusterversion.PrefetchedMessages, orderBy, limit, "AbcdeFgHIjklm")
-					handled, mostAttempts := q.consume(q.protocols()[name])
-
-					require.Equal(t, "AFHI", q.dead())
-					require.Equal(t, "bcdegjklm", handled)
-					require.Equal(t, limit, mostAttempts)
-				})
-			}
+	for seed := range uint64(24) {
+		r := rand.New(rand.NewPCG(seed, 7))
+		name := []string{"timeout", "disconnect", "leased disconnect", "lost node"}[seed%4]
+		orderBy := []string{"", "key"}[seed/4%2]
+		limit := 2 + seed/8
+		letters := ""
+		for range 24 {
+			letters += string("aaaabbbbccccABC"[r.IntN(15)])
 		}
+
+		t.Run(fmt.Sprint(name, "/", orderBy, "/", limit), func(t *testing.T) {
+			q := newSuspects(t, clusterversion.PrefetchedMessages, orderBy, limit, letters)
+			handled, crashes := q.consume(q.protocols()[name])
+
+			killers := only('A', 'C', letters)
+			require.Equal(t, killers, q.dead())
+			require.ElementsMatch(t, []byte(only('a', 'c', letters)), []byte(handled))
+			require.LessOrEqual(t, crashes, len(killers)*int(limit+2))
+		})
 	}
 }
 
-// isolationSamples let two messages time out together. The next take isolates the first.
+// isolationSamples let two messages time out together. The third take is the retrial of the first.
 func isolationSamples() []formats.Command {
-	workers := []queuetable.Worker{{Name: "app", MaxMessages: 2, MaxBytes: large, HeldFor: 1}}
+	workers := []queuetable.Worker{{Name: "app", MaxMessages: 2, MaxBytes: large, HeldFor: 1, Holder: queuetable.HolderOf("app")}}
 	take := formats.Command{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "suspects", Workers: workers})}
 	publish := queuetable.Publish{Topic: "suspects", Messages: [][]byte{body(1), body(1)}}
 	return []formats.Command{
@@ -171,13 +187,14 @@ func isolationSamples() []formats.Command {
 		{Kind: queuetable.KindPublish, Payload: publish.Encode()},
 		take,
 		take,
+		take,
 	}
 }
 
 func TestReplayOfIsolation(t *testing.T) {
-	q := newSuspects(t, clusterversion.PrefetchedMessages, "key", 2, "AbcDe")
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "key", 2, "AabcBbacdcdb")
 	q.consume(q.protocols()["timeout"])
-	require.Equal(t, "AD", q.dead())
+	require.Equal(t, "AB", q.dead())
 	replay.Check(t, register, q.log.cmds)
 
 	// Random commands, with ordering keys and priorities.
@@ -194,14 +211,30 @@ func TestLostMessagesShareTheBlameWithoutIsolation(t *testing.T) {
 	}
 }
 
-func TestSharedLossesDoNotCountForReportedFailures(t *testing.T) {
-	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 3, "ab")
+// lose delivers the first n messages together, and loses them as often as the limit of 2 allows.
+func (q *suspects) lose(n uint64) {
 	for range 2 {
-		require.Len(t, q.take("app", 2), 2)
-		q.wait(untilLapse)
+		q.settle(queuetable.Retry, queuetable.ReasonDisconnected, q.take("crashed", n)...)
 	}
+}
 
-	for range 3 {
+func TestMessageThatIsLostAloneEndsAtTheLimit(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 3, "A")
+	_, crashes := q.consume(q.protocols()["disconnect"])
+	require.Equal(t, 3, crashes)
+}
+
+func TestOneCrashRestrictsNoDelivery(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "abcde")
+	q.settle(queuetable.Retry, queuetable.ReasonDisconnected, q.take("crashed", 4)...)
+	require.Equal(t, "abcde", namesOf(q.take("app", 5)))
+}
+
+func TestSharedLossesDoNotCountForReportedFailures(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "ab")
+	q.lose(2)
+
+	for range 2 {
 		require.Empty(t, q.dead())
 		got := q.take("app", 1)
 		require.Equal(t, "a", namesOf(got))
@@ -210,44 +243,52 @@ func TestSharedLossesDoNotCountForReportedFailures(t *testing.T) {
 	require.Equal(t, "a", q.dead())
 }
 
-func TestLastDeliveryBehindAnotherSurvivesItsLoss(t *testing.T) {
-	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "Ab")
-	first := q.take("app", 2)
-	q.settle(queuetable.Return, "", first[0])
-	q.settle(queuetable.Retry, "", first[1])
+func TestSuspectsDelayOnlyTheirOwnOrderingKeys(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "key", 2, "abcbcde")
+	q.lose(3)
 
-	handled, _ := q.consume(q.protocols()["timeout"])
-	require.Equal(t, "b", handled)
-	require.Equal(t, "A", q.dead())
+	first := q.take("app", 10)
+	require.Equal(t, "ade", namesOf(first))
+	require.Equal(t, "bb", namesOf(q.take("other", 10)))
+	require.Empty(t, q.take("app", 10))
+
+	q.settle(queuetable.Ack, "", first[0])
+	require.Equal(t, "cc", namesOf(q.take("app", 10)))
 }
 
-func TestIsolationStopsOneConsumerForALimitedTime(t *testing.T) {
-	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "abcde")
-	q.settle(queuetable.Retry, queuetable.ReasonDisconnected, q.take("app", 2)...)
+func TestVerdictPausesOtherMessagesBriefly(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "abcdef")
+	q.lose(2)
+	q.settle(queuetable.Retry, queuetable.ReasonDisconnected, q.take("crashed", 2)...) // a and c
+	slow := queuetable.Worker{MaxMessages: 1, HeldFor: 3_600_000, Holder: queuetable.HolderOf("slow")}
+	verdict := q.takeFor(slow)
+	require.Equal(t, "a", namesOf(verdict))
 
-	slow := queuetable.Worker{Name: "slow", MaxMessages: 5, HeldFor: 3_600_000}
-	require.Equal(t, "a", namesOf(q.takeFor(slow)))
+	// After the pause, its holder gets what was never lost.
 	require.Empty(t, q.takeFor(slow))
+	q.wait(1000)
+	require.Equal(t, "d", namesOf(q.takeFor(slow)))
 
-	// Requests without a name may come from different consumers.
-	second := q.take("", 5)
-	require.Equal(t, "b", namesOf(second))
-	third := q.take("", 1)
-	require.Equal(t, "c", namesOf(third))
-	q.settle(queuetable.Ack, "", second[0], third[0])
-
-	q.wait(30_000)
-	require.Equal(t, "de", namesOf(q.takeFor(slow)))
+	// The next verdict waits for an idle holder, and stops the busy ones only at first.
+	q.settle(queuetable.Return, "", verdict...)
+	require.Empty(t, q.takeFor(slow))
+	q.wait(1000)
+	require.Equal(t, "b", namesOf(q.takeFor(slow)))
+	require.Equal(t, "a", namesOf(q.take("idle", 5)))
 }
 
-func TestSuspectOfAConsumerThatIsNeverIdleStillEnds(t *testing.T) {
-	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "aB")
-	q.takeFor(queuetable.Worker{Name: "app", MaxMessages: 1, HeldFor: 3_600_000})
-	q.wait(30_000)
+func TestTimeoutsWithoutAnIDKeepTheLimitAndDelayNothing(t *testing.T) {
+	q := newSuspects(t, clusterversion.PrefetchedMessages, "", 2, "ABCde")
+	require.Equal(t, "ABC", namesOf(q.take("", 3)))
+	q.wait(untilLapse)
 
-	for range 2 + 16 {
-		require.Empty(t, q.dead())
-		q.settle(queuetable.Retry, queuetable.ReasonDisconnected, q.take("app", 1)...)
-	}
-	require.Equal(t, "B", q.dead())
+	first := q.take("", 10)
+	require.Equal(t, "Ade", namesOf(first))
+	q.settle(queuetable.Ack, "", first[1:]...)
+	require.Equal(t, "B", namesOf(q.take("", 10)))
+	require.Equal(t, "C", namesOf(q.take("", 10)))
+
+	q.wait(untilLapse)
+	require.Empty(t, q.take("", 10))
+	require.Equal(t, "ABC", q.dead())
 }

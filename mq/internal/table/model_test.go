@@ -34,10 +34,7 @@ type modelMessage struct {
 	token    uint64 // of the last delivery, 0 once it is given back
 	until    uint64 // end of the delivery or of the retry delay
 
-	delivered bool
-	shared    uint64 // lost deliveries that may be another message's fault
-	suspect   bool
-	decisive  bool // the loss of this delivery makes a dead letter
+	suspect bool // its last failed delivery has timed out
 }
 
 type modelLetter struct {
@@ -77,7 +74,7 @@ func (q *modelQueue) where(match func(*modelMessage) bool) (found []*modelMessag
 func (q *modelQueue) inFlight(m *modelMessage) bool { return m.token != 0 && m.until > *q.now }
 func (q *modelQueue) ready(m *modelMessage) bool    { return m.due == 0 && m.until <= *q.now }
 func (q *modelQueue) final(m *modelMessage) bool {
-	return m.token != 0 && m.decisive
+	return m.token != 0 && m.attempts >= q.MaxDeliveries
 }
 
 // count returns what ReadCount must report.
@@ -224,35 +221,24 @@ func (q *modelQueue) catchUp() {
 	q.trimDead()
 }
 
-// take delivers the ready messages of the highest priority.
+// take delivers the ready messages of the highest priority. A suspect has its last delivery only as the first of them.
 func (q *modelQueue) take(limit int, token uint64) (slots []queuetable.Delivery) {
 	ready := q.where(q.ready)
 	slices.SortStableFunc(ready, func(a, b *modelMessage) int { return cmp.Compare(b.priority, a.priority) })
-	for _, m := range ready[:min(limit, len(ready))] {
-		next := *m
-		delivered := q.where(func(m *modelMessage) bool { return m.delivered })
-		if m.token != 0 { // its delivery has timed out
-			next.suspect = true
-			if len(delivered) > 1 || m.shared > 0 {
-				next.shared++
-			}
-		}
-
-		last := next.attempts+1-next.shared >= q.MaxDeliveries
-		isolated := next.suspect && next.attempts+1 >= q.MaxDeliveries
-		if isolated && len(slots) > 0 {
+	for _, m := range ready {
+		if len(slots) == limit {
 			break
 		}
-		*m = next
-		m.decisive = q.MaxDeliveries == 1 || isolated || (last && len(slots) == 0)
-		m.delivered = true
+		suspect := m.suspect || m.token != 0
+		if suspect && m.attempts+1 >= q.MaxDeliveries && q.MaxDeliveries != 1 && len(slots) > 0 {
+			continue
+		}
+
+		m.suspect = suspect
 		m.attempts++
 		m.token, m.until = token, *q.now+q.HeldFor+queuetable.ResponseGrace
 		q.totals.Taken++
 		slots = append(slots, queuetable.Delivery{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
-		if isolated {
-			break
-		}
 	}
 	return slots
 }
@@ -269,7 +255,7 @@ func (q *modelQueue) settle(r queuetable.Receipt, action queuetable.Action, dela
 	case action == queuetable.Ack:
 		delete(q.messages, m.id)
 		q.totals.Acked++
-	case action == queuetable.Reject, action == queuetable.Retry && m.attempts-m.shared >= q.MaxDeliveries:
+	case action == queuetable.Reject, action == queuetable.Retry && m.attempts >= q.MaxDeliveries:
 		q.bury(m)
 		q.trimDead()
 	case action == queuetable.Extend:

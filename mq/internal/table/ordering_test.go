@@ -111,7 +111,7 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		q := newOrderedQueue(t, topology.QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})
 		q.keep()
-		if seed%3 > 0 { // TestReplayOfIsolation covers the later version, in which a suspect holds workers back
+		if seed%3 > 0 { // TestReplayOfIsolation covers the later version, in which a take may skip a suspect
 			q.Apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.PrefetchedMessages-1).Payload)
 		}
 

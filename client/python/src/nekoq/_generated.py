@@ -10670,6 +10670,8 @@ class MqTakeInput(TypedDict):
     """Maximum time to wait for the first message. Default 0s (do not wait)."""
     ack_wait: NotRequired[str]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
+    consumer_id: NotRequired[str]
+    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     max: NotRequired[int]

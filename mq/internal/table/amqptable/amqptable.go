@@ -61,6 +61,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", clusterversion.AMQP, statetable.Decoded(applyRemoveConsumers))
 	reg.Handle(KindCloseClient, "mq_close_client", clusterversion.AMQP, statetable.Decoded(applyCloseClient))
 	reg.Handle(KindDeliver, "mq_deliver", clusterversion.AMQP, statetable.WithCommand(applyDeliver))
+	state.Payload[Deliver](reg, KindDeliver)
 	reg.Feature("AMQP", KindAddConsumer, KindRemoveConsumers, KindCloseClient, KindDeliver)
 	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
 

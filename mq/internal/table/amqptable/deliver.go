@@ -3,6 +3,7 @@ package amqptable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -40,6 +41,13 @@ func (d *Deliver) Fields(c *record.Codec) {
 	record.List(c, &d.Acks, record.Struct[queuetable.Receipt])
 	record.Optional(c, &d.Waiter, record.Struct[Waiter])
 	c.Bool(&d.Overtake)
+
+	hasHolders := slices.ContainsFunc(d.Receivers, func(r queuetable.Receiver) bool { return r.Holder != 0 })
+	if c.Since(clusterversion.PrefetchedMessages, hasHolders) {
+		for i := range d.Receivers {
+			c.Uint(&d.Receivers[i].Holder)
+		}
+	}
 }
 
 func applyDeliver(tx *state.Tx, cmd *command.Command, p Deliver) ([]byte, error) {

@@ -29,7 +29,7 @@ const (
 	dueDead                  // trim a group's dead letters
 	dueAlias                 // delete a row of Aliases
 	dueReview                // review the timers after the clock went back; key: the timer below which it continues
-	dueIsolation             // wake the consumers that an isolated message may keep waiting; key: the group
+	dueIsolation             // wake the consumers after the pause for a verdict; key: the group
 )
 
 // The kinds of timer for streams.

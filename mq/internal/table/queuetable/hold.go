@@ -30,10 +30,12 @@ type Hold struct {
 	// FirstToken is the Token of the first delivery, once there has been another one (acknowledge.go).
 	FirstToken uint64
 
-	// These keep a message from being blamed for another one (isolation.go).
-	SharedLosses uint64 // deliveries that were lost while the group had other holds
-	Suspect      bool   // the last failed delivery may have been lost beside others
-	Isolated     bool   // the message is with a consumer that gets nothing else, or waits for one
+	// These keep a message from being blamed for another one (suspects.go).
+	Holder       uint64 // identity of the consumer; 0 if it has none
+	SharedLosses uint64 // deliveries that a holder lost while the group had other holds
+	Suspect      bool   // the last failed delivery was lost
+	Stage        Stage
+	WaitingSince uint64 // start of stageWaiting in Unix milliseconds
 }
 
 // Attempt records a failed delivery.
@@ -63,24 +65,29 @@ func (h *Hold) Fields(c *record.Codec) {
 	c.Bool(&h.Acked)
 	record.List(c, &h.History, record.Struct[Attempt])
 
-	hasLosses := h.SharedLosses != 0 || h.Suspect || h.Isolated
-	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
+	hasLosses := h.SharedLosses != 0 || h.Suspect || h.Stage != stageOrdinary
+	hasHolder := h.Holder != 0 || hasLosses
+	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasHolder) {
 		c.Uint(&h.WallDeadline)
 	}
-	if c.More(h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
+	if c.More(h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasHolder) {
 		c.Uint(&h.Delivery)
 		c.Uint(&h.FirstDelivery)
 	}
-	if c.More(h.Lease != 0 || h.FirstToken != 0 || hasLosses) {
+	if c.More(h.Lease != 0 || h.FirstToken != 0 || hasHolder) {
 		c.Uint(&h.Lease)
 	}
-	if c.More(h.FirstToken != 0 || hasLosses) {
+	if c.More(h.FirstToken != 0 || hasHolder) {
 		c.Uint(&h.FirstToken)
+	}
+	if c.More(hasHolder) {
+		c.Uint(&h.Holder)
 	}
 	if c.More(hasLosses) {
 		c.Uint(&h.SharedLosses)
 		c.Bool(&h.Suspect)
-		c.Bool(&h.Isolated)
+		record.Uint(c, &h.Stage)
+		c.Uint(&h.WaitingSince)
 	}
 }
 

@@ -1,77 +1,59 @@
 package queuetable
 
 import (
-	"nekoq/internal/clusterversion"
+	"iter"
+	"slices"
+
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
-// A delivery is lost if it times out or its consumer disconnects. A consumer that dies loses all that it has
-// prefetched, and the server cannot know which message killed it. A message that may have been lost beside others is
-// therefore a suspect, and its last delivery is isolated: the consumer gets it when it holds nothing else, and
-// gets nothing else until it has settled it.
-//
-// A loss makes a dead letter only if the message was the first that its consumer held, so that a handler
-// has seen it. Shared losses do not count when a consumer reports a failure.
-
-// A Retry with one of these reasons reports a loss, and not a handler's failure.
-const (
-	ReasonDisconnected = "the client disconnected"
-	reasonNodeLost     = "the consumer's node was lost"
-)
-
-// GetMember is the name under which AMQP's basic.get holds messages.
-const GetMember = "basic.get"
+// This file applies the rules of suspects.go in a take. A suspect that has to wait is skipped, so that it delays only
+// the messages with its ordering key.
 
 const (
-	// isolationLimit is how long a hold can keep other messages from its consumer, in milliseconds. A handler
-	// may take hours, and the holds of a dead process may have the name of its successor.
-	isolationLimit = 30_000
-	// maxExtraDeliveries ends the life of a suspect whose consumers are never idle.
-	maxExtraDeliveries = 16
-	// maxScannedHolds bounds a take's search for the consumers that hold messages.
+	// verdictPause is how long a verdict keeps other messages from holders, in milliseconds: before the delivery, so
+	// that one becomes idle, and after it, so that a quick handler finishes alone. A holder has one retrial at a
+	// time, so each verdict follows a crash of its own.
+	verdictPause = 1000
+	// maxScannedHolds bounds a take's search for idle holders, and the number of suspects that it skips.
 	maxScannedHolds = 10 * MaxRowsPerCommand
 )
 
-// isolates reports whether a group isolates suspects. A limit of one promises that no message is delivered twice,
-// and a consumer that was created as JetStream's keeps the rules of max_deliver.
-func isolates(tx *state.Tx, queue *topology.Queue, consumer *topology.Consumer) bool {
-	return tx.AtLeastVersion(clusterversion.PrefetchedMessages) && queue.MaxDeliveries != 1 && consumer == nil
-}
-
-// noteLoss records that the latest delivery was lost. holds is the number of holds in the group, with this one.
-func (h *Hold) noteLoss(holds uint64) {
-	if holds > 1 || h.SharedLosses > 0 {
-		h.SharedLosses++
-		h.Suspect = true
-	}
-}
-
-// noteTimeout is noteLoss for a loss that is noticed at the redelivery, when its neighbours may be gone already.
-func (h *Hold) noteTimeout(holds uint64) {
-	h.noteLoss(holds)
-	h.Suspect = true
-}
-
-// isolation is what a take knows about the holds of its group's consumers.
+// isolation is what a take knows about its group's suspects and holders.
 type isolation struct {
 	enabled bool
-	// occupied has the members that hold an isolated delivery.
-	occupied map[string]bool
-	// heldSince has the time of each member's oldest running hold. It is nil until a last delivery needs it.
-	heldSince map[string]uint64
+	trials  map[uint64]trials // by holder
+
+	// busy has the holders with running holds. It is nil until a delivery at the limit needs it.
+	busy    map[uint64]bool
+	allBusy bool // the group has too many holds to tell
+
+	skipped     []skippedSuspect // in delivery order; they are out of the free set until the take ends
+	skippedKeys map[uint64]bool  // their ordering keys
+	draining    bool             // busy holders get nothing, because a verdict waits for one
 }
 
-// hasIdentity reports whether the requests with a member's name come from one consumer. Otherwise, each
-// request counts as a consumer of its own.
-func hasIdentity(member string) bool { return member != "" && member != GetMember }
+// trials describes those deliveries of a holder that have a Stage.
+type trials struct {
+	sole       *location // the message that is final until the holder gets another one
+	hasRetrial bool
+	hasVerdict bool
+	paused     bool // its verdict has just begun
+}
+
+type skippedSuspect struct {
+	location
+	candidate
+	order uint64
+}
 
 func (h *Hold) isRunning(now instant) bool { return !h.Acked && !h.Requeued && h.timeLeft(now) > 0 }
 
-// isRecent reports whether a hold that began at since may still keep messages from its consumer.
-func (t *takeOp) isRecent(since uint64) bool { return since <= t.wall && t.wall < since+isolationLimit }
+// isPausing reports whether a pause that began at since still lasts.
+func (t *takeOp) isPausing(since uint64) bool { return since <= t.wall && t.wall < since+verdictPause }
 
 // beginIsolation prepares a take that delivers messages.
 func (t *takeOp) beginIsolation(group *topology.Group) {
@@ -80,169 +62,196 @@ func (t *takeOp) beginIsolation(group *topology.Group) {
 		return
 	}
 
-	for _, hold := range t.work.isolatedHolds(t.tx, t.group) {
-		if hold.Final && hold.isRunning(t.now) && t.isRecent(hold.Since) {
-			t.isolation.occupy(hold.Member)
+	for at, hold := range t.work.stagedHolds(t.tx, t.group) {
+		if hold.Stage != stageWaiting && hold.isRunning(t.now) {
+			t.noteTrial(at, hold)
 		}
 	}
 }
 
-func (i *isolation) occupy(member string) {
-	if !hasIdentity(member) {
-		return
+func (t *takeOp) noteTrial(at location, hold *Hold) {
+	own := t.isolation.trials[hold.Holder]
+	if hold.Stage == stageVerdict {
+		own.hasVerdict = true
+		own.paused = t.isPausing(hold.Since)
+	} else if hold.Final {
+		own.sole = &at
 	}
-	if i.occupied == nil {
-		i.occupied = map[string]bool{}
+	own.hasRetrial = own.hasRetrial || hold.Stage == stageRetrial
+
+	if t.isolation.trials == nil {
+		t.isolation.trials = map[uint64]trials{}
 	}
-	i.occupied[member] = true
+	t.isolation.trials[hold.Holder] = own
 }
 
-// noteHold keeps heldSince current, once it is loaded.
-func (i *isolation) noteHold(h *Hold) {
-	if i.heldSince == nil {
-		return
+// isPaused reports whether a verdict keeps all messages from the current worker.
+func (t *takeOp) isPaused() bool {
+	holder := t.worker.Holder
+	if holder == 0 {
+		return false
 	}
-	if since, holds := i.heldSince[h.Member]; !holds || h.Since < since {
-		i.heldSince[h.Member] = h.Since
-	}
+	return t.isolation.trials[holder].paused || (t.isolation.draining && t.isBusy(holder))
 }
 
-// admission is the way in which a message may go to a consumer.
-type admission uint8
+// admit decides on a delivery to the current worker, which has got delivered messages in this take.
+func (t *takeOp) admit(c candidate, delivered uint64) admission {
+	// A NATS pull is filled by several takes, so the first message of one may be anywhere in the client's batch.
+	holder := t.worker.Holder
+	isPull := holder == 0 && t.worker.Name == PullMember
+	if !t.isolation.enabled || isPull {
+		return admission{final: c.stage != stageOrdinary}
+	}
 
-const (
-	admitOrdinary admission = iota // the message survives the loss of this delivery
-	admitFinal                     // the loss of this delivery makes a dead letter
-	admitIsolated                  // as admitFinal, and the consumer gets nothing else meanwhile
-	admitLater                     // the consumer must first settle what it holds
-)
-
-// lastDelivery describes a message that has reached its queue's limit, and the consumer that is next in line.
-type lastDelivery struct {
-	suspect     bool
-	overdue     bool // it has used up its extra deliveries
-	busy        bool // the consumer holds other messages
-	busyForLong bool // and it has held one of them beyond isolationLimit
+	own := t.isolation.trials[holder]
+	r := recipient{isHolder: holder != 0, busy: delivered > 0, hasRetrial: own.hasRetrial, hasVerdict: own.hasVerdict}
+	if r.isHolder && c.stage != stageOrdinary {
+		r.busy = r.busy || t.isBusy(holder)
+	}
+	return r.admit(c)
 }
 
-func (d lastDelivery) admission() admission {
-	switch {
-	case !d.busy && d.suspect:
-		return admitIsolated
-	case !d.busy:
-		return admitFinal
-	case d.suspect && !d.busyForLong:
-		return admitLater
-	case d.overdue:
-		return admitFinal
+// isBusy reports whether a holder has a running hold.
+func (t *takeOp) isBusy(holder uint64) bool {
+	i := &t.isolation
+	if i.busy != nil {
+		return i.allBusy || i.busy[holder]
 	}
-	return admitOrdinary
-}
-
-// admit decides on the next delivery of a message to the current worker, which has got delivered messages in this take.
-func (t *takeOp) admit(hold *Hold, delivered uint64) admission {
-	counted := hold.Attempts + 1
-	if t.isolation.enabled && !hold.Suspect {
-		counted -= hold.SharedLosses
-	}
-	if !isLastDelivery(t.tx, &t.queue, counted) {
-		return admitOrdinary
-	}
-	if !t.isolation.enabled {
-		return admitFinal
-	}
-
-	d := lastDelivery{
-		suspect: hold.Suspect,
-		overdue: counted > maxExtraDeliveries && isLastDelivery(t.tx, &t.queue, counted-maxExtraDeliveries),
-		busy:    delivered > 0,
-	}
-	if hasIdentity(t.worker.Name) {
-		since, holds := t.oldestHolds()[t.worker.Name]
-		d.busy = d.busy || holds
-		d.busyForLong = holds && !t.isRecent(since)
-	}
-	return d.admission()
-}
-
-// oldestHolds loads and returns isolation.heldSince.
-func (t *takeOp) oldestHolds() map[string]uint64 {
-	if t.isolation.heldSince != nil {
-		return t.isolation.heldSince
-	}
-	t.isolation.heldSince = map[string]uint64{}
+	i.busy = map[uint64]bool{}
 
 	var holds record.Decoder[Hold, *Hold]
 	scanned := 0
 	prefix := stored.GroupPrefix(t.group)
 	t.tx.Scan(Held, prefix, stored.PrefixEnd(prefix), func(_, row []byte) bool {
 		if hold := stored.Intact(holds.Decode(row)); hold.isRunning(t.now) {
-			t.isolation.noteHold(&hold)
+			i.busy[hold.Holder] = true
 		}
 		scanned++
-		return scanned < maxScannedHolds
+		i.allBusy = scanned > maxScannedHolds
+		return !i.allBusy
 	})
-	return t.isolation.heldSince
+	return i.allBusy || i.busy[holder]
 }
 
-// awaitIdleConsumer leaves a suspect at the head of its group, where it stops every busy consumer.
-func (t *takeOp) awaitIdleConsumer(at location) {
-	t.work.free.Set(at) // the cursor has moved past it, so the index must track it
+// noteDelivery follows the writing of a new hold.
+func (t *takeOp) noteDelivery(at location, hold *Hold) {
+	if t.isolation.busy != nil {
+		t.isolation.busy[hold.Holder] = true
+	}
+	if own := t.isolation.trials[hold.Holder]; own.sole != nil {
+		t.reprieve(*own.sole)
+		own.sole = nil
+		t.isolation.trials[hold.Holder] = own
+	}
 
+	if hold.Stage != stageOrdinary {
+		t.noteTrial(at, hold)
+		t.work.staged.Set(at)
+	}
+	if hold.Stage == stageVerdict {
+		t.wakeAfterPause()
+	}
+}
+
+// reprieve lets a message survive the loss of its delivery, because its holder has got another one.
+func (t *takeOp) reprieve(at location) {
+	t.flushTimer()
 	key := at.key(t.group)
 	hold := stored.MustRead[Hold](t.tx, Held, key)
-	if hold.Isolated {
+	if hold.Lease == 0 {
+		t.work.finalTimers.Delete(timerOf(at, &hold))
+	}
+
+	hold.Final = false
+	t.tx.Put(Held, key, record.Encode(&hold))
+	if hold.Lease == 0 {
+		t.work.setTimer(timerOf(at, &hold))
+	}
+}
+
+// skip sets a suspect aside for a later worker. Its stage makes every settlement wake the group's consumers.
+func (t *takeOp) skip(s skippedSuspect) {
+	i := &t.isolation
+	position, _ := slices.BinarySearchFunc(i.skipped, s, compareSkipped)
+	i.skipped = slices.Insert(i.skipped, position, s)
+	if i.skippedKeys == nil {
+		i.skippedKeys = map[uint64]bool{}
+	}
+	i.skippedKeys[s.order] = true
+
+	key := s.key(t.group)
+	hold := stored.MustRead[Hold](t.tx, Held, key)
+	if hold.Stage != stageWaiting {
+		hold.Stage = stageWaiting
+		hold.WaitingSince = t.wall
+		t.tx.Put(Held, key, record.Encode(&hold))
+		t.work.staged.Set(s.location)
+		if s.stage == stageVerdict {
+			t.wakeAfterPause()
+		}
+	}
+	i.draining = i.draining || (s.stage == stageVerdict && t.isPausing(hold.WaitingSince))
+}
+
+func compareSkipped(a, b skippedSuspect) int {
+	if a.less(b.location) {
+		return -1
+	}
+	return 1
+}
+
+// restoreSkipped frees the first skipped suspect that the current worker can take.
+func (t *takeOp) restoreSkipped() {
+	i := &t.isolation
+	first := slices.IndexFunc(i.skipped, func(s skippedSuspect) bool {
+		return t.admit(s.candidate, 0 /* delivered */).stage != stageWaiting
+	})
+	if first < 0 {
 		return
 	}
-	hold.Isolated = true
-	t.tx.Put(Held, key, record.Encode(&hold))
-	t.trackIsolated(at)
+
+	s := i.skipped[first]
+	i.skipped = slices.Delete(i.skipped, first, first+1)
+	delete(i.skippedKeys, s.order)
+	t.work.free.Set(s.location)
 }
 
-// trackIsolated arranges for the group's consumers to be woken: by every settlement, and after isolationLimit.
-func (t *takeOp) trackIsolated(at location) {
-	t.work.isolated.Set(at)
-	t.tx.Put(Due, DueKey(t.wall+isolationLimit, dueIsolation, stored.GroupPrefix(t.group)), nil)
+func (t *takeOp) wakeAfterPause() {
+	t.tx.Put(Due, DueKey(t.wall+verdictPause, dueIsolation, stored.GroupPrefix(t.group)), nil)
 }
 
-// isolatedHolds returns the holds of a group that have Isolated set, and drops the outdated entries of the index.
-func (w *workIndex) isolatedHolds(tx *state.Tx, group uint64) (holds []Hold) {
-	var outdated []location
-	w.isolated.Ascend(location{group: group}, func(at location) bool {
-		if at.group != group {
-			return false
+// stagedHolds yields the holds of a group that have a Stage, and drops the outdated entries of the index.
+func (w *workIndex) stagedHolds(tx *state.Tx, group uint64) iter.Seq2[location, *Hold] {
+	return func(yield func(location, *Hold) bool) {
+		var outdated []location
+		w.staged.Ascend(location{group: group}, func(at location) bool {
+			if at.group != group {
+				return false
+			}
+			hold := stored.MustRead[Hold](tx, Held, at.key(group))
+			if hold.Stage == stageOrdinary || hold.Acked {
+				outdated = append(outdated, at)
+				return true
+			}
+			return yield(at, &hold)
+		})
+
+		for _, at := range outdated {
+			w.staged.Delete(at)
 		}
-		if hold := stored.MustRead[Hold](tx, Held, at.key(group)); hold.Isolated && !hold.Acked {
-			holds = append(holds, hold)
-		} else {
-			outdated = append(outdated, at)
-		}
+	}
+}
+
+// anyStaged reports whether a suspect of a group may wait for a consumer to become idle.
+func (w *workIndex) anyStaged(tx *state.Tx, group uint64) bool {
+	for range w.stagedHolds(tx, group) {
 		return true
-	})
-
-	for _, at := range outdated {
-		w.isolated.Delete(at)
 	}
-	return holds
+	return false
 }
 
-// blame judges a delivery that ends in a Retry, and reports whether the message has no delivery left.
-func (s *settleOp) blame(at location, hold *Hold) (exhausted bool) {
-	group, exists := topology.Of(s.tx).GetGroupByNumber(at.group)
-	if !exists {
-		return hold.Final
-	}
-	queue := topology.QueueOf(s.tx, at.group)
-	if !isolates(s.tx, &queue, group.Consumer) {
-		return hold.Final
-	}
-
-	if s.p.Reason != ReasonDisconnected && s.p.Reason != reasonNodeLost {
-		hold.Suspect = false
-		return isLastDelivery(s.tx, &queue, hold.Attempts-hold.SharedLosses)
-	}
-	if !hold.Requeued {
-		hold.noteLoss(s.count(at.group).Held)
-	}
-	return hold.Final
+// MayHaveSuspects reports whether a group may have ready messages that only some of its consumers can take.
+func MayHaveSuspects(v *state.View, group uint64) bool {
+	first, ok := firstFrom(v.Frozen(IndexWork).(*workIndex).staged, location{group: group})
+	return ok && first.group == group
 }

@@ -102,6 +102,7 @@ type Receiver struct {
 	Name        string
 	MaxMessages uint64
 	MaxBytes    uint64 // the last message may exceed it
+	Holder      uint64 // see Hold.Holder
 }
 
 // Delivered is the result of KindDeliver. The Worker of a slot is an index into Deliver.Receivers.
@@ -174,13 +175,14 @@ func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bo
 
 			r := &receivers[i]
 			t.worker.Name = r.Name
+			t.worker.Holder = r.Holder
 			t.bytes = 0
 			previous = i
 			served := len(t.taken.Slots)
 			if more, err := t.serve(uint64(i)); !more || err != nil {
 				return true, err
 			}
-			if len(t.taken.Slots) == served { // a suspect keeps it waiting
+			if len(t.taken.Slots) == served { // only suspects are left, or a verdict pauses it
 				withheld = true
 				r.MaxMessages = 0
 				continue

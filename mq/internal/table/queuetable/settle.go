@@ -218,7 +218,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	g := &s.group
 	if g.Number != r.Group {
 		*g, _ = topology.Of(s.tx).GetGroupByNumber(r.Group)
-		if len(s.work.isolatedHolds(s.tx, r.Group)) > 0 { // a consumer may become idle
+		if s.work.anyStaged(s.tx, r.Group) {
 			EmitReady(s.tx, r.Group)
 		}
 	}
@@ -413,7 +413,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
 	hold.Requeued = true
 	hold.Final = false
-	hold.Isolated = false
+	hold.Stage = stageOrdinary
 	hold.LeaseDeadline = s.now.lease
 	hold.WallDeadline = 0
 	hold.Lease = 0

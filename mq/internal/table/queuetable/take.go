@@ -26,6 +26,7 @@ type Worker struct {
 	MaxMessages uint64 // maximum number of messages
 	MaxBytes    uint64 // maximum total size; the first message may exceed it
 	HeldFor     uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
+	Holder      uint64 // see Hold.Holder
 }
 
 // Fields defines the stored encoding.
@@ -38,8 +39,15 @@ func (t *Take) Fields(c *record.Codec) {
 		c.Uint(&w.MaxBytes)
 		c.Uint(&w.HeldFor)
 	})
-	if c.Since(clusterversion.PoolRotation, t.Turn.Node != "") {
+
+	hasHolders := slices.ContainsFunc(t.Workers, func(w Worker) bool { return w.Holder != 0 })
+	if c.Since(clusterversion.PoolRotation, t.Turn.Node != "" || hasHolders) {
 		t.Turn.Fields(c)
+	}
+	if c.Since(clusterversion.PrefetchedMessages, hasHolders) {
+		for i := range t.Workers {
+			c.Uint(&t.Workers[i].Holder)
+		}
 	}
 }
 
@@ -222,17 +230,15 @@ func (t *takeOp) overBudget() bool { return t.deadLettered >= MaxRowsPerCommand 
 
 // serve delivers messages to the current worker, and reports whether any may remain for the next worker.
 func (t *takeOp) serve(worker uint64) (more bool, err error) {
-	if t.worker != nil && t.isolation.occupied[t.worker.Name] {
-		return true, nil
-	}
+	t.restoreSkipped()
 
 	for delivered := uint64(0); !t.overBudget(); {
-		if t.worker != nil && (delivered == t.worker.MaxMessages || len(t.taken.Slots) == MaxTake) {
+		if t.worker != nil && (delivered == t.worker.MaxMessages || len(t.taken.Slots) == MaxTake || t.isPaused()) {
 			return len(t.taken.Slots) < MaxTake, nil
 		}
 		at, row, ok := t.pick()
 		if !ok {
-			return false, nil
+			return len(t.isolation.skipped) > 0, nil
 		}
 
 		entry := &t.scratchEntry
@@ -250,60 +256,62 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 			continue
 		}
 
-		t.bytes += entry.Bytes
-		if t.worker == nil || (delivered > 0 && t.bytes > t.worker.MaxBytes) {
+		if t.worker == nil || (delivered > 0 && t.bytes+entry.Bytes > t.worker.MaxBytes) {
 			t.work.free.Set(location{t.group, at}) // the cursor has moved past it, so the index must track it
 			return t.worker != nil, nil
 		}
 
-		admitted, err := t.offer(location{t.group, at}, entry, worker, delivered)
+		accepted, err := t.offer(location{t.group, at}, entry, worker, delivered)
 		if err != nil {
 			return false, err
 		}
-		if admitted == admitIsolated || admitted == admitLater {
-			return len(t.taken.Slots) < MaxTake, nil
+		if accepted {
+			delivered++
+			t.bytes += entry.Bytes
+		} else if len(t.isolation.skipped) >= maxScannedHolds {
+			return true, nil
 		}
-		delivered++
 	}
 	return false, nil
 }
 
 // blockIfKeyBusy marks a message as blocked if its ordering key is busy, and reports whether it did. Keys
-// that the current worker got in this take do not block.
+// that the current worker got in this take do not block, unless a skipped suspect has them.
 func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
-	if hash == 0 || t.workerKeys[hash] {
+	if hash == 0 {
 		return false
 	}
-	if t.work.isBusy(orderingKey{t.group, hash}) {
+	heldElsewhere := !t.workerKeys[hash] && t.work.isBusy(orderingKey{t.group, hash})
+	if heldElsewhere || t.isolation.skippedKeys[hash] {
 		t.work.blocked.Set(blockedMessage{hash, location{t.group, at}})
 		return true
 	}
 	return false
 }
 
-// offer delivers a message to the current worker, unless it has to wait for an idle one.
-func (t *takeOp) offer(at location, entry *Entry, worker, delivered uint64) (admission, error) {
+// offer delivers a message to the current worker, or skips a suspect that has to wait for another one.
+func (t *takeOp) offer(at location, entry *Entry, worker, delivered uint64) (accepted bool, err error) {
 	key := t.arena.entryKey(at)
 	hold := &t.scratchHold
 	redelivery := false
 	*hold = Hold{}
 	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.slot.less(*t.unheldFrom) {
-		var err error
 		if *hold, redelivery, err = statetable.Read[Hold](t.tx, Held, key); err != nil {
-			return 0, err
+			return false, err
 		}
 	}
 	if redelivery && !hold.Requeued {
 		hold.recordFailure("not acknowledged in time")
 		if t.isolation.enabled {
-			hold.noteTimeout(t.count.Held)
+			hold.noteLoss(t.count.Held)
 		}
 	}
 
-	admitted := t.admit(hold, delivered)
-	if admitted == admitLater {
-		t.awaitIdleConsumer(at)
-		return admitted, nil
+	next := candidateOf(t.tx, &t.queue, hold)
+	admitted := t.admit(next, delivered)
+	if admitted.stage == stageWaiting {
+		t.skip(skippedSuspect{at, next, entry.Order})
+		return false, nil
 	}
 
 	if redelivery && hold.FirstToken == 0 && t.tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
@@ -312,16 +320,12 @@ func (t *takeOp) offer(at location, entry *Entry, worker, delivered uint64) (adm
 	if !redelivery {
 		t.count.Held++
 	}
-	hold.Final = admitted != admitOrdinary
-	hold.Isolated = admitted == admitIsolated
+	hold.Final = admitted.final
+	hold.Stage = admitted.stage
+	hold.WaitingSince = 0
 	t.deliver(at.slot, key, hold, entry, worker)
-
-	t.isolation.noteHold(hold)
-	if hold.Isolated {
-		t.isolation.occupy(hold.Member)
-		t.trackIsolated(at)
-	}
-	return admitted, nil
+	t.noteDelivery(at, hold)
+	return true, nil
 }
 
 // deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
@@ -330,6 +334,7 @@ func (t *takeOp) deliver(at slot, key []byte, hold *Hold, entry *Entry, worker u
 	t.recordDelivery(at, hold)
 	hold.Token = t.taken.Token
 	hold.Member = t.worker.Name
+	hold.Holder = t.worker.Holder
 	hold.Since = t.wall
 	hold.Requeued = false
 	hold.Order = entry.Order
@@ -384,6 +389,7 @@ func (t *takeOp) addTimer(next timer) {
 func (t *takeOp) flushTimer() {
 	if t.pendingTimer != (timer{}) {
 		t.work.addTimer(t.pendingTimer)
+		t.pendingTimer = timer{}
 	}
 }
 
@@ -481,10 +487,13 @@ func (t *takeOp) closeScan() {
 	t.next = scannedRow{}
 }
 
-// end stores the buffered timer and the advanced cursors in the index.
+// end stores the buffered timer, the skipped suspects and the advanced cursors in the index.
 func (t *takeOp) end() {
 	t.flushTimer()
 	t.closeScan()
+	for _, s := range t.isolation.skipped {
+		t.work.free.Set(s.location)
+	}
 	for _, cur := range t.cursors {
 		t.work.cursors.Set(cur)
 	}

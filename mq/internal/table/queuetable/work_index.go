@@ -35,8 +35,8 @@ type workIndex struct {
 	busy *btree.BTreeG[busyKey]
 	// blocked holds the messages that wait for their ordering key. The first message of a key may also be in free.
 	blocked *btree.BTreeG[blockedMessage]
-	// isolated holds the messages whose holds have Isolated set, and some that had.
-	isolated *btree.BTreeG[location]
+	// staged holds the messages whose holds have a Stage, and some that had.
+	staged *btree.BTreeG[location]
 	// spans holds the ranges of rows that the scan skips.
 	spans *btree.BTreeG[span]
 	// backlogs counts the messages of recently seen ordering keys. It may lose entries at any time.
@@ -163,7 +163,7 @@ func (w *workIndex) clear() {
 	w.leasedCounts = newTree(func(a, b leasedCount) bool { return a.group < b.group })
 	w.busy = newTree(func(a, b busyKey) bool { return a.compare(b.orderingKey) < 0 })
 	w.blocked = newTree(blockedMessage.less)
-	w.isolated = newTree(location.less)
+	w.staged = newTree(location.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
 	w.cursors = newTree(func(a, b cursor) bool { return a.less(&b) })
 	w.backlogs = nil
@@ -185,8 +185,8 @@ func (w *workIndex) Rebuild(r state.Reader) {
 		} else {
 			w.addTimer(timerOf(at, &hold))
 		}
-		if hold.Isolated {
-			w.isolated.Set(at)
+		if hold.Stage != stageOrdinary {
+			w.staged.Set(at)
 		}
 
 		cur, _ := w.cursors.Get(cursor{group: at.group, rank: at.rank})
@@ -212,7 +212,7 @@ func (w *workIndex) Change(_ state.TableID, key, _ []byte) {
 func (w *workIndex) Freeze() any {
 	return &workIndex{
 		free: w.free.Copy(), blocked: w.blocked.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
-		leasedCounts: w.leasedCounts.Copy(),
+		leasedCounts: w.leasedCounts.Copy(), staged: w.staged.Copy(),
 	}
 }
 
@@ -221,7 +221,7 @@ func (w *workIndex) Save() func() {
 	saved := workIndex{
 		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		busy: w.busy.Copy(), blocked: w.blocked.Copy(), spans: w.spans.Copy(), cursors: w.cursors.Copy(),
-		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(), isolated: w.isolated.Copy(), writes: w.writes,
+		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(), staged: w.staged.Copy(), writes: w.writes,
 	}
 	return func() {
 		if w.writes != saved.writes {
@@ -394,7 +394,7 @@ func (w *workIndex) addEntry(r state.Reader, at location, hash uint64) {
 // removeEntry removes a deleted row from the index. The message must not have a timer.
 func (w *workIndex) removeEntry(at location, hash uint64) {
 	w.drop(at, hash)
-	w.isolated.Delete(at)
+	w.staged.Delete(at)
 	if key := (orderingKey{at.group, hash}); hash != 0 && w.backlogs[key].last == at.slot {
 		delete(w.backlogs, key)
 	}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import math
+import os
 import time
 from base64 import b64decode
 from collections import deque
@@ -27,6 +28,8 @@ _MAX_REASON_BYTES = 256
 _MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
 _NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ack_wait"
+_PROCESS_TOKEN = os.urandom(12).hex()
+_OLDER_SERVER_SECONDS = 60.0  # how long a server that rejects consumer_id is not sent one
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
@@ -97,6 +100,8 @@ class _Outcome(NamedTuple):
 
 
 _ACK, _RETURN = _Outcome("ack"), _Outcome("return")
+# By this reason, the server counts a lost delivery, and not a handler's failure.
+_LOST = _Outcome("retry", reason="the client disconnected")
 
 
 def _outcome_of(error: Exception) -> _Outcome:
@@ -134,6 +139,7 @@ class Consumer(Background):
         self._watchdog = self._runtime.scope()
         self._backlog = False  # whether the queue probably has more messages
         self._handler_seconds = 0.0  # a moving average
+        self._omit_id_until = -math.inf
 
         self._held: dict[Message, AckDeadline] = {}  # not yet settled
         self._ready: deque[Message] = deque()
@@ -236,7 +242,7 @@ class Consumer(Background):
         with self._state:
             request = self._source | {"max": max(self._room(), 1), "wait": wait}
         requested_at = time.monotonic()
-        taken = await self._transport.call("mq-take", request, key=False, timeout=timeout)
+        taken = await self._call_take(request, timeout)
         items = taken.get("messages") or ()
 
         now = time.monotonic()
@@ -250,6 +256,18 @@ class Consumer(Background):
                 self._enqueue(message, now)
             if items:
                 self._check_at = min(self._check_at, now + _STALL_SECONDS)
+
+    async def _call_take(self, request: dict[str, Any], timeout: float | None) -> Any:
+        """Identify the process, whose consumers crash together, unless the server is too old."""
+        if time.monotonic() >= self._omit_id_until:
+            identified = request | {"consumer_id": f"{_PROCESS_TOKEN}-{os.getpid()}"}
+            try:
+                return await self._transport.call("mq-take", identified, key=False, timeout=timeout)
+            except Error as error:
+                if error.code != "unknown_field":
+                    raise
+                self._omit_id_until = time.monotonic() + _OLDER_SERVER_SECONDS
+        return await self._transport.call("mq-take", request, key=False, timeout=timeout)
 
     def _enqueue(self, message: Message, now: float) -> None:
         self._unstarted[message] = now
@@ -348,6 +366,8 @@ class Consumer(Background):
             with self._state:
                 self._handler_seconds = ((self._handler_seconds or seconds) * 3 + seconds) / 4
                 self._stalled &= seconds >= _STALL_SECONDS
+                if message.lost and outcome is not _ACK:
+                    outcome = _LOST
                 if message in self._running:
                     self._finish(message, outcome or _outcome_of(Retry("interrupted")))
 

@@ -146,6 +146,9 @@ func (a *app) runHandler(ctx, held context.Context, m *client.Message, command [
 	}
 	if held.Err() != nil {
 		err = context.Cause(held)
+		if errs.Has(err, errs.DeadlineExceeded) && c.ProcessState != nil && c.ProcessState.Success() {
+			return nil // it has finished in spite of the signal, and the receipt may still be valid
+		}
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)
 	if status, ok := errors.AsType[exit.Status](err); ok && status == rejectExitCode {

@@ -4,7 +4,7 @@ import threading
 from typing import Any
 
 import pytest
-from support import PATIENCE, Proxy, eventually, make_queue, queue_counts
+from support import PATIENCE, Bridge, Proxy, eventually, make_queue, queue_counts
 
 import nekoq
 
@@ -277,6 +277,34 @@ def test_message_is_lost_without_a_word_from_the_server(
 
         retry, *_ = eventually(lambda: proxy.requests("/receipts/retry"))
         assert json.loads(retry.body)["reason"] == "the client disconnected"
+
+
+@pytest.mark.parametrize("looks", [True, False])
+def test_handler_that_has_seen_the_loss_acknowledges_nothing(
+    proxied: nekoq.Client, proxy: Proxy, name: str, caplog: pytest.LogCaptureFixture, looks: bool
+) -> None:
+    make_queue(proxied, name, ack_wait=LONG)
+    proxied.mq.publish(name, "a")
+    started, finish = threading.Event(), threading.Event()
+
+    def handle(message: nekoq.Message) -> None:
+        started.set()
+        finish.wait(PATIENCE)
+        if looks:
+            assert message.lost
+
+    with proxied.mq.consume(name, handle, ack_wait=1.5):
+        assert started.wait(PATIENCE)
+        proxy.down = True
+        eventually(lambda: "is lost" in caplog.text)
+        proxy.down = False
+        finish.set()
+
+        def settlements() -> list[str]:
+            return [a for a in ("ack", "retry") if proxy.requests("/receipts/" + a)]
+
+        was_cancelled = isinstance(proxied, Bridge)
+        assert ("retry" in eventually(settlements)) == (looks or was_cancelled)
 
 
 def test_consumer_omits_its_id_for_an_older_server(

@@ -77,6 +77,7 @@ export class Message {
   /** @internal */
   readonly receivedAt = performance.now();
   #lost: AbortController | undefined;
+  #mayKnowOfLoss = false;
 
   constructor(item: MqMessage, requestedAt = performance.now()) {
     asContext(this);
@@ -100,14 +101,27 @@ export class Message {
     return parseJSON(this.text);
   }
 
-  /** Becomes true before another consumer may get the message. The handler should then return. */
+  /** Becomes true before another consumer may get the message. The handler should then return, and the message is delivered again. */
   get lost(): boolean {
+    const { isLost } = this;
+    this.#mayKnowOfLoss ||= isLost;
+    return isLost;
+  }
+
+  /** @internal Whether a handler that has returned may have left its work unfinished. */
+  get hasStoppedHandler(): boolean {
+    return this.#mayKnowOfLoss && this.isLost;
+  }
+
+  /** @internal Like `lost`, for the consumer itself. */
+  get isLost(): boolean {
     if (this.watched && performance.now() >= this.deadline.abortAt) this.lose(); // a busy handler keeps timers from firing
     return this.#lost?.signal.aborted ?? false;
   }
 
   /** Aborts when the message is lost, which includes the end of the grace period. */
   get signal(): AbortSignal {
+    this.#mayKnowOfLoss = true;
     return (this.#lost ??= new AbortController()).signal;
   }
 
@@ -301,7 +315,7 @@ export class Consumer extends Background {
       this.#running.add(message);
       // A follower does not wait, because its predecessor may be with another consumer by then.
       if (!message.hasTimeToStart && !message.follows) await this.#awaitExtension(message);
-      const outcome = message.hasTimeToStart && !message.lost ? await this.#handle(message) : RETURN;
+      const outcome = message.hasTimeToStart && !message.isLost ? await this.#handle(message) : RETURN;
       if (this.#running.has(message)) this.#finish(message, outcome);
 
       // Synchronous handlers must leave the event loop time for extensions.
@@ -314,7 +328,7 @@ export class Consumer extends Background {
   }
 
   async #awaitExtension(message: Message): Promise<void> {
-    const decided = await this.state.until(() => message.hasTimeToStart || message.lost || this.stopping.aborted, message.deadline.extension);
+    const decided = await this.state.until(() => message.hasTimeToStart || message.isLost || this.stopping.aborted, message.deadline.extension);
     if (!decided) this.warn(`returning message ${message.id} unhandled: ${NOT_EXTENDED}`);
   }
 
@@ -330,7 +344,7 @@ export class Consumer extends Background {
     this.#watchAt = Infinity;
     for (const message of this.#running) {
       if (!message.watched) continue;
-      if (message.lost) this.warn(`message ${message.id} is lost: ${NOT_EXTENDED}`);
+      if (message.isLost) this.warn(`message ${message.id} is lost: ${NOT_EXTENDED}`);
       else this.#watch(message);
     }
   }
@@ -342,9 +356,9 @@ export class Consumer extends Background {
     const started = (this.#lastStart = performance.now());
     try {
       await this.#handler(message);
-      return ACK;
+      return message.hasStoppedHandler ? LOST : ACK;
     } catch (error) {
-      if (message.signal.aborted) return LOST;
+      if (message.isLost) return LOST;
 
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
@@ -358,14 +372,14 @@ export class Consumer extends Background {
 
   /** Records an outcome. A message that may come again takes its successors with it. */
   #finish(message: Message, outcome: Outcome): void {
-    const { lost } = message;
+    const { isLost } = message;
     message.watched = false;
     this.#running.delete(message);
     this.#outcomes.set(message, outcome);
 
     const lane = this.#lanes.get(message.order) ?? [];
     const isFinal = outcome === ACK || outcome.action === "reject";
-    const successor = isFinal && !lost && !this.stopping.aborted && lane.shift();
+    const successor = isFinal && !isLost && !this.stopping.aborted && lane.shift();
     if (successor) {
       this.#ready.push(successor);
     } else {

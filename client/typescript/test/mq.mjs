@@ -111,6 +111,24 @@ it("aborts a handler without a word from the server", async ({ client, proxied, 
   assert.equal(JSON.parse(retry.body).reason, "the client disconnected");
 });
 
+for (const [looks, action] of [[true, "retry"], [false, "ack"]]) {
+  it(`sends ${action} for a lost message whose handler returns`, async ({ client, proxied, proxy, name, warnings }) => {
+    await makeQueue(client, name);
+    await client.mq.publish(name, "slow");
+    const handle = async (message) => {
+      if (message.attempt > 1) return aborted(message.signal);
+      proxy.down = true;
+      await eventually(() => warnings.some((text) => text.includes("is lost")));
+      proxy.down = false;
+      if (looks) assert.ok(message.lost);
+    };
+    await proxied.mq.consume(name, handle, { ackWait: 1500, grace: 0 });
+
+    const first = await eventually(() => ["ack", "retry"].find((sent) => proxy.requests(`/receipts/${sent}`).length > 0));
+    assert.equal(first, action);
+  });
+}
+
 it("starts no handler for a delivery that came too late", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name);
   const respond = (body) => (response) => response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(body));

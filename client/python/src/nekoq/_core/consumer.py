@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 import json
 import math
 import os
@@ -51,6 +52,19 @@ class Reject(Exception):  # noqa: N818
     """Raise it in a handler to make the message a dead letter."""
 
 
+class _LostFlag:
+    """Stores `Message.lost`, and remembers whether anyone has seen it true."""
+
+    def __get__(self, message: Message | None, owner: type | None = None) -> bool:
+        if message is None:
+            return False  # the default of the field
+        message._loss_noticed = message._is_lost
+        return message._is_lost
+
+    def __set__(self, message: Message, is_lost: bool) -> None:
+        message._is_lost = is_lost
+
+
 @dataclass(eq=False)
 class Message:
     id: str
@@ -62,11 +76,15 @@ class Message:
     order: str = ""
     """In a topic with `order_by`, messages with the same value are handled one at a time."""
     receipt: str = field(default="", repr=False)
-    lost: bool = False
+    lost: _LostFlag = _LostFlag()
     """Becomes True before another consumer may get the message. The handler should then return.
 
-    With asyncio, the handler is also cancelled.
+    With asyncio, the handler is also cancelled. A handler that has learned of the loss may have
+    left its work unfinished, so its message is delivered again.
     """
+
+    _is_lost = False
+    _loss_noticed = False
 
     @property
     def text(self) -> str:
@@ -366,10 +384,15 @@ class Consumer(Background):
             with self._state:
                 self._handler_seconds = ((self._handler_seconds or seconds) * 3 + seconds) / 4
                 self._stalled &= seconds >= _STALL_SECONDS
-                if message.lost and outcome is not _ACK:
+                if self._has_stopped_for_loss(message, outcome):
                     outcome = _LOST
                 if message in self._running:
                     self._finish(message, outcome or _outcome_of(Retry("interrupted")))
+
+    def _has_stopped_for_loss(self, message: Message, outcome: _Outcome | None) -> bool:
+        """Only a handler that knew nothing of the loss has completed its work by returning."""
+        was_told = message._loss_noticed or inspect.iscoroutinefunction(self._handler)
+        return message.lost and (was_told or outcome is not _ACK)
 
     def _finish(self, message: Message, outcome: _Outcome) -> None:
         """Record an outcome. A message that may come again takes its successors with it."""

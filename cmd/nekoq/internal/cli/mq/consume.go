@@ -145,10 +145,7 @@ func (a *app) runHandler(ctx, held context.Context, m *client.Message, command [
 		return nil
 	}
 	if held.Err() != nil {
-		err = context.Cause(held)
-		if errs.Has(err, errs.DeadlineExceeded) && c.ProcessState != nil && c.ProcessState.Success() {
-			return nil // it has finished in spite of the signal, and the receipt may still be valid
-		}
+		err = context.Cause(held) // also for a command that has obeyed SIGTERM by exiting with 0
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)
 	if status, ok := errors.AsType[exit.Status](err); ok && status == rejectExitCode {

@@ -3,12 +3,15 @@ package numgen
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"nekoq/internal/share"
 	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -29,6 +32,7 @@ func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		{Code: "clock_behind_ids", Judge: s.checkClock},
 		{Code: "ids_ahead_of_restore", Judge: s.checkRestoredCopy},
+		{Code: "ids_run_out", Judge: (&endingLayouts{service: s}).judge},
 		generators.Rule(),
 		s.workerRule(idgen.DefaultSnowflake().WorkerBits),
 		s.workerRule(idgen.WideWorkerBits),
@@ -105,4 +109,56 @@ func (s *Service) checkRestoredCopy(ctx context.Context) []console.Notice {
 			"or create these generators again with a higher start after the next restore",
 		Link: "/portal/ids",
 	}}
+}
+
+const (
+	// layoutNoticeYears is how long before its end a generator needs attention. Until then, only reading it warns.
+	layoutNoticeYears = 2
+	maxLayoutNotices  = 20
+	// layoutScanInterval is the time between two scans of all generators.
+	layoutScanInterval = time.Minute
+)
+
+// endingLayouts reports the generators whose time bits run out soon.
+type endingLayouts struct {
+	service *Service
+
+	mu      sync.Mutex
+	scanned time.Time
+	notices []console.Notice
+}
+
+func (e *endingLayouts) judge(ctx context.Context) []console.Notice {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	now := e.service.clock.Now()
+	if now.Sub(e.scanned).Abs() < layoutScanInterval {
+		return slices.Clone(e.notices)
+	}
+
+	var notices []console.Notice
+	err := replica.WithView(ctx, e.service.replica, replica.Stale, func(v *state.View) error {
+		return table.List(v, "", "", func(g table.Generator) bool {
+			if day, ends := endsBefore(new(toAPIGenerator(g)), now.AddDate(layoutNoticeYears, 0, 0)); ends {
+				notices = append(notices, endingNotice(g.Name, day))
+			}
+			return len(notices) < maxLayoutNotices
+		})
+	})
+	if err == nil {
+		e.scanned = now
+		e.notices = notices
+	}
+	return slices.Clone(e.notices)
+}
+
+func endingNotice(name, day string) console.Notice {
+	return console.Notice{
+		Code: "ids_run_out", Severity: console.Warn, Subject: name,
+		Text:   fmt.Sprintf("The time bits of ID generator %s end on %s, and it issues no IDs after that", name, day),
+		Remedy: "Move its users to a generator that lasts longer, and then delete it",
+		Link:   "/portal/ids",
+		Source: auth.Resource{Service: "numgen", Kind: "generator", Name: name},
+	}
 }

@@ -212,7 +212,7 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	if err != nil {
 		return nil, err
 	}
-	return new(toAPIGenerator(stored)), nil
+	return new(withWarning(toAPIGenerator(stored), s.clock.Now())), nil
 }
 
 // List returns a page of generators, ordered by name.
@@ -232,7 +232,7 @@ func (s *Service) List(ctx context.Context, req api.ListRequest) (*api.Generator
 			out.GoOnAt([]byte(out.Generators[len(out.Generators)-1].Name))
 			return false
 		}
-		out.Generators = append(out.Generators, toAPIGenerator(g))
+		out.Generators = append(out.Generators, withWarning(toAPIGenerator(g), s.clock.Now()))
 		return true
 	})
 	return out, err

@@ -43,14 +43,35 @@ func checkNewLayout(l idgen.Layout, now time.Time) error {
 		return errSonyflake
 	}
 
-	end := time.UnixMilli(l.Epoch + 1<<l.TimeBits).UTC()
+	end := endOf(l)
 	if end.Before(now.AddDate(minLifetimeYears, 0, 0)) {
 		return errs.New(errs.InvalidArgument,
-			"time_bits: %d bits of milliseconds from the epoch run out on %s, and a new generator must last %d years; "+
-				"use more time bits or a later epoch", l.TimeBits, end.Format(time.DateOnly), minLifetimeYears).
+			"time_bits: %d bits of milliseconds from %s run out on %s, and a new generator must last %d years; "+
+				"use more time bits or a later epoch",
+			l.TimeBits, time.UnixMilli(l.Epoch).UTC().Format(time.DateOnly), end.Format(time.DateOnly), minLifetimeYears).
 			With(errs.Detail{Field: "time_bits", Value: utoa(uint64(l.TimeBits)), Limit: "a layout that lasts " + utoa(minLifetimeYears) + " years"})
 	}
 	return nil
+}
+
+// endOf returns when the time bits of a snowflake layout run out.
+func endOf(l idgen.Layout) time.Time { return time.UnixMilli(l.Epoch + 1<<l.TimeBits).UTC() }
+
+// endsBefore returns the day on which a generator's time bits run out, if that is before the deadline.
+func endsBefore(g *api.Generator, deadline time.Time) (day string, ends bool) {
+	l, err := g.Options.Layout(g.Behind(), 0)
+	if err != nil || l.Kind != idgen.Snowflake || !endOf(l).Before(deadline) {
+		return "", false
+	}
+	return endOf(l).Format(time.DateOnly), true
+}
+
+// withWarning marks a generator that would not last long enough to be created now.
+func withWarning(g api.Generator, now time.Time) api.Generator {
+	if day, ends := endsBefore(&g, now.AddDate(minLifetimeYears, 0, 0)); ends {
+		g.Warning = "its time bits end on " + day + ", and it issues no IDs after that; replace it with a generator that lasts longer"
+	}
+	return g
 }
 
 // isSonyflake recognizes Sonyflake's widths: 39 bits of time, then 8 of sequence and 16 of machine ID. Users

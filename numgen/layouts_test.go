@@ -34,3 +34,15 @@ func TestNewLayouts(t *testing.T) {
 		}
 	}
 }
+
+func TestLayoutsThatEndSoon(t *testing.T) {
+	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	sonyflake := api.Options{Epoch: "2014-09-01T00:00:00Z", TimeBits: 39, WorkerBits: 16, SequenceBits: 8}
+	require.Contains(t, withWarning(api.Generator{Kind: "snowflake", Options: sonyflake}, now).Warning, "2032-02-01")
+	require.Empty(t, withWarning(api.Generator{Kind: "snowflake"}, now).Warning)
+	require.Empty(t, withWarning(api.Generator{Kind: "sequence"}, now).Warning)
+
+	ended, err := api.Options{TimeBits: 38, WorkerBits: 13}.Layout(idgen.Snowflake, 0)
+	require.NoError(t, err)
+	require.ErrorContains(t, ended.Check(now.UnixMilli()), "from 2018-03-21 ran out on 2026-12-06")
+}

@@ -50,7 +50,9 @@ func (l Layout) Check(now int64) error {
 	case l.Epoch < 0 || l.Epoch >= now:
 		return errs.Invalid("epoch", time.UnixMilli(l.Epoch).UTC().Format(time.RFC3339), "a time in the past, not before 1970")
 	case l.lastMS() <= now:
-		return errs.Invalid("epoch", time.UnixMilli(l.Epoch).UTC().Format(time.RFC3339), "an epoch whose time bits have not run out")
+		day := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateOnly) }
+		return errs.Invalid("time_bits", l.TimeBits,
+			"more time bits or a later epoch, because these bits of milliseconds from "+day(l.Epoch)+" ran out on "+day(l.lastMS()))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ var noticeCodes = []string{
 	"certificate_ends", "clock_behind_ids", "clock_off", "clock_stepped", "cluster_handed_over", "cluster_held", "cluster_key_missing",
 	"config_schedule_conflict",
 	"dead_letters", "definitions_failed", "disk_data_dropped", "disk_full", "disk_nearly_full", "disk_slow", "doors_open",
-	"files_nearly_used", "history_large", "hosts_offline", "ids_ahead_of_restore", "insecure", "jobs_failing",
+	"files_nearly_used", "history_large", "hosts_offline", "ids_ahead_of_restore", "ids_run_out", "insecure", "jobs_failing",
 	"limit_nearly_reached", "limit_reached", "maintenance", "member_behind", "member_down",
 	"migration_in_progress", "mqtt_backlog_full", "mqtt_import_failed", "naming_not_ready", "no_backup", "no_leader", "no_majority",
 	"no_spare", "no_status", "no_worker", "node_certificate_ends", "not_ready", "old_site_not_fenced", "owner_not_permitted",

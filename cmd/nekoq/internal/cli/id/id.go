@@ -104,6 +104,7 @@ func printGenerator(t *output.Table, g *ids.Generator) {
 	t.Row("options", formatOptions(g.Options))
 	t.Row("created", g.Created)
 	t.Row("revision", g.UpdatedRevision)
+	t.OptionalRow("warning", g.Warning)
 }
 
 // formatOptions returns the options that are set, as name=value pairs.
@@ -134,6 +135,11 @@ func (a *app) idList() *cobra.Command {
 			all, err := invocation.ListAll(ctx, c, &ids.List, &req, &req.Page, func(l *ids.GeneratorList) ([]ids.Generator, string) {
 				return l.Generators, l.NextPageToken
 			})
+			for _, g := range all {
+				if g.Warning != "" {
+					a.Notef("warning: %s: %s", g.Name, g.Warning)
+				}
+			}
 			return a.PrintResponse(err, ids.GeneratorList{Generators: all}, func(t *output.Table) {
 				t.Row("NAME", "KIND", "OPTIONS", "CREATED", "DESCRIPTION")
 				for _, g := range all {

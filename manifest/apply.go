@@ -23,9 +23,17 @@ func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*ap
 		if err != nil {
 			return out, err
 		}
-		p.batch.steps, err = p.Checkers.Check(ctx, p.batch.steps)
-		if err != nil || req.DryRun {
+
+		checked, err := p.Checkers.Check(ctx, p.batch.steps, attempt > 1)
+		if err != nil {
 			return out, err
+		}
+		p.batch.steps = checked.Steps
+		for _, warning := range checked.Warnings {
+			p.report.notef("%s", warning)
+		}
+		if req.DryRun {
+			return out, nil
 		}
 
 		out.Revision, err = p.batch.commit(ctx, s.deps.Replica)

@@ -218,7 +218,14 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) erro
 	switch contentActionOf(c, was) {
 	case publishContent:
 		publish.Bytes = []byte(*c.Content)
-		return run(p, &config.Publish, publish)
+		item, err := call(p.draft, &config.Publish, publish)
+		if err != nil {
+			return err
+		}
+		for _, w := range item.Warnings {
+			p.report.notef("config %s: %s", address.Path(), w.Message)
+		}
+		return nil
 	case keepSecret:
 		return auth.Require(p.context(), p.deps.Auth, config.Publish.Needs(publish))
 	case awaitSecret:

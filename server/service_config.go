@@ -21,7 +21,7 @@ var configService = service{
 		if err != nil {
 			return running{}, err
 		}
-		instance[*areas.Service](n).CheckUpdatesWith(s.Checker())
+		instance[*areas.Service](n).CheckChangesWith(s.Checker())
 
 		// Stop runs in the drain, because it needs the replica to withdraw the report of this node's watchers.
 		return running{

@@ -33,10 +33,10 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 
 	// Run each step until it submits its command.
 	var commands []state.Step
-	var checkers Checkers
+	var checks transactionChecks
 	for i, do := range steps {
 		s := newRunningStep(ctx, do)
-		s.checkers = &checkers
+		s.checks = &checks
 		running = append(running, s)
 		cmd, submitted := s.next()
 		if !submitted && s.err != nil {
@@ -51,7 +51,7 @@ func Together(ctx context.Context, p Proposer, steps []func(ctx context.Context)
 		return Result{}, nil
 	}
 
-	res, err := checkers.submit(ctx, p, commands)
+	res, err := checks.submit(ctx, p, commands)
 	if err != nil {
 		return Result{}, err
 	}
@@ -126,8 +126,8 @@ type runningStep struct {
 	stop func()
 
 	yield     func(command.Command) bool
-	checkers  *Checkers // of the whole transaction
-	position  int       // index in the combined command; -1 if it submitted nothing
+	checks    *transactionChecks
+	position  int // index in the combined command; -1 if it submitted nothing
 	submitted bool
 	result    Result
 	submitErr error // returned to the step by Submit

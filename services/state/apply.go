@@ -185,7 +185,7 @@ func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 	if err != nil {
 		return r, fmt.Errorf("command kind %s: %w", m.reg.CommandName(cmd), err)
 	}
-	if s != nil {
+	if s != nil && !IsCheckOutdated(r.Err) { // the request will be checked again, and repeated with its ID
 		m.finishRequest(s, cmd.Seq, &r)
 	}
 	m.metrics.count(cmd.Kind, r.Err != nil)

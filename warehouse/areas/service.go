@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -90,7 +91,7 @@ type Service struct {
 	watchers share.Counter // open watches by user
 	newAreas creations.InFlight
 
-	updateChecker replica.Checker // may be nil
+	checker replica.Checker // may be nil
 }
 
 // New returns a Service, or an error if cfg is invalid.
@@ -191,20 +192,21 @@ func (s *Service) Delete(ctx context.Context, req *api.DeleteRequest) (*api.Dele
 		return nil, err
 	}
 
-	a, err := s.write(ctx, table.KindDelete, &table.Delete{Name: req.Name, IfRevision: req.IfRevision})
+	deletion := &table.Delete{Name: req.Name, IfRevision: req.IfRevision}
+	res, warnings, err := replica.SubmitChecked(ctx, s.replica, s.checker, table.KindDelete, record.Encode(deletion))
 	if err != nil {
 		return nil, err
 	}
-	return &api.Deleted{Revision: a.Revision}, nil
+	deleted, err := record.Decode[table.Area](res.Data)
+	if err != nil {
+		return nil, err
+	}
+	return &api.Deleted{Revision: deleted.Revision, Warning: strings.Join(warnings, "; ")}, nil
 }
 
 // write proposes a command and returns the affected area.
 func (s *Service) write(ctx context.Context, kind command.Kind, payload record.Fields) (*api.Area, error) {
-	var checker replica.Checker
-	if CanMove(kind) {
-		checker = s.updateChecker
-	}
-	res, err := replica.SubmitChecked(ctx, s.replica, checker, kind, record.Encode(payload))
+	res, _, err := replica.SubmitChecked(ctx, s.replica, s.checker, kind, record.Encode(payload))
 	if err != nil {
 		return nil, err
 	}

@@ -141,11 +141,14 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 	}
 
 	if d := row.Draft; d != nil && req.Has(api.WithDrafts) {
-		out = append(out, keyedPart{newArchivedPart(api.PartDraft, d.Type, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)})
+		p := keyedPart{newArchivedPart(api.PartDraft, d.Type, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)}
+		p.Base = staleBase(v, row, table.WhichDraft)
+		out = append(out, p)
 	}
 	if c := row.Scheduled; c != nil && req.Has(api.WithDrafts) {
 		p := keyedPart{newArchivedPart(api.PartScheduled, c.Type, &c.Stamp), table.SlotKey(row.ID, table.SlotScheduled)}
 		p.At = &c.At
+		p.Base = staleBase(v, row, table.WhichScheduled)
 		out = append(out, p)
 	}
 
@@ -154,6 +157,7 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 			g := &row.Gray[i]
 			p := keyedPart{newArchivedPart(api.PartGray, g.Type, &g.Stamp), table.GrayKey(row.ID, g.Name)}
 			p.Name, p.Priority, p.Rule = g.Name, g.Priority, &g.Rule
+			p.Base = staleBase(v, row, table.WhichCanary(g.Name))
 			out = append(out, p)
 		}
 	}
@@ -420,6 +424,9 @@ func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table
 		if err != nil {
 			e := errs.From(err)
 			return errs.New(e.Code, "%s: %s", partName(p), e.Message)
+		}
+		if base, isStale := archivedBase(item, p); isStale {
+			part.Release = &api.Release{Number: base}
 		}
 		op.Parts = append(op.Parts, part)
 	}

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -40,7 +39,9 @@ func (s *Service) describeContent(typ string, b []byte) (api.Content, error) {
 	default:
 		return c, errs.Invalid("content_type", typ, "one of "+strings.Join(api.Types(), ", "))
 	}
-	c.Hash, c.Refs = hashOf(typ, b), api.HasReferences(b)
+	c.Hash = hashOf(typ, b)
+	c.Refs = api.HasReferences(b)
+	c.Filters = c.Refs && hasFilters(b)
 	return c, nil
 }
 
@@ -68,17 +69,23 @@ func validateContent(ctx context.Context, typ string, b []byte, schema jsonSchem
 		return schema.checkJSON(ctx, scratch, b)
 	}
 
-	v, err := format.ParseWithin(scratch, typ, b)
-	if _, unchecked := errors.AsType[*errs.Error](err); unchecked {
+	v, err := parseContent(scratch, typ, b)
+	if err != nil || schema == nil {
 		return err
 	}
-	if err != nil {
-		return badContent(typ, err)
-	}
-	if schema == nil {
-		return nil
-	}
 	return schema.checkValue(ctx, scratch, typ, v)
+}
+
+// parseContent rejects a content that is not valid for its type.
+func parseContent(scratch *memory.Scratch, typ string, b []byte) (any, error) {
+	v, err := format.ParseWithin(scratch, typ, b)
+	if _, unchecked := errors.AsType[*errs.Error](err); unchecked {
+		return nil, err
+	}
+	if err != nil {
+		return nil, badContent(typ, err)
+	}
+	return v, nil
 }
 
 // checkContent rejects a content that is invalid for its type, does not match the item's schema, or has a
@@ -116,12 +123,14 @@ func (s *Service) checkWithSchema(
 		return validateContent(ctx, c.Type, b, schema)
 	}
 
-	if err := checkFilters(v, b); err != nil {
-		return err
+	if c.Filters {
+		if err := checkFiltersAreKnown(v); err != nil {
+			return err
+		}
 	}
 
 	// The gate has not seen a stored content, whose references may have been written by another user.
-	if err := auth.Ask(ctx, s.auth, api.NeedsOfReferences(a, b)); err != nil {
+	if err := auth.Ask(ctx, s.auth, needsOfContent(a, c, b)); err != nil {
 		return err
 	}
 
@@ -133,7 +142,7 @@ func (s *Service) checkWithSchema(
 		return err
 	}
 	for _, p := range problems {
-		if p.fatal {
+		if p.fatal != "" {
 			return errs.New(errs.InvalidArgument, "content: %s", p.text).With(errs.Detail{Field: "content", Help: p.text})
 		}
 	}
@@ -150,20 +159,13 @@ func (s *Service) checkWithSchema(
 			fmt.Errorf("validated with the reference to %[1]s unresolved, because you may not read secret/%[1]s", res.denied.Path()))
 	}
 	if res.sawSecret {
-		return withoutDetails(err)
+		err = withoutDetails(err)
 	}
-	return err
-}
-
-// checkFilters rejects ${group/key|json} while some nodes would serve it as plain text.
-func checkFilters(v *state.View, b []byte) error {
-	if v.ClusterVersion() >= clusterversion.ConfigDependants {
+	if err == nil {
 		return nil
 	}
-	for ref, ok := api.NextReference(b, 0); ok; ref, ok = api.NextReference(b, ref.End) {
-		if ref.JSON {
-			return state.ErrVersionTooOld("references with |json", clusterversion.ConfigDependants, v.ClusterVersion())
-		}
-	}
-	return nil
+
+	explained := *errs.From(err)
+	explained.Message += "; " + res.blameReferences(a.Area, res.pending)
+	return &explained
 }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"nekoq/internal/clusterversion"
@@ -22,38 +23,45 @@ import (
 // references. It works on commands rather than on requests, so it is the same for every operation,
 // transaction and manifest.
 type dependantsChecker struct {
-	service    *Service
-	references referenceCache
+	service     *Service
+	references  referenceCache
+	findings    findingCache
+	gradingRead sync.Mutex // held by the read that may grade new values
 }
 
-// Checker returns the check of the items that refer to others, for the commands that move areas.
+// Checker returns the check of the items that refer to others, for the commands that change areas.
 func (s *Service) Checker() replica.Checker { return &s.dependants }
 
 // Check implements replica.Checker.
-func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step) ([]state.Step, error) {
+func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step, isRetry bool) (replica.Checked, error) {
+	checked := replica.Checked{Steps: steps}
 	c, err := changeOf(steps)
 	if err != nil || !c.mayAffectClients() {
-		return steps, err
+		return checked, err
+	}
+	if isRetry {
+		c.budget = retryBudget // what the first check has found costs nothing now
 	}
 
 	v, err := d.service.view(ctx, false /* stale */)
 	if err != nil {
-		return nil, err
+		return checked, err
 	}
 	defer v.Release()
 
-	guard, err := d.checkChange(ctx, v, c)
+	guard, warnings, err := d.checkChange(ctx, v, c)
 	if err != nil {
-		return nil, err
+		return checked, err
 	}
-	if v.ClusterVersion() < clusterversion.ConfigDependants {
-		return steps, nil // during an upgrade, the check misses only a simultaneous change
+	checked.Warnings = warnings
+	if v.ClusterVersion() >= clusterversion.ConfigDependants { // during an upgrade, the check misses a simultaneous change
+		checked.Steps = withGuard(steps, guard)
 	}
-	return withGuard(steps, guard), nil
+	return checked, nil
 }
 
 // withGuard adds a guard to the last write of items, whose own errors and those of earlier steps thus come first.
-// A move of an area gets a step for it.
+// A change of areas gets a step for it.
 func withGuard(steps []state.Step, guard *table.Guard) []state.Step {
 	if !guard.Unchecked && len(guard.Reads)+len(guard.Writes) == 0 {
 		return steps
@@ -72,11 +80,12 @@ func withGuard(steps []state.Step, guard *table.Guard) []state.Step {
 // change is what one atomic command does to items and areas.
 type change struct {
 	ops     []table.Op
-	parents map[string]string // of the areas that it creates or moves
+	parents map[string]string // of the areas that it creates or moves; "" for those that it deletes
+	budget  budget            // of its check
 }
 
 func changeOf(steps []state.Step) (*change, error) {
-	c := &change{parents: map[string]string{}}
+	c := &change{parents: map[string]string{}, budget: checkBudget}
 	for _, step := range steps {
 		if area, parent, ok := areas.ParentSetBy(step); ok {
 			c.parents[area] = parent
@@ -124,36 +133,44 @@ func (c *change) suppliedContents() map[string]bool {
 	return supplied
 }
 
-// checkChange checks a change against a view, and returns the guard that keeps the result true.
-func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *change) (*table.Guard, error) {
+// checkChange checks a change against a view. It returns the guard that keeps the result true, and the warnings.
+func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *change) (*table.Guard, []string, error) {
 	before := &snapshot{Preview: table.NewPreview(v), tree: areas.TreeOf(v)}
 	after := &snapshot{Preview: before.Clone(), tree: before.tree, parents: c.parents}
 	for _, o := range c.ops {
-		if after.levels(o.Area) == nil || after.Apply(o) != nil {
-			return &table.Guard{Unchecked: true}, nil // the applier has the last word on what is wrong
+		hasArea := after.levels(o.Area) != nil || c.deletesArea(o.Area)
+		if !hasArea || after.Apply(o) != nil {
+			return &table.Guard{Unchecked: true}, nil, nil // the applier has the last word on what is wrong
 		}
 	}
 
-	caller := newCallerAccess(ctx, d.service.auth, c)
-	now := d.newComparison(ctx, v, caller, before, after)
+	now := d.newComparison(ctx, v, c, before, after)
 	if err := now.check(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	warnings := now.warnings
 
 	// A scheduled release is checked again when it is due, but only now can its author be told.
 	if scheduled, last := newlyScheduled(indexOf(v), after); len(scheduled) > 0 {
 		earlier := after.afterPublishing(dueBy(v, last, scheduled))
-		if err := d.newComparison(ctx, v, caller, earlier, earlier.afterPublishing(scheduled)).check(); err != nil {
-			return nil, err
+		then := d.newComparison(ctx, v, c, earlier, earlier.afterPublishing(scheduled))
+		if err := then.check(); err != nil {
+			return nil, nil, err
 		}
+		warnings = append(warnings, then.warnings...)
 	}
-	return guardOf(v.Revision(), c, now), nil
+	return guardOf(v.Revision(), c, now), warnings, nil
 }
 
-// checkOps is Check for a dry run.
-func (d *dependantsChecker) checkOps(ctx context.Context, v *state.View, ops ...table.Op) error {
-	_, err := d.checkChange(ctx, v, &change{ops: ops})
-	return err
+func (c *change) deletesArea(area string) bool {
+	parent, isSet := c.parents[area]
+	return isSet && parent == ""
+}
+
+// checkOps is Check for a dry run. It returns the warnings.
+func (d *dependantsChecker) checkOps(ctx context.Context, v *state.View, ops ...table.Op) ([]string, error) {
+	_, warnings, err := d.checkChange(ctx, v, &change{ops: ops, budget: checkBudget})
+	return warnings, err
 }
 
 // guardOf returns the guard of a change that a comparison has accepted.
@@ -174,7 +191,9 @@ func guardOf(revision uint64, c *change, result *comparison) *table.Guard {
 	for a := range result.changed {
 		writes[nameOf(a).bucket()] = true
 	}
-	if len(result.moved) > 0 {
+	// Most areas are named by no reference. Creating or deleting those stays a single command.
+	hasDependants := len(result.addedOrRemoved) > 0 && len(result.families) > 0
+	if len(result.moved) > 0 || hasDependants {
 		writes[table.TreeBucket] = true
 	}
 	return &table.Guard{Revision: revision, Reads: slices.Sorted(maps.Keys(reads)), Writes: slices.Sorted(maps.Keys(writes))}
@@ -276,6 +295,14 @@ func newCallerAccess(ctx context.Context, authorizer auth.Authorizer, c *change)
 // knows reports whether the caller has supplied a secret content, or may read it.
 func (c *callerAccess) knows(p *selection) bool {
 	return c.supplied[p.content.Hash] || c.allows(auth.Demand{Action: auth.Read, Resource: api.SecretResource(p.address)})
+}
+
+// maySee reports whether a warning may quote a content.
+func (c *callerAccess) maySee(p *selection) bool {
+	if p.content.Secret {
+		return c.knows(p)
+	}
+	return c.supplied[p.content.Hash] || c.mayRead(p.address)
 }
 
 func (c *callerAccess) mayRead(a api.Address) bool {

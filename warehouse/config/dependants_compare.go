@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,12 +16,30 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// The work of a comparison is counted in bytes of resolved content, with a surcharge for each step.
+// budget is the time that some work may still take, in estimated nanoseconds. Unlike a clock, an estimate gives
+// the same result on a loaded node.
+type budget int
+
+// errOverBudget means that a value was not checked.
+var errOverBudget = errors.New("config: the budget of the check is spent")
+
+func (b *budget) spend(cost int) error {
+	if cost > int(*b) {
+		return errOverBudget
+	}
+	*b -= budget(cost)
+	return nil
+}
+
 const (
-	maxCheckBytes = 512 << 20
-	lookupCost    = 16
-	resolveCost   = 1 << 10
-	schemaCost    = 8 << 10
+	checkBudget = 1_000_000_000   // well within a client's default timeout
+	retryBudget = checkBudget / 5 // short enough to fit between concurrent changes
+
+	lookupCost       = 100
+	resolveCost      = 20_000
+	followCost       = 2_000
+	resolvedByteCost = 4
+	maskedByteCost   = 100
 )
 
 // comparison checks that no value with references is in a worse condition after a change than before it, for
@@ -30,28 +49,38 @@ type comparison struct {
 	checker       *dependantsChecker
 	view          *state.View
 	caller        *callerAccess
+	forced        bool // a broken dependant causes only a warning
 	before, after *snapshot
 
-	changed       map[api.Address]*table.Row // the items that serve something else, or have another schema
-	moved         []string
-	changedAreas  map[string]bool       // those that are moved, or have a changed item
-	unstoredAreas map[itemName][]string // of the items that only the snapshots have
+	changed        map[api.Address]*table.Row // the items that serve something else, or have another schema
+	moved          []string
+	addedOrRemoved map[string]bool       // the areas that are created or deleted
+	changedAreas   map[string]bool       // those, the moved ones, and those with a changed item
+	unstoredAreas  map[itemName][]string // of the items that only the snapshots have
 
 	families  map[itemName]*family
 	audiences map[string][]audience // by the canaries that they divide
-	findings  map[string]finding    // by the hashes of content and schema
-	spent     int
+
+	budget    *budget
+	unchecked map[itemName]bool // for lack of budget
+	warnings  []string
+	warned    map[api.Address]bool
 }
 
-func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, caller *callerAccess, before, after *snapshot) *comparison {
+func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, req *change, before, after *snapshot) *comparison {
 	c := &comparison{
-		ctx: ctx, checker: d, view: v, caller: caller, before: before, after: after,
-		changed:       map[api.Address]*table.Row{},
-		changedAreas:  map[string]bool{},
-		unstoredAreas: map[itemName][]string{},
-		families:      map[itemName]*family{},
-		audiences:     map[string][]audience{},
-		findings:      map[string]finding{},
+		ctx: ctx, checker: d, view: v, before: before, after: after,
+		caller:         newCallerAccess(ctx, d.service.auth, req),
+		forced:         isForced(ctx),
+		changed:        map[api.Address]*table.Row{},
+		addedOrRemoved: map[string]bool{},
+		changedAreas:   map[string]bool{},
+		unstoredAreas:  map[itemName][]string{},
+		families:       map[itemName]*family{},
+		audiences:      map[string][]audience{},
+		budget:         &req.budget,
+		unchecked:      map[itemName]bool{},
+		warned:         map[api.Address]bool{},
 	}
 
 	for a, row := range after.Rows {
@@ -65,9 +94,15 @@ func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, ca
 	}
 
 	for area := range after.parents {
-		if old := before.levels(area); old != nil && !slices.Equal(old, after.levels(area)) {
+		old, now := before.levels(area), after.levels(area)
+		if slices.Equal(old, now) {
+			continue
+		}
+		c.changedAreas[area] = true
+		if old == nil || now == nil {
+			c.addedOrRemoved[area] = true
+		} else {
 			c.moved = append(c.moved, area)
-			c.changedAreas[area] = true
 		}
 	}
 	return c
@@ -91,7 +126,7 @@ func (c *comparison) isNew(p *selection) bool {
 		return false
 	}
 	for content := range c.rowBefore(p.address).ServedContents {
-		if content.Hash == p.content.Hash {
+		if *content == p.content {
 			return false
 		}
 	}
@@ -105,46 +140,71 @@ func (r rejectedItems) Error() string {
 	return fmt.Sprintf("caused by %d of the changed items", len(r))
 }
 
-// errCheckTooLarge does not name a dependant, because all of them together are the cause.
-var errCheckTooLarge = errs.New(errs.TooLarge,
-	"checking the items that depend on this change takes more than the limit of %d MiB of resolved content; "+
-		"change fewer items or one area at a time, or end canary releases", maxCheckBytes>>20).
-	With(errs.Detail{Field: "dependants", Limit: itoa(maxCheckBytes) + " bytes"})
-
-func (c *comparison) spend(bytes int) error {
-	c.spent += bytes
-	if c.spent > maxCheckBytes {
-		return errCheckTooLarge
-	}
+func (c *comparison) spend(cost int) error {
 	if err := c.ctx.Err(); err != nil {
 		return errs.From(err)
 	}
-	return nil
+	return c.budget.spend(cost)
 }
 
+// pendingCheck is a dependant with some of the areas in which it must be checked.
+type pendingCheck struct {
+	name   itemName
+	inputs *inputs
+	areas  []string
+}
+
+// check looks at every dependant in the areas of the change before it looks at those below, since the budget may end.
 func (c *comparison) check() error {
 	if len(c.changedAreas) == 0 {
 		return nil
 	}
 
+	var later []pendingCheck
 	for _, name := range c.dependants() {
 		in, err := c.inputsOf(name)
-		if err == nil {
-			err = c.checkName(name, in)
-		}
-		if isInvalid(err) {
-			return errs.From(err).Wrap(c.changedAmong(in))
+		if errors.Is(err, errOverBudget) {
+			c.unchecked[name] = true
+			continue
 		}
 		if err != nil {
 			return err
 		}
+
+		var first, others []string
+		for _, area := range in.areas(c.moved) {
+			if c.changedAreas[area] {
+				first = append(first, area)
+			} else {
+				others = append(others, area)
+			}
+		}
+		if err := c.checkPending(pendingCheck{name, in, first}); err != nil {
+			return err
+		}
+		later = append(later, pendingCheck{name, in, others})
 	}
+
+	for _, pending := range later {
+		if err := c.checkPending(pending); err != nil {
+			return err
+		}
+	}
+	c.warnOfUnchecked()
+	c.warnOfFilters()
 	return nil
 }
 
-// isInvalid reports whether a check has rejected its input, rather than failed to run.
-func isInvalid(err error) bool {
-	return errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.TooLarge)
+func (c *comparison) checkPending(p pendingCheck) error {
+	err := c.checkName(p.name, p.inputs, p.areas)
+	if errors.Is(err, errOverBudget) {
+		c.unchecked[p.name] = true
+		return nil
+	}
+	if isInvalid(err) {
+		return errs.From(err).Wrap(c.changedAmong(p.inputs))
+	}
+	return err
 }
 
 func (c *comparison) changedAmong(in *inputs) rejectedItems {
@@ -152,8 +212,8 @@ func (c *comparison) changedAmong(in *inputs) rejectedItems {
 	return slices.DeleteFunc(all, func(a api.Address) bool { return !in.names[nameOf(a)] })
 }
 
-func (c *comparison) checkName(name itemName, in *inputs) error {
-	for _, area := range in.areas(c.moved) {
+func (c *comparison) checkName(name itemName, in *inputs, areas []string) error {
+	for _, area := range areas {
 		if err := c.spend(lookupCost * len(in.families)); err != nil {
 			return err
 		}
@@ -211,200 +271,175 @@ type reader struct {
 
 // checkValue checks the value that a reader gets for a name.
 func (c *comparison) checkValue(name itemName, r reader) error {
-	after, err := c.judge(c.after, c.after.levels, name, r)
-	if err != nil || after.condition == valid {
+	after, err := c.judge(c.after, c.after.levels, name, r, c.budget)
+	if err != nil || (after.condition == valid && len(after.missing) == 0) {
 		return err
 	}
-	before, err := c.judge(c.before, c.levelsBefore, name, r)
+
+	// What has been found must be decided, even beyond the budget.
+	spare := budget(math.MaxInt)
+	before, err := c.judge(c.before, c.levelsBeforeFor(r), name, r, &spare)
+	*c.budget -= math.MaxInt - spare
 	if err != nil {
 		return err
 	}
 
 	isNew := c.isNew(&after.selection)
-	isAsWritten := isNew && after.address.Area == r.area && !after.viaCanary
-	hidesMore := after.hiddenSecrets > 0 && (isNew || after.hiddenSecrets > before.hiddenSecrets)
-	if c.caller.unattended && hidesMore {
-		return nil // only the author could check this, and has done so
+	isAsWritten := isNew && after.address.Area == r.area && after.viaCanary == nil
+	if after.condition <= tolerated(before, isNew, isAsWritten) {
+		if !isNew && !before.absent {
+			c.warnOfMissing(before, after, r)
+		}
+		return nil
 	}
-	if after.condition <= tolerated(before, after, isNew, isAsWritten) {
+	if c.forced {
+		c.warnOf(after.address, "this change makes "+c.describeBreak(after, r))
 		return nil
 	}
 	return c.rejection(after, r, isAsWritten)
 }
 
-// condition grades a value, from best to worst.
-type condition int
-
-const (
-	valid      condition = iota
-	incomplete           // it does not match its schema, but a referenced item is missing
-	mismatched           // it does not match its schema
-	malformed            // it cannot be resolved, or is not valid for its type
-)
-
-// finding is the condition of a value, with its reason unless it is valid.
-type finding struct {
-	condition condition
-	reason    string
+// levelsBeforeFor applies levelsBefore only to the reader's own area. A reference to a new area was unresolved.
+func (c *comparison) levelsBeforeFor(r reader) func(string) []string {
+	return func(area string) []string {
+		if area == r.area {
+			return c.levelsBefore(area)
+		}
+		return c.before.levels(area)
+	}
 }
 
 // verdict describes the value that one reader gets for a name.
 type verdict struct {
 	finding
 	selection
-	absent        bool
-	viaCanary     bool // it refers to a canary release
-	hasSecret     bool
-	hiddenSecrets int // references to secrets that stayed unresolved
+	absent     bool
+	unresolved bool       // the finding is about its references, and quotes nothing
+	viaCanary  *selection // a canary release that it refers to; the changed one, if any
+	viaNew     bool       // it refers to a content that the change starts to serve
+	hasSecret  bool
+	missing    []string // its references to items that do not exist
+
+	unescaped func() (api.Reference, bool) // see resolver.unescapedReference
 }
 
 // tolerated returns the worst condition that a change may leave. isNew means that the change publishes the
 // dependant's own content, and isAsWritten that this is also the value that its author has aimed at.
-func tolerated(before, after *verdict, isNew, isAsWritten bool) condition {
-	worst := before.condition
+func tolerated(before *verdict, isNew, isAsWritten bool) condition {
 	switch {
 	case before.absent, isAsWritten:
-		worst = incomplete
+		return incomplete
 	case isNew:
-		worst = max(worst, incomplete)
-	case before.hiddenSecrets > 0 && after.hiddenSecrets == 0:
-		worst = min(worst, incomplete) // it may have been invalid only because a secret was hidden
+		return max(before.condition, incomplete)
 	}
-
-	if isNew && after.hiddenSecrets > 0 {
-		return max(worst, mismatched) // the hidden secret may be what the schema wants
-	}
-	return worst
+	return before.condition
 }
 
-// judge resolves and validates the value that a reader gets in a snapshot.
-//
-// Whether a change is accepted must not tell the caller about a secret. So a reference to one stays unresolved,
-// unless the caller knows it or the change starts to serve it. And no secret that the caller does not know
-// meets a schema that the caller could have chosen.
-func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemName, r reader) (*verdict, error) {
+// resolverOf returns a resolver for what a reader gets in a snapshot. It masks the secrets that the caller does not know.
+func (c *comparison) resolverOf(s *snapshot, levels func(string) []string, r reader) *resolver {
 	res := c.checker.service.newResolver(c.ctx, c.view, nil /* client */)
-	defer res.scratch.Release()
 	res.view = s
 	res.item = s.Item
 	res.areaLevels = levels
 	res.isSelected = func(_ *table.Row, g *api.Gray) bool { return r.canaries[g] }
+	res.isMasked = func(target *selection) bool {
+		return target.content.Secret && !res.measureOnly && !c.caller.knows(target)
+	}
+	return res
+}
+
+// judge resolves and validates the value that a reader gets in a snapshot.
+func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemName, r reader, b *budget) (*verdict, error) {
+	res := c.resolverOf(s, levels, r)
+	defer res.scratch.Release()
 
 	p, found := res.selectNearest(r.area, name.group, name.key)
 	v := &verdict{selection: p, absent: !found, hasSecret: p.content.Secret}
 	if !found || !p.content.Refs {
-		return v, c.spend(lookupCost) // a content without references was validated when it was written
+		return v, b.spend(lookupCost) // a content without references was validated when it was written
+	}
+	if err := b.spend(resolveCost); err != nil {
+		return nil, err
 	}
 
-	hasUnknownSecret := p.content.Secret && !c.caller.knows(&p)
+	maskedBytes := 0
+	res.measureOnly = p.content.Type == api.Text && res.schemaOf(p.address) == nil // any text is valid
 	res.mayFollow = func(target *selection) bool {
-		v.viaCanary = v.viaCanary || target.canary != ""
-		v.hasSecret = v.hasSecret || target.content.Secret
-		if !target.content.Secret || c.caller.knows(target) {
-			return true
+		c.noteInput(v, target)
+		if res.isMasked(target) {
+			maskedBytes += max(target.content.Size, 1)
 		}
-		if c.isNew(target) {
-			hasUnknownSecret = true
-			return true
-		}
-		v.hiddenSecrets++
-		return false
+		return true
 	}
-
 	resolved, problems, err := res.resolve(r.area, &p)
 	if errors.Is(err, errUndecryptable) {
-		v.finding = finding{malformed, "a secret cannot be decrypted"}
+		v.setUnresolved("a secret cannot be decrypted")
 		return v, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := c.spend(resolveCost + referenceCost*len(res.loadedHashes) + len(resolved)); err != nil {
-		return nil, err
-	}
-	if slices.ContainsFunc(problems, func(p problem) bool { return p.fatal }) {
-		v.finding = finding{malformed, "its references form a cycle, nest too deep, or make it too large"}
+	*b -= budget(followCost*len(res.loadedHashes) + resolvedByteCost*len(resolved) + maskedByteCost*maskedBytes + res.size/8)
+
+	v.noteProblems(problems)
+	if v.unresolved || res.measureOnly {
 		return v, nil
 	}
 
-	row, _ := s.Item(p.address)
-	var schema jsonSchema
-	if row.Schema != nil && !(hasUnknownSecret && c.caller.maySetSchema(p.address)) {
-		schema, _ = table.Content(s, table.SlotKey(row.ID, table.SlotSchema))
+	value := &resolvedValue{typ: p.content.Type, content: resolved, schema: c.schemaFor(res, &p)}
+	if value.schema != nil && maskedBytes > 0 {
+		other := c.resolverOf(s, levels, r)
+		defer other.scratch.Release()
+		other.masker.isVariant = true
+		if value.variant, _, err = other.resolve(r.area, &p); err != nil {
+			return nil, err
+		}
 	}
-	v.finding, err = c.validate(p.content.Type, resolved, schema)
-	if v.condition == mismatched && slices.ContainsFunc(problems, func(p problem) bool { return p.missing }) {
+
+	v.finding, err = c.checker.findings.grade(c.ctx, value, func(cost int) error {
+		if c.isNew(&p) && p.address.Area == r.area { // in a transaction, this is its only validation
+			*b -= budget(cost)
+			return nil
+		}
+		return b.spend(cost)
+	})
+	if v.condition == mismatched && len(v.missing) > 0 {
 		v.condition = incomplete
 	}
+	v.unescaped = func() (api.Reference, bool) { return c.resolverOf(s, levels, r).unescapedReference(r.area, &p) }
 	return v, err
 }
 
-// validate grades a resolved content. Many readers get the same one, so it remembers the result.
-func (c *comparison) validate(typ string, content []byte, schema jsonSchema) (finding, error) {
-	key := hashOf(typ, content) + hashOf(api.JSON, schema)
-	if f, known := c.findings[key]; known {
-		return f, c.spend(len(schema))
+// schemaFor returns the schema of a dependant, unless it is a secret that the caller could probe with a schema.
+func (c *comparison) schemaFor(res *resolver, p *selection) jsonSchema {
+	if p.content.Secret && !c.caller.knows(p) && c.caller.maySetSchema(p.address) {
+		return nil
 	}
-
-	f := finding{condition: malformed}
-	err := validateContent(c.ctx, typ, content, nil /* schema */)
-	if err == nil && schema != nil {
-		if err := c.spend(schemaCost + len(schema)); err != nil {
-			return f, err
-		}
-		f.condition = mismatched
-		err = validateContent(c.ctx, typ, content, schema)
-	}
-
-	switch {
-	case err == nil:
-		f.condition = valid
-	case isInvalid(err):
-		f.reason = strings.TrimPrefix(errs.From(err).Message, "content: ")
-	default:
-		return f, err
-	}
-	c.findings[key] = f
-	return f, nil
+	return res.schemaOf(p.address)
 }
 
-// dependantField is the field of the Detail that names a broken dependant.
-const dependantField = "dependant"
-
-// rejection returns the error for a value that the change would break. It tells only what the caller may read.
-func (c *comparison) rejection(v *verdict, r reader, isAsWritten bool) error {
-	const wayOut = "choose another value, or change the dependant first or in the same transaction or manifest; " +
-		"inside a quoted string, ${group/key|json} escapes quotes and backslashes"
-
-	seenAs := api.Address{Area: r.area, Group: v.address.Group, Key: v.address.Key}
-	if !c.caller.mayRead(v.address) || !c.caller.mayRead(seenAs) {
-		return errs.New(errs.InvalidArgument,
-			"this change would make an item invalid that depends on it, and that you may not read; an administrator who validates it sees which; %s",
-			wayOut).With(errs.Detail{Field: dependantField, Help: wayOut})
+// noteInput records that a value is made of target.
+func (c *comparison) noteInput(v *verdict, target *selection) {
+	isNew := c.isNew(target)
+	v.viaNew = v.viaNew || isNew
+	v.hasSecret = v.hasSecret || target.content.Secret
+	if target.canary != "" && (v.viaCanary == nil || isNew) {
+		v.viaCanary = target
 	}
-
-	reason := v.reason
-	if v.hasSecret {
-		reason = "not valid " + v.content.Type
-		if v.condition != malformed {
-			reason = "does not match the item's schema"
-		}
-		reason += " (details are withheld because a secret is involved)"
-	}
-	if isAsWritten {
-		return errs.New(errs.InvalidArgument, "content: %s: %s", v.address.Path(), reason).With(errs.Detail{Field: "content", Help: reason})
-	}
-
-	where := "in area " + r.area
-	if v.canary != "" {
-		where += ", in its canary release " + v.canary
-	} else if v.viaCanary {
-		where += ", for the clients of a canary release"
-	}
-	return errs.New(errs.InvalidArgument, "this change would make the dependant %s invalid %s: %s; %s", v.address.Path(), where, reason, wayOut).
-		With(errs.Detail{Field: dependantField, Value: v.address.Path(), Help: wayOut})
 }
 
-func breaksDependant(err error) bool {
-	return slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == dependantField })
+func (v *verdict) noteProblems(problems []problem) {
+	for _, p := range problems {
+		if p.fatal != "" {
+			v.setUnresolved(p.fatal)
+		}
+		if p.missing != "" {
+			v.missing = append(v.missing, p.missing)
+		}
+	}
+}
+
+func (v *verdict) setUnresolved(reason string) {
+	v.finding = finding{condition: malformed, reason: reason}
+	v.unresolved = true
 }

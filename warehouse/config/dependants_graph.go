@@ -25,17 +25,21 @@ func sortedNames(set map[itemName]bool) []itemName {
 
 // references are those of one content.
 type references struct {
-	names  []itemName
-	pinned bool // one of them names an area
+	names []itemName
+	areas []string // those that they name
 }
 
-func parseReferences(content []byte) (refs references) {
+func parseReferences(c *api.Content, b []byte) (refs references) {
 	seen := map[itemName]bool{}
-	for ref, ok := api.NextReference(content, 0); ok; ref, ok = api.NextReference(content, ref.End) {
+	areas := map[string]bool{}
+	for ref, ok := nextReference(c, b, 0); ok; ref, ok = nextReference(c, b, ref.End) {
 		if ref.Escaped {
 			continue
 		}
-		refs.pinned = refs.pinned || ref.Area != ""
+		if ref.Area != "" && !areas[ref.Area] {
+			areas[ref.Area] = true
+			refs.areas = append(refs.areas, ref.Area)
+		}
 		if name := (itemName{ref.Group, ref.Key}); !seen[name] {
 			seen[name] = true
 			refs.names = append(refs.names, name)
@@ -50,23 +54,26 @@ const maxCachedReferenceBytes = 32 << 20
 // referenceCache remembers the references of contents. They cannot be part of the state's index, because a
 // secret must be decrypted to find them.
 type referenceCache struct {
-	mu     sync.Mutex
-	byHash map[string]references
-	bytes  int
+	mu        sync.Mutex
+	byContent map[api.Content]references
+	bytes     int
 }
 
-func (c *referenceCache) get(hash string) (references, bool) {
+func (c *referenceCache) get(content api.Content) (references, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	refs, ok := c.byHash[hash]
+	refs, ok := c.byContent[content]
 	return refs, ok
 }
 
-func (c *referenceCache) put(hash string, refs references) {
+func (c *referenceCache) put(content api.Content, refs references) {
 	const entryOverhead, nameOverhead = 128, 40
 	size := entryOverhead
 	for _, name := range refs.names {
 		size += nameOverhead + len(name.group) + len(name.key)
+	}
+	for _, area := range refs.areas {
+		size += nameOverhead + len(area)
 	}
 	if size > maxCachedReferenceBytes {
 		return
@@ -74,11 +81,11 @@ func (c *referenceCache) put(hash string, refs references) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byHash == nil || c.bytes+size > maxCachedReferenceBytes {
-		c.byHash = map[string]references{}
+	if c.byContent == nil || c.bytes+size > maxCachedReferenceBytes {
+		c.byContent = map[api.Content]references{}
 		c.bytes = 0
 	}
-	c.byHash[hash] = refs
+	c.byContent[content] = refs
 	c.bytes += size
 }
 
@@ -93,15 +100,15 @@ func (c *comparison) referencesOf(s *snapshot, row *table.Row) (all []references
 		if !content.Refs {
 			continue
 		}
-		refs, cached := c.checker.references.get(content.Hash)
+		refs, cached := c.checker.references.get(*content)
 		if !cached {
 			stored, _ := table.Content(s, key)
 			plain, err := decryptContent(c.checker.service.keys, row.Address, content, stored)
 			if err != nil {
 				continue
 			}
-			refs = parseReferences(plain)
-			c.checker.references.put(content.Hash, refs)
+			refs = parseReferences(content, plain)
+			c.checker.references.put(*content, refs)
 		}
 		all = append(all, refs)
 	}
@@ -123,10 +130,19 @@ func (c *comparison) referrers(yield func(*table.Row) bool) {
 }
 
 // dependants returns the names with references whose value the change may alter, directly or through others.
+// Those of the changed items come first.
 func (c *comparison) dependants() []itemName {
-	affected := map[itemName]bool{}
+	changed := map[itemName]bool{}
 	for a := range c.changed {
-		affected[nameOf(a)] = true
+		changed[nameOf(a)] = true
+	}
+
+	affected := maps.Clone(changed)
+	for area := range c.swappedAncestors() {
+		indexOf(c.view).AscendIn(area, "", "", func(_ string, row *table.Row) bool {
+			affected[nameOf(row.Address)] = true
+			return true
+		})
 	}
 
 	// Each round adds at least one level. What lies deeper than the limit is invalid with or without the change.
@@ -135,7 +151,7 @@ func (c *comparison) dependants() []itemName {
 		known := len(affected)
 		for row := range c.referrers {
 			name := nameOf(row.Address)
-			if len(c.moved) > 0 || affected[name] || c.refersTo(row, affected) {
+			if affected[name] || c.refersTo(row, affected) {
 				found[name] = true
 				affected[name] = true
 			}
@@ -144,12 +160,41 @@ func (c *comparison) dependants() []itemName {
 			break
 		}
 	}
-	return sortedNames(found)
+
+	var own, others []itemName
+	for _, name := range sortedNames(found) {
+		if changed[name] {
+			own = append(own, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	return append(own, others...)
 }
 
+// swappedAncestors returns the areas that a moved area inherits from in another way than before.
+func (c *comparison) swappedAncestors() map[string]bool {
+	swapped := map[string]bool{}
+	for _, area := range c.moved {
+		old, now := c.before.levels(area)[1:], c.after.levels(area)[1:]
+		for len(old) > 0 && len(now) > 0 && old[len(old)-1] == now[len(now)-1] {
+			old = old[:len(old)-1]
+			now = now[:len(now)-1]
+		}
+		for _, ancestor := range slices.Concat(old, now) {
+			swapped[ancestor] = true
+		}
+	}
+	return swapped
+}
+
+// refersTo reports whether an item refers to one of the names, or to an area that is created or deleted.
 func (c *comparison) refersTo(row *table.Row, names map[itemName]bool) bool {
 	for _, refs := range c.referencesOf(c.after, row) {
 		if slices.ContainsFunc(refs.names, func(name itemName) bool { return names[name] }) {
+			return true
+		}
+		if slices.ContainsFunc(refs.areas, func(area string) bool { return c.addedOrRemoved[area] }) {
 			return true
 		}
 	}
@@ -196,7 +241,7 @@ func (c *comparison) familyOf(name itemName) *family {
 
 func (f *family) add(row *table.Row, all []references) {
 	for _, refs := range all {
-		f.pinned = f.pinned || refs.pinned
+		f.pinned = f.pinned || len(refs.areas) > 0
 		for _, name := range refs.names {
 			f.refersTo[name] = true
 		}
@@ -219,13 +264,13 @@ type inputs struct {
 	pinned   bool
 }
 
-// inputsOf follows the references of a name. After an error, it returns those that it has found so far.
+// inputsOf follows the references of a name.
 func (c *comparison) inputsOf(name itemName) (*inputs, error) {
 	in := &inputs{names: map[itemName]bool{name: true}}
 	for queue := []itemName{name}; len(queue) > 0; queue = queue[1:] {
 		f := c.familyOf(queue[0])
 		if err := c.spend(lookupCost * (1 + len(f.refersTo) + len(f.areas))); err != nil {
-			return in, err
+			return nil, err
 		}
 
 		in.families = append(in.families, f)

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
@@ -64,7 +65,7 @@ func startCentre(t *testing.T) *centre {
 
 			c.areas, err = areas.New(areas.Deps{Replica: m.Replica, Events: hubs.Of(m.ID)}, areas.DefaultConfig())
 			require.NoError(t, err)
-			c.areas.CheckUpdatesWith(c.Checker())
+			c.areas.CheckChangesWith(c.Checker())
 		},
 	}).WaitLeader()
 
@@ -183,6 +184,16 @@ func TestChangesThatBreakADependant(t *testing.T) {
 			clone := api.CloneRequest{FromArea: "default", FromGroup: "other", ToArea: "asia", ToGroup: "mysql", DryRun: true}
 			return errorOf(c.Clone(c.ctx, clone))
 		},
+		"creation of an area": func(c *centre) error {
+			c.publish(database, `{"password": "${mysql/password@japan}"}`)
+			c.publish(password, withQuote)
+			return errorOf(c.areas.Create(c.ctx, &areasapi.CreateRequest{Name: "japan"}))
+		},
+		"deletion of an area": func(c *centre) error {
+			c.publish(password, "1")
+			c.publish(database, `{"password": ${mysql/password@asia}}`)
+			return errorOf(c.areas.Delete(c.ctx, &areasapi.DeleteRequest{Name: "asia"}))
+		},
 		"move of an area": func(c *centre) error {
 			require.NoError(c.t, errorOf(c.areas.Create(c.ctx, &areasapi.CreateRequest{Name: "japan", Parent: "asia"})))
 			c.publish(asiaDatabase, escapedPassword)
@@ -254,7 +265,8 @@ func TestConcurrentChangesCannotBreakADependantTogether(t *testing.T) {
 				require.NoError(t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) error {
 					_, err := c.Publish(ctx, api.PublishRequest{Address: item.address, Bytes: []byte(item.content)})
 					require.NoError(t, err)
-					checked[i], err = d.Checkers.Check(c.ctx, d.Steps)
+					accepted, err := d.Checkers.Check(c.ctx, d.Steps, false /* isRetry */)
+					checked[i] = accepted.Steps
 					return err
 				}))
 			}
@@ -264,6 +276,53 @@ func TestConcurrentChangesCannotBreakADependantTogether(t *testing.T) {
 			require.True(t, state.IsCheckOutdated(err), err)
 		})
 	}
+}
+
+// interferingChecker lets another change happen after the first check.
+type interferingChecker struct {
+	replica.Checker
+	interfere func()
+}
+
+func (i *interferingChecker) Check(ctx context.Context, steps []state.Step, isRetry bool) (replica.Checked, error) {
+	checked, err := i.Checker.Check(ctx, steps, isRetry)
+	if !isRetry {
+		i.interfere()
+	}
+	return checked, err
+}
+
+func TestATransactionWithARequestIDIsCheckedAgain(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(database, quotedPassword)
+		var write state.Step
+		require.NoError(t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) error {
+			_, err := c.Publish(ctx, api.PublishRequest{Address: password, Bytes: []byte("mine")})
+			write = d.Steps[0]
+			return err
+		}))
+
+		opened, err := c.replica.Propose(c.ctx, state.OpenSession(0))
+		require.NoError(t, err)
+		session, err := state.SessionID(opened.Data)
+		require.NoError(t, err)
+		transact := func(interfere func()) {
+			ctx := command.NewContext(c.ctx, command.RequestID{Session: session, Seq: 1})
+			step := func(ctx context.Context) error {
+				_, _, err := replica.SubmitChecked(ctx, c.replica, &interferingChecker{c.Checker(), interfere}, write.Kind, write.Payload)
+				return err
+			}
+			require.NoError(t, errorOf(replica.Together(ctx, c.replica, []func(context.Context) error{step})))
+		}
+
+		transact(func() { c.publish(password, "theirs") })
+		require.Equal(t, "mine", c.value(password))
+
+		c.publish(password, "later")
+		transact(func() {})
+		require.Equal(t, "later", c.value(password), "the client's retry must not take effect again")
+	})
 }
 
 func TestConcurrentValidChangesAllSucceed(t *testing.T) {

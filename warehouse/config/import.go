@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -28,6 +29,24 @@ type importBatch struct {
 	by       string
 	pending  candidates // the contents that the batch publishes
 	warnings map[api.Address]string
+	sources  map[api.Address]api.Content // of a clone, by the address of the copy
+}
+
+// keepFilters leaves ${group/key|json} as text in a copy of a content in which it is text. row may be nil.
+func (b *importBatch) keepFilters(a api.Address, row *table.Row, c *api.Content) {
+	if source, isClone := b.sources[a]; isClone {
+		c.Refs, c.Filters = source.Refs, source.Filters
+		return
+	}
+	if row == nil {
+		return
+	}
+	for existing := range row.CurrentContents {
+		if existing.Hash == c.Hash {
+			c.Refs, c.Filters = existing.Refs, existing.Filters
+			return
+		}
+	}
 }
 
 // importItems validates a batch and writes it atomically, in one command.
@@ -66,14 +85,19 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 	out := &api.Outcome{Steps: []api.Step{}}
 	ops, err := s.planImport(ctx, v, &batch, out)
 	if err == nil && batch.dryRun {
-		err = s.dependants.checkOps(ctx, v, ops...)
+		out.Problems, err = s.dependants.checkOps(ctx, v, ops...)
+	}
+	if err == nil {
+		warnOfStaleAfter(v, ops, out.Steps)
 	}
 	v.Release()
 	if err != nil || batch.dryRun || len(ops) == 0 {
 		return out, err
 	}
-	_, rev, err := s.write(ctx, ops...)
-	out.Revision = rev
+
+	w, err := s.write(ctx, ops...)
+	out.Revision = w.revision
+	out.Problems = w.problems
 	return out, err
 }
 
@@ -155,6 +179,7 @@ func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates 
 		}
 		c, err := s.describeContent(contentTypeFor(item.Address, row, exists && item.Schema == "", item.Type), item.Bytes)
 		if err == nil { // otherwise planItem reports the error
+			batch.keepFilters(item.Address, row, &c)
 			out[item.Address] = &selection{address: item.Address, content: c, bytes: item.Bytes}
 		}
 	}
@@ -198,6 +223,10 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 	}
 	if err := s.prepareParts(batch, item, &op, check); err != nil {
 		return nil, "", err
+	}
+	if v.ClusterVersion() < clusterversion.StaleDrafts && slices.ContainsFunc(op.Parts, isStalePart) {
+		batch.warnings[item.Address] = "it has a stale draft, scheduled or canary release, which undoes later releases; " +
+			"publishing it causes no warning, because not all nodes are upgraded"
 	}
 	if secret {
 		if err := s.encryptOp(ctx, v, row, exists, &op); err != nil {
@@ -272,8 +301,18 @@ func (s *Service) prepareImportContent(
 		op.Description = &item.Description
 	}
 
+	row, exists := indexOf(v).Item(item.Address)
+	describe := func(typ string, b []byte) (api.Content, error) {
+		c, err := s.describeContent(typ, b)
+		batch.keepFilters(item.Address, row, &c)
+		return c, err
+	}
 	check := func(typ string, b []byte) (api.Content, error) {
-		return s.describeAndCheck(ctx, v, item.Address, typ, b, batch.pending)
+		c, err := describe(contentTypeFor(item.Address, row, exists, typ), b)
+		if err != nil {
+			return c, err
+		}
+		return c, s.checkContent(ctx, v, item.Address, c, b, batch.pending)
 	}
 
 	// An imported schema takes precedence over the stored one.
@@ -288,8 +327,7 @@ func (s *Service) prepareImportContent(
 			return nil, err
 		}
 		check = func(typ string, b []byte) (api.Content, error) {
-			typ = cmp.Or(typ, format.TypeOf(item.Key))
-			c, err := s.describeContent(typ, b)
+			c, err := describe(cmp.Or(typ, format.TypeOf(item.Key)), b)
 			if err != nil {
 				return c, err
 			}
@@ -334,6 +372,7 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 		return nil, err
 	}
 	list, err := s.publishedItems(ctx, v, req.FromArea, req.FromGroup, s.callerSecretAccess(ctx))
+	sources := sourcesOf(v, list, &req)
 	v.Release()
 	if err != nil {
 		return nil, err
@@ -368,7 +407,18 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 		dryRun:   req.DryRun,
 		comment:  req.Comment,
 		by:       api.ByClone,
+		sources:  sources,
 	})
+}
+
+// sourcesOf returns the published contents of the items that a clone copies, by the addresses of the copies.
+func sourcesOf(v *state.View, list []api.Archived, req *api.CloneRequest) map[api.Address]api.Content {
+	sources := map[api.Address]api.Content{}
+	for i := range list {
+		row, _ := indexOf(v).Item(list[i].Address)
+		sources[api.Address{Area: req.ToArea, Group: req.ToGroup, Key: row.Key}] = row.Release.Content
+	}
+	return sources
 }
 
 // publishedItems returns copies of the published items of one area and group, without inherited items.

@@ -157,6 +157,7 @@ func (s *Service) effective(ctx context.Context, v *state.View, query *effective
 		}
 	}
 
+	s.dependants.addProblems(res, area, list, e.values)
 	s.cache.put(key, res, e)
 	out.Values = e.values
 	for _, secret := range e.withheld {

@@ -7,6 +7,7 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
+	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
@@ -38,30 +39,58 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 
 	// A draft may be missing because this request is a retry, and its first attempt published the draft.
 	// Propose such a request anyway, so that its request ID returns the first result.
-	warnings := map[api.Address]string{}
-	checkErr := s.checkDrafts(ctx, ops, warnings)
+	steps := make([]api.Step, len(ops))
+	for i := range ops {
+		steps[i] = api.Step{Address: ops[i].Address, Did: "same"}
+	}
+	checkErr := s.checkDrafts(ctx, ops, steps)
 	missing := errs.Has(checkErr, errs.NotFound) || errs.Has(checkErr, errs.FailedPrecond)
 	if checkErr != nil && (!missing || command.RequestIDFrom(ctx) == (command.RequestID{})) {
 		return nil, checkErr
 	}
-	written, revision, err := s.write(ctx, ops...)
+	w, err := s.write(ctx, ops...)
 	if err != nil {
 		return nil, err
 	}
 
-	out := &api.Outcome{Revision: revision}
-	for i := range ops {
-		action := "same"
-		if i < len(written.Changed) && written.Changed[i] {
-			action = "change"
+	for i := range steps {
+		if i < len(w.Changed) && w.Changed[i] {
+			steps[i].Did = "change"
 		}
-		out.Steps = append(out.Steps, api.Step{Address: ops[i].Address, Did: action, Warning: warnings[ops[i].Address]})
 	}
-	return out, nil
+	return &api.Outcome{Revision: w.revision, Steps: steps, Problems: w.problems}, nil
 }
 
-// checkDrafts validates each draft as if all the others were already published. It adds the stale ones to warnings.
-func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, warnings map[api.Address]string) error {
+// maxStepDiffs limits the diffs in the response to PublishDrafts.
+const maxStepDiffs = 64
+
+// warnOfDrafts adds to the steps which releases the drafts undo, and which other contents become stale.
+func (r staleReporter) warnOfDrafts(v *state.View, ops []table.Op, steps []api.Step) {
+	diffs := 0
+	for i := range ops {
+		row, ok := indexOf(v).Item(ops[i].Address)
+		if !ok {
+			continue
+		}
+		w, isStale := staleWarning(v, row, table.WhichDraft)
+		if !isStale {
+			continue
+		}
+
+		if ops[i].Verb == table.DoPublish {
+			w = asPublished(w)
+		}
+		steps[i].Warning = w.Message
+		if diffs < maxStepDiffs && r.mayRead(row.Address) {
+			steps[i].Diff = r.diffSince(v, row, w.Base)
+			diffs++
+		}
+	}
+	warnOfStaleAfter(v, ops, steps)
+}
+
+// checkDrafts validates each draft as if all the others were already published. It adds the warnings to steps.
+func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, steps []api.Step) error {
 	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return err
@@ -86,9 +115,6 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, warnings map[
 			return cmp.Or(future, err)
 		}
 		drafts[addr] = &selection{address: addr, content: c, bytes: b}
-		if w, isStale := staleWarning(v, &row, whichDraft); isStale {
-			warnings[addr] = w.Message
-		}
 	}
 
 	for addr, draft := range drafts {
@@ -96,5 +122,6 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, warnings map[
 			return itemError(&api.Archived{Address: addr}, err)
 		}
 	}
+	staleReporter{ctx, s}.warnOfDrafts(v, ops, steps)
 	return future
 }

@@ -228,7 +228,7 @@ func (s *Service) Items(ctx context.Context, req api.ItemsRequest) (*api.ItemLis
 			out.GoOnAt(table.ItemKey(out.Items[len(out.Items)-1].Address))
 			return false
 		}
-		out.Items = append(out.Items, row.Item)
+		out.Items = append(out.Items, listed(v, row))
 		return true
 	})
 	return out, nil
@@ -246,7 +246,7 @@ func latestItems(ctx context.Context, v *state.View, req *api.ItemsRequest) *api
 		}
 		newer := func(i api.Item, revision uint64) int { return cmp.Compare(revision, i.Revision) }
 		if pos, _ := slices.BinarySearchFunc(out.Items, row.Revision, newer); pos < req.Latest {
-			out.Items = slices.Insert(out.Items, pos, row.Item)
+			out.Items = slices.Insert(out.Items, pos, listed(v, row))
 			out.Items = out.Items[:min(len(out.Items), req.Latest)]
 		}
 		return true

@@ -37,6 +37,12 @@ type resolver struct {
 	isSelected func(*table.Row, *api.Gray) bool
 	mayFollow  func(target *selection) bool
 
+	// Only the check of dependants sets these.
+	isMasked    func(target *selection) bool
+	masker      masker
+	measureOnly bool // resolve returns only the problems
+	size        int  // of the last resolved content
+
 	// mayReadSecret authorizes each secret content; nil allows all. sawSecret records that there was one,
 	// so the result depends on the caller. With listWithheld, denied secrets appear among the values,
 	// without their bytes.
@@ -255,8 +261,8 @@ func (res *resolver) visibleKeys(area, group string) []string {
 // problem describes an unresolved reference.
 type problem struct {
 	text    string
-	fatal   bool // a cycle or an exceeded limit, which fails validation
-	missing bool // the referenced item does not exist
+	fatal   string // a cycle or an exceeded limit, which fails validation, in words that name no item
+	missing string // the reference, if its item does not exist
 }
 
 // expansion resolves the references of one content.
@@ -267,7 +273,8 @@ type expansion struct {
 	remaining int // bytes that may still be written
 	problems  []problem
 	stack     []string
-	escapes   int // references with the filter json that are being followed
+	escapes   int  // references with the filter json that are being followed
+	masking   bool // the text that is being written belongs to a masked secret
 }
 
 // referenceCost is deducted from expansion.remaining for each reference, so that the number of references
@@ -279,27 +286,31 @@ const referenceCost = 64
 func (res *resolver) resolve(area string, p *selection) ([]byte, []problem, error) {
 	res.scratch.Release()
 	res.loadedHashes = res.loadedHashes[:0]
+	res.size = 0
 	b, err := res.load(p)
 	if err != nil || !p.content.Refs {
 		return b, nil, err
 	}
 
 	x := &expansion{res: res, area: area, remaining: api.MaxContent, stack: []string{p.address.Path()}}
-	if err := x.expand(b); err != nil {
+	if err := x.expand(&p.content, b); err != nil {
 		return nil, nil, err
 	}
-	if x.out.Len() > api.MaxContent {
+	if res.size > api.MaxContent {
 		x.addProblem(tooLarge)
 	}
 	return x.out.Bytes(), x.problems, nil
 }
 
-var tooLarge = problem{text: "the resolved content is larger than " + itoa(api.MaxContent) + " bytes", fatal: true}
+var tooLarge = problem{
+	text:  "the resolved content is larger than " + itoa(api.MaxContent) + " bytes",
+	fatal: "its references make it larger than " + itoa(api.MaxContent) + " bytes",
+}
 
 // expand writes a content with its references resolved.
-func (x *expansion) expand(b []byte) error {
+func (x *expansion) expand(c *api.Content, b []byte) error {
 	for from := 0; ; {
-		ref, ok := api.NextReference(b, from)
+		ref, ok := nextReference(c, b, from)
 		if !ok {
 			return x.write(b[from:])
 		}
@@ -329,6 +340,9 @@ func (x *expansion) replace(ref *api.Reference, text []byte) error {
 
 // write appends to the result. All output must go through it, so that every byte is counted.
 func (x *expansion) write(b []byte) error {
+	if x.masking {
+		b = x.res.masker.mask(b)
+	}
 	for range x.escapes {
 		if len(b) > x.remaining { // each round can multiply the size
 			x.remaining = -1
@@ -341,10 +355,15 @@ func (x *expansion) write(b []byte) error {
 		b = escapeJSON(b)
 	}
 
+	x.remaining -= len(b)
+	x.res.size += len(b)
+	if x.res.measureOnly {
+		return nil
+	}
+
 	if err := x.res.scratch.Grow(2 * len(b)); err != nil { // the buffer doubles
 		return err
 	}
-	x.remaining -= len(b)
 	x.out.Write(b)
 	return nil
 }
@@ -370,7 +389,7 @@ func (x *expansion) addProblem(p problem) {
 	case slices.Contains(x.problems, p):
 	case len(x.problems) < maxProblems:
 		x.problems = append(x.problems, p)
-	case p.fatal: // fails validation, so it must not be crowded out
+	case p.fatal != "": // fails validation, so it must not be crowded out
 		x.problems[maxProblems-1] = p
 	}
 }
@@ -384,7 +403,7 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	}
 	p, ok := x.res.selectNearest(area, ref.Group, ref.Key)
 	if !ok {
-		return &problem{text: ref.Text() + ": item not found in area " + area + " or its ancestors", missing: true}, nil
+		return &problem{text: ref.Text() + ": item not found in area " + area + " or its ancestors", missing: ref.Text()}, nil
 	}
 
 	path := p.address.Path()
@@ -392,10 +411,12 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 		return &problem{text: ref.Text() + ": " + path + " is secret; reading it requires a separate permission"}, nil
 	}
 	if slices.Contains(x.stack, path) {
-		return &problem{text: ref.Text() + " creates a reference cycle: " + strings.Join(append(slices.Clone(x.stack), path), " -> "), fatal: true}, nil
+		cycle := strings.Join(append(slices.Clone(x.stack), path), " -> ")
+		return &problem{text: ref.Text() + " creates a reference cycle: " + cycle, fatal: "its references form a cycle"}, nil
 	}
 	if len(x.stack) > api.MaxRefDepth {
-		return &problem{text: ref.Text() + " is nested deeper than " + itoa(api.MaxRefDepth) + " references", fatal: true}, nil
+		depth := " nested deeper than " + itoa(api.MaxRefDepth) + " references"
+		return &problem{text: ref.Text() + " is" + depth, fatal: "one of its references is" + depth}, nil
 	}
 
 	b, err := x.res.load(&p)
@@ -411,12 +432,16 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 		x.escapes++
 		defer func() { x.escapes-- }()
 	}
+	if x.res.isMasked != nil {
+		defer func(outer bool) { x.masking = outer }(x.masking)
+		x.masking = x.res.isMasked(&p)
+	}
 	if !p.content.Refs {
 		return nil, x.write(b)
 	}
 
 	x.stack = append(x.stack, path)
-	err = x.expand(b)
+	err = x.expand(&p.content, b)
 	x.stack = x.stack[:len(x.stack)-1]
 	return nil, err
 }

@@ -71,7 +71,7 @@ func (p *duePublisher) publishDue(ctx context.Context) time.Duration {
 		return min(wait, maxWait)
 	}
 
-	_, _, err = s.write(ctx, ops...)
+	_, err = s.write(ctx, ops...)
 	if err == nil {
 		s.metrics.fired.Add(float64(len(ops)))
 		return 0

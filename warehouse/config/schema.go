@@ -35,18 +35,50 @@ func (s jsonSchema) checkJSON(ctx context.Context, scratch *memory.Scratch, b []
 
 // checkValue rejects a parsed content that does not match the schema.
 func (s jsonSchema) checkValue(ctx context.Context, scratch *memory.Scratch, typ string, v any) error {
+	b, err := toJSON(scratch, typ, v)
+	if err != nil {
+		return err
+	}
+	return s.checkJSON(ctx, scratch, b)
+}
+
+// checkMasked rejects a content that does not match the schema, wherever it is the same as variant. The two
+// differ only in how their secrets are masked.
+func (s jsonSchema) checkMasked(ctx context.Context, typ string, content, variant []byte) error {
+	scratch := memory.NewScratch(ctx)
+	defer scratch.Release()
+
+	var texts [2][]byte
+	for i, b := range [][]byte{content, variant} {
+		v, err := parseContent(scratch, typ, b)
+		if err != nil {
+			return err
+		}
+		if texts[i], err = toJSON(scratch, typ, v); err != nil {
+			return err
+		}
+	}
+
+	if err := scratch.Grow(len(s) + 2*(len(texts[0])+len(texts[1]))); err != nil { // the request is copied twice
+		return err
+	}
+	return schema.ValidateExcept(withSandboxOwner(ctx), s, texts[0], texts[1])
+}
+
+// toJSON encodes a parsed content.
+func toJSON(scratch *memory.Scratch, typ string, v any) ([]byte, error) {
 	if typ == api.YAML && memory.SizeOf(v) > 2*api.MaxContent {
-		return badContent(typ, fmt.Errorf("exceeds %d bytes with its aliases expanded", 2*api.MaxContent))
+		return nil, badContent(typ, fmt.Errorf("exceeds %d bytes with its aliases expanded", 2*api.MaxContent))
 	}
 	if err := scratch.Grow(3 * jsonSize(v)); err != nil { // the buffer doubles, and is then copied
-		return err
+		return nil, err
 	}
 
 	b, err := json.Marshal(v)
 	if err != nil {
-		return badContent(typ, fmt.Errorf("cannot be converted to JSON: %w", err))
+		return nil, badContent(typ, fmt.Errorf("cannot be converted to JSON: %w", err))
 	}
-	return s.checkJSON(ctx, scratch, b)
+	return b, nil
 }
 
 // jsonSize estimates the length of a parsed content as JSON, in which one byte can take six.

@@ -46,7 +46,7 @@ func (s *Service) encrypt(
 	ctx context.Context, v state.Reader, row *table.Row, a api.Address, c api.Content, b []byte,
 ) (api.Content, []byte, error) {
 	for existing, key := range row.CurrentContents {
-		if !existing.Secret || existing.Type != c.Type || !s.callerSecretAccess(ctx)(a) {
+		if !existing.Secret || existing.Type != c.Type || existing.Filters != c.Filters || !s.callerSecretAccess(ctx)(a) {
 			continue
 		}
 		stored, _ := table.Content(v, key)

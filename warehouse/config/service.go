@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -145,26 +146,39 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 
 func indexOf(v *state.View) *table.Index { return v.Frozen(table.IndexName).(*table.Index) }
 
-// write proposes ops as one atomic batch, unless they would break a dependant. It returns the result and the store revision.
-func (s *Service) write(ctx context.Context, ops ...table.Op) (table.WriteResult, uint64, error) {
+// written is the outcome of a batch.
+type written struct {
+	table.WriteResult
+	revision uint64
+	problems []string // from the check of dependants
+}
+
+// write proposes ops as one atomic batch, unless they would break a dependant.
+func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
+	if slices.ContainsFunc(ops, func(o table.Op) bool { return o.HasFilters() }) {
+		if err := replica.WithView(ctx, s.replica, replica.Linearizable, checkFiltersAreKnown); err != nil {
+			return written{}, err
+		}
+	}
+
 	release, err := s.items.admitOps(ctx, ops)
 	if err != nil {
-		return table.WriteResult{}, 0, err
+		return written{}, err
 	}
 	defer release()
 
 	s.metrics.writes.Inc()
-	res, err := replica.SubmitChecked(ctx, s.replica, &s.dependants, table.KindWrite, table.Batch(ops).Encode())
+	res, problems, err := replica.SubmitChecked(ctx, s.replica, &s.dependants, table.KindWrite, table.Batch(ops).Encode())
 	if err != nil {
-		return table.WriteResult{}, 0, err
+		return written{}, err
 	}
-	w, err := record.Decode[table.WriteResult](res.Data)
-	return w, res.Revision, err
+	result, err := record.Decode[table.WriteResult](res.Data)
+	return written{result, res.Revision, problems}, err
 }
 
 // writeOne proposes one op and returns the updated item.
 func (s *Service) writeOne(ctx context.Context, op table.Op) (*api.Item, error) {
-	w, _, err := s.write(ctx, op)
+	w, err := s.write(ctx, op)
 	if err != nil {
 		return nil, err
 	}
@@ -172,6 +186,7 @@ func (s *Service) writeOne(ctx context.Context, op table.Op) (*api.Item, error) 
 		return nil, errs.New(errs.Internal, "internal error").Wrap(errors.New("config: the result of a single-item write contains no item"))
 	}
 	w.Item.Warnings = staleReporter{ctx, s}.afterWrite(w.Item)
+	w.Item.Problems = w.problems
 	return w.Item, nil
 }
 

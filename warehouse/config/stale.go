@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"nekoq/services/auth"
-	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
@@ -15,55 +15,88 @@ import (
 // A draft, a scheduled release or a canary release is stale if a release with other content has followed the one
 // that it was prepared from. Publishing it is allowed, since a rollback restores what it undoes, but it causes a warning.
 
-const whichDraft = "draft"
-
-// preparedContent is a content that waits for its publication.
-type preparedContent struct {
-	api.Content
-	title string
-	base  uint64
-}
-
-// preparedOf returns the content that which names. ok is false if there is none, or its history cannot be read.
-func preparedOf(v *state.View, row *table.Row, which string) (p preparedContent, ok bool) {
-	if which == whichDraft && row.Draft != nil {
-		return preparedContent{row.Draft.Content, "the draft", row.Draft.Base}, true
+// titleOf returns the words for the content that which names.
+func titleOf(which string) string {
+	if name, isCanary := strings.CutPrefix(which, table.WhichCanary("")); isCanary {
+		return "the canary release " + name
 	}
-	if which == table.WhichScheduled && row.Scheduled != nil {
-		base, err := table.BaseOf(v, row, which, row.Scheduled.Stamp)
-		return preparedContent{row.Scheduled.Content, "the scheduled release", base}, err == nil
+	if which == table.WhichScheduled {
+		return "the scheduled release"
 	}
-	for i := range row.Gray {
-		if g := &row.Gray[i]; which == table.WhichCanary(g.Name) {
-			base, err := table.BaseOf(v, row, which, g.Stamp)
-			return preparedContent{g.Content, "the canary release " + g.Name, base}, err == nil
-		}
-	}
-	return p, false
+	return "the draft"
 }
 
 // staleWarning reports whether the content that which names is stale. The warning has no diff.
-func staleWarning(v *state.View, row *table.Row, which string) (api.StaleWarning, bool) {
+func staleWarning(v state.Reader, row *table.Row, which string) (api.StaleWarning, bool) {
 	latest := row.Release
-	p, ok := preparedOf(v, row, which)
-	if !ok || latest == nil || latest.Number == p.base || latest.Hash == p.Hash {
+	p, ok, err := table.PreparedOf(v, row, which)
+	if err != nil || !ok || latest == nil || latest.Number == p.Base || latest.Hash == p.Hash {
 		return api.StaleWarning{}, false
 	}
-	if base, ok, _ := table.GetRelease(v, row.ID, p.base); ok && base.Hash == latest.Hash {
+	if base, ok, _ := table.GetRelease(v, row.ID, p.Base); ok && base.Hash == latest.Hash {
 		return api.StaleWarning{}, false // the later releases were rolled back
 	}
 
 	from := "an older state"
-	if p.base != 0 {
-		from = "release " + strconv.FormatUint(p.base, 10)
+	if p.Base != 0 {
+		from = "release " + strconv.FormatUint(p.Base, 10)
 	}
-	by := "by " + latest.Actor
-	if latest.Comment != "" {
-		by += ", " + strconv.Quote(latest.Comment)
+	message := fmt.Sprintf("%s is stale: it was prepared from %s, so publishing it undoes the changes up to release %d",
+		titleOf(which), from, latest.Number)
+	switch {
+	case latest.Actor == "": // the release of a preview
+	case latest.Comment == "":
+		message += fmt.Sprintf(" (by %s)", latest.Actor)
+	default:
+		message += fmt.Sprintf(" (by %s, %q)", latest.Actor, latest.Comment)
 	}
-	message := fmt.Sprintf("%s is stale: it was prepared from %s, so publishing it undoes the changes up to release %d (%s)",
-		p.title, from, latest.Number, by)
-	return api.StaleWarning{Which: which, Base: p.base, Latest: latest.Number, Message: message}, true
+	return api.StaleWarning{Which: which, Base: p.Base, Latest: latest.Number, Message: message}, true
+}
+
+// staleWarnings returns the warnings about all stale contents of an item, without diffs.
+func staleWarnings(v state.Reader, row *table.Row) (warnings []api.StaleWarning) {
+	contents := []string{table.WhichDraft, table.WhichScheduled}
+	for i := range row.Gray {
+		contents = append(contents, table.WhichCanary(row.Gray[i].Name))
+	}
+	for _, which := range contents {
+		if w, isStale := staleWarning(v, row, which); isStale {
+			warnings = append(warnings, w)
+		}
+	}
+	return warnings
+}
+
+// listed returns an item as lists show it.
+func listed(v state.Reader, row *table.Row) api.Item {
+	item := row.Item
+	item.Warnings = staleWarnings(v, row)
+	return item
+}
+
+// warnOfStaleAfter adds to the steps of a batch which contents are stale once its ops are applied.
+func warnOfStaleAfter(v *state.View, ops []table.Op, steps []api.Step) {
+	after := table.NewPreview(v)
+	for _, o := range ops {
+		if o.Verb != table.DoSchedule { // it publishes nothing yet
+			_ = after.Apply(o) // the write reports the error
+		}
+	}
+
+	for i := range steps {
+		if row := after.Rows[steps[i].Address]; row != nil {
+			for _, w := range staleWarnings(after, row) {
+				addWarning(&steps[i], w.Message)
+			}
+		}
+	}
+}
+
+func addWarning(step *api.Step, warning string) {
+	if step.Warning != "" {
+		step.Warning += "; "
+	}
+	step.Warning += warning
 }
 
 // asPublished turns the warning about a stale content into that about the release that it becomes.
@@ -89,15 +122,13 @@ func (r staleReporter) warningOf(v *state.View, row *table.Row, which string) (a
 }
 
 // warningsOf returns the warnings about all stale contents of an item.
-func (r staleReporter) warningsOf(v *state.View, row *table.Row) (warnings []api.StaleWarning) {
-	contents := []string{whichDraft, table.WhichScheduled}
-	for i := range row.Gray {
-		contents = append(contents, table.WhichCanary(row.Gray[i].Name))
+func (r staleReporter) warningsOf(v *state.View, row *table.Row) []api.StaleWarning {
+	warnings := staleWarnings(v, row)
+	if len(warnings) == 0 || !r.mayRead(row.Address) {
+		return warnings
 	}
-	for _, which := range contents {
-		if w, isStale := r.warningOf(v, row, which); isStale {
-			warnings = append(warnings, w)
-		}
+	for i := range warnings {
+		warnings[i].Diff = r.diffSince(v, row, warnings[i].Base)
 	}
 	return warnings
 }
@@ -105,7 +136,7 @@ func (r staleReporter) warningsOf(v *state.View, row *table.Row) (warnings []api
 // afterWrite returns the warnings about an item that has just been written. The write has taken effect, so it cannot fail.
 func (r staleReporter) afterWrite(item *api.Item) []api.StaleWarning {
 	hasPrepared := item.Draft != nil || item.Scheduled != nil || len(item.Gray) > 0
-	if !hasPrepared || replica.DraftOf(r.ctx) != nil {
+	if !hasPrepared {
 		return nil
 	}
 
@@ -127,7 +158,7 @@ func (r staleReporter) beforePublishing(v *state.View, row *table.Row, op *table
 	var which string
 	switch op.Verb {
 	case table.DoPublish:
-		which = whichDraft
+		which = table.WhichDraft
 	case table.DoGrayPromote:
 		which = table.WhichCanary(op.Gray)
 	default:

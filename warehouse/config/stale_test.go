@@ -1,6 +1,8 @@
 package config_test
 
 import (
+	"bytes"
+	"io"
 	"testing"
 	"time"
 
@@ -42,5 +44,80 @@ func TestStaleContentsCauseWarnings(t *testing.T) {
 
 		require.Equal(t, []string{"release", "gray:beta"}, stale(c.Publish(c.ctx, api.PublishRequest{Address: password})))
 		require.Equal(t, []string{"release"}, stale(c.GrayPromote(c.ctx, api.GrayEndRequest{Address: password, Name: "beta"})))
+	})
+}
+
+// archive exports the group mysql. edit may change each message.
+func (c *centre) archive(edit func(*api.Archived), with ...string) []byte {
+	var messages []api.Archived
+	require.NoError(c.t, c.Export(c.ctx, api.ExportRequest{Group: "mysql", With: with}, func(m api.Archived) error {
+		edit(&m)
+		messages = append(messages, m)
+		return nil
+	}))
+
+	var zipped bytes.Buffer
+	require.NoError(c.t, api.WriteArchive(&zipped, func() (*api.Archived, error) {
+		if len(messages) == 0 {
+			return nil, io.EOF
+		}
+		next := &messages[0]
+		messages = messages[1:]
+		return next, nil
+	}))
+	return zipped.Bytes()
+}
+
+func TestStalenessSurvivesAnImport(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "one\n")
+		require.NoError(t, c.trySchedule(password, "scheduled\n", time.Now().Add(time.Hour)))
+		require.NoError(t, c.tryCanary(password, "beta", "canary\n"))
+		require.NoError(t, errorOf(c.Draft(c.ctx, api.WriteRequest{Address: password, Bytes: []byte("draft\n")})))
+		unchanged := func(*api.Archived) {}
+		fresh := c.archive(unchanged, api.WithDrafts, api.WithGray)
+		time.Sleep(time.Second)
+		c.publish(password, "hotfix\n")
+
+		// basesAfter imports an archive into a group, and returns the bases of the stale contents.
+		basesAfter := func(group string, archive []byte) (bases []uint64) {
+			outcome, err := c.Import(c.ctx, api.ImportRequest{Archive: archive, Group: group, IfExists: api.IfExistsOverwrite})
+			require.NoError(t, err)
+			list, err := c.Items(c.ctx, api.ItemsRequest{Group: group})
+			require.NoError(t, err)
+			for _, w := range list.Items[0].Warnings {
+				require.Contains(t, outcome.Steps[0].Warning, "is stale")
+				bases = append(bases, w.Base)
+			}
+			return bases
+		}
+		asOlderRelease := func(m *api.Archived) {
+			for i := range m.Parts {
+				m.Parts[i].Base = nil
+			}
+		}
+
+		all := []string{api.WithDrafts, api.WithGray, api.WithHistory}
+		require.Equal(t, []uint64{1, 1, 1}, basesAfter("history", c.archive(unchanged, all...)))
+		require.Equal(t, []uint64{1, 1, 1}, basesAfter("older", c.archive(asOlderRelease, all...)))
+		require.Equal(t, []uint64{0, 0, 0}, basesAfter("bare", c.archive(unchanged, api.WithDrafts, api.WithGray)))
+		require.Empty(t, basesAfter("twice", fresh))
+		require.Equal(t, []uint64{1, 1, 1}, basesAfter("twice", c.archive(asOlderRelease, api.WithDrafts, api.WithGray)))
+	})
+}
+
+func TestPublishDraftsShowsWhatItUndoes(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "one\n")
+		require.NoError(t, errorOf(c.Draft(c.ctx, api.WriteRequest{Address: password, Bytes: []byte("draft\n")})))
+		item, err := c.Publish(c.ctx, api.PublishRequest{Address: password, Bytes: []byte("hotfix\n")})
+		require.NoError(t, err)
+
+		outcome, err := c.PublishDrafts(c.ctx, api.PublishDraftsRequest{Items: []api.DraftOf{{Address: password, Revision: item.Revision}}})
+		require.NoError(t, err)
+		require.Contains(t, outcome.Steps[0].Warning, "a rollback to release 2 restores them")
+		require.Contains(t, outcome.Steps[0].Diff, "+hotfix\n")
 	})
 }

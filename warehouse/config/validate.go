@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"nekoq/services/errs"
 	"nekoq/services/state"
@@ -29,10 +30,11 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		return nil, err
 	}
 
-	typ, content, secret, err := s.contentToValidate(v, addr, &req)
+	stored, content, err := s.contentToValidate(v, addr, &req)
 	if err != nil {
 		return nil, err
 	}
+	typ, secret := stored.Type, stored.Secret
 	if secret && !s.callerSecretAccess(ctx)(addr) {
 		if err := s.checkContent(ctx, v, addr, api.Content{Type: typ, Secret: true}, nil, nil); err != nil {
 			return nil, err
@@ -43,7 +45,12 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	if content, err = content.Plain(); err != nil {
 		return invalidResponse(typ, err)
 	}
-	c, err := s.describeAndCheck(ctx, v, addr, typ, content, nil)
+	c := stored
+	if req.Which == "" {
+		c, err = s.describeAndCheck(ctx, v, addr, typ, content, nil)
+	} else {
+		err = s.checkContent(ctx, v, addr, stored, content, nil)
+	}
 	if err != nil && secret {
 		err = withoutDetails(err)
 	}
@@ -54,15 +61,22 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		return invalidResponse(c.Type, err)
 	}
 
-	if err := s.dependants.checkPublishing(ctx, v, addr, &req, c, content); err != nil {
+	warnings, err := s.dependants.checkPublishing(ctx, v, addr, &req, c, content)
+	if err != nil {
 		return invalidResponse(c.Type, err)
 	}
 
-	out := &api.Validity{Valid: true, Type: c.Type}
+	out := &api.Validity{Valid: true, Type: c.Type, Problems: warnings}
+	res := s.newResolver(ctx, v, &api.Client{})
+	for _, problem := range res.filterProblems(addr.Area, content, c.Filters) {
+		if problem = addr.Path() + ": " + problem; !slices.Contains(warnings, problem) { // they cover only a new content
+			out.Problems = append(out.Problems, problem)
+		}
+	}
 	if !c.Refs || secret {
 		return out, nil
 	}
-	res := s.newResolver(ctx, v, &api.Client{})
+
 	res.mayReadSecret = s.callerSecretAccess(ctx)
 	res.pending = &selection{address: addr, content: c, bytes: content}
 	resolved, problems, err := res.resolve(addr.Area, res.pending)
@@ -76,10 +90,10 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	return out, nil
 }
 
-// checkPublishing checks the dependants for the publication of a validated content.
+// checkPublishing checks the dependants for the publication of a validated content. It returns the warnings.
 func (d *dependantsChecker) checkPublishing(
 	ctx context.Context, v *state.View, a api.Address, req *api.ValidateRequest, c api.Content, plain []byte,
-) error {
+) ([]string, error) {
 	op := table.Op{Verb: table.DoPublish, Address: a, Content: &c, Bytes: plain}
 	if req.Which == "" {
 		return d.checkOps(ctx, v, op)
@@ -88,34 +102,33 @@ func (d *dependantsChecker) checkPublishing(
 	// A stored content stays encrypted, so that an error treats it as the secret that it is.
 	row, err := existingRow(v, a)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c, op.Bytes, err = contentOf(v, &row, "which", req.Which)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	return d.checkOps(ctx, v, op)
 }
 
 // contentToValidate returns the request's content, or the decrypted stored content that req.Which selects.
-func (s *Service) contentToValidate(
-	v *state.View, addr api.Address, req *api.ValidateRequest,
-) (typ string, content api.Bytes, secret bool, err error) {
+// The request's content has no metadata but its type.
+func (s *Service) contentToValidate(v *state.View, addr api.Address, req *api.ValidateRequest) (api.Content, api.Bytes, error) {
 	if req.Which == "" {
-		return req.Type, req.Bytes, false, nil
+		return api.Content{Type: req.Type}, req.Bytes, nil
 	}
 	if req.Bytes != nil || req.Type != "" {
-		return "", nil, false, errs.Invalid("which", req.Which, "either content or which, not both")
+		return api.Content{}, nil, errs.Invalid("which", req.Which, "either content or which, not both")
 	}
 	row, err := existingRow(v, addr)
 	if err != nil {
-		return "", nil, false, err
+		return api.Content{}, nil, err
 	}
 	c, b, err := contentOf(v, &row, "which", req.Which)
 	if err == nil {
 		b, err = decryptContent(s.keys, addr, &c, b)
 	}
-	return c.Type, b, c.Secret, err
+	return c, b, err
 }
 
 // validateWithoutItem checks only the size and syntax of a content.

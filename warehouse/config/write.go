@@ -197,16 +197,19 @@ func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Ite
 		op.Verb, op.At = table.DoSchedule, req.At
 	}
 
-	if req.Bytes == nil {
-		if req.Type != "" {
-			return nil, errs.Invalid("content_type", req.Type, "no content_type without content; the draft keeps its type")
-		}
-		if req.Secret != nil {
-			return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the draft keeps its secret flag")
-		}
-		return s.publishStored(ctx, op, draftOf)
+	if req.Bytes == nil && req.Type != "" {
+		return nil, errs.Invalid("content_type", req.Type, "no content_type without content; the draft keeps its type")
 	}
-	return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
+	if req.Bytes == nil && req.Secret != nil {
+		return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the draft keeps its secret flag")
+	}
+
+	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) {
+		if req.Bytes == nil {
+			return s.publishStored(ctx, op, draftOf)
+		}
+		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
+	})
 }
 
 // publishStored proposes an op that publishes or schedules a content that the item already has, which
@@ -329,8 +332,10 @@ func (s *Service) Rollback(ctx context.Context, req api.RollbackRequest) (*api.I
 		return nil, err
 	}
 	op := table.Op{Verb: table.DoRollback, Address: req.Address, IfRevision: req.IfRevision, Number: req.Number, Comment: req.Comment}
-	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
-		return releaseOf(v, row, "number", req.Number)
+	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) {
+		return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
+			return releaseOf(v, row, "number", req.Number)
+		})
 	})
 }
 

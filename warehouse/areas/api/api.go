@@ -86,6 +86,7 @@ type DeleteRequest struct {
 // Deleted is the response to a [DeleteRequest].
 type Deleted struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the deletion."`
+	Warning  string `json:"warning,omitempty" doc:"Configuration items whose references to the area now reach clients as text."`
 }
 
 // GetRequest names the area to read.

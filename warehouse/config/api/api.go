@@ -102,6 +102,8 @@ type Content struct {
 	Size int    `json:"size" doc:"Size of the content, in bytes."`
 	Hash string `json:"hash" doc:"SHA-256 of the content type and content, in hex."`
 	Refs bool   `json:"references,omitempty" doc:"Whether the content references other items."`
+	// An older release did not check the permission to read ${group/key|json}, so in its contents that is text.
+	Filters bool `json:"filters,omitempty" doc:"Whether the content has references that end in |json. In a content without this flag, they are text."`
 	// If Secret is set, Size and Hash describe the encrypted bytes.
 	Secret bool `json:"secret,omitempty" doc:"Whether the content is secret: stored encrypted and returned only to callers with permission to read secrets."`
 }
@@ -179,7 +181,8 @@ type Item struct {
 	Scheduled   *Scheduled `json:"scheduled,omitempty" doc:"Release scheduled for a later time."`
 	Gray        []Gray     `json:"gray,omitempty" doc:"Canary (gray) releases in evaluation order."`
 
-	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Contents that were prepared from an older release, and undo later ones. Lists leave them out."`
+	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."`
+	Problems []string       `json:"problems,omitempty" doc:"In the response to a change: warnings about references, in this item or in those that refer to it."`
 }
 
 // StaleWarning says that a content was prepared from an older release, and what publishing it undoes.
@@ -239,6 +242,7 @@ type PublishRequest struct {
 	Bytes      Bytes      `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content to publish instead of the draft."`
 	Secret     *bool      `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
 	At         *time.Time `json:"at,omitempty" doc:"Schedule the release for this time (RFC 3339) instead of publishing immediately."`
+	Force      bool       `json:"force,omitempty" doc:"Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."`
 	Comment    string     `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64    `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -260,6 +264,7 @@ type DraftOf struct {
 type RollbackRequest struct {
 	Address
 	Number     uint64  `json:"number" minimum:"1" doc:"Number of the release to restore."`
+	Force      bool    `json:"force,omitempty" doc:"Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -470,12 +475,15 @@ type Step struct {
 	Address
 	Did     string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
 	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, or which releases a stale content undoes."`
+	Diff    string `json:"diff,omitempty" doc:"For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one."`
 }
 
 // Outcome is the result of an atomic change to several items: [Clone], [Import] or [PublishDrafts].
 type Outcome struct {
 	Revision uint64 `json:"revision" doc:"Store revision of the change. 0 if nothing was written."`
 	Steps    []Step `json:"steps" doc:"Outcome for each item."`
+
+	Problems []string `json:"problems,omitempty" doc:"Warnings about references, in these items or in those that refer to them."`
 }
 
 // CompareRequest compares two groups key by key.

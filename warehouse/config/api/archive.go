@@ -87,6 +87,9 @@ type ArchivedPart struct {
 	Rule     *Rule      `json:"rule,omitempty"`     // PartGray only
 	Priority int        `json:"priority,omitempty"` // PartGray only
 
+	// Base is set for a stale draft, scheduled or canary release: the release that it was prepared from, or 0.
+	Base *uint64 `json:"base,omitempty"`
+
 	Bytes []byte `json:"content,omitempty"`
 }
 

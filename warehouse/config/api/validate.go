@@ -17,6 +17,6 @@ type Validity struct {
 	Type            string   `json:"content_type" doc:"Content type used for validation."`
 	Error           string   `json:"error,omitempty" doc:"Validation error, with its position."`
 	BreaksDependant bool     `json:"breaks_dependant,omitempty" doc:"Whether the error is about an item that refers to this one. The content can then still be saved as a draft."`
-	Problems        []string `json:"problems,omitempty" doc:"References to items that do not exist yet. They do not prevent publishing."`
+	Problems        []string `json:"problems,omitempty" doc:"Warnings about references, such as those to items that do not exist yet. They do not prevent publishing."`
 	Resolved        Bytes    `json:"resolved,omitzero" doc:"For content with references: the content that a client in the item's area would receive."`
 }

@@ -24,7 +24,7 @@ func Import(
 
 	var all api.Outcome
 	for _, req.DryRun = range rounds {
-		all.Steps = nil
+		all = api.Outcome{}
 		for i, archive := range parts {
 			req.Archive = archive
 			out, err := server.Import(ctx, req)
@@ -32,6 +32,7 @@ func Import(
 				return nil, withProgress(err, &all, req.DryRun)
 			}
 			all.Revision, all.Steps = out.Revision, append(all.Steps, out.Steps...)
+			all.Problems = append(all.Problems, out.Problems...)
 
 			if len(parts) > 1 {
 				verb := "imported"

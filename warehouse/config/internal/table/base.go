@@ -10,8 +10,11 @@ import (
 // A draft records its base. That of the others is the release that was current at their stamp, unless
 // Row.Bases has an older one.
 
-// WhichScheduled is the key of the scheduled release in Row.Bases.
-const WhichScheduled = "scheduled"
+// The names of a draft and of a scheduled release. The latter is a key of Row.Bases.
+const (
+	WhichDraft     = "draft"
+	WhichScheduled = "scheduled"
+)
 
 // WhichCanary returns the key of a canary release in Row.Bases.
 func WhichCanary(name string) string { return "gray:" + name }
@@ -38,6 +41,82 @@ func BaseOf(r state.Reader, row *Row, which string, stamp api.Stamp) (base uint6
 		return base == 0 && read < maxBaseSearch
 	})
 	return base, err
+}
+
+// Prepared is a content that waits for its publication, with its base.
+type Prepared struct {
+	api.Content
+	Base uint64
+}
+
+// PreparedOf returns the content that which names. ok is false if there is none.
+func PreparedOf(r state.Reader, row *Row, which string) (p Prepared, ok bool, err error) {
+	if which == WhichDraft && row.Draft != nil {
+		return Prepared{row.Draft.Content, row.Draft.Base}, true, nil
+	}
+	if which == WhichScheduled && row.Scheduled != nil {
+		base, err := BaseOf(r, row, which, row.Scheduled.Stamp)
+		return Prepared{row.Scheduled.Content, base}, true, err
+	}
+	for i := range row.Gray {
+		if g := &row.Gray[i]; which == WhichCanary(g.Name) {
+			base, err := BaseOf(r, row, which, g.Stamp)
+			return Prepared{g.Content, base}, true, err
+		}
+	}
+	return p, false, nil
+}
+
+// which returns the name of a part that is no history entry.
+func (p *Part) which() string {
+	switch p.Kind {
+	case api.PartGray:
+		return WhichCanary(p.Name)
+	case api.PartScheduled:
+		return WhichScheduled
+	}
+	return WhichDraft
+}
+
+// importedBases returns the base of each part, or nil for a part that is as new as the imported release. row
+// does not have that release yet. restored means that the archive's release numbers are the item's.
+func (w *writer) importedBases(o *Op, row *Row, restored bool) ([]*uint64, error) {
+	bases := make([]*uint64, len(o.Parts))
+	if w.tx.ClusterVersion() < clusterversion.StaleDrafts {
+		return bases, nil
+	}
+
+	for i := range o.Parts {
+		p := &o.Parts[i]
+		if p.Kind == api.PartHistory {
+			continue
+		}
+		stored, exists, err := PreparedOf(w.tx, row, p.which())
+		if err != nil {
+			return nil, err
+		}
+
+		switch {
+		case exists && stored.Content == *p.Content:
+			bases[i] = &stored.Base // importing it again does not make it any newer
+		case p.Release != nil && restored:
+			bases[i] = &p.Release.Number
+		case p.Release != nil:
+			bases[i] = new(uint64)
+		}
+	}
+	return bases, nil
+}
+
+// setImportedBase gives a part that has just been written its base, unless that is nil.
+func (w *writer) setImportedBase(row *Row, p *Part, base *uint64) {
+	switch {
+	case base == nil:
+	case p.Kind == api.PartDraft:
+		row.Draft.Base = *base
+	default:
+		w.setBase(row, p.which(), *base)
+	}
 }
 
 // releaseNumber returns the number of the current release, or 0 if there is none.

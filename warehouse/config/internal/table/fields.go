@@ -152,18 +152,23 @@ func contentFields(c *record.Codec, x *api.Content) {
 	if x.Secret {
 		flags |= isSecret
 	}
+	if x.Filters {
+		flags |= hasFilters
+	}
 	record.Uint(c, &flags)
-	if flags > hasRefs|isSecret {
+	if flags > hasRefs|isSecret|hasFilters {
 		c.Fail("unknown content flags")
 	}
 	x.Refs = flags&hasRefs != 0
 	x.Secret = flags&isSecret != 0
+	x.Filters = flags&hasFilters != 0
 }
 
 // The bits of a content's stored flags.
 const (
 	hasRefs = 1 << iota
 	isSecret
+	hasFilters // from clusterversion.ConfigDependants
 )
 
 func stampFields(c *record.Codec, s *api.Stamp) {

@@ -15,7 +15,7 @@ import (
 type Part struct {
 	Kind     string       // as in api.ArchivedPart
 	Content  *api.Content // nil for a history entry that records a deletion
-	Release  *api.Release // history entries only
+	Release  *api.Release // a history entry; for a stale part, only the Number of its base in the archive
 	Name     string       // canary releases only
 	Priority int          // canary releases only
 	Rule     *api.Rule    // canary releases only
@@ -28,6 +28,10 @@ type Part struct {
 // published content, and then the other parts and the settings.
 func (w *writer) importItem(o *Op, row *Row) error {
 	restored := row.LastRelease == 0 && w.restoreHistory(o, row)
+	bases, err := w.importedBases(o, row, restored)
+	if err != nil {
+		return err
+	}
 	if o.Content != nil && !(restored && w.restoreCurrentRelease(o, row)) {
 		w.addRelease(row, api.Release{Content: *o.Content, By: api.ByImport}, o.Bytes)
 	}
@@ -45,7 +49,6 @@ func (w *writer) importItem(o *Op, row *Row) error {
 			Rule:     p.Rule,
 		}
 		w.stamp.Comment = p.Comment
-		var err error
 		switch p.Kind {
 		case api.PartHistory:
 		case api.PartDraft:
@@ -60,6 +63,7 @@ func (w *writer) importItem(o *Op, row *Row) error {
 		if err != nil {
 			return err
 		}
+		w.setImportedBase(row, p, bases[i])
 	}
 	return w.updateSettings(o, row)
 }

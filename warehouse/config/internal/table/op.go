@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"time"
 
 	"nekoq/services/errs"
@@ -78,6 +79,14 @@ func (b Batch) onlyDeletes() bool {
 		}
 	}
 	return true
+}
+
+// HasFilters reports whether a content of the op has a flag that older releases cannot read.
+func (o *Op) HasFilters() bool {
+	if o.Content != nil && o.Content.Filters {
+		return true
+	}
+	return slices.ContainsFunc(o.Parts, func(p Part) bool { return p.Content != nil && p.Content.Filters })
 }
 
 // Size returns the total size of the op's contents and schema in bytes.

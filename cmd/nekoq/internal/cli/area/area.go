@@ -13,6 +13,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
+	"nekoq/warehouse/areas/api"
 )
 
 // app builds the commands of this package for one invocation.
@@ -121,10 +122,11 @@ func (a *app) areaDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete an empty area", Args: cobra.ExactArgs(1)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if revision := rev(); revision != nil {
-			return a.PrintDeleted(args[0], c.Areas().DeleteAt(ctx, args[0], *revision))
+		deleted, err := client.Call(ctx, c, &api.Delete, &api.DeleteRequest{Name: args[0], IfRevision: rev()})
+		if err == nil && deleted.Warning != "" {
+			a.Notef("warning: %s", deleted.Warning)
 		}
-		return a.PrintDeleted(args[0], c.Areas().Delete(ctx, args[0]))
+		return a.PrintDeleted(args[0], err)
 	})
 	return cmd
 }

@@ -143,6 +143,7 @@ func (a *app) updateItem(
 		}
 		item, err := call(ctx, conf, addr)
 		a.warnOfStale(item.Warnings)
+		a.warnOfProblems(item.Problems)
 		return a.PrintResponse(err, item, func(t *output.Table) { printItem(t, &item) })
 	})
 }
@@ -153,6 +154,28 @@ func (a *app) warnOfStale(warnings []api.StaleWarning) {
 		a.Notef("warning: %s", w.Message)
 		fmt.Fprint(a.Stderr, w.Diff)
 	}
+}
+
+func (a *app) warnOfProblems(problems []string) {
+	for _, problem := range problems {
+		a.Notef("warning: %s", problem)
+	}
+}
+
+// staleMark returns what follows a cell of "config list" if one of its contents is stale. The names of these
+// contents begin with one of the prefixes.
+func staleMark(item *client.ConfItem, prefixes ...string) string {
+	for _, w := range item.Warnings {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(w.Which, prefix) }) {
+			return " (stale)"
+		}
+	}
+	return ""
+}
+
+// forceFlag adds --force to a command that publishes.
+func forceFlag(cmd *cobra.Command, force *bool) {
+	cmd.Flags().BoolVar(force, "force", false, "publish even if an item that refers to this one becomes invalid; this is audited")
 }
 
 // warnIfStale warns if the version that which selects is stale.
@@ -246,7 +269,9 @@ area.`,
 					if item.Scheduled != nil {
 						draft = output.UTC(item.Scheduled.At)
 					}
-					t.Row(item.Path(), typ, size, number, draft, len(item.Gray), item.Revision, item.Description)
+					draft += staleMark(item, "draft", "scheduled")
+					canaries := fmt.Sprint(len(item.Gray)) + staleMark(item, "gray:")
+					t.Row(item.Path(), typ, size, number, draft, canaries, item.Revision, item.Description)
 				}
 			})
 		}),

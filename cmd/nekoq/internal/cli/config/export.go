@@ -33,8 +33,10 @@ func (a *app) printOutcome(err error, o *client.ConfOutcome) error {
 	for _, s := range o.Steps {
 		if s.Warning != "" {
 			a.Notef("%s: %s", s.Path(), s.Warning)
+			fmt.Fprint(a.Stderr, s.Diff)
 		}
 	}
+	a.warnOfProblems(o.Problems)
 	return a.Print(o, func(t *output.Table) {
 		t.Row("ITEM", "ACTION")
 		for _, s := range o.Steps {

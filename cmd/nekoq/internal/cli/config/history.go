@@ -80,6 +80,7 @@ func (a *app) confRollback() *cobra.Command {
 		})
 	cmd.Flags().Uint64Var(&req.Number, "to", 0, "number of the release to republish")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
+	forceFlag(cmd, &req.Force)
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }

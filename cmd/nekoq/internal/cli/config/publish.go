@@ -65,6 +65,7 @@ content creates no new release.`,
 		})
 	}
 
+	forceFlag(cmd, &req.Force)
 	cmd.Flags().StringVar(&when, "at", "", "schedule the release for this time (RFC 3339)")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd

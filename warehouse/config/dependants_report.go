@@ -1,0 +1,189 @@
+package config
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/table"
+)
+
+// The errors and warnings of a comparison tell only what the caller may read.
+
+// dependantField is the field of the Detail that names a broken dependant.
+const dependantField = "dependant"
+
+const unreadableDependant = "an item that depends on it, and that you may not read"
+
+func breaksDependant(err error) bool {
+	return slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == dependantField })
+}
+
+// rejection returns the error for a value that the change would break.
+func (c *comparison) rejection(v *verdict, r reader, isAsWritten bool) error {
+	if isAsWritten && c.mayName(v, r) {
+		reason := c.reasonOf(v) + c.escapingAdvice(v)
+		return errs.New(errs.InvalidArgument, "content: %s: %s", v.address.Path(), reason).With(errs.Detail{Field: "content", Help: reason})
+	}
+
+	wayOut := "change the dependant first, or in the same transaction or manifest"
+	if v.viaNew {
+		wayOut = "choose another value, or " + wayOut + "; to accept the break, publish or roll back with force"
+	}
+
+	detail := errs.Detail{Field: dependantField, Help: wayOut}
+	if c.mayName(v, r) {
+		detail.Value = v.address.Path()
+	}
+	return errs.New(errs.InvalidArgument, "this change would make %s; %s", c.describeBreak(v, r), wayOut).With(detail)
+}
+
+// describeBreak completes the sentence "this change makes".
+func (c *comparison) describeBreak(v *verdict, r reader) string {
+	if !c.mayName(v, r) {
+		return "invalid " + unreadableDependant + " (an administrator who validates the change sees which)"
+	}
+	return fmt.Sprintf("the dependant %s invalid %s: %s%s", v.address.Path(), c.whereOf(v, r), c.reasonOf(v), c.escapingAdvice(v))
+}
+
+func (c *comparison) mayName(v *verdict, r reader) bool {
+	seenAs := api.Address{Area: r.area, Group: v.address.Group, Key: v.address.Key}
+	return c.caller.mayRead(v.address) && c.caller.mayRead(seenAs)
+}
+
+func (c *comparison) whereOf(v *verdict, r reader) string {
+	where := "in area " + r.area
+	if v.canary != "" {
+		where += ", in its canary release " + v.canary
+	}
+
+	switch via := v.viaCanary; {
+	case via == nil:
+		return where
+	case c.changed[via.address] != nil || c.caller.mayRead(via.address):
+		return where + ", for the clients of the canary release " + via.canary + " of " + via.address.Path()
+	}
+	return where + ", for the clients of a canary release"
+}
+
+func (c *comparison) reasonOf(v *verdict) string {
+	switch {
+	case v.unresolved:
+		return v.reason
+	case v.hasSecret:
+		return v.summary(v.content.Type) + " (details are withheld because a secret is involved)"
+	case len(v.missing) > 0:
+		return v.reason + " (with " + strings.Join(v.missing, ", ") + " unresolved)"
+	}
+	return v.reason
+}
+
+// escapingAdvice recommends |json if a reference needs it. Otherwise it returns "".
+func (c *comparison) escapingAdvice(v *verdict) string {
+	if v.condition != malformed || v.unresolved {
+		return ""
+	}
+	ref, found := v.unescaped()
+	if !found {
+		return ""
+	}
+	if v.content.Secret && !c.caller.knows(&v.selection) {
+		ref = api.Reference{Group: "group", Key: "key"}
+	}
+	return "; " + adviseFilter(ref)
+}
+
+// warnOf adds a warning, unless the item has one.
+func (c *comparison) warnOf(a api.Address, warning string) {
+	if c.warned[a] {
+		return
+	}
+	c.warned[a] = true
+	c.warn(warning)
+}
+
+func (c *comparison) warn(warning string) {
+	switch {
+	case slices.Contains(c.warnings, warning):
+	case len(c.warnings) < maxProblems:
+		c.warnings = append(c.warnings, warning)
+	case len(c.warnings) == maxProblems:
+		c.warnings = append(c.warnings, "further warnings are left out")
+	}
+}
+
+// warnOfMissing warns if the change takes away an item that a value refers to.
+func (c *comparison) warnOfMissing(before, after *verdict, r reader) {
+	lost := slices.DeleteFunc(slices.Clone(after.missing), func(ref string) bool { return slices.Contains(before.missing, ref) })
+	if len(lost) == 0 {
+		return
+	}
+
+	what, dependant := "a reference", unreadableDependant
+	if c.mayName(after, r) {
+		dependant = "the dependant " + after.address.Path() + " " + c.whereOf(after, r)
+		if !after.hasSecret {
+			what = strings.Join(lost, ", ")
+		}
+	}
+	c.warnOf(after.address, "this change leaves "+what+" unresolved in "+dependant+", so clients get the reference as text")
+}
+
+func (c *comparison) warnOfUnchecked() {
+	if len(c.unchecked) > 0 {
+		c.warnings = append(c.warnings, fmt.Sprintf(
+			"%d of the items that depend on this change were not checked in full, because that would take too long; "+
+				"validate those that matter", len(c.unchecked)))
+	}
+}
+
+// warnOfFilters warns of mistyped filters in the contents that the change starts to serve.
+func (c *comparison) warnOfFilters() {
+	res := c.resolverOf(c.after, c.after.levels, reader{})
+	for _, a := range slices.SortedFunc(maps.Keys(c.changed), comparePaths) {
+		for content, key := range c.changed[a].ServedContents {
+			p := &selection{address: a, content: *content, key: key}
+			if !c.isNew(p) || !c.caller.maySee(p) {
+				continue
+			}
+			b, err := res.load(p)
+			if err != nil {
+				continue // no client gets it
+			}
+			for _, problem := range res.filterProblems(a.Area, b, content.Filters) {
+				c.warn(a.Path() + ": " + problem)
+			}
+		}
+	}
+}
+
+type forceKey struct{}
+
+func isForced(ctx context.Context) bool { return ctx.Value(forceKey{}) != nil }
+
+// override calls write. With force, a broken dependant then causes only a warning, and the audit log records that.
+func (d *dependantsChecker) override(
+	ctx context.Context, op *table.Op, force bool, write func(context.Context) (*api.Item, error),
+) (*api.Item, error) {
+	switch {
+	case !force:
+		return write(ctx)
+	case op.Verb == table.DoSchedule:
+		return nil, errs.Invalid("force", true, "no force with at; a scheduled release is checked again when it is due")
+	case replica.IsStep(ctx):
+		return nil, errs.Invalid("force", true, "no force in a transaction; publish the item on its own")
+	}
+
+	item, err := write(context.WithValue(ctx, forceKey{}, true))
+	if err == nil {
+		forced := auth.Demand{Action: "force", Resource: api.Resource(op.Area, op.Group, op.Key)}
+		auth.Note(d.service.auth, auth.FromContext(ctx), forced, nil)
+	}
+	return item, err
+}

@@ -40,7 +40,7 @@ function useTyped(at, own, start) {
 export default function Editing({at, own, above, now, start, reload}) {
 	const editor = useModule(() => import('../ui/editor.js')), {typed, write, clear, round} = useTyped(at, own, start), [dialog, show] = useState('');
 	const text = typed?.text ?? start, unsaved = typed || own?.draft, fixed = own?.read_only, saving = useAction();
-	const check = useCheck(`${api}/validate`, unsaved && text.length < largestChecked && {...at, content: text}), wrong = check?.valid === false;
+	const check = useCheck(`${api}/validate`, unsaved && text.length < largestChecked && {...at, content: text}), wrong = check?.valid === false && !check.breaks_dependant;
 
 	const done = () => { clear(); reload(); };
 	const stale = typed && typed.base !== revisionOf(own);
@@ -50,7 +50,7 @@ export default function Editing({at, own, above, now, start, reload}) {
 	return html`<div class="row tools"><span class="soft"><${State} ...${{own, typed}} /></span>
 			${unsaved && html`<span class="push row">
 				<button data-writes=${typed ? undefined : true} class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
-				${typed && html`<button data-writes disabled=${saving.busy || wrong && !check.breaks_dependant} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
+				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
 				<button data-writes class="main" disabled=${wrong || fixed} onClick=${review}>${t`Review and publish …`}</button></span>`}</div>
 		${saving.error && html`<${Problem} error=${saving.error} />`}
 		${stale && html`<div class="note warn">
@@ -60,7 +60,7 @@ export default function Editing({at, own, above, now, start, reload}) {
 		${editor ? html`<${editor.default} key=${round} value=${text} language=${editor.languageOf('.' + typeOf(at.key, own), start)}
 			label=${t`Content of ${at.key}`} change=${fixed ? undefined : write} save=${review} />` : html`<div class="wait"></div>`}
 		<${Verdict} check=${unsaved && check} />
-		${dialog === 'publish' && html`<${Publish} ...${{at, own, above, now, text, typed, reload, done, close}} />`}
+		${dialog === 'publish' && html`<${Publish} ...${{at, own, above, now, text, typed, check, reload, done, close}} />`}
 		${dialog === 'draft' && html`<${Review} title=${t`Save as the draft?`} verb=${t`Save as draft`} action=${saveDraft} close=${close} of=${own}
 			sides=${{from: start, to: text, left: own?.draft ? t`Draft` : t`Current`, right: t`Your changes`}} />`}
 		${dialog === 'discard' && html`<${Discard} ...${{at, own, done, close}} />`}`;

@@ -18,7 +18,7 @@ function nextHour() {
 const isSecret = (own) => Boolean(own?.draft?.secret ?? own?.release?.secret);
 
 // publish sends what was reviewed, on condition that the value is still as it was compared with.
-async function publish(at, own, text, typed, {to, time, comment, gray, endGray, secret}) {
+async function publish(at, own, text, typed, {to, time, comment, gray, endGray, secret, force}) {
 	let revision = own?.revision ?? 0;
 	const content = {content: text, ...secret !== isSecret(own) && {secret}}; // the item says it else
 	if (to === 'some') {
@@ -30,6 +30,7 @@ async function publish(at, own, text, typed, {to, time, comment, gray, endGray, 
 	const body = {comment};
 	if (!own?.draft) Object.assign(body, content);
 	else if (typed) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
+	if (to === 'all' && force) body.force = true;
 	if (to === 'later') body.at = new Date(time).toISOString();
 	if (to !== 'all' || !endGray || !own?.gray?.length) return call('POST', `${itemPath(at)}/publish?if_revision=${revision}`, body);
 
@@ -60,22 +61,24 @@ export const fieldsOf = ({percent, ips = [], labels = {}}) => ({
 // freeName is a name that no gray release has yet: one that has it would be replaced.
 const freeName = (gray = []) => ['first', 'second', 'third', ...gray.map((_, i) => `gray-${i + 4}`)].find((name) => !gray.some((g) => g.name === name));
 
-export default function Publish({at, own, above, now, text, typed, done, reload, close}) {
+export default function Publish({at, own, above, now, text, typed, check, done, reload, close}) {
 	const [choice, set] = useState({
-		to: 'all', time: nextHour(), comment: '', endGray: false, replace: false, secret: isSecret(own), gray: {name: freeName(own?.gray), percent: '5', ips: '', labels: ''},
+		to: 'all', time: nextHour(), comment: '', endGray: false, replace: false, force: false, secret: isSecret(own), gray: {name: freeName(own?.gray), percent: '5', ips: '', labels: ''},
 	});
 	const left = own?.release ? t`Current: release ${own.release.number}` : above ? t`Current: inherited from ${above.area}` : t`Current: none`;
 	const verb = {all: t`Publish`, later: t`Schedule release`, some: t`Start canary release`}[choice.to];
 
-	const action = (seen) => publish(at, seen, text, typed, choice).then(done, (error) => {
+	const action = (seen) => publish(at, seen, text, typed, {...choice, force: mustForce}).then(done, (error) => {
 		if (error.code !== 'revision_mismatch') throw error;
 		reload();
 		throw {...error, detail: t`Nothing was published, because another user has just changed this item.`};
 	});
 	const replaced = choice.to === 'some' && own?.gray?.find((g) => g.name === choice.gray.name);
+	const mustForce = check?.breaks_dependant && choice.to === 'all' && !choice.endGray;
 	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, close}}
-		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${replaced && !choice.replace}>
+		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${(replaced && !choice.replace) || (mustForce && !choice.force)}>
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
+		${mustForce && html`<div class="note bad">${check.error}</div><${Force} checked=${choice.force} change=${(force) => set({...choice, force})} />`}
 		<${ForWhom} choice=${choice} set=${set} gray=${own?.gray} />
 		${replaced && html`<${Replaced} ...${{at, text, choice, set}} gray=${replaced} />`}
 		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret} onChange=${(e) => set({...choice, secret: e.target.checked})} />
@@ -83,6 +86,11 @@ export default function Publish({at, own, above, now, text, typed, done, reload,
 		<${Field} name="comment" label=${t`Comment`}><input maxlength="256" placeholder=${t`Shown in the history`} value=${choice.comment}
 			onInput=${(e) => set({...choice, comment: e.target.value})} /><//><//>`;
 }
+
+// Force overrides the check of the items that refer to the published one.
+export const Force = ({checked, change}) => html`<label class="row">
+	<input type="checkbox" checked=${checked} onChange=${(e) => change(e.target.checked)} />
+	${t`Force: publish although another item becomes invalid. This is audited.`}</label>`;
 
 // StayBehind names the clients whom a release for everybody does not reach.
 export const StayBehind = ({gray = []}) => gray.length > 0 && html`<div class="note warn">${gray.map((g) => html`<div>

@@ -35,6 +35,8 @@ export interface ConfigSetOptions extends Abortable {
   area?: string;
   contentType?: Input<"config-publish">["content_type"];
   secret?: boolean;
+  /** Publish even if an item that refers to this one becomes invalid. This is audited. */
+  force?: boolean;
 }
 
 /** One version of a group's configuration: the content of each key. */
@@ -85,8 +87,9 @@ export class Config {
 
   /** Publishes a content. */
   async set(group: string, key: string, content: string, options: ConfigSetOptions = {}): Promise<void> {
-    const { area = "default", contentType, secret, signal } = checkOptions(options, ["area", "contentType", "secret", "signal"]);
-    await this.#transport.call("config-publish", { area, group, key, content, content_type: contentType, secret }, { signal });
+    const { area = "default", contentType, secret, force, signal } = checkOptions(options, ["area", "contentType", "secret", "force", "signal"]);
+    const release = { content, content_type: contentType, secret, ...(force && { force }) };
+    await this.#transport.call("config-publish", { area, group, key, ...release }, { signal });
   }
 
   async get(group: string, options: ConfigOptions = {}): Promise<ConfigValues> {

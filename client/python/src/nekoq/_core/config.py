@@ -72,11 +72,13 @@ class Config:
         area: str = "default",
         content_type: str | None = None,
         secret: bool | None = None,
+        force: bool = False,
     ) -> None:
-        """Publish a content."""
+        """Publish a content. With `force`, do so even if an item that refers to it becomes invalid."""
         item = {"area": area, "group": group, "key": key}
         release = {"content": content, "content_type": content_type, "secret": secret}
-        await self._transport.call("config-publish", item | release)
+        options = {"force": force or None}  # an older server rejects the field
+        await self._transport.call("config-publish", item | release | options)
 
     async def get(
         self,

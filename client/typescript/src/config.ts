@@ -87,7 +87,8 @@ export class Config {
 
   /** Publishes a content. */
   async set(group: string, key: string, content: string, options: ConfigSetOptions = {}): Promise<void> {
-    const { area = "default", contentType, secret, force, signal } = checkOptions(options, ["area", "contentType", "secret", "force", "signal"]);
+    checkOptions(options, ["area", "contentType", "secret", "force", "signal"]);
+    const { area = "default", contentType, secret, force, signal } = options;
     const release = { content, content_type: contentType, secret, ...(force && { force }) };
     await this.#transport.call("config-publish", { area, group, key, ...release }, { signal });
   }

@@ -54,7 +54,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	if s.hasVersion(ctx, clusterversion.RunUsers) {
 		h.Owner = caller
 	}
-	h.Confirms = s.hasVersion(ctx, clusterversion.StartDeadlines) && confirmsRuns(ctx)
+	h.Confirms = s.hasVersion(ctx, clusterversion.WorkerDeadlines) && confirmsRuns(ctx)
 
 	lease := s.cfg.Load().WorkerLease
 	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,
@@ -67,7 +67,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 		Lease:        operation.Duration(lease),
 		KillGrace:    operation.Duration(s.cfg.Load().KillGrace),
 		TraceContext: s.hasVersion(ctx, clusterversion.TracedRuns),
-		Deadlines:    s.hasVersion(ctx, clusterversion.StartDeadlines),
+		Deadlines:    s.hasVersion(ctx, clusterversion.WorkerDeadlines),
 	}, nil
 }
 

@@ -124,4 +124,5 @@ const (
 	ResumedCounters      = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
 	StaleDrafts          = 5 // scheduled releases and canaries keep the release that they were prepared from
 	StartDeadlines       = 5 // a run that has waited too long for its start ends as missed
+	WorkerDeadlines      = 5 // a worker reports that it has stopped an attempt at its timeout, or for its lease
 )

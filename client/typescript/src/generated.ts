@@ -1597,6 +1597,8 @@ export interface ConfigPublishBody {
   content?: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
+  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction. */
+  force?: boolean;
   /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
   secret?: boolean;
 }
@@ -1604,6 +1606,8 @@ export interface ConfigPublishBody {
 export interface ConfigRollbackBody {
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
+  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Number of the release to restore. */
   number: number;
 }
@@ -1668,6 +1672,8 @@ export interface ConsumerList {
 }
 
 export interface Content {
+  /** Whether the content has references that end in |json. In a content without this flag, they are text. */
+  filters?: boolean;
   /** SHA-256 of the content type and content, in hex. */
   hash: string;
   /** Whether the content references other items. */
@@ -1913,6 +1919,8 @@ export interface DeleteOperation {
 export interface Deleted {
   /** Store revision of the deletion. */
   revision: number;
+  /** Configuration items whose references to the area now reach clients as text. */
+  warning?: string;
 }
 
 export interface DeletedKey {
@@ -2088,6 +2096,8 @@ export interface Draft {
   base: number;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references that end in |json. In a content without this flag, they are text. */
+  filters?: boolean;
   /** SHA-256 of the content type and content, in hex. */
   hash: string;
   /** Whether the content references other items. */
@@ -2189,7 +2199,7 @@ export interface EventLogGap {
   from: string;
   /** Last moment. */
   to: string;
-  /** Topic of the event log; absent if the gap is of several logs. */
+  /** Topic of the event log; absent if the gap may be of any log. */
   topic?: string;
 }
 
@@ -2410,6 +2420,8 @@ export interface Generator {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
+  /** When a generator is read or listed: set if its time bits run out within ten years. */
+  warning?: string;
 }
 
 export interface GeneratorList {
@@ -2462,6 +2474,8 @@ export interface Gray {
   actor: string;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references that end in |json. In a content without this flag, they are text. */
+  filters?: boolean;
   /** SHA-256 of the content type and content, in hex. */
   hash: string;
   /** Name of the canary (gray) release, unique within the item. */
@@ -3145,6 +3159,8 @@ export interface Item {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
+  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
   /** Currently published release. */
@@ -3155,7 +3171,7 @@ export interface Item {
   scheduled?: Scheduled;
   /** JSON Schema that the content must match. */
   schema?: Content;
-  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
   warnings?: StaleWarning[];
 }
 
@@ -3193,6 +3209,8 @@ export interface ItemContent {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
+  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
   /** Currently published release. */
@@ -3205,7 +3223,7 @@ export interface ItemContent {
   schema?: Content;
   /** Whether the content is secret. Secret content is returned only with reveal. */
   secret?: boolean;
-  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
   warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
@@ -3666,6 +3684,8 @@ export interface Level {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
+  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
   /** Currently published release. */
@@ -3680,7 +3700,7 @@ export interface Level {
   secret?: boolean;
   /** Source of the value: own (the group itself), quoted (an included group) or global (the global group). */
   via: "own" | "quoted" | "global";
-  /** Contents that were prepared from an older release, and undo later ones. Lists leave them out. */
+  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
   warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
@@ -4065,6 +4085,8 @@ export interface Made {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
+  /** When a generator is read or listed: set if its time bits run out within ten years. */
+  warning?: string;
 }
 
 export interface Maintenance {
@@ -4299,11 +4321,11 @@ export interface Migrations {
 export interface Misfire {
   /** A scheduled time that is late by less than this still runs and is not a misfire. Default 10s. */
   grace?: string;
-  /** With the policy all: the maximum number of catch-up runs; the newest are kept. Default 100. */
+  /** With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs. */
   most?: number;
   /** Handling of missed scheduled times: once runs only the latest, skip runs none, and all runs each of them, limited by window and most. Default once. */
   policy?: "once" | "skip" | "all";
-  /** With the policy all: the maximum age of a missed time that still runs. Default 24h. */
+  /** With the policy all: the maximum age of a missed time that still runs. By default, 24h for all but the latest time of an outage, and none for waiting runs. */
   window?: string;
 }
 
@@ -4589,6 +4611,8 @@ export interface MqSettleBody {
 export interface MqTakeBody {
   /** Time within which each message must be acknowledged. Defaults to the queue's ack_wait. */
   ack_wait?: string;
+  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. */
+  consumer_id?: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
   /** Maximum number of messages. Default 1. */
@@ -5085,7 +5109,7 @@ export interface Options {
   time_bits?: number;
   /** For format: IANA time zone of the dates. Default: UTC. */
   time_zone?: string;
-  /** For snowflake: bits for the worker number, 1 to 16. Default: 10. */
+  /** For snowflake: bits for the worker number, 1 to 16. 0 selects the default, which is 10. */
   worker_bits?: number;
 }
 
@@ -5105,6 +5129,8 @@ export interface Origin {
 }
 
 export interface Outcome {
+  /** Warnings about references, in these items or in those that refer to them. */
+  problems?: string[];
   /** Store revision of the change. 0 if nothing was written. */
   revision: number;
   /** Outcome for each item. */
@@ -5965,6 +5991,8 @@ export interface Release {
   by: "publish" | "schedule" | "rollback" | "promote" | "import" | "clone" | "delete";
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references that end in |json. In a content without this flag, they are text. */
+  filters?: boolean;
   /** For a rollback: the number of the restored release. */
   from?: number;
   /** For a promotion: the name of the promoted canary release. */
@@ -6441,6 +6469,8 @@ export interface Scheduled {
   at: string;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references that end in |json. In a content without this flag, they are text. */
+  filters?: boolean;
   /** SHA-256 of the content type and content, in hex. */
   hash: string;
   /** Whether the content references other items. */
@@ -6659,8 +6689,8 @@ export interface SchedulingRunBody {
 }
 
 export interface SchedulingRunCompleteBody {
-  /** Outcome of the run. Default succeeded. */
-  outcome?: "succeeded" | "failed";
+  /** Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
+  outcome?: "succeeded" | "failed" | "timed_out" | "lost";
   /** Output of the run. The history keeps the last 256 bytes, and the log keeps all of it. */
   output?: string;
   /** Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned. */
@@ -7764,7 +7794,7 @@ export interface Validity {
   content_type: string;
   /** Validation error, with its position. */
   error?: string;
-  /** References to items that do not exist yet. They do not prevent publishing. */
+  /** Warnings about references, such as those to items that do not exist yet. They do not prevent publishing. */
   problems?: string[];
   /** For content with references: the content that a client in the item's area would receive. */
   resolved?: string;
@@ -7979,6 +8009,8 @@ export interface WarehouseStep {
   area: string;
   /** Action for the item: create, change, skip (it already exists) or same (it already has this content). */
   did: "create" | "change" | "skip" | "same";
+  /** For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one. */
+  diff?: string;
   /** Configuration group, such as an application name. */
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
@@ -9495,6 +9527,8 @@ export interface ConfigPublishInput {
   content?: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
+  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction. */
+  force?: boolean;
   /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
   secret?: boolean;
 }
@@ -9525,6 +9559,8 @@ export interface ConfigRollbackInput {
   if_revision?: number;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
+  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Number of the release to restore. */
   number: number;
 }
@@ -12093,8 +12129,8 @@ export type SchedulingRunOutput = Run;
 export interface SchedulingRunCompleteInput {
   /** ID of the run. */
   run: string;
-  /** Outcome of the run. Default succeeded. */
-  outcome?: "succeeded" | "failed";
+  /** Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
+  outcome?: "succeeded" | "failed" | "timed_out" | "lost";
   /** Output of the run. The history keeps the last 256 bytes, and the log keeps all of it. */
   output?: string;
   /** Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned. */
@@ -14084,10 +14120,10 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "config-items": { "limit": "", "page_token": "", "area": "", "group": "", "prefix": "", "has": "", "deleted": "", "latest": "", "stale": "", "consistency": "" },
   "config-listeners": { "limit": "", "page_token": "", "area": "", "group": "", "key": "", "explain": "" },
   "config-overview": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
-  "config-publish": { "area": "", "group": "", "key": "", "if_revision": "", "at": "", "comment": "", "content": "", "content_type": "", "secret": "" },
+  "config-publish": { "area": "", "group": "", "key": "", "if_revision": "", "at": "", "comment": "", "content": "", "content_type": "", "force": "", "secret": "" },
   "DraftOf": { "area": "", "group": "", "key": "", "revision": "" },
   "config-publish-drafts": { "at": "", "comment": "", "items": "DraftOf" },
-  "config-rollback": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "number": "" },
+  "config-rollback": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "force": "", "number": "" },
   "config-scope-delete": { "name": "" },
   "config-scope-put": { "name": "", "new": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },
   "config-scopes": { "stale": "", "consistency": "" },

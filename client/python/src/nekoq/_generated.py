@@ -1529,6 +1529,8 @@ class ConfigPublishBody(TypedDict):
     """Content to publish instead of the draft."""
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
+    force: NotRequired[bool]
+    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."""
     secret: NotRequired[bool]
     """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
 
@@ -1536,6 +1538,8 @@ class ConfigPublishBody(TypedDict):
 class ConfigRollbackBody(TypedDict):
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
+    force: NotRequired[bool]
+    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."""
     number: int
     """Number of the release to restore."""
 
@@ -1600,6 +1604,8 @@ class ConsumerList(TypedDict):
 
 
 class Content(TypedDict):
+    filters: NotRequired[bool]
+    """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
     """SHA-256 of the content type and content, in hex."""
     references: NotRequired[bool]
@@ -1841,6 +1847,8 @@ class DeleteOperation(TypedDict):
 class Deleted(TypedDict):
     revision: int
     """Store revision of the deletion."""
+    warning: NotRequired[str]
+    """Configuration items whose references to the area now reach clients as text."""
 
 
 class DeletedKey(TypedDict):
@@ -2006,6 +2014,8 @@ class Draft(TypedDict):
     """Release that the draft is based on. 0 if there was none."""
     comment: NotRequired[str]
     """Reason for the change."""
+    filters: NotRequired[bool]
+    """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
     """SHA-256 of the content type and content, in hex."""
     references: NotRequired[bool]
@@ -2313,6 +2323,8 @@ class Generator(TypedDict):
     """The generator's options, with defaults filled in."""
     updated_revision: int
     """Store revision at which the generator was last changed."""
+    warning: NotRequired[str]
+    """When a generator is read or listed: set if its time bits run out within ten years."""
 
 
 class GeneratorList(TypedDict):
@@ -2362,6 +2374,8 @@ class Gray(TypedDict):
     """Author of the change, as listener:principal."""
     comment: NotRequired[str]
     """Reason for the change."""
+    filters: NotRequired[bool]
+    """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
     """SHA-256 of the content type and content, in hex."""
     name: str
@@ -3045,6 +3059,8 @@ class Item(TypedDict):
     """Configuration group, such as an application name."""
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
+    problems: NotRequired[list[str]]
+    """In the response to a change: warnings about references, in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -3056,7 +3072,7 @@ class Item(TypedDict):
     schema: NotRequired[Content]
     """JSON Schema that the content must match."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
+    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
 
 
 ItemChange = TypedDict("ItemChange", {  # noqa: RUF100, UP013
@@ -3089,6 +3105,8 @@ class ItemContent(TypedDict):
     """Configuration group, such as an application name."""
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
+    problems: NotRequired[list[str]]
+    """In the response to a change: warnings about references, in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -3102,7 +3120,7 @@ class ItemContent(TypedDict):
     secret: NotRequired[bool]
     """Whether the content is secret. Secret content is returned only with reveal."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
+    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -3559,6 +3577,8 @@ class Level(TypedDict):
     """Configuration group, such as an application name."""
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
+    problems: NotRequired[list[str]]
+    """In the response to a change: warnings about references, in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -3574,7 +3594,7 @@ class Level(TypedDict):
     via: Literal["own", "quoted", "global"]
     """Source of the value: own (the group itself), quoted (an included group) or global (the global group)."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists leave them out."""
+    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -3948,6 +3968,8 @@ class Made(TypedDict):
     """The generator's options, with defaults filled in."""
     updated_revision: int
     """Store revision at which the generator was last changed."""
+    warning: NotRequired[str]
+    """When a generator is read or listed: set if its time bits run out within ten years."""
 
 
 class Maintenance(TypedDict):
@@ -4183,11 +4205,11 @@ class Misfire(TypedDict):
     grace: NotRequired[str]
     """A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."""
     most: NotRequired[int]
-    """With the policy all: the maximum number of catch-up runs; the newest are kept. Default 100."""
+    """With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs."""
     policy: NotRequired[Literal["once", "skip", "all"]]
     """Handling of missed scheduled times: once runs only the latest, skip runs none, and all runs each of them, limited by window and most. Default once."""
     window: NotRequired[str]
-    """With the policy all: the maximum age of a missed time that still runs. Default 24h."""
+    """With the policy all: the maximum age of a missed time that still runs. By default, 24h for all but the latest time of an outage, and none for waiting runs."""
 
 
 class Moved(TypedDict):
@@ -4449,6 +4471,8 @@ class MqSettleBody(TypedDict):
 class MqTakeBody(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
+    consumer_id: NotRequired[str]
+    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     max: NotRequired[int]
@@ -4935,7 +4959,7 @@ class Options(TypedDict):
     time_zone: NotRequired[str]
     """For format: IANA time zone of the dates. Default: UTC."""
     worker_bits: NotRequired[int]
-    """For snowflake: bits for the worker number, 1 to 16. Default: 10."""
+    """For snowflake: bits for the worker number, 1 to 16. 0 selects the default, which is 10."""
 
 
 class Origin(TypedDict):
@@ -4954,6 +4978,8 @@ class Origin(TypedDict):
 
 
 class Outcome(TypedDict):
+    problems: NotRequired[list[str]]
+    """Warnings about references, in these items or in those that refer to them."""
     revision: int
     """Store revision of the change. 0 if nothing was written."""
     steps: list[WarehouseStep]
@@ -5789,6 +5815,7 @@ Release = TypedDict("Release", {  # noqa: RUF100, UP013
     "actor": "str",
     "by": "Literal['publish', 'schedule', 'rollback', 'promote', 'import', 'clone', 'delete']",
     "comment": "NotRequired[str]",
+    "filters": "NotRequired[bool]",
     "from": "NotRequired[int]",
     "gray": "NotRequired[str]",
     "hash": "str",
@@ -6247,6 +6274,8 @@ class Scheduled(TypedDict):
     """Time at which the content will be published."""
     comment: NotRequired[str]
     """Reason for the change."""
+    filters: NotRequired[bool]
+    """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
     """SHA-256 of the content type and content, in hex."""
     references: NotRequired[bool]
@@ -6462,8 +6491,8 @@ class SchedulingRunBody(TypedDict):
 
 
 class SchedulingRunCompleteBody(TypedDict):
-    outcome: NotRequired[Literal["succeeded", "failed"]]
-    """Outcome of the run. Default succeeded."""
+    outcome: NotRequired[Literal["succeeded", "failed", "timed_out", "lost"]]
+    """Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
     """Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."""
     token: int
@@ -7551,7 +7580,7 @@ class Validity(TypedDict):
     error: NotRequired[str]
     """Validation error, with its position."""
     problems: NotRequired[list[str]]
-    """References to items that do not exist yet. They do not prevent publishing."""
+    """Warnings about references, such as those to items that do not exist yet. They do not prevent publishing."""
     resolved: NotRequired[str]
     """For content with references: the content that a client in the item's area would receive."""
     valid: bool
@@ -7758,6 +7787,8 @@ class WarehouseStep(TypedDict):
     """Name of the area."""
     did: Literal["create", "change", "skip", "same"]
     """Action for the item: create, change, skip (it already exists) or same (it already has this content)."""
+    diff: NotRequired[str]
+    """For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one."""
     group: str
     """Configuration group, such as an application name."""
     key: str
@@ -9312,6 +9343,8 @@ class ConfigPublishInput(TypedDict):
     """Content to publish instead of the draft."""
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
+    force: NotRequired[bool]
+    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."""
     secret: NotRequired[bool]
     """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
 
@@ -9344,6 +9377,8 @@ class ConfigRollbackInput(TypedDict):
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
+    force: NotRequired[bool]
+    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."""
     number: int
     """Number of the release to restore."""
 
@@ -12070,8 +12105,8 @@ class SchedulingRunCompleteInput(TypedDict):
     """Report the outcome of a run."""
     run: str
     """ID of the run."""
-    outcome: NotRequired[Literal["succeeded", "failed"]]
-    """Outcome of the run. Default succeeded."""
+    outcome: NotRequired[Literal["succeeded", "failed", "timed_out", "lost"]]
+    """Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
     """Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."""
     token: int

@@ -24,9 +24,9 @@ func protocolOf(view *state.View) int {
 	case version < clusterversion.RuntimeProtocol:
 		return 0
 	case version < clusterversion.PipelineCertificates:
-		return 1
+		return api.Protocol
 	}
-	return api.Protocol
+	return api.ProtocolWithCertificates
 }
 
 // requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.

@@ -9,11 +9,14 @@ import (
 
 const runtimesOnly = "only runtimes call it"
 
-// Protocol is the newest version of the protocol between nodes and runtimes. Nodes reject unknown fields,
-// so a runtime uses version 0 until an assignment offers more. Version 1 has Fail, Checkpoint.Delivery,
-// Task.Recopies and Skipped, and Progress.Waiting and UnreadBytes. Version 2 has DatabaseTLS, and client
-// certificates in the URLs of databases.
-const Protocol = 2
+// The versions of the protocol between nodes and runtimes. Nodes reject unknown fields, so a runtime uses
+// version 0 until an assignment offers more.
+const (
+	// Protocol has Fail, Checkpoint.Delivery, Task.Recopies and Skipped, and Progress.Waiting and UnreadBytes.
+	Protocol = 1
+	// ProtocolWithCertificates also has DatabaseTLS, and client certificates in the URLs of databases.
+	ProtocolWithCertificates = 2
+)
 
 // The operations of runtimes.
 var (

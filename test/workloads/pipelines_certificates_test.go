@@ -76,9 +76,9 @@ func TestClientCertificateOfADatabase(t *testing.T) {
 		require.Equal(t, bundle, shown.Source.Postgres.TLS.Cert.Value)
 
 		// An older runtime would connect without verifying the server.
-		s.runtime("old", func(r *fakeRuntime) { r.Protocol = 1 })
+		s.runtime("old", func(r *fakeRuntime) { r.Protocol = api.Protocol })
 		s.await("p", api.Pending, "a version that supports tls")
-		current := s.runtime("current", func(r *fakeRuntime) { r.Protocol = api.Protocol })
+		current := s.runtime("current", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
 		require.Equal(t, key, current.task("p").Spec.Source.Postgres.TLS.Key.Value)
 
 		// A hidden key is kept only for the same server.

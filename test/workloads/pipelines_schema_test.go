@@ -42,7 +42,7 @@ func TestSchemaIsNotRedacted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		s.apply("p", tableSource+`,"steps":[{"constant":1},{"original":true},{"filter":{"type":["a"]}}],`+tableSink)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.Protocol })
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
 		ask := func(result api.ProbeResult) (*api.TargetSchema, error) {
 			response := begin(t, s.root, &api.GetSchema, &api.Ref{Name: "p"})
 			result.Runtime, result.ID = "r", r.probe(api.ProbeSchema).ID

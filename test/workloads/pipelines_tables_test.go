@@ -20,7 +20,7 @@ func recopy(name string, tables ...string) *api.RecopyRequest {
 func TestTablesChangeAtThePosition(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.Protocol })
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
 		s.apply("p", database, `"mode":"copy"`)
 		task := r.task("p")
 		last := r.batch(task, 1, "here")
@@ -58,7 +58,7 @@ func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		r := s.runtime("r")
-		require.Equal(t, api.Protocol, r.poll().Protocol)
+		require.Equal(t, api.ProtocolWithCertificates, r.poll().Protocol)
 		all := map[string]string{
 			"recopied": database,
 			"pattern":  withTables(`["\"Sales\".*"]`),
@@ -75,7 +75,7 @@ func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
 		for name := range all {
 			s.await(name, api.Pending, "a version that supports")
 		}
-		r.Protocol = api.Protocol
+		r.Protocol = api.ProtocolWithCertificates
 		for name := range all {
 			r.task(name)
 		}

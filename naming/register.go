@@ -243,7 +243,7 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 	switch {
 	case beat.ReplacedBy != "":
 		return nil, errs.New(errs.Conflict,
-			"client: another process, %q, has since registered an instance of %q; give each process unique instance IDs",
+			"client: another process, %q, has since registered an instance of %q; unless it is the successor, give each its own instance ID",
 			beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
 	case beat.Missing:

@@ -139,7 +139,8 @@ func rejectForeign(tx *state.Tx, p *RegisterAll) error {
 // ErrReplaced returns the error for a client whose instance has passed to another.
 func ErrReplaced(client, service, id string) error {
 	return errs.New(errs.Conflict,
-		"client: another process has registered instance %q of service %q after %q; give each process unique instance IDs", id, service, client).
+		"client: another process has registered instance %q of service %q after %q; unless it is the successor, give each its own instance ID",
+		id, service, client).
 		With(errs.Detail{Field: "client", Value: client, Help: "register again only if this process should own the instance"})
 }
 

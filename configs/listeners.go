@@ -33,7 +33,7 @@ type listener struct {
 // certificate and the table in docs/operations.md follow from it.
 var listeners = []listener{
 	{key: "http.listen", transport: tcp, usedBy: "REST, portal, `/docs`, `/metrics`, `/healthz`, `/readyz`"},
-	{key: "native.listen", transport: tcp, usedBy: "SDKs, CLI and [agents](hosts.md) (the client port); also serves the REST paths under `/v1/`"},
+	{key: "native.listen", transport: tcp, usedBy: "SDKs, CLI and [agents](hosts.md) (the client port); also serves `/readyz` and the REST paths under `/v1/`"},
 	{key: "warehouse.etcd.listen", transport: tcp, service: "warehouse", usedBy: "etcd clients"},
 	{key: "naming.dns.listen", transport: tcp | udp, service: "naming", usedBy: "DNS"},
 	{key: "consul.listen", transport: tcp, service: "naming", usedBy: "Consul clients, usually on 8500"},

@@ -52,7 +52,7 @@ func (l Layout) Check(now int64) error {
 	case l.lastMS() <= now:
 		day := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateOnly) }
 		return errs.Invalid("time_bits", l.TimeBits,
-			"more time bits or a later epoch, because these bits of milliseconds from "+day(l.Epoch)+" ran out on "+day(l.lastMS()))
+			"more time bits or a later epoch, because these bits of milliseconds from "+day(l.Epoch)+" have run out since "+day(l.lastMS()))
 	}
 	return nil
 }

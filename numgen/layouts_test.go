@@ -44,5 +44,5 @@ func TestLayoutsThatEndSoon(t *testing.T) {
 
 	ended, err := api.Options{TimeBits: 38, WorkerBits: 13}.Layout(idgen.Snowflake, 0)
 	require.NoError(t, err)
-	require.ErrorContains(t, ended.Check(now.UnixMilli()), "from 2018-03-21 ran out on 2026-12-06")
+	require.ErrorContains(t, ended.Check(now.UnixMilli()), "from 2018-03-21 have run out since 2026-12-06")
 }

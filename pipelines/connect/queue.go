@@ -47,6 +47,8 @@ type queueSource struct {
 	lostAt time.Time
 	// takenAt is when the last take was requested.
 	takenAt time.Time
+	// omitIDUntil is set when an older node has rejected the consumer ID.
+	omitIDUntil time.Time
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
@@ -110,6 +112,26 @@ func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 	return connector.Batch{}, ctx.Err()
 }
 
+// takeOnce reports a lost connection, where the client would repeat the take.
+func (q *queueSource) takeOnce() (*mqapi.Taken, error) {
+	once := mqapi.Take
+	once.Effect = operation.ReadMuch
+	ctx, cancel := context.WithTimeout(q.ctx, takeTimeout)
+	defer cancel()
+
+	request := q.take
+	if time.Now().After(q.omitIDUntil) {
+		taken, err := client.Call(ctx, q.client, &once, &request)
+		if !errs.Has(err, errs.UnknownField) {
+			return taken, err
+		}
+		q.omitIDUntil = time.Now().Add(time.Minute) // the node may be upgraded soon
+	}
+
+	request.ConsumerID = ""
+	return client.Call(ctx, q.client, &once, &request)
+}
+
 // takeInOrder takes nothing while there are orphans, because later messages would overtake them.
 func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error) {
 	if q.ordered && q.mayHaveOrphans {
@@ -119,14 +141,8 @@ func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error)
 		}
 	}
 
-	// With this effect, the client reports a lost connection instead of repeating the call.
-	once := mqapi.Take
-	once.Effect = operation.ReadMuch
-	call, cancel := context.WithTimeout(q.ctx, takeTimeout)
-	defer cancel()
-
 	q.takenAt = time.Now()
-	taken, err := client.Call(call, q.client, &once, &q.take)
+	taken, err := q.takeOnce()
 	q.mayHaveOrphans = err != nil
 	if err != nil {
 		q.lostAt = time.Now()

@@ -80,6 +80,21 @@ var differences = []struct {
 		})
 		return ch.get("q").text("body")
 	}},
+	{"Delivery limit after a broken connection", "dead", "q", func(ch *channel) any {
+		ch.declare("dead", nil)
+		ch.declare("q", deadLettersTo("dead").with("x-queue-type", "quorum").with("x-delivery-limit", 1))
+		ch.publishConfirmed("q", "a", "b")
+		for range 2 {
+			crashing := ch.connect().channel(1)
+			crashing.consume("q", nil)
+			crashing.nextEvents(2)
+			require.NoError(ch.t, crashing.socket.Close())
+		}
+
+		ch.consume("dead", nil)
+		ch.consume("q", nil)
+		return ch.event().text("key")
+	}},
 	{"`multiple` across consumers", "b", "a", func(ch *channel) any {
 		ch.declare("dead", nil)
 		ch.consume("dead", nil)

@@ -83,7 +83,7 @@ var differences = []struct {
 	{"Delivery limit after a broken connection", "dead", "q", func(ch *channel) any {
 		ch.declare("dead", nil)
 		ch.declare("q", deadLettersTo("dead").with("x-queue-type", "quorum").with("x-delivery-limit", 1))
-		ch.publishConfirmed("q", "a", "b")
+		ch.publish("q", "a", "b")
 		for range 2 {
 			crashing := ch.connect().channel(1)
 			crashing.consume("q", nil)

@@ -8,6 +8,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/table"
+	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -36,7 +37,9 @@ func EventLogs(view *state.View) []logtail.Topic { return eventlog.Topics(view) 
 func CreatesTopic(kind command.Kind) bool { return kind == topology.KindSetTopic }
 
 // DeletesTopic reports whether a kind of command may delete an event log.
-func DeletesTopic(kind command.Kind) bool { return kind == topology.KindDeleteTopic }
+func DeletesTopic(kind command.Kind) bool {
+	return kind == topology.KindDeleteTopic || kind == amqptable.KindDeleteVirtualHost
+}
 
 // KnownStreams returns the sorted streams in the inventory of a state, without those that were already lost.
 func KnownStreams(view *state.View) (names []string, _ error) {

@@ -17,12 +17,15 @@ import (
 // contentHeaderOverhead is the size of a header frame without its properties.
 const contentHeaderOverhead = frame.Overhead + 12
 
-// holderAt returns the connection's identity for a take, or 0 while the cluster is too old for one.
-func (c *connection) holderAt(view *state.View) uint64 {
+// holderID identifies a connection in holds, because its channels crash together.
+type holderID uint64
+
+// at returns the identity for a take, or 0 while the cluster is too old for one.
+func (id holderID) at(view *state.View) uint64 {
 	if view.ClusterVersion() < clusterversion.PrefetchedMessages {
 		return 0
 	}
-	return c.holder
+	return uint64(id)
 }
 
 // toDeliver converts a taken message. The result has no tags, and aliases stored.
@@ -108,7 +111,7 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 	if err != nil {
 		return err
 	}
-	getter := queuetable.Receiver{Name: getterName, MaxMessages: 1, Holder: c.holderAt(view)}
+	getter := queuetable.Receiver{Name: getterName, MaxMessages: 1, Holder: c.holder.at(view)}
 	view.Release()
 
 	get := amqptable.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []queuetable.Receiver{getter}}

@@ -346,7 +346,7 @@ func assign(view *state.View, take *amqptable.Deliver, candidates []*consumer, r
 
 	for _, c := range receivers {
 		take.Receivers = append(take.Receivers, queuetable.Receiver{
-			Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room()), Holder: c.ch.conn.holderAt(view),
+			Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room()), Holder: c.ch.conn.holder.at(view),
 		})
 	}
 	return receivers

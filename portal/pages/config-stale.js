@@ -1,11 +1,18 @@
+// @ts-check
 // The warning about a draft, a scheduled release or a canary release that was prepared from an older release.
 import {html} from '../lib/preact.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {itemPath} from './config-data.js';
 
-// Stale shows what publishing the content that `which` names would undo. It shows nothing if that content is current.
+/** @typedef {{which: string, latest: number, diff?: string}} Warning */
+
+/**
+ * Stale shows what publishing the content that `which` names would undo. It shows nothing if that content is current.
+ * @param {{at: {area: string, group: string, key: string}, which: string}} props
+ */
 export function Stale({at, which}) {
+	/** @type {{warnings?: Warning[]} | null} */
 	const item = useGet(itemPath(at), {of: `config:${at.group}@${at.area}`}).data;
 	const warning = item?.warnings?.find((w) => w.which === which);
 	if (!warning) return null;

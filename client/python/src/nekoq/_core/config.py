@@ -74,7 +74,7 @@ class Config:
         secret: bool | None = None,
         force: bool = False,
     ) -> None:
-        """Publish a content. With `force`, do so even if an item that refers to it becomes invalid."""
+        """Publish a content; with `force`, even if an item that refers to it becomes invalid."""
         item = {"area": area, "group": group, "key": key}
         release = {"content": content, "content_type": content_type, "secret": secret}
         options = {"force": force or None}  # an older server rejects the field

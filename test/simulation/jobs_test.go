@@ -57,7 +57,12 @@ func startJobs(w *workload) (check func()) {
 				for i := range max(run.Count, 1) { // consecutive skipped times share a row
 					accounted[run.Due.Unix()+int64(i)]++
 				}
-				if run.State != api.Skipped || policy == "all" {
+				switch {
+				case policy != "all" && run.State == api.Skipped:
+				case policy != "all" && run.State == api.Lost: // its worker went away, and it became too late to repeat it
+					ran[run.Due.Unix()]++
+					assert.Regexp(w, `^missed: .* never confirmed the run$`, run.Reason)
+				default:
 					ran[run.Due.Unix()]++
 					assert.True(w, run.State == api.Succeeded && attempts[attemptKey(run.ID, run.Token)], "no worker has completed %+v", run)
 				}

@@ -36,7 +36,7 @@ func TestTheTailKeepsTheBytesOfHeaders(t *testing.T) {
 	}
 
 	f := log.follower()
-	<-f.startCheck(time.Now())
+	f.awaitCheck(time.Now())
 	require.NoError(t, f.err)
 	require.Len(t, f.buffer, len(tests))
 	for i, test := range tests {

@@ -42,7 +42,7 @@ func TestAMessageAboveALoweredLimitIsAnError(t *testing.T) {
 	require.True(t, log.js.Conn().IsConnected())
 
 	f := log.follower()
-	<-f.startCheck(time.Now())
+	f.awaitCheck(time.Now())
 	require.ErrorContains(t, f.err, "mq.max_message_bytes")
 }
 

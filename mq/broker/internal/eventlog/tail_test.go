@@ -26,7 +26,7 @@ func TestTheTailReportsMessagesThatWereRemovedBeforeItReadThem(t *testing.T) {
 	}
 	readMinuteLater := func() []logtail.Gap {
 		now = now.Add(time.Minute)
-		<-f.startCheck(now)
+		f.awaitCheck(now)
 		require.NoError(t, f.err)
 		return f.tail.take(now, 1<<20).Missed
 	}
@@ -61,9 +61,16 @@ func TestTheTailReportsBufferedMessagesOfADeletedStream(t *testing.T) {
 	now := time.Now()
 	f.currentAt = now
 	log.publish("NATS/1.0\r\n\r\n", "body")
-	<-f.startCheck(now)
+	f.awaitCheck(now)
 
 	require.NoError(t, log.js.DeleteStream(t.Context(), "log"))
-	<-f.startCheck(now)
+	f.awaitCheck(now)
 	require.Equal(t, []logtail.Gap{{Topic: "log", From: now}}, f.tail.take(now, 1<<20).Missed)
+}
+
+func (f *follower) awaitCheck(now time.Time) {
+	f.tail.mu.Lock()
+	done := f.startCheck(now)
+	f.tail.mu.Unlock()
+	<-done
 }

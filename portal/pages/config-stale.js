@@ -12,8 +12,7 @@ import {itemPath} from './config-data.js';
  * @param {{at: {area: string, group: string, key: string}, which: string}} props
  */
 export function Stale({at, which}) {
-	/** @type {{warnings?: Warning[]} | null} */
-	const item = useGet(itemPath(at), {of: `config:${at.group}@${at.area}`}).data;
+	const item = /** @type {{warnings?: Warning[]} | null} */ (useGet(itemPath(at), {of: `config:${at.group}@${at.area}`}).data);
 	const warning = item?.warnings?.find((w) => w.which === which);
 	if (!warning) return null;
 

@@ -195,3 +195,38 @@ func (c *connection) followPermissions() {
 	c.unfollow()
 	c.unfollow = unfollow
 }
+
+func (c *connection) authorizePublish(m *message) error {
+	return c.authorize(func() []auth.Demand { return []auth.Demand{onTopic(auth.Write, c.listener.service.topicOf(m.subject))} })
+}
+
+func (c *connection) authorizeSubscription(s *subscription) error {
+	return c.authorize(func() []auth.Demand {
+		s.granted = c.listener.service.toSubscribe(s.filter)
+		return s.granted
+	})
+}
+
+// addCaller adds the owner and the will to op.
+func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {
+	s := c.listener.service
+	if s.isEnforced() {
+		op.Owner = c.caller.Name
+		op.AnyOwner = c.check(onOtherSubjects) == nil
+	}
+	if will == nil {
+		return nil
+	}
+
+	m := messageOf(will)
+	if err := c.authorizePublish(m); errs.Has(err, errs.Forbidden) && c.peer.Version == packet.V311 {
+		s.metrics.drop(droppedForbidden, m.Topic, err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	owner, err := s.deps.Owners.Caller(c.unconfirmed)
+	op.Will = &mqtttable.Will{Publication: m.publication(), Delay: will.Properties.Number(packet.WillDelay), Owner: owner}
+	return err
+}

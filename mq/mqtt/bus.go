@@ -158,26 +158,6 @@ func (b *bus) flush() {
 	}
 }
 
-// copyOf returns the copy of a message for NATS, or nil if the message stays within MQTT.
-func copyOf(m *message, logged bool) *nats.Msg {
-	if mqtttopic.IsReserved(m.subject) || len(m.subject) > maxSubjectBytes {
-		return nil
-	}
-
-	out := &nats.Msg{Subject: m.subject, Data: m.Payload, Header: nats.Header{}}
-	for _, h := range m.textHeaders() {
-		out.Header.Add(h.Name, h.Value)
-	}
-	origin := mqttlink.Origin{Topic: m.Topic, Logged: logged}
-	if !logged {
-		origin.Properties = propertiesFor(m.Properties, m.expiry, nil)
-	}
-	if logged || len(origin.Properties) > 0 || strings.Contains(m.subject, "%") {
-		out.Header.Set(mqttlink.OriginHeader, origin.Header())
-	}
-	return out
-}
-
 // unloggedCopy returns the copy that takes a message to the other nodes, or nil if only the log can.
 func (b *bus) unloggedCopy(m *message) *nats.Msg {
 	conn := b.open()

@@ -10,7 +10,6 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
-	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
@@ -132,16 +131,6 @@ func checkConnect(p *packet.Connect) error {
 	return nil
 }
 
-func checkTopic(topic string) error {
-	if !mqtttopic.IsName(topic) { // [MQTT-3.3.2-2]
-		return packet.InvalidTopic.Errorf("the topic %.60q is empty or has a wildcard; only subscriptions may use + and #", topic)
-	}
-	if err := mqtttopic.CheckSize(topic); err != nil {
-		return packet.InvalidTopic.Errorf("%s", errs.From(err).Message)
-	}
-	return nil
-}
-
 // lookUp waits until MQTT is open, sets op.After, and returns the client's current connection.
 func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topology.Client, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
@@ -172,30 +161,6 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 			return old, errs.New(errs.Unavailable, "the sessions and retained messages of MQTT are being imported after an upgrade; try again")
 		}
 	}
-}
-
-// addCaller adds the owner and the will to op.
-func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {
-	s := c.listener.service
-	if s.isEnforced() {
-		op.Owner = c.caller.Name
-		op.AnyOwner = c.check(onOtherSubjects) == nil
-	}
-	if will == nil {
-		return nil
-	}
-
-	m := messageOf(will)
-	if err := c.authorizePublish(m); errs.Has(err, errs.Forbidden) && c.peer.Version == packet.V311 {
-		s.metrics.drop(droppedForbidden, m.Topic, err)
-		return nil
-	} else if err != nil {
-		return err
-	}
-
-	owner, err := s.deps.Owners.Caller(c.unconfirmed)
-	op.Will = &mqtttable.Will{Publication: m.publication(), Delay: will.Properties.Number(packet.WillDelay), Owner: owner}
-	return err
 }
 
 // takeSession applies op. old is the connection that it replaces.

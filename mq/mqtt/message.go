@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
@@ -188,3 +191,36 @@ func foreignMessage(subject string, headers api.Headers, payload []byte) (m *mes
 	m.expiry = properties.Number(packet.MessageExpiry)
 	return m, origin.Logged
 }
+
+// copyOf returns the copy of a message for NATS, or nil if the message stays within MQTT.
+func copyOf(m *message, logged bool) *nats.Msg {
+	if mqtttopic.IsReserved(m.subject) || len(m.subject) > maxSubjectBytes {
+		return nil
+	}
+
+	out := &nats.Msg{Subject: m.subject, Data: m.Payload, Header: nats.Header{}}
+	for _, h := range m.textHeaders() {
+		out.Header.Add(h.Name, h.Value)
+	}
+	origin := mqttlink.Origin{Topic: m.Topic, Logged: logged}
+	if !logged {
+		origin.Properties = propertiesFor(m.Properties, m.expiry, nil)
+	}
+	if logged || len(origin.Properties) > 0 || strings.Contains(m.subject, "%") {
+		out.Header.Set(mqttlink.OriginHeader, origin.Header())
+	}
+	return out
+}
+
+func checkTopic(topic string) error {
+	if !mqtttopic.IsName(topic) { // [MQTT-3.3.2-2]
+		return packet.InvalidTopic.Errorf("the topic %.60q is empty or has a wildcard; only subscriptions may use + and #", topic)
+	}
+	if err := mqtttopic.CheckSize(topic); err != nil {
+		return packet.InvalidTopic.Errorf("%s", errs.From(err).Message)
+	}
+	return nil
+}
+
+// topicOf returns NekoQ's topic that owns a subject, or "".
+func (s *Service) topicOf(subject string) string { return mqtttable.TopicOf(s.topology(), subject) }

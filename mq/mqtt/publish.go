@@ -104,10 +104,6 @@ func (c *connection) resolveTopic(p *packet.Publish) error {
 	return checkTopic(p.Topic)
 }
 
-func (c *connection) authorizePublish(m *message) error {
-	return c.authorize(func() []auth.Demand { return []auth.Demand{onTopic(auth.Write, c.listener.service.topicOf(m.subject))} })
-}
-
 // prepare decides the way of a message: nowhere, past the log, or through it.
 func (c *connection) prepare(r *request) error {
 	s := c.listener.service

@@ -15,7 +15,6 @@ import (
 	"nekoq/internal/share"
 	"nekoq/mq"
 	"nekoq/mq/internal/mqttlink"
-	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -99,6 +98,3 @@ func (s *Service) topology() *topology.Topology {
 	topo, _ := s.deps.Replica.Current(topology.Index).(*topology.Topology)
 	return topo
 }
-
-// topicOf returns NekoQ's topic that owns a subject, or "".
-func (s *Service) topicOf(subject string) string { return mqtttable.TopicOf(s.topology(), subject) }

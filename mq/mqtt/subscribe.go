@@ -147,13 +147,6 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	return s, nil
 }
 
-func (c *connection) authorizeSubscription(s *subscription) error {
-	return c.authorize(func() []auth.Demand {
-		s.granted = c.listener.service.toSubscribe(s.filter)
-		return s.granted
-	})
-}
-
 // checkFilter rejects a valid filter that the listener cannot serve.
 func checkFilter(text string) error {
 	filter, shared := mqtttopic.CutShare(text)

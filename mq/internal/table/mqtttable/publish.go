@@ -34,15 +34,6 @@ func (p *Publish) Fields(c *record.Codec) {
 	record.Uint(c, &p.Mode)
 }
 
-// TopicOf returns NekoQ's topic that owns a subject, or "".
-func TopicOf(t *topology.Topology, subject string) string {
-	if mqtttopic.IsReserved(subject) {
-		return ""
-	}
-	topic, _ := t.TopicOf(subject, "")
-	return topic
-}
-
 // isDuplicate reports whether the message was published before.
 func (p *Publish) isDuplicate(u *update, from uint64) bool {
 	if p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID))) { // [MQTT-4.3.3-10]

@@ -111,6 +111,12 @@ const (
 
 	// Messaging.
 	HeldForwards       = 5 // dead letters wait for their exchange while the disk has no room for messages
+	MQTTExpiry         = 5 // expired messages leave their backlogs, and abandoned sessions of MQTT 3.1.1 can expire
+	MQTTNames          = 5 // every MQTT topic has a subject of its own, and a first level with a dot can name a topic
+	MQTTOrder          = 5 // MQTT's messages, subscriptions and wills have positions in one order
+	MQTTPacketIDs      = 5 // a packet ID that is still in use neither stalls a session nor hides a new message
+	MQTTPassOn         = 5 // a member of a shared subscription passes on what it cannot take
+	MQTTRules          = 5 // rules on MQTT's topic filters
 	PrefetchedMessages = 5 // a message that was lost with its consumer before any handler saw it is not blamed
 	RetainedLimit      = 5 // MQTT's retained messages have a total limit
 	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections

@@ -230,3 +230,37 @@ func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) erro
 	op.Will = &mqtttable.Will{Publication: m.publication(), Delay: will.Properties.Number(packet.WillDelay), Owner: owner}
 	return err
 }
+
+// reauthorizePublish checks a publish against this node's copy of the rules. topic is NekoQ's topic that gets it.
+func (c *connection) reauthorizePublish(_ *message, topic string) error {
+	s := c.listener.service
+	if !s.isEnforced() {
+		return nil
+	}
+	return auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onTopic(auth.Write, topic)})
+}
+
+// authorizeWill checks that the owner of a will may still publish it. topic is NekoQ's topic that gets it.
+func (s *Service) authorizeWill(will *mqtttable.DueWill, _ *message, topic string) error {
+	return s.deps.Owners.Check(will.Owner, onTopic(auth.Write, topic))
+}
+
+// readPermission is what each subscriber of a message needs.
+type readPermission struct {
+	demand *auth.Demand // nil without authentication
+}
+
+// toRead returns the permission for the messages of an MQTT topic.
+func (s *Service) toRead(topic string) readPermission {
+	if !s.isEnforced() {
+		return readPermission{}
+	}
+	return readPermission{demand: new(onTopic(auth.Read, s.topicOf(mqtttopic.Subject(topic))))}
+}
+
+func (p readPermission) check(c *connection) error {
+	if p.demand == nil {
+		return nil
+	}
+	return c.check(*p.demand)
+}

@@ -8,12 +8,10 @@ import (
 
 	"nekoq/internal/wake"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -242,8 +240,8 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 	content := &e.Content
 	options := &e.Options
 	m, err := content.Read(s.view)
-	if err == nil && service.isEnforced() {
-		err = s.check(onTopic(auth.Read, service.topicOf(mqtttopic.Subject(m.Topic))))
+	if err == nil {
+		err = service.toRead(m.Topic).check(s.connection)
 	}
 
 	// A member that has lost the topic of its shared subscription is disconnected, so that another gets the message.

@@ -7,7 +7,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -85,7 +84,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		op := mqtttable.Op{Publish: &mqtttable.Publish{Publication: will.Publication, Will: will.Key, Mode: mqtttable.BestEffort}}
 		messages[i] = m
 		rejections[i] = s.address(op.Publish, m)
-		if err := s.deps.Owners.Check(will.Owner, onTopic(auth.Write, op.Publish.Topic)); err != nil {
+		if err := s.authorizeWill(will, m, op.Publish.Topic); err != nil {
 			s.metrics.drop(droppedForbidden, m.Topic, errs.New(errs.Forbidden, "%s may no longer publish this will", will.Owner.User))
 			op = mqtttable.Op{DiscardWill: will.Key}
 		}

@@ -15,7 +15,6 @@ import (
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
-	"nekoq/services/auth"
 )
 
 // yieldBytes is the unwritten output of a subscriber at which the publisher lets the writers run.
@@ -189,21 +188,17 @@ func (l *liveSubscriptions) deliverToMember(m *message, filter string) {
 type fanOut struct {
 	*message
 	service    *Service
-	demand     *auth.Demand // nil without authentication
+	permission readPermission
 	properties packet.Properties
 	shared     *sharedPayload
 	lags       bool
 }
 
 func (l *liveSubscriptions) newFanOut(m *message) *fanOut {
-	f := &fanOut{message: m, service: l.service, properties: propertiesFor(m.Properties, m.expiry, nil)}
-	if l.service.isEnforced() {
-		f.demand = new(onTopic(auth.Read, l.service.topicOf(m.subject)))
-	}
-	return f
+	return &fanOut{message: m, service: l.service, permission: l.service.toRead(m.Topic), properties: propertiesFor(m.Properties, m.expiry, nil)}
 }
 
-func (f *fanOut) mayRead(c *connection) bool { return f.demand == nil || c.check(*f.demand) == nil }
+func (f *fanOut) mayRead(c *connection) bool { return f.permission.check(c) == nil }
 
 func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 	if options.QoS > 0 || !f.mayRead(c) {

@@ -12,7 +12,6 @@ import (
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
@@ -178,11 +177,9 @@ func (s *Service) addressRequest(r *request) {
 func (c *connection) recheck(r *request) {
 	s := c.listener.service
 	topic := s.topicOf(r.publish.subject)
-	if s.isEnforced() {
-		if err := auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onTopic(auth.Write, topic)}); err != nil {
-			r.withdraw(mqtttable.Denied, err)
-			return
-		}
+	if err := c.reauthorizePublish(r.publish.message, topic); err != nil {
+		r.withdraw(mqtttable.Denied, err)
+		return
 	}
 
 	if topic != r.op.Publish.Topic {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -58,7 +57,7 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	if isLarge && isBehindFanout {
 		return Later
 	}
-	if TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic { // the permission was for another topic
+	if u.topicOf(m.Topic) != p.Topic { // the permission was for another topic
 		return Later
 	}
 

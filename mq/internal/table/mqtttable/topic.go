@@ -13,3 +13,8 @@ func TopicOf(t *topology.Topology, subject string) string {
 	topic, _ := t.TopicOf(subject, "")
 	return topic
 }
+
+// topicOf returns NekoQ's topic that owns an MQTT topic, or "".
+func (u *update) topicOf(name string) string {
+	return TopicOf(topology.Of(u.tx), mqtttopic.Subject(name))
+}

@@ -13,7 +13,6 @@ import (
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/record"
@@ -193,22 +192,6 @@ func (c *connection) takeSession(ctx context.Context, op *mqtttable.Connect, old
 			return result, err
 		}
 	}
-}
-
-func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
-	switch outcome {
-	case mqtttable.Later:
-		return packet.ServerBusy.Errorf("a later connection has taken the client ID; try again")
-	case mqtttable.Full:
-		return packet.QuotaExceeded.Errorf("too many MQTT sessions: %s; delete unused ones", c.listener.service.surveyor.current().sessions)
-	case mqtttable.DiskFull:
-		return packet.QuotaExceeded.Errorf("the disk of a node is nearly full; connect without a new persistent session or a large will")
-	case mqtttable.Forbidden:
-		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user", c.caller.Name, c.clientID)
-		auth.Note(c.listener.service.deps.Auth, c.caller, onOtherSubjects, err)
-		return err
-	}
-	return nil
 }
 
 func (c *connection) connAck(p *packet.Connect, sessionPresent bool) []byte {

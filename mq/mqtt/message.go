@@ -141,7 +141,7 @@ func (m *message) encodeHead(topic string) ([]byte, error) {
 	}
 
 	converted := api.NewMessage{Headers: headers}
-	streams.Address(&converted, topic, m.subject)
+	streams.Address(&converted, mqtttopic.Subject(topic), m.subject)
 	if len(converted.Key) > maxKeyBytes || !streams.IsSubjectKey(converted.Key) {
 		return nil, errs.New(errs.InvalidArgument,
 			"topic %q cannot take the key %.60q; use up to %d bytes, without * and >", topic, converted.Key, maxKeyBytes)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -163,7 +164,7 @@ func (d *delivery) creditForQueues() int {
 
 // publishOf converts a queue's message. One that was sent straight to the queue has the filter as its topic.
 func (s *subscription) publishOf(in *api.Message) *packet.Publish {
-	subject := streams.Subject(in)
+	subject := subjectOfQueued(s.conn.listener.service.topology(), in)
 	headers := in.Headers
 	payload := in.Bytes()
 	if cloudevents.IsEvent(headers) { // its attributes move into the payload
@@ -191,6 +192,15 @@ func (s *subscription) publishOf(in *api.Message) *packet.Publish {
 		Payload:    m.Payload,
 		Properties: propertiesFor(m.Properties, expiry, options.IDs),
 	}
+}
+
+// subjectOfQueued returns the subject from which a queue's message gets its MQTT topic.
+func subjectOfQueued(topo *topology.Topology, in *api.Message) string {
+	subject := streams.Subject(in)
+	if topic := topo.SharedTopic(in.Topic); topic != nil && topic.OwnsLevel {
+		return mqtttopic.Subject(in.Topic) + strings.TrimPrefix(subject, streams.Token(in.Topic))
+	}
+	return subject
 }
 
 // hold is a message of a queue that the client has not acknowledged.

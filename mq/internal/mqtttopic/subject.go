@@ -60,6 +60,9 @@ func topicOf(subject string, wildcards map[string]string) string {
 	return strings.ToValidUTF8(strings.Join(levels, "/"), "\uFFFD")
 }
 
+// IsLevel reports whether a text can be one level of a topic name, other than the empty one.
+func IsLevel(text string) bool { return IsName(text) && !strings.Contains(text, "/") }
+
 // IsPrivate reports whether a subject is an inbox, or carries the internal traffic of nats-server. MQTT
 // clients receive nothing from there.
 func IsPrivate(subject string) bool {

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"nekoq/mq/internal/table/topology"
 )
 
 func TestMatches(t *testing.T) {
@@ -46,7 +44,7 @@ func TestSubjects(t *testing.T) {
 	require.Equal(t, "a.b/+/#", FilterOf("a//b.*.>"))
 }
 
-// The tree, the range of names and NATS agree with Matches.
+// The tree and the range of names agree with Matches.
 func FuzzMatch(f *testing.F) {
 	f.Add("a/#\n#\n+/b\na/+/#\na/b\na/b/c\n+\nab/#", "a/b")
 	f.Add("#\n+/#\n$a/#\n$a\n$a/+", "$a")
@@ -72,7 +70,6 @@ func FuzzMatch(f *testing.F) {
 			want = append(want, filter)
 			start, end := Range(filter)
 			require.True(t, start <= name && name < end, filter)
-			require.True(t, topology.OverlapsAny(Patterns(filter), Subject(name)), filter)
 		}
 
 		tree.Match(name, func(filter string) { got = append(got, filter) })

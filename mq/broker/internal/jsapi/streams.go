@@ -288,7 +288,7 @@ func listStreams[T any](ctx context.Context, a *API, r *request, limit int, desc
 	var names []string
 	matches := func(subject string) bool { return params.Subject == "" || topology.Overlap(subject, params.Subject) }
 	for name, topic := range topology.Read(view).Topics() {
-		if slices.ContainsFunc(topic.Subjects(name), matches) && a.mayRead(ctx, "topic", name) {
+		if topology.IsPlainName(name) && slices.ContainsFunc(topic.Subjects(name), matches) && a.mayRead(ctx, "topic", name) {
 			names = append(names, name)
 		}
 	}

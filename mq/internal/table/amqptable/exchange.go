@@ -35,6 +35,7 @@ func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command, host string) {
 
 func createExchange(tx *state.Tx, cmd *command.Command, name string, e topology.Exchange) {
 	topic := topology.Topic{Number: topology.NextNumber(tx), TopicSpec: topology.TopicSpec{DedupeWindow: exchangeDedupeWindow, Alternate: e.Alternate}, Exchange: &e}
+	topic.ClaimLevel(tx, name)
 	topic.Touch(tx, cmd)
 	tx.Put(topology.Topics, []byte(name), record.Encode(&topic))
 	topology.Emit(tx, "topic", name, state.Created)

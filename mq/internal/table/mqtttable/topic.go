@@ -10,7 +10,7 @@ func TopicOf(t *topology.Topology, subject string) string {
 	if mqtttopic.IsReserved(subject) {
 		return ""
 	}
-	topic, _ := t.TopicOf(subject, "")
+	topic, _ := t.OwnerOf(subject, "")
 	return topic
 }
 

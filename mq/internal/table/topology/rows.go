@@ -44,6 +44,8 @@ type Topic struct {
 	Stream   *Stream   // nil unless a JetStream client has defined it
 	Exchange *Exchange // nil unless an AMQP client has declared it
 	Policy   ExchangePolicy
+
+	OwnsLevel bool // its name is not plain, but MQTT clients can use it as a first level
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
@@ -83,17 +85,20 @@ func (t *Topic) Fields(c *record.Codec) {
 	c.Uint(&t.Number)
 	t.TopicSpec.Fields(c)
 	t.Stamp.fields(c)
-	if c.More(t.Stream != nil || t.Exchange != nil) {
+	if c.More(t.Stream != nil || t.Exchange != nil || t.OwnsLevel) {
 		record.Optional(c, &t.Stream, record.Struct[Stream])
 	}
-	if c.More(t.Exchange != nil) {
+	if c.More(t.Exchange != nil || t.OwnsLevel) {
 		record.Optional(c, &t.Exchange, record.Struct[Exchange])
 	}
-	if t.Exchange != nil && c.More(t.Exchange.HasArguments() || t.Policy.Name != "") {
+	if t.Exchange != nil && c.More(t.Exchange.HasArguments() || t.Policy.Name != "" || t.OwnsLevel) {
 		t.Exchange.ArgumentFields(c)
 	}
-	if c.More(t.Policy.Name != "") {
+	if c.More(t.Policy.Name != "" || t.OwnsLevel) {
 		t.Policy.Fields(c)
+	}
+	if c.More(t.OwnsLevel) {
+		c.Bool(&t.OwnsLevel)
 	}
 }
 

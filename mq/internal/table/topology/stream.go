@@ -75,6 +75,9 @@ func (t *Topic) Subjects(name string) []string {
 	if t.Stream != nil {
 		return t.Stream.Subjects
 	}
+	if t.OwnsLevel {
+		return subjectsOfLevel(name)
+	}
 	if !IsPlainName(name) {
 		return nil
 	}
@@ -171,7 +174,7 @@ func literalPrefix(subject string) (prefix string) {
 // CheckSubjects rejects subjects that another topic receives.
 func (t *Topology) CheckSubjects(topic string, subjects []string) error {
 	for _, subject := range subjects {
-		if other, taken := t.TopicOf(subject, topic); taken {
+		if other, taken := t.OwnerOf(subject, topic); taken {
 			return errs.New(errs.Conflict,
 				"subjects: %q overlaps with the subjects of topic %q; choose another name or other subjects", subject, other).
 				With(errs.Detail{Field: "subjects", Value: subject})

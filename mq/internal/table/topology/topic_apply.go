@@ -55,6 +55,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 	topic.TopicSpec = p.Spec
 	if !exists {
 		topic.Number = NextNumber(tx)
+		topic.ClaimLevel(tx, p.Name)
 	}
 	topic.Touch(tx, cmd)
 	row := record.Encode(&topic)

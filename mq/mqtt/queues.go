@@ -239,7 +239,8 @@ func (c *connection) sendHeld(p *packet.Publish, h hold) bool {
 
 // nextQueueID returns an unused packet ID [MQTT-2.2.1-4] above those of the backlog. The caller holds mu.
 func (d *delivery) nextQueueID() uint16 {
-	const queueIDs = math.MaxUint16 - mqtttable.BacklogIDs
+	const spareIDs = 512 // the highest ones, which backlogs use too
+	const queueIDs = math.MaxUint16 - spareIDs - mqtttable.BacklogIDs
 	for {
 		d.lastQueueID = (d.lastQueueID + 1) % queueIDs
 		if id := mqtttable.BacklogIDs + 1 + d.lastQueueID; d.flights[id] == nil {

@@ -97,7 +97,7 @@ func (l *Leaf) readUntil(r *bufio.Reader, line string) error {
 		case "-ERR":
 			return fmt.Errorf("the server responded with %s", rest)
 		case "LMSG", "HMSG":
-			m, headers, err := readMessage(r, verb == "HMSG", strings.Fields(rest))
+			m, headers, err := readMessage(r, verb == "HMSG", strings.FieldsFunc(rest, isSeparator))
 			if err != nil {
 				return err
 			}
@@ -109,6 +109,9 @@ func (l *Leaf) readUntil(r *bufio.Reader, line string) error {
 		}
 	}
 }
+
+// isSeparator reports whether r separates the fields of a protocol line. Other white space can be part of a subject.
+func isSeparator(r rune) bool { return r == ' ' || r == '\t' }
 
 // readMessage reads the body of a message whose protocol line had these fields: the subject; optionally
 // the reply subject, "+ reply queues" or "| queues"; the header size, if hasHeaders is true; and the

@@ -236,7 +236,7 @@ func (r messageRules) check(m *api.NewMessage) error {
 	}
 
 	if !anyKey && (len(m.Key) > maxKeyBytes || !streams.IsSubjectKey(m.Key)) {
-		return errs.Invalid("key", m.Key, "dot-separated words without spaces, * or >, up to "+itoa(maxKeyBytes)+" bytes")
+		return errs.Invalid("key", m.Key, "dot-separated words without spaces, none of which is * or >, up to "+itoa(maxKeyBytes)+" bytes")
 	}
 	if m.Priority < 0 || m.Priority > maxPriority {
 		return errs.Invalid("priority", m.Priority, "0 to "+itoa(maxPriority))

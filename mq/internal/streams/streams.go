@@ -148,8 +148,15 @@ var tokenEscapes = strings.NewReplacer(".", "%2E", "+", "%20")
 
 // IsSubjectKey reports whether a routing key is empty or can be the end of a subject.
 func IsSubjectKey(key string) bool {
-	return !strings.ContainsAny(key, " \t\r\n*>") &&
-		!strings.HasPrefix(key, ".") && !strings.HasSuffix(key, ".") && !strings.Contains(key, "..")
+	if key == "" {
+		return true
+	}
+	for word := range strings.SplitSeq(key, ".") {
+		if word == "" || word == "*" || word == ">" {
+			return false
+		}
+	}
+	return !strings.ContainsAny(key, " \t\r\n")
 }
 
 func escapeKey(key string) string {

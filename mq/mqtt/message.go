@@ -2,12 +2,15 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/mqttlink"
@@ -18,6 +21,8 @@ import (
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/errs"
 	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // message is a message on its way from a publisher.
@@ -27,6 +32,8 @@ type message struct {
 	qos     uint8
 	retain  bool
 	expiry  uint32 // seconds; 0 for never
+
+	addressed string // the result of subjectInUse, once address has run
 }
 
 func messageOf(p *packet.Publish) *message {
@@ -99,7 +106,8 @@ const maxKeyBytes = 1024
 
 // address directs p to NekoQ's topic that owns the subject now. It returns why that topic cannot take the message.
 func (s *Service) address(p *mqtttable.Publish, m *message) error {
-	p.Topic = s.topicOf(m.subject)
+	m.addressed = s.subjectInUse(m.subject)
+	p.Topic = mqtttable.TopicOf(s.topology(), m.addressed)
 	p.Head = nil
 	topic, _ := s.topology().GetTopic(p.Topic)
 
@@ -130,8 +138,14 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 
 // encodeHead returns the message as NekoQ's topic stores it, without the payload.
 func (m *message) encodeHead(topic string) ([]byte, error) {
+	root := mqtttopic.Subject(topic)
+	subject := m.addressed
+	if excess := len(strings.TrimPrefix(subject, root+".")) - maxKeyBytes; excess > 0 {
+		subject = mqtttopic.Shorten(subject, excess)
+	}
+
 	headers := m.textHeaders()
-	if m.needsOrigin(headers) {
+	if m.needsOrigin(subject, headers) {
 		origin := mqttlink.Origin{Topic: m.Topic, Properties: m.Properties}
 		headers = append(headers, api.Header{Name: mqttlink.OriginHeader, Value: origin.Header()})
 	}
@@ -141,10 +155,10 @@ func (m *message) encodeHead(topic string) ([]byte, error) {
 	}
 
 	converted := api.NewMessage{Headers: headers}
-	streams.Address(&converted, mqtttopic.Subject(topic), m.subject)
-	if len(converted.Key) > maxKeyBytes || !streams.IsSubjectKey(converted.Key) {
+	streams.Address(&converted, root, subject)
+	if len(converted.Key) > maxKeyBytes {
 		return nil, errs.New(errs.InvalidArgument,
-			"topic %q cannot take the key %.60q; use up to %d bytes, without * and >", topic, converted.Key, maxKeyBytes)
+			"topic %q cannot take the key %.60q; use up to %d bytes", topic, converted.Key, maxKeyBytes)
 	}
 
 	head := stored.Message{Key: converted.Key, TTL: uint64(m.expiry) * 1000}
@@ -154,10 +168,11 @@ func (m *message) encodeHead(topic string) ([]byte, error) {
 	return stored.EncodeMessage(&head), nil
 }
 
-// needsOrigin reports whether the subject and the text headers would not give back the same topic and properties.
-func (m *message) needsOrigin(headers api.Headers) bool {
+// needsOrigin reports whether the subject and the text headers would not give back the same topic and properties,
+// whether or not the reader decodes percent signs.
+func (m *message) needsOrigin(subject string, headers api.Headers) bool {
 	losesProperties := len(m.Properties) > 0 && !bytes.Equal(propertiesOf(headers), m.Properties)
-	return losesProperties || mqtttopic.NameOf(m.subject) != m.Topic
+	return losesProperties || mqtttopic.NameOf(subject) != m.Topic || mqtttopic.LiteralNameOf(subject) != m.Topic
 }
 
 // checkDirect returns why a topic that is not stored cannot take a message.
@@ -194,11 +209,15 @@ func foreignMessage(subject string, headers api.Headers, payload []byte) (m *mes
 
 // copyOf returns the copy of a message for NATS, or nil if the message stays within MQTT.
 func copyOf(m *message, logged bool) *nats.Msg {
-	if mqtttopic.IsReserved(m.subject) || len(m.subject) > maxSubjectBytes {
+	subject := cmp.Or(m.addressed, m.subject)
+	if mqtttopic.IsReserved(subject) || len(subject) > maxSubjectBytes {
+		return nil
+	}
+	if !logged && mqtttopic.LegacySubject(subject) != subject { // it depends on the cluster version, so it needs address
 		return nil
 	}
 
-	out := &nats.Msg{Subject: m.subject, Data: m.Payload, Header: nats.Header{}}
+	out := &nats.Msg{Subject: subject, Data: m.Payload, Header: nats.Header{}}
 	for _, h := range m.textHeaders() {
 		out.Header.Add(h.Name, h.Value)
 	}
@@ -206,7 +225,7 @@ func copyOf(m *message, logged bool) *nats.Msg {
 	if !logged {
 		origin.Properties = propertiesFor(m.Properties, m.expiry, nil)
 	}
-	if logged || len(origin.Properties) > 0 || strings.Contains(m.subject, "%") {
+	if logged || len(origin.Properties) > 0 || strings.Contains(subject, "%") {
 		out.Header.Set(mqttlink.OriginHeader, origin.Header())
 	}
 	return out
@@ -223,4 +242,20 @@ func checkTopic(topic string) error {
 }
 
 // topicOf returns NekoQ's topic that owns a subject, or "".
-func (s *Service) topicOf(subject string) string { return mqtttable.TopicOf(s.topology(), subject) }
+func (s *Service) topicOf(subject string) string {
+	return mqtttable.TopicOf(s.topology(), s.subjectInUse(subject))
+}
+
+// subjectInUse returns a subject as all nodes and their appliers know it in the current cluster version.
+func (s *Service) subjectInUse(subject string) string {
+	legacy := mqtttopic.LegacySubject(subject)
+	if legacy == subject {
+		return subject
+	}
+
+	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
+	if err == nil && version < clusterversion.MQTTNames {
+		return legacy
+	}
+	return subject
+}

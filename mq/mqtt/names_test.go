@@ -1,12 +1,16 @@
 package mqtt_test
 
 import (
+	"math/rand/v2"
+	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
 	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
 )
 
@@ -35,5 +39,80 @@ func TestFirstLevelNamesATopic(t *testing.T) {
 			call(b, &api.Publish, &api.PublishRequest{Topic: name, Messages: []api.NewMessage{{Key: "plant.NCMD"}}})
 			require.Equal(t, name+"/plant/NCMD", worker.receive().Topic)
 		}
+	})
+}
+
+// awkwardTopics returns topics below "home" with the characters that mean something to either protocol.
+func awkwardTopics(random *rand.Rand, count int) (topics []string) {
+	parts := []string{
+		"/", "/", ".", " ", "*", ">", "%", "%20", "%25", "20", "%2A", "%3E", "%2F", "%0A", "$", "~", "|", `\`, `"`, "a",
+		"\u00a0", "\u2028", "\u3000", "\ufeff", "\ufffd", "猫", "🐈",
+	}
+	for _, part := range parts {
+		topics = append(topics, "home/"+part)
+	}
+
+	for len(topics) < count {
+		topic := []string{"home/"}
+		for range random.IntN(8) {
+			topic = append(topic, parts[random.IntN(len(parts))])
+		}
+		topics = append(topics, strings.Join(topic, ""))
+	}
+	return topics
+}
+
+func TestEveryTopicCrossesTheBridgeAndComesBack(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	b.makeQueue("home", "work", api.QueueSpec{})
+	b.makeQueue("home", "keys", api.QueueSpec{})
+	sender := b.connect(mqtt.Options{})
+	worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 1)
+
+	conn, err := nats.Connect(b.Config.NATS.Listen, nats.Timeout(wait.Timeout), nats.NoEcho())
+	require.NoError(t, err)
+	defer conn.Close()
+	sub, err := conn.SubscribeSync("home.>")
+	require.NoError(t, err)
+	require.NoError(t, conn.Flush())
+
+	for i, topic := range awkwardTopics(rand.New(rand.NewPCG(1, 2)), 100) {
+		require.Zero(t, sender.publish(topic, ""), topic)
+		require.Equal(t, topic, worker.receive().Topic, "from MQTT")
+		key := b.take("keys").Key
+		copied, err := sub.NextMsg(wait.Timeout)
+		require.NoError(t, err, topic)
+
+		exact := b.connect(mqtt.Options{}).subscribe(topic, 0)
+		back := &nats.Msg{Subject: copied.Subject, Data: []byte("back")}
+		if i%2 == 0 {
+			back.Header = copied.Header
+		}
+		require.NoError(t, conn.PublishMsg(back))
+		require.Equal(t, topic, worker.receive().Topic, "from NATS")
+		require.Equal(t, mqtt.Message{Topic: topic, Payload: "back"}, exact.receive())
+		require.Equal(t, key, b.take("keys").Key)
+		exact.leave()
+
+		call(b, &api.Publish, &api.PublishRequest{Topic: "home", Messages: []api.NewMessage{{Key: key}}})
+		require.Equal(t, topic, worker.receive().Topic, "from the API")
+		b.take("keys")
+	}
+}
+
+func TestLongTopicCrossesAQueue(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.makeQueue("home", "work", api.QueueSpec{})
+		b.makeQueue("home", "keys", api.QueueSpec{})
+		sender := b.connect(mqtt.Options{})
+		worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 1)
+
+		for _, topic := range []string{"home/" + strings.Repeat(" ", 4087) + "/set", "home" + strings.Repeat("/a rather long level", 199)} {
+			require.Zero(t, sender.publish(topic, ""))
+			require.Equal(t, topic, worker.receive().Topic)
+		}
+		require.Equal(t, "~.set", b.take("keys").Key)
 	})
 }

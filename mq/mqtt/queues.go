@@ -4,8 +4,8 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"time"
+	"unicode/utf8"
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
@@ -13,11 +13,13 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/buffers"
+	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
@@ -164,7 +166,8 @@ func (d *delivery) creditForQueues() int {
 
 // publishOf converts a queue's message. One that was sent straight to the queue has the filter as its topic.
 func (s *subscription) publishOf(in *api.Message) *packet.Publish {
-	subject := subjectOfQueued(s.conn.listener.service.topology(), in)
+	topic := s.conn.listener.service.topology().SharedTopic(in.Topic)
+	subject := subjectOfQueued(topic, in)
 	headers := in.Headers
 	payload := in.Bytes()
 	if cloudevents.IsEvent(headers) { // its attributes move into the payload
@@ -194,14 +197,33 @@ func (s *subscription) publishOf(in *api.Message) *packet.Publish {
 	}
 }
 
-// subjectOfQueued returns the subject from which a queue's message gets its MQTT topic.
-func subjectOfQueued(topo *topology.Topology, in *api.Message) string {
-	subject := streams.Subject(in)
-	if topic := topo.SharedTopic(in.Topic); topic != nil && topic.OwnsLevel {
-		return mqtttopic.Subject(in.Topic) + strings.TrimPrefix(subject, streams.Token(in.Topic))
+// subjectOfQueued returns the subject from which a queue's message gets its MQTT topic. topic is nil if
+// it has been deleted.
+func subjectOfQueued(topic *topology.Topic, in *api.Message) string {
+	// A topic that MQTT clients cannot name appears as it does to NATS clients.
+	lacksLevel := topic != nil && !topic.OwnsLevel && !topology.IsPlainName(in.Topic)
+	if lacksLevel || !mqtttopic.IsLevel(in.Topic) || !utf8.ValidString(in.Key) {
+		return literally(streams.Subject(in))
+	}
+
+	subject := mqtttopic.Subject(in.Topic)
+	switch {
+	case in.Key == "":
+	case in.Headers.Get(stored.SubjectHeader) == in.Key:
+		subject = in.Key
+	default:
+		subject += "." + in.Key
+	}
+
+	// If anything in the topic of an MQTT client had been encoded, its message would have an origin.
+	if in.Headers.Get(mqttlink.QoSHeader) != "" && in.Headers.Get(mqttlink.OriginHeader) == "" {
+		return literally(subject)
 	}
 	return subject
 }
+
+// literally returns the subject of the MQTT topic that keeps the percent signs of a subject as they are.
+func literally(subject string) string { return mqtttopic.Subject(mqtttopic.LiteralNameOf(subject)) }
 
 // hold is a message of a queue that the client has not acknowledged.
 type hold struct{ queue, receipt string }

@@ -71,5 +71,5 @@ func ParseOrigin(header, subject string) (o Origin, applies bool) {
 	if err == nil {
 		o, err = record.Decode[Origin](encoded)
 	}
-	return o, err == nil && mqtttopic.IsName(o.Topic) && mqtttopic.Subject(o.Topic) == subject
+	return o, err == nil && mqtttopic.IsName(o.Topic) && mqtttopic.HasSubject(o.Topic, subject)
 }

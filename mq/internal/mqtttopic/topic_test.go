@@ -32,16 +32,18 @@ func TestMatches(t *testing.T) {
 // The subjects that nats-server gave these topics must stay.
 func TestSubjects(t *testing.T) {
 	for name, subject := range map[string]string{
-		"a/b": "a.b", "/a": "/.a", "a/": "a./", "a//c": "a./.c", "/": "/./", "a.b/c": "a//b.c", "a/.": "a.//", "a/b*": "a.b*", "a/%20": "a.%20",
+		"a/b": "a.b", "/a": "/.a", "a/": "a./", "a//c": "a./.c", "/": "/./", "a.b/c": "a//b.c", "a/.": "a.//", "a/b*": "a.b*",
+		"50%": "50%", "a%25b/%2F/%0A": "a%25b.%2F.%0A", "a%2A/%2a": "a%2A.%2a",
 	} {
 		require.Equal(t, subject, Subject(name))
 		require.Equal(t, name, NameOf(subject))
 	}
 
 	require.Equal(t, "a%20b.%2A.%3E", Subject("a b/*/>"))
+	require.Equal(t, "a%2520b.%252A.%25253E", Subject("a%20b/%2A/%253E"))
 	require.Equal(t, "%09%0A%0D%0C%7F\v", Subject("\t\n\r\f\x7f\v"))
 	require.Equal(t, "a%2Fb/%2B/%23/\uFFFD", NameOf("a/b.+.#.\xff"))
-	require.Equal(t, "a.b/+/#", FilterOf("a//b.*.>"))
+	require.Equal(t, "a.b/+/#", LiteralFilterOf("a//b.*.>"))
 }
 
 // The tree and the range of names agree with Matches.

@@ -147,6 +147,7 @@ func (p *publisher) newMessage(topic string, m *nats.Msg) (*api.NewMessage, erro
 	if err != nil {
 		return nil, err
 	}
+	headers = protocol.WithoutStaleQoS(headers, m.Subject)
 
 	message := &api.NewMessage{ID: m.Header.Get(protocol.HeaderID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
 	streams.Address(message, topic, m.Subject)

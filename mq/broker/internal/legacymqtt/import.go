@@ -144,7 +144,7 @@ func (im *importer) flush() {
 }
 
 func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publication {
-	return &mqtttable.Publication{Message: record.Encode(&mqtttable.Message{Topic: mqtttopic.NameOf(subject), Payload: payload}), QoS: qos}
+	return &mqtttable.Publication{Message: record.Encode(&mqtttable.Message{Topic: mqtttopic.LiteralNameOf(subject), Payload: payload}), QoS: qos}
 }
 
 func (im *importer) addRetained(m *jetstream.RawStreamMsg) {

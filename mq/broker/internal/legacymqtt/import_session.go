@@ -59,7 +59,7 @@ func (im *importer) addSubscriptions(s *storedSession) {
 	session := &mqtttable.ImportedSession{Owner: im.ownerOf(s.ID)}
 	size := len(s.ID)
 	for _, pattern := range slices.Sorted(maps.Keys(s.QoS)) {
-		filter := mqtttopic.FilterOf(pattern)
+		filter := mqtttopic.LiteralFilterOf(pattern)
 		if !mqtttopic.IsDivided(filter) && mqtttopic.IsFilter(filter) && im.fits(filter) {
 			session.Subscriptions = append(session.Subscriptions, mqtttable.Change{Filter: filter, Subscription: &mqtttable.Subscription{QoS: min(s.QoS[pattern], 2)}})
 			size += len(filter)
@@ -99,7 +99,7 @@ func (im *importer) addBacklog(s *storedSession) {
 			if c.head.Sequence != m.Sequence {
 				continue
 			}
-			if mqtttopic.Matches(c.filter, mqtttopic.NameOf(subject)) {
+			if mqtttopic.Matches(c.filter, mqtttopic.LiteralNameOf(subject)) {
 				granted = max(granted, c.qos)
 			}
 			c.head = im.get(mqttStream, c.pattern, m.Sequence+1)
@@ -132,7 +132,7 @@ func (im *importer) openCursors(s *storedSession) (cursors []*cursor) {
 			pattern = parent + ".>"
 		}
 		head := im.get(mqttStream, config.Subject, max(im.lastDone(consumer.CachedInfo())+1, im.next.To.Message))
-		cursors = append(cursors, &cursor{config.Subject, mqtttopic.FilterOf(pattern), s.QoS[pattern], head})
+		cursors = append(cursors, &cursor{config.Subject, mqtttopic.LiteralFilterOf(pattern), s.QoS[pattern], head})
 	}
 	return cursors
 }

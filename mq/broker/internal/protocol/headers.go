@@ -12,6 +12,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/mqttlink"
+	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/stored"
 )
 
@@ -119,6 +120,15 @@ func isReservedHeader(name string) bool {
 func IsLoggedMQTTCopy(m *nats.Msg) bool {
 	origin, applies := mqttlink.ParseOrigin(m.Header.Get(mqttlink.OriginHeader), m.Subject)
 	return applies && origin.Logged
+}
+
+// WithoutStaleQoS removes MQTT's QoS from a message that a NATS client has passed on, if its subject has an escape.
+// A queue's message with a QoS but no origin would reach MQTT with that escape in its topic.
+func WithoutStaleQoS(headers api.Headers, subject string) api.Headers {
+	if !strings.Contains(subject, "%") || mqtttopic.NameOf(subject) == mqtttopic.LiteralNameOf(subject) {
+		return headers
+	}
+	return slices.DeleteFunc(headers, func(h api.Header) bool { return strings.EqualFold(h.Name, mqttlink.QoSHeader) })
 }
 
 var originLine = []byte("\n" + mqttlink.OriginHeader + ":")

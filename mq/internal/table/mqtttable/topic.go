@@ -1,6 +1,7 @@
 package mqtttable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/topology"
 )
@@ -16,5 +17,9 @@ func TopicOf(t *topology.Topology, subject string) string {
 
 // topicOf returns NekoQ's topic that owns an MQTT topic, or "".
 func (u *update) topicOf(name string) string {
-	return TopicOf(topology.Of(u.tx), mqtttopic.Subject(name))
+	subject := mqtttopic.Subject(name)
+	if !u.tx.AtLeastVersion(clusterversion.MQTTNames) {
+		subject = mqtttopic.LegacySubject(subject)
+	}
+	return TopicOf(topology.Of(u.tx), subject)
 }

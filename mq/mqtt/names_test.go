@@ -116,3 +116,20 @@ func TestLongTopicCrossesAQueue(t *testing.T) {
 		require.Equal(t, "~.set", b.take("keys").Key)
 	})
 }
+
+func TestControlCharactersReachNoSubscriber(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	b.makeQueue("home", "work", api.QueueSpec{})
+	watcher := b.connect(mqtt.Options{}).subscribe("home/#", 1)
+	worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 0)
+
+	sender := b.connect(mqtt.Options{})
+	sender.send(mqtt.Message{Topic: "home/a\n", QoS: 1})
+	require.Contains(t, sender.expectClose(0x81), "U+000A")
+
+	want := mqtt.Message{Topic: "home/a%01/b", Properties: mqtt.Properties{{ID: mqtt.UserProperty, Name: "trace", Value: "a%09b"}}}
+	require.NoError(t, b.nats().PublishMsg(&nats.Msg{Subject: "home.a\x01.b", Header: nats.Header{"trace": {"a\tb"}}}))
+	require.Equal(t, want, watcher.receive())
+	require.Equal(t, want, worker.receive())
+}

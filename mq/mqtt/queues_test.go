@@ -17,7 +17,7 @@ import (
 var requestProperties = mqtt.Properties{
 	{ID: mqtt.ContentType, Value: "text/plain"},
 	{ID: mqtt.CorrelationData, Value: "\x00\xff"},
-	{ID: mqtt.UserProperty, Name: "a b", Value: "two\nlines"},
+	{ID: mqtt.UserProperty, Name: "a b", Value: "two words"},
 	{ID: mqtt.UserProperty, Name: "Nats-Rollup", Value: "all"},
 	{ID: mqtt.UserProperty, Name: "zone", Value: "north"},
 }
@@ -37,7 +37,7 @@ func TestPublishReachesQueues(t *testing.T) {
 			require.Equal(t, api.Headers{
 				{Name: "Content-Type", Value: "text/plain"},
 				{Name: "Mqtt-Correlation-Data", Value: "AP8="},
-				{Name: "a%20b", Value: "two lines"},
+				{Name: "a%20b", Value: "two words"},
 				{Name: "zone", Value: "north"},
 				{Name: "Nmqtt-Pub", Value: payload},
 			}, m.Headers[:5])

@@ -1,9 +1,6 @@
 package packet
 
-import (
-	"encoding/binary"
-	"strings"
-)
+import "encoding/binary"
 
 // Peer describes what a client can receive. Its methods return packets for that client.
 type Peer struct {
@@ -26,7 +23,7 @@ func (p Peer) build(t Type, head []byte, properties Properties, text string, tai
 	all := properties
 	mayExplain := !p.NoProblemInfo || t == TypeConnAck || t == TypeDisconnect // [MQTT-3.1.2-29]
 	if text != "" && mayExplain {
-		all = all.Append(Property{ID: ReasonString, Value: []byte(reasonString(text))})
+		all = all.Append(Property{ID: ReasonString, Value: []byte(escape(text, maxReasonBytes))})
 	}
 
 	// Empty properties have a length too [MQTT-2.2.2-1], except at the end of an acknowledgement or a DISCONNECT.
@@ -46,13 +43,6 @@ func (p Peer) build(t Type, head []byte, properties Properties, text string, tai
 		return p.build(t, head, properties, "", tail)
 	}
 	return packet
-}
-
-// reasonString shortens a text, and removes what a string of MQTT cannot hold.
-func reasonString(text string) string {
-	text = text[:min(len(text), maxReasonBytes)]
-	text = strings.ReplaceAll(text, "\x00", "") // [MQTT-1.5.4-2]
-	return strings.ToValidUTF8(text, "")        // [MQTT-1.5.4-1]
 }
 
 // ConnAck returns a CONNACK, or nil if MQTT 3.1.1 has no return code for the reason.
@@ -122,7 +112,10 @@ func (p Peer) Disconnect(r Reason) []byte {
 }
 
 // PublishSize returns the length of a whole PUBLISH packet.
-func (p Peer) PublishSize(m *Publish) int { return Header{Length: p.publishLength(m)}.Size() }
+func (p Peer) PublishSize(m *Publish) int {
+	escaped := p.escaped(m)
+	return Header{Length: p.publishLength(&escaped)}.Size()
+}
 
 func (p Peer) publishLength(m *Publish) int {
 	length := 2 + len(m.Topic) + len(m.Payload)
@@ -135,8 +128,10 @@ func (p Peer) publishLength(m *Publish) int {
 	return length
 }
 
-// AppendPublishHead appends a PUBLISH up to its payload.
-func (p Peer) AppendPublishHead(b []byte, m *Publish) []byte {
+// AppendPublishHead appends a PUBLISH up to its payload. It escapes the characters that a client may reject.
+func (p Peer) AppendPublishHead(b []byte, message *Publish) []byte {
+	m := p.escaped(message)
+
 	first := byte(TypePublish)<<4 | m.QoS<<qosShift
 	if m.Retain {
 		first |= retainFlag
@@ -145,7 +140,7 @@ func (p Peer) AppendPublishHead(b []byte, m *Publish) []byte {
 		first |= dupFlag
 	}
 
-	b = appendText(appendVarint(append(b, first), p.publishLength(m)), m.Topic)
+	b = appendText(appendVarint(append(b, first), p.publishLength(&m)), m.Topic)
 	if m.QoS > 0 {
 		b = binary.BigEndian.AppendUint16(b, m.ID)
 	}

@@ -1,0 +1,118 @@
+package packet
+
+import (
+	"fmt"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A receiver may close its connection on a control character or a non-character (section 1.5.4), as libmosquitto
+// does. A retained or unacknowledged message would then stop it for ever. So the decoder rejects them in messages
+// and filters (section 5.4.9), and the encoder escapes those that come from other protocols or from the state.
+//
+// Strings that no other client gets, such as a client ID, may have them.
+
+// firstRune returns the size of the first character, and whether every receiver takes it.
+func firstRune[T string | []byte](text T) (size int, isAllowed bool) {
+	r, size := utf8.DecodeRuneInString(string(text[:min(len(text), utf8.UTFMax)]))
+	isInvalid := r == utf8.RuneError && size == 1
+	return size, !isInvalid && !unicode.IsControl(r) && !unicode.Is(unicode.Noncharacter_Code_Point, r)
+}
+
+// indexDisallowed returns the offset of the first character that a receiver may reject, or -1.
+func indexDisallowed[T string | []byte](text T) int {
+	for i := 0; i < len(text); {
+		if ' ' <= text[i] && text[i] <= '~' {
+			i++
+			continue
+		}
+
+		size, isAllowed := firstRune(text[i:])
+		if !isAllowed {
+			return i
+		}
+		i += size
+	}
+	return -1
+}
+
+// rejectDisallowed fails if a string has such a character. field names the string.
+func (r *reader) rejectDisallowed(field string, text []byte) {
+	if i := indexDisallowed(text); i >= 0 {
+		character, _ := utf8.DecodeRune(text[i:])
+		r.fail(Malformed, "the %s %.60q has %U; remove control characters and non-characters, which disconnect subscribers",
+			field, text, character)
+	}
+}
+
+// topic reads a topic name.
+func (r *reader) topic() string {
+	text := r.text()
+	r.rejectDisallowed("topic", text)
+	return string(text)
+}
+
+// messageProperties reads the properties of a PUBLISH or a will.
+func (r *reader) messageProperties(v Version, allowed propertySet) Properties {
+	properties := r.properties(v, allowed)
+	r.rejectDisallowed("property", properties.firstDisallowed())
+	return properties
+}
+
+// firstDisallowed returns the first string of a message's properties that a receiver may reject, or nil.
+func (p Properties) firstDisallowed() []byte {
+	for property := range p.All() {
+		if indexDisallowed(property.Name) >= 0 {
+			return property.Name
+		}
+		if property.ID != CorrelationData && indexDisallowed(property.Value) >= 0 {
+			return property.Value
+		}
+	}
+	return nil
+}
+
+// escape percent-encodes what a receiver may reject, and drops the characters beyond limit bytes.
+func escape[T string | []byte](text T, limit int) T {
+	if len(text) <= limit && indexDisallowed(text) < 0 {
+		return text
+	}
+
+	var escaped []byte
+	for len(text) > 0 {
+		before := len(escaped)
+		size, isAllowed := firstRune(text)
+		for i := range size {
+			if isAllowed {
+				escaped = append(escaped, text[i])
+			} else {
+				escaped = fmt.Appendf(escaped, "%%%02X", text[i])
+			}
+		}
+
+		if len(escaped) > limit {
+			return T(escaped[:before])
+		}
+		text = text[size:]
+	}
+	return T(escaped)
+}
+
+// escaped returns a message as it is sent to the peer.
+func (p Peer) escaped(m *Publish) Publish {
+	out := *m
+	out.Topic = escape(m.Topic, MaxTextBytes)
+	if p.Version != V5 || m.Properties.firstDisallowed() == nil {
+		return out
+	}
+
+	out.Properties = nil
+	for property := range m.Properties.All() {
+		if property.ID != CorrelationData {
+			property.Name = escape(property.Name, MaxTextBytes)
+			property.Value = escape(property.Value, MaxTextBytes)
+		}
+		out.Properties = out.Properties.Append(property)
+	}
+	return out
+}

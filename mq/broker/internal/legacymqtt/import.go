@@ -28,6 +28,10 @@ const (
 	closedPrefix   = "$MQTT.closed."
 )
 
+// certificatesPrefix starts the subjects under which nats-server retains a copy of each Sparkplug birth. Nothing
+// would keep those current, so they are not imported.
+const certificatesPrefix = retainedPrefix + "$sparkplug.certificates."
+
 // The limits of one command.
 const maxItems, maxItemBytes = 500, 1 << 20
 
@@ -148,6 +152,10 @@ func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publica
 }
 
 func (im *importer) addRetained(m *jetstream.RawStreamMsg) {
+	if strings.HasPrefix(m.Subject, certificatesPrefix) {
+		return
+	}
+
 	subject, isRetained := strings.CutPrefix(m.Subject, retainedPrefix)
 	flags, err := strconv.ParseUint(m.Header.Get(retainedHeader), 16, 8)
 	if isRetained && err == nil && len(m.Data) > 0 && im.fits(subject) {

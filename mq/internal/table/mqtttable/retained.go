@@ -49,7 +49,7 @@ func (u *update) feed(b *backlog) {
 	hasRoom := func() bool { return added == 0 || (b.Messages < b.Window && b.Bytes < maxOpenBytes) } // live messages must not starve it
 	u.tx.Scan(Feeds, numberKey(b.number), numberKey(b.number+1), func(key, from []byte) bool {
 		s := stored.MustRead[Subscription](u.tx, Subscriptions, key)
-		scan := RetainedScan{Filter: string(key[8:]), From: string(from)}
+		scan := RetainedScan{Filter: string(key[8:]), From: string(from), readsAll: true}
 		scanned, err := scan.Next(u.tx, budget, u.now, func(_ string, m *RetainedMessage) bool {
 			if options := s.ForRetained(m); options.QoS > 0 {
 				if !hasRoom() {

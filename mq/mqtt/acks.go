@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"slices"
+
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
@@ -77,7 +79,7 @@ func (c *connection) onAckStored(ack *mqtttable.Ack) {
 		f.isSent = true
 		c.out.send(c.peer.Ack(packet.TypePubRel, id, packet.Reason{}))
 	}
-	for _, sequence := range ack.Done {
+	for _, sequence := range slices.Concat(ack.Done, ack.Declined) {
 		if id, f := d.flightOf(sequence); f != nil {
 			delete(d.flights, id)
 		}
@@ -94,7 +96,7 @@ func (d *delivery) flightOf(sequence uint64) (uint16, *flight) {
 	if f := d.flights[id]; f != nil && f.sequence == sequence && f.hold == nil {
 		return id, f
 	}
-	for id, f := range d.flights { // an imported entry has an ID of its own
+	for id, f := range d.flights { // an entry can have an ID of its own
 		if f.sequence == sequence && f.hold == nil {
 			return id, f
 		}

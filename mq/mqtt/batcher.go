@@ -41,6 +41,10 @@ type request struct {
 
 func (r *request) needsCommand() bool { return r.publish == nil || r.op.Publish != nil }
 
+func (r *request) isLoggedPublish() bool { return r.publish != nil && r.op.Publish != nil }
+
+func (r *request) bypassesLog() bool { return r.publish != nil && r.publish.unlogged != nil }
+
 // lane is the queue of one connection's requests. The batcher's lock guards it.
 type lane struct {
 	queue  []*request
@@ -107,6 +111,7 @@ func (c *connection) storeAck(more mqtttable.Ack) {
 	ack := c.requests.lastAck()
 	ack.Received = append(ack.Received, more.Received...)
 	ack.Done = append(ack.Done, more.Done...)
+	ack.Declined = append(ack.Declined, more.Declined...)
 }
 
 func (c *connection) newAckRequest() *request {
@@ -162,6 +167,9 @@ func (b *batcher) run() {
 	for wake.Wait(b.listener.ctx, b.woken) {
 		for turns := b.take(); len(turns) > 0; turns = b.take() {
 			results, err := b.submit(turns)
+			if err == nil && len(results) > 0 {
+				err = b.noteLogged(turns)
+			}
 			for i := range turns {
 				results = b.complete(&turns[i], results, err)
 			}
@@ -173,6 +181,7 @@ func (b *batcher) run() {
 type turn struct {
 	conn     *connection
 	requests []*request
+	isMarked bool // the batch has a mark for it
 }
 
 // take returns the next batch, whose connections have the same lease.
@@ -194,7 +203,7 @@ func (b *batcher) take() (turns []turn) {
 		for _, r := range requests {
 			bytes += max(r.size, r.reserved)
 		}
-		turns = append(turns, turn{c, requests})
+		turns = append(turns, turn{conn: c, requests: requests})
 		count += len(requests)
 	}
 
@@ -252,7 +261,7 @@ func (t *turn) appendOps(ops []mqtttable.Op) []mqtttable.Op {
 	c := t.conn
 	for _, r := range t.requests {
 		switch {
-		case r.op.Publish == nil:
+		case !r.isLoggedPublish():
 		case r.publish.qos > 0 && c.requests.failed:
 			r.withdraw(mqtttable.Denied, errBehindFailure)
 		default:
@@ -277,6 +286,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	}
 
 	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits(), Shares: s.shares(b.listener.ctx)}
+	batch.Mark = b.listener.bypass.prepare(turns)
 	for i := range turns {
 		batch.Ops = turns[i].appendOps(batch.Ops)
 	}
@@ -298,6 +308,24 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	}
 	sleep.For(lease.Context(), failurePause)
 	return results, err
+}
+
+// noteLogged records that a batch is in the log, so that the next messages of its connections follow it.
+func (b *batcher) noteLogged(turns []turn) error {
+	position, err := b.listener.readPosition(b.listener.ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, t := range turns {
+		if t.isMarked {
+			t.conn.unmarkedTopics.Store(0)
+		}
+		if slices.ContainsFunc(t.requests, (*request).isLoggedPublish) {
+			t.conn.logged.Store(position)
+		}
+	}
+	return nil
 }
 
 // remainder is what a turn leaves to its lane.

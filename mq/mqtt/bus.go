@@ -32,16 +32,17 @@ const (
 // nodes at QoS 0. It opens at its first use, and follows the server through restarts. Without a NATS
 // listener, it carries nothing.
 type bus struct {
-	metrics *metrics
-	broker  atomic.Value                     // mqttlink.Broker
-	receive func(filter string, m *nats.Msg) // set before the first subscribe
-	opening sync.Once
-	conn    atomic.Pointer[nats.Conn]
-	inbox   chan *nats.Msg
-	filters sync.Map // *nats.Subscription → its filter
+	metrics  *metrics
+	broker   atomic.Value // mqttlink.Broker
+	receiver *bypass      // set before the first subscribe
+	opening  sync.Once
+	conn     atomic.Pointer[nats.Conn]
+	inbox    chan *nats.Msg
+	filters  sync.Map // *nats.Subscription → its filter
 
 	mu        sync.Mutex
 	interests map[string]*interest // by filter
+	marks     *nats.Subscription   // from the first interest on
 }
 
 // interest is the node's subscription for all its clients with one filter.
@@ -90,14 +91,28 @@ func (c *pacedConn) Read(p []byte) (int, error) {
 	for {
 		select {
 		case m := <-c.bus.inbox:
-			// JetStream's deliveries show the stored subject, but were sent to somebody's inbox.
-			if filter, ok := c.bus.filters.Load(m.Sub); ok && !strings.HasPrefix(m.Reply, "$JS.") && !mqtttopic.IsPrivate(m.Subject) {
-				c.bus.receive(filter.(string), m)
-			}
+			c.bus.dispatch(m)
 		default:
 			return c.Conn.Read(p)
 		}
 	}
+}
+
+func (b *bus) dispatch(m *nats.Msg) {
+	filter, isSubscribed := b.filters.Load(m.Sub)
+	switch {
+	case strings.HasPrefix(m.Reply, "$JS."): // JetStream's deliveries show the stored subject, but were sent to somebody's inbox
+	case m.Subject == markSubject:
+		b.receiver.receiveMark(m)
+	case isSubscribed && !mqtttopic.IsPrivate(m.Subject):
+		b.receiver.receive(filter.(string), m)
+	}
+}
+
+func (b *bus) hasInterests() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.interests) > 0
 }
 
 // subscribe asks NATS for the messages of a filter, until each caller has called stop.
@@ -113,6 +128,10 @@ func (b *bus) subscribe(text string) (stop func()) {
 	if existing := b.interests[text]; existing != nil {
 		existing.clients++
 		return stop
+	}
+
+	if b.marks == nil {
+		b.marks, _ = conn.ChanSubscribe(markSubject, b.inbox) // fails only if the node is stopping
 	}
 
 	filter, shared := mqtttopic.CutShare(text)
@@ -164,7 +183,7 @@ func (b *bus) unloggedCopy(m *message) *nats.Msg {
 	if conn == nil || !conn.IsConnected() {
 		return nil
 	}
-	if out := copyOf(m, false /* logged */); out != nil && int64(out.Size()) <= conn.MaxPayload() {
+	if out := copyOf(m, false /* logged */); out != nil && int64(out.Size()+maxStampBytes) <= conn.MaxPayload() {
 		return out
 	}
 	return nil
@@ -180,6 +199,13 @@ func (b *bus) publish(ctx context.Context, out *nats.Msg) {
 	b.link().AwaitHold(ctx, out.Subject)
 	if err := conn.PublishMsg(out); err != nil {
 		b.metrics.drop(droppedForNATS, out.Subject, errs.New(errs.Unavailable, "the NATS listener did not take the message: %v", err))
+	}
+}
+
+// publishMark sends a mark behind the earlier copies. If that fails, the other nodes give up waiting for it.
+func (b *bus) publishMark(stamp mqttlink.Stamp) {
+	if conn := b.conn.Load(); conn != nil {
+		_ = conn.PublishMsg(&nats.Msg{Subject: markSubject, Header: nats.Header{mqttlink.StampHeader: {stamp.Header()}}})
 	}
 }
 

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"net"
+	"time"
 
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/errs"
@@ -16,6 +17,8 @@ type Config struct {
 	BacklogBytes       int64  `koanf:"backlog_bytes" doc:"Maximum size of such a backlog, in bytes."`
 	TotalBacklogBytes  int64  `koanf:"total_backlog_bytes" doc:"Size of all backlogs, in bytes, beyond which those with more than an equal share drop a message for each new one. Users who have little are spared."`
 	TotalRetainedBytes int64  `koanf:"total_retained_bytes" doc:"Size of all retained messages, in bytes, beyond which only topics whose first level has less than a sixteenth of it may retain more. Use the same value on all nodes."`
+
+	SessionExpiry time.Duration `koanf:"session_expiry" doc:"Time after which an offline persistent session of MQTT 3.1.1 is deleted with its messages. 0 keeps such sessions for ever. Clients of MQTT 5 choose their own expiry. Use the same value on all nodes."`
 }
 
 // DefaultConfig returns the default settings.
@@ -28,7 +31,7 @@ func (c Config) withDefaults() Config {
 	return Config{
 		Listen: c.Listen, MaxConnections: cmp.Or(c.MaxConnections, d.MaxConnections), BacklogMessages: cmp.Or(c.BacklogMessages, d.BacklogMessages),
 		BacklogBytes: cmp.Or(c.BacklogBytes, d.BacklogBytes), TotalBacklogBytes: cmp.Or(c.TotalBacklogBytes, d.TotalBacklogBytes),
-		TotalRetainedBytes: cmp.Or(c.TotalRetainedBytes, d.TotalRetainedBytes),
+		TotalRetainedBytes: cmp.Or(c.TotalRetainedBytes, d.TotalRetainedBytes), SessionExpiry: c.SessionExpiry,
 	}
 }
 
@@ -44,9 +47,13 @@ func (c Config) Validate() []error {
 	problems.Number("backlog_bytes", c.BacklogBytes, 1<<10, 1<<50, "bytes")
 	problems.Number("total_backlog_bytes", c.TotalBacklogBytes, 1<<20, 1<<50, "bytes")
 	problems.Number("total_retained_bytes", c.TotalRetainedBytes, 1<<20, 1<<50, "bytes")
+	problems.Want(c.SessionExpiry == 0 || c.SessionExpiry >= time.Second, "session_expiry", c.SessionExpiry, "at least 1s, or 0 to keep sessions for ever")
 	return problems
 }
 
 func (c Config) limits() mqtttable.Limits {
 	return mqtttable.Limits{Messages: uint64(c.BacklogMessages), Bytes: uint64(c.BacklogBytes), TotalBytes: uint64(c.TotalBacklogBytes)}
 }
+
+// sessionLifetime returns SessionExpiry in milliseconds.
+func (c Config) sessionLifetime() uint64 { return uint64(c.SessionExpiry.Milliseconds()) }

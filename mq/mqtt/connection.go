@@ -40,6 +40,7 @@ type connection struct {
 	out      output
 	requests lane
 	delivery delivery
+	waitlist waitlist
 
 	ctx    context.Context // ends with the reason to close the connection
 	cancel context.CancelCauseFunc
@@ -54,6 +55,8 @@ type connection struct {
 	isBridge    bool
 	session     *session.Session
 	backlog     uint64
+	connected   uint64 // the position of its CONNECT
+	willTopic   string // if its will is retained
 	freePlace   func() // among mq.mqtt.max_connections; nil if it has none
 	leaveHost   func() // gives up its place in the default virtual host; nil until it has one
 
@@ -63,11 +66,16 @@ type connection struct {
 	expiry        uint32 // of the session
 	rate          *limits.Caller
 	aliases       map[uint32]string // they end with the connection [MQTT-3.3.2-7]
-	loggedTopics  uint64            // a hash set; later messages of QoS 0 follow the first through the log, to keep their order
+	loggedTopics  uint64            // a hash set; without marks, messages of QoS 0 keep to the log once their topic has needed it
+	heard         uint64            // the node's position at the latest packet
 	subscriptions map[string]*subscription
 	granted       map[auth.Demand]int // what the subscriptions need
 	levels        int                 // of their filters
 	unfollow      func()
+
+	logged         atomic.Uint64 // a position after all that it has put into the log
+	unmarkedTopics atomic.Uint64 // a hash set of those that have bypassed the log since its last mark
+	subscribing    atomic.Pointer[subscribeRequest]
 
 	loggedIn                   atomic.Bool // the handshake has set its fields
 	liveFilters                int         // guarded by liveSubscriptions.mu
@@ -84,6 +92,7 @@ func newConnection(l *Listener, socket net.Conn) *connection {
 	c.delivery.paused = true
 	c.in.init(c)
 	c.out.init(c)
+	c.waitlist.init(c)
 	return c
 }
 
@@ -125,6 +134,7 @@ func (c *connection) fail(reason error) {
 // read handles packets until the connection ends. A malformed packet or a protocol error ends it [MQTT-4.13.1-1].
 func (c *connection) read() error {
 	for c.ctx.Err() == nil {
+		c.heard = c.listener.progress.Position()
 		h, body, err := c.in.next()
 		if err != nil {
 			return err
@@ -189,9 +199,10 @@ func (c *connection) pace() error {
 func (c *connection) close(cause error) {
 	c.in.releasePacket()
 	c.unfollow()
+	c.listener.witness.count(c.willTopic, -1)
 	if c.session != nil {
 		defer c.session.Leave()
-		c.leaveSession()
+		c.leaveSession(cause)
 	} else {
 		close(c.done)
 	}
@@ -204,12 +215,14 @@ func (c *connection) close(cause error) {
 }
 
 // leaveSession stops the deliveries, and queues the operation that takes the session offline.
-func (c *connection) leaveSession() {
+func (c *connection) leaveSession(cause error) {
 	for filter := range c.subscriptions {
 		c.removeSubscription(filter)
 	}
 
 	end := mqtttable.Disconnect{ClientID: c.clientID, KeepWill: c.keepWill, Expiry: c.expiry, Unsent: c.delivery.stop()}
+	end.LastSeen = c.listener.witness.lastSeen(c, cause)
+	c.waitlist.close()
 	c.listener.batcher.add(c, &request{op: mqtttable.Op{Disconnect: &end}, done: func(mqtttable.Result, error) { close(c.done) }})
 }
 

@@ -1,9 +1,7 @@
 package mqtt
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"sync"
 
 	"nekoq/internal/wake"
@@ -13,7 +11,6 @@ import (
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -26,10 +23,10 @@ type delivery struct {
 	next    uint64 // the sequence of the next entry
 	unsent  uint64 // the first one that no earlier connection has sent
 	credit  int    // how many more messages the client takes without acknowledging one [MQTT-3.3.4-9]
-	blocked bool   // an entry waits for credit, or for its packet ID
+	blocked bool   // a message waits for an acknowledgement
 	flights map[uint16]*flight
 
-	retained []retainedScan
+	pending pendingTopics
 
 	// For the messages of queues.
 	held        int
@@ -46,12 +43,6 @@ type flight struct {
 	awaits     packet.Type // 0 while an acknowledgement is being stored
 	isSent     bool        // on this connection
 	usesCredit bool
-}
-
-// retainedScan sends a new subscription those retained messages that it gets with QoS 0.
-type retainedScan struct {
-	mqtttable.RetainedScan
-	subscription mqtttable.Subscription
 }
 
 func firstAck(e *mqtttable.Entry) packet.Type {
@@ -103,88 +94,15 @@ func (d *delivery) stop() (unsent uint64) {
 	return max(d.next, d.unsent)
 }
 
-func (c *connection) sendRetainedFor(s *subscription) {
-	if c.subscriptions[s.filter] != nil {
-		c.delivery.stopRetainedFor(s.filter)
-	}
-
-	c.delivery.mu.Lock()
-	defer c.delivery.mu.Unlock()
-	c.delivery.retained = append(c.delivery.retained, retainedScan{mqtttable.RetainedScan{Filter: s.filter}, s.Subscription})
-}
-
-func (d *delivery) stopRetainedFor(filter string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.retained = slices.DeleteFunc(d.retained, func(scan retainedScan) bool { return scan.Filter == filter })
-}
-
-// pump sends what the state has for the client, as far as its credit and its output allow.
-func (c *connection) pump() {
-	d := &c.delivery
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.paused || d.stopped || c.ctx.Err() != nil {
-		return
-	}
-
-	view, _, err := c.listener.service.deps.Replica.View(c.ctx, replica.Stale)
-	if err == nil {
-		defer view.Release()
-		s := sender{connection: c, view: view, now: c.listener.service.now(view)}
-		err = s.run()
-	}
-	if err != nil {
-		c.fail(err)
-	}
-}
-
-// sender is one run of pump.
-type sender struct {
-	*connection
-	view *state.View
-	now  uint64
-	err  error
-}
-
-func (s *sender) run() error {
-	if err := s.sendBacklog(); err != nil {
-		return err
-	}
-	if err := s.sendRetained(); err != nil {
-		return err
-	}
-	return s.err
-}
-
-func (s *sender) sendBacklog() error {
-	d := &s.delivery
-	b, err := mqtttable.ReadBacklog(s.view, s.backlog)
-	if err != nil || b.Client != s.session.Client() {
-		return cmp.Or[error](err, errTakenOver)
-	}
-
-	d.blocked = false
-	err = mqtttable.ScanEntries(s.view, s.backlog, d.next, b.Opened, func(sequence uint64, e *mqtttable.Entry) bool {
-		done := s.sendEntry(sequence, e)
-		if done {
-			d.next = sequence + 1
-		}
-		return done
-	})
-	if b.Feeds > 0 && b.Messages == 0 { // no acknowledgement will continue the feed
-		s.storeAck(mqtttable.Ack{})
-	}
-	return err
-}
-
 // sendEntry returns false if the entry has to wait.
 func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 	d := &s.delivery
 	id := e.PacketID(sequence)
 	f := d.flights[id]
 	isIDInUse := f != nil && (f.sequence != sequence || f.hold != nil) // [MQTT-2.2.1-4]
-	lacksCredit := !e.Received && d.credit == 0                        // a PUBREL needs none [MQTT-4.9.0-2]
+	isRepeat := sequence < d.unsent
+	isExpired := !isRepeat && e.IsExpired(s.view, s.now)      // only an unsent message expires [MQTT-3.3.2-5] [MQTT-4.3.3-7]
+	lacksCredit := !e.Received && !isExpired && d.credit == 0 // a PUBREL needs none [MQTT-4.9.0-2]
 	switch {
 	case e.QoS == 0:
 	case isIDInUse || lacksCredit:
@@ -204,19 +122,22 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 	}
 
 	result := skipped
-	isRepeat := sequence < d.unsent
-	if isRepeat || !e.IsExpired(s.view, s.now) { // only an unsent message expires [MQTT-3.3.2-5] [MQTT-4.3.3-7]
+	if !isExpired {
 		result = s.send(e, id, isRepeat)
 	}
 	switch {
 	case result == postponed:
 		return false
-	case result == skipped || e.QoS == 0:
+	case result != sent || e.QoS == 0:
 		if e.QoS > 0 {
 			f.awaits = 0
 			d.flights[id] = f
 		}
-		s.storeAck(mqtttable.Ack{Done: []uint64{sequence}})
+		if result == declined {
+			s.storeAck(mqtttable.Ack{Declined: []uint64{sequence}})
+		} else {
+			s.storeAck(mqtttable.Ack{Done: []uint64{sequence}})
+		}
 	default:
 		f.isSent = true
 		f.usesCredit = true
@@ -232,6 +153,7 @@ type sendResult int
 const (
 	sent      sendResult = iota
 	skipped              // the client never gets it
+	declined             // it is for another member of the shared subscription
 	postponed            // the output lacks room
 )
 
@@ -244,10 +166,13 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 		err = service.toRead(m.Topic).check(s.connection)
 	}
 
-	// A member that has lost the topic of its shared subscription is disconnected, so that another gets the message.
-	if errs.Has(err, errs.Forbidden) && (e.Loan == nil || s.check(onOtherSubjects) == nil) {
-		service.metrics.drop(droppedForbidden, m.Topic, err)
+	// A filter may match more than its user may read.
+	if errs.Has(err, errs.Forbidden) && e.Loan == nil {
 		return skipped
+	}
+	// Where a member cannot decline yet, one that has lost its topic is disconnected, so that another gets the message.
+	if errs.Has(err, errs.Forbidden) && (s.listener.isOrdered.Load() || s.check(onOtherSubjects) == nil) {
+		return s.passOn(e, droppedForbidden, m.Topic, err)
 	}
 	if err != nil {
 		s.err = err
@@ -266,33 +191,23 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 	}
 	switch size := s.peer.PublishSize(p); {
 	case !s.peer.Accepts(size): // [MQTT-3.1.2-25]
-		service.metrics.drop(droppedTooLarge, p.Topic, errTooLarge)
-		return skipped
+		return s.passOn(e, droppedTooLarge, p.Topic, errTooLarge)
 	case !s.out.offerStored(p, size):
 		return postponed
 	}
 	return sent
 }
 
-func (s *sender) sendRetained() error {
-	d := &s.delivery
-	for budget := mqtttable.MaxScanned; len(d.retained) > 0; d.retained = d.retained[1:] {
-		scan := &d.retained[0]
-		hasRoom := true
-		rows, err := scan.Next(s.view, budget, s.now, func(_ string, m *mqtttable.RetainedMessage) bool {
-			if options := scan.subscription.ForRetained(m); options.QoS == 0 {
-				hasRoom = s.send(&mqtttable.Entry{Content: m.Content, Options: options}, 0, false /* isRepeat */) != postponed
-			}
-			return hasRoom
-		})
-		budget -= rows
-		if !scan.Done {
-			if hasRoom {
-				s.out.wake()
-			}
-			return err
-		}
+// passOn handles a message that the client cannot take. It is dropped unless another member can get it.
+func (s *sender) passOn(e *mqtttable.Entry, reason, topic string, cause error) sendResult {
+	l := s.listener
+	mayDecline := e.Loan != nil && l.isOrdered.Load()
+	if !mayDecline || !e.CanPassOn(s.view, s.backlog) {
+		l.service.metrics.drop(reason, topic, cause)
 	}
-	d.retained = nil
-	return nil
+
+	if mayDecline {
+		return declined
+	}
+	return skipped
 }

@@ -67,6 +67,10 @@ func (c *connection) handshake() error {
 		return err
 	}
 
+	if op.Will != nil && op.Will.Retain {
+		c.willTopic = p.Will.Topic
+		c.listener.witness.count(c.willTopic, 1)
+	}
 	result, err := c.takeSession(ctx, op, old)
 	if err != nil {
 		return err
@@ -238,6 +242,9 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 
 	// A will that says "offline" must not follow the new connection's "online".
 	if err := s.publishWills(ctx, wills); err != nil {
+		return err
+	}
+	if err := c.listener.awaitLog(ctx, c); err != nil {
 		return err
 	}
 	if err := c.restoreSubscriptions(ctx, stored, connAck); err != nil {

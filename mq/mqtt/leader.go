@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"nekoq/internal/clusterversion"
@@ -18,6 +19,8 @@ const (
 	maxLeaderWait = 5 * time.Second
 	retryDelay    = time.Second
 )
+
+var errOutdatedWill = errors.New("a client has retained a message on the topic since the will's connection was lost")
 
 // lead fires timers, continues large fan-outs and publishes wills while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
@@ -93,7 +96,9 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 
 	results, _, err := replica.SubmitFor[mqtttable.Results](replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindBatch, &batch)
 	for i, result := range results {
-		if p := batch.Ops[i].Publish; p != nil {
+		if result.Outcome == mqtttable.Outdated {
+			s.metrics.drop(droppedWill, messages[i].Topic, errOutdatedWill)
+		} else if p := batch.Ops[i].Publish; p != nil {
 			s.afterPublish(ctx, messages[i], p.Topic, result.Outcome, rejections[i])
 		}
 	}

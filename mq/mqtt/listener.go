@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/mqtt/internal/order"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
@@ -67,13 +68,19 @@ type Listener struct {
 	sessions *session.Manager
 	batcher  *batcher
 	live     *liveSubscriptions
+	bypass   *bypass
+	witness  witness
+	progress order.Progress
+	stepping sync.Mutex // held while the subscribers may have a message whose position progress lacks
+	transit  transit
 
 	ctx     context.Context // ends after the last connection
 	stop    context.CancelFunc
 	running sync.WaitGroup // the goroutines that end with ctx
 	serving sync.WaitGroup // the accept loop and the connections
 
-	isOpen atomic.Bool // the state of MQTT has been imported
+	isOpen    atomic.Bool // the state of MQTT has been imported
+	isOrdered atomic.Bool // the cluster version has positions and marks
 
 	mu       sync.Mutex
 	lastID   uint64
@@ -90,14 +97,18 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 	}
 
 	l := &Listener{
-		service: s, deps: d, port: port, live: newLiveSubscriptions(s), lastID: firstConnectionID,
+		service: s, deps: d, port: port, lastID: firstConnectionID,
 		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, Protocol: Name}),
 		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{},
 	}
 	l.limit = d.Door.NewConnLimit("mq.mqtt.max_connections", s.cfg.MaxConnections)
 	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.live = newLiveSubscriptions(l)
+	l.bypass = newBypass(l)
+	l.witness = witness{listener: l, willTopics: map[string]int{}}
+	l.transit.memory.Init(d.Door, nil /* owner */)
 	l.batcher = startBatcher(l)
-	s.bus.receive = l.live.receive
+	s.bus.receiver = l.bypass
 	s.listener.Store(l)
 
 	changes := watch.Follow(s.deps.Events, watch.Filter{Topic: mqtttable.TopicChanges}, 0)
@@ -204,55 +215,36 @@ func (l *Listener) find(client topology.Client) *connection {
 	return l.byClient[client]
 }
 
+// findAll returns those of the clients that are connected to this node.
+func (l *Listener) findAll(clients []topology.Client) (found []*connection) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, client := range clients {
+		if c := l.byClient[client]; c != nil {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// anyClient returns an open connection that has a session, or nil.
+func (l *Listener) anyClient() *connection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, c := range l.byClient {
+		if c.loggedIn.Load() && c.ctx.Err() == nil {
+			return c
+		}
+	}
+	return nil
+}
+
 func (l *Listener) connections() []*connection {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Values(l.open))
-}
-
-// follow passes the changes of the state to the connections.
-func (l *Listener) follow(changes *watch.Follower) {
-	defer changes.Close()
-	for {
-		events, missed, err := changes.Next(l.ctx)
-		if err != nil {
-			return
-		}
-
-		if missed { // each finds its messages, or the loss of its session
-			l.service.deps.Logger.Warn("mqtt: the node fell behind the log, so subscribers with QoS 0 may have missed messages")
-			for _, c := range l.connections() {
-				c.out.wake()
-			}
-		}
-		for _, e := range events {
-			l.apply(e.Data.(*mqtttable.Changes))
-		}
-	}
-}
-
-func (l *Listener) apply(changes *mqtttable.Changes) {
-	for _, closed := range changes.Closed {
-		if c := l.find(closed.Client); c != nil && closed.ByOperator {
-			c.fail(errByOperator)
-		} else if c != nil {
-			c.fail(errTakenOver) // [MQTT-3.1.4-3]
-		}
-	}
-
-	l.mu.Lock()
-	for _, client := range changes.Sendable {
-		if c := l.byClient[client]; c != nil {
-			c.out.wake()
-		}
-	}
-	l.mu.Unlock()
-
-	for i := range changes.Live {
-		if m, err := decodeMessage(&changes.Live[i].Publication); err == nil { // the applier has decoded it too
-			l.live.deliver(m, changes.Live[i].From, "" /* via */)
-		}
-	}
 }
 
 // Addr returns the listen address.

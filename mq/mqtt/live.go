@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"runtime"
@@ -15,12 +16,17 @@ import (
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // yieldBytes is the unwritten output of a subscriber at which the publisher lets the writers run.
 const yieldBytes = 32 << 10
 
-var errTooLarge = errors.New("the packet exceeds the subscriber's Maximum Packet Size")
+var (
+	errTooLarge = errors.New("the packet exceeds the subscriber's Maximum Packet Size")
+	errNoMember = errors.New("no member of the shared subscription may read it, or takes a packet of its size")
+)
 
 // slowError is why a subscriber has missed a message. Few are logged, so its text is built on demand.
 type slowError struct{ subscriber *connection }
@@ -31,7 +37,8 @@ func (e slowError) Error() string {
 
 // liveSubscriptions delivers messages at QoS 0 to the clients of this node.
 type liveSubscriptions struct {
-	service *Service
+	listener *Listener
+	service  *Service
 
 	mu     sync.RWMutex
 	tree   mqtttopic.Tree[*subscription]
@@ -45,8 +52,8 @@ type members struct {
 	turn atomic.Uint32
 }
 
-func newLiveSubscriptions(s *Service) *liveSubscriptions {
-	return &liveSubscriptions{service: s, groups: map[string]*members{}}
+func newLiveSubscriptions(l *Listener) *liveSubscriptions {
+	return &liveSubscriptions{listener: l, service: l.service, groups: map[string]*members{}}
 }
 
 // add adds or replaces subscriptions. No message comes between respond and that.
@@ -99,8 +106,17 @@ func (l *liveSubscriptions) leaveGroup(s *subscription) {
 	}
 }
 
-// receive delivers the copy of a NATS message that the node got for one filter.
-func (l *liveSubscriptions) receive(filter string, in *nats.Msg) {
+// sendRetainedUpTo gives all subscribers the messages that were retained from the node's position to a later one.
+func (l *liveSubscriptions) sendRetainedUpTo(position uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+
+	from := l.listener.progress.Position() + 1
+	l.tree.Each(func(s *subscription) { s.conn.waitlist.addScan(s, from, position) })
+}
+
+// messageFromNATS returns nil for a message that subscribers get from the log, or cannot get.
+func messageFromNATS(in *nats.Msg) *message {
 	var headers api.Headers
 	for _, name := range slices.Sorted(maps.Keys(in.Header)) {
 		for _, value := range in.Header[name] {
@@ -109,8 +125,15 @@ func (l *liveSubscriptions) receive(filter string, in *nats.Msg) {
 	}
 
 	m, logged := foreignMessage(in.Subject, headers, in.Data)
+	if logged || len(m.Topic) > packet.MaxTextBytes {
+		return nil
+	}
+	return m
+}
+
+// deliverFromNATS delivers the copy of a message that the node got for one filter.
+func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
 	switch inner, shared := mqtttopic.CutShare(filter); {
-	case logged || len(m.Topic) > packet.MaxTextBytes:
 	case !shared:
 		l.deliver(m, 0 /* from */, filter)
 	case mqtttopic.Matches(inner, m.Topic):
@@ -171,17 +194,63 @@ func (l *liveSubscriptions) deliverToMember(m *message, filter string) {
 	if g == nil {
 		return
 	}
-	var s *subscription
-	for range g.all { // the last one gets it even if it lags too
-		s = g.all[int(g.turn.Add(1))%len(g.all)]
-		if s.conn.out.pendingBytes() < maxStoredOutput && f.mayRead(s.conn) {
+
+	if s := g.choose(f); s != nil {
+		f.send(s.conn, s.optionsForNATS())
+	} else {
+		l.passToGroup(m, g.all[0])
+	}
+}
+
+func (s *subscription) optionsForNATS() *mqtttable.Options {
+	var options mqtttable.Options
+	options.Add(s.Subscription, 0 /* qos */, false /* retain */)
+	return &options
+}
+
+// choose returns the next member that can take a message, if possible one that does not lag, or nil.
+func (g *members) choose(f *fanOut) (chosen *subscription) {
+	for range g.all {
+		s := g.all[int(g.turn.Add(1))%len(g.all)]
+		if !f.mayRead(s.conn) || !s.conn.peer.Accepts(f.messageFor(s.conn, s.optionsForNATS()).size) {
+			continue
+		}
+
+		chosen = s
+		if s.conn.out.pendingBytes() < maxStoredOutput {
 			break
 		}
 	}
+	return chosen
+}
 
-	var options mqtttable.Options
-	options.Add(s.Subscription, 0 /* qos */, false /* retain */)
-	f.send(s.conn, &options)
+// passToGroup puts a message that no member on this node can take into the backlog of their shared subscription,
+// if that has other members. The caller holds mu.
+func (l *liveSubscriptions) passToGroup(m *message, member *subscription) {
+	var group mqtttable.Backlog
+	err := l.service.read(l.listener.ctx, replica.Stale, func(view *state.View) (err error) {
+		l.listener.noteVersion(view)
+		group, err = mqtttable.ReadGroup(view, member.filter)
+		return err
+	})
+	hasOthers := err == nil && group.Subscriptions > uint64(len(l.groups[member.filter].all))
+	if !hasOthers || !l.listener.isOrdered.Load() {
+		l.service.metrics.drop(droppedForbidden, m.Topic, errNoMember)
+		return
+	}
+
+	release, ok := l.listener.transit.reserve(m)
+	if !ok {
+		l.service.metrics.drop(droppedLate, m.Topic, errBehindLog)
+		return
+	}
+	op := mqtttable.Op{Publish: &mqtttable.Publish{Publication: m.publication(), Mode: mqtttable.BestEffort, Group: member.filter}}
+	l.listener.batcher.add(member.conn, &request{op: op, size: m.memoryBytes(), done: func(result mqtttable.Result, err error) {
+		release()
+		if err != nil || result.Outcome != mqtttable.OK {
+			l.service.metrics.drop(droppedRejected, m.Topic, cmp.Or[error](err, errDiskFull))
+		}
+	}})
 }
 
 // fanOut is the delivery of one live message.
@@ -200,14 +269,19 @@ func (l *liveSubscriptions) newFanOut(m *message) *fanOut {
 
 func (f *fanOut) mayRead(c *connection) bool { return f.permission.check(c) == nil }
 
+func (f *fanOut) messageFor(c *connection, options *mqtttable.Options) (m liveMessage) {
+	m.Publish = packet.Publish{Topic: f.Topic, Retain: options.Retain, Properties: propertiesFor(f.properties, 0, options.IDs), Payload: f.Payload}
+	m.size = c.peer.PublishSize(&m.Publish)
+	return m
+}
+
 func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 	if options.QoS > 0 || !f.mayRead(c) {
 		return
 	}
 
-	p := packet.Publish{Topic: f.Topic, Retain: options.Retain, Properties: propertiesFor(f.properties, 0, options.IDs), Payload: f.Payload}
-	size := c.peer.PublishSize(&p)
-	if !c.peer.Accepts(size) { // [MQTT-3.1.2-25]
+	m := f.messageFor(c, options)
+	if !c.peer.Accepts(m.size) { // [MQTT-3.1.2-25]
 		f.service.metrics.drop(droppedTooLarge, f.Topic, errTooLarge)
 		return
 	}
@@ -215,7 +289,8 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 	if f.shared == nil && len(f.Payload) >= minSharedBytes {
 		f.shared = sharePayload(f.Payload, c.listener.deps.Door)
 	}
-	unwritten := c.out.offerLive(&p, size, f.shared)
+	m.shared = f.shared
+	unwritten := c.waitlist.offer(&m)
 	if unwritten == 0 {
 		f.service.metrics.drop(droppedSlow, f.Topic, slowError{c})
 	}

@@ -19,6 +19,8 @@ const (
 	droppedTooLarge   = "too_large"      // for the subscriber
 	droppedForNATS    = "nats"           // the copy for NATS
 	droppedUnretained = "retained_limit" // subscribers have the message, but it is not retained
+	droppedLate       = "late"           // QoS 0 that cannot be delivered in order
+	droppedWill       = "outdated_will"  // its topic has a newer retained message
 )
 
 type metrics struct {
@@ -58,7 +60,7 @@ func newMetrics(s *Service) *metrics {
 		}, []string{"reason"}),
 	}
 
-	for _, reason := range []string{droppedForbidden, droppedRejected, droppedSlow, droppedTooLarge, droppedForNATS, droppedUnretained} {
+	for _, reason := range []string{droppedForbidden, droppedRejected, droppedSlow, droppedTooLarge, droppedForNATS, droppedUnretained, droppedLate, droppedWill} {
 		m.dropped.WithLabelValues(reason)
 		m.lastLog[reason] = new(atomic.Int64)
 	}

@@ -34,15 +34,16 @@ type output struct {
 	conn   *connection
 	writer sync.WaitGroup
 
-	mu      sync.Mutex
-	next    chunk
-	waiting sizes // of next, and of the chunk that is being written
-	memory  buffers.Reservation
-	shared  int // bytes of the shared payloads among those that wait
-	writing bool
-	woken   bool // the state may have more for the client
-	starved bool // offerStored has lacked room
-	closed  bool
+	mu       sync.Mutex
+	next     chunk
+	waiting  sizes // of next, and of the chunk that is being written
+	memory   buffers.Reservation
+	shared   int // bytes of the shared payloads among those that wait
+	reserved int // bytes of the live messages on the waitlist
+	writing  bool
+	woken    bool // the state may have more for the client
+	starved  bool // offerStored has lacked room
+	closed   bool
 }
 
 // sizes are bytes by their source.
@@ -162,9 +163,70 @@ func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) 
 	return o.next.live
 }
 
+// liveMessage is a message of QoS 0 for one subscriber.
+type liveMessage struct {
+	packet.Publish
+	size   int
+	shared *sharedPayload // nil if each subscriber has a copy of the payload
+}
+
+// waitingOverhead is what a message on the waitlist takes beside its packet.
+const waitingOverhead = 256
+
+func (m *liveMessage) sharedBytes() int {
+	if m.shared == nil {
+		return 0
+	}
+	return len(m.Payload)
+}
+
+// reserveLive is offerLive for a message that must wait. sendReserved or discardReserved ends the reservation.
+func (o *output) reserveLive(m *liveMessage) (reserved int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	if !o.takesLive() || !o.memory.Add(m.size+waitingOverhead-m.sharedBytes()) {
+		return 0
+	}
+	if m.shared != nil {
+		m.shared.refs.Add(1)
+		o.addShared(m.sharedBytes())
+	}
+	o.reserved += m.size + waitingOverhead
+	return o.reserved
+}
+
+func (o *output) sendReserved(m *liveMessage) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	kept := 0
+	if !o.closed {
+		kept = m.size - m.sharedBytes()
+		o.appendCharged(&m.Publish, kept, m.shared)
+		o.next.live += m.size
+		o.waiting.live += m.size
+	}
+	o.endReservation(m, kept)
+}
+
+func (o *output) discardReserved(m *liveMessage) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.endReservation(m, 0 /* kept */)
+}
+
+// endReservation undoes reserveLive, except for the bytes that a chunk has taken over. The caller holds mu.
+func (o *output) endReservation(m *liveMessage, kept int) {
+	o.reserved -= m.size + waitingOverhead
+	o.memory.Add(kept + m.sharedBytes() - m.size - waitingOverhead)
+	o.addShared(-m.sharedBytes())
+	m.shared.release()
+}
+
 // takesLive reports whether the subscriber may lag further. The caller holds mu.
 func (o *output) takesLive() bool {
-	switch unread := o.waiting.live; {
+	switch unread := o.waiting.live + o.reserved; {
 	case unread < buffers.UncountedBytes:
 		return true
 	case unread >= maxLiveOutput:
@@ -190,7 +252,12 @@ func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPaylo
 	if o.closed || !o.memory.Add(size) {
 		return false
 	}
+	o.appendCharged(m, size, payload)
+	return true
+}
 
+// appendCharged appends a packet whose size, without a shared payload, is charged already. The caller holds mu.
+func (o *output) appendCharged(m *packet.Publish, size int, payload *sharedPayload) {
 	b := o.buffer()
 	*b = o.conn.peer.AppendPublishHead(slices.Grow(*b, size), m)
 	if payload == nil {
@@ -202,7 +269,6 @@ func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPaylo
 	}
 	o.next.reserved += size
 	o.next.messages++
-	return true
 }
 
 // wake makes the writer look for messages in the state.

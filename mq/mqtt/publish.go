@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/zeebo/xxh3"
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
@@ -23,6 +22,7 @@ const repeatsBeforeClose = 8
 type publish struct {
 	*message
 	id     uint16
+	isDup  bool
 	isHeld bool // it was imported, and the client has sent its PUBREL
 
 	mode     mqtttable.Mode
@@ -67,7 +67,7 @@ func (c *connection) onPublish(h packet.Header, body []byte) error {
 	s := c.listener.service
 	s.metrics.received.Inc()
 	c.received.Add(1)
-	r := &request{publish: &publish{message: messageOf(&p), id: p.ID}}
+	r := &request{publish: &publish{message: messageOf(&p), id: p.ID, isDup: p.Dup}}
 	if err := c.prepare(r); err != nil {
 		return err
 	}
@@ -122,31 +122,41 @@ func (c *connection) prepare(r *request) error {
 		return nil
 	}
 
-	// Once a message of QoS 0 has needed the log, later ones on its topic must not overtake it [MQTT-4.6.0-5].
 	if p.qos == 0 {
-		topicBit := uint64(1) << (xxh3.HashString(p.Topic) % 64)
-		if c.loggedTopics&topicBit == 0 && !s.mustLog(p.message) {
+		bit := topicBit(p.Topic)
+		if c.loggedTopics&bit == 0 && !s.mustLog(p.message) {
 			p.unlogged = s.bus.unloggedCopy(p.message)
 		}
 		if p.unlogged != nil {
 			return nil
 		}
-		c.loggedTopics |= topicBit
+		if !c.listener.isOrdered.Load() {
+			c.loggedTopics |= bit
+		}
 	}
 
-	op := &mqtttable.Publish{Publication: p.publication(), Mode: p.mode}
+	size := r.sendThroughLog(c)
+	return s.deps.MQ.PaceUser(c.caller.Name, size, func(d time.Duration) error {
+		sleep.For(c.ctx, d)
+		return context.Cause(c.ctx)
+	})
+}
+
+// sendThroughLog gives a publish its operation, and returns the size of the message in that.
+func (r *request) sendThroughLog(c *connection) (size int) {
+	p := r.publish
+	p.unlogged = nil
+
+	op := &mqtttable.Publish{Publication: p.publication(), Mode: p.mode, IsFirstAttempt: !p.isDup}
 	r.op = mqtttable.Op{Backlog: c.backlog, Publish: op}
 	if p.isHeld {
 		r.op.Release = p.id
 	} else if p.qos == 2 {
 		op.PacketID = p.id
 	}
-	s.addressRequest(r)
 
-	return s.deps.MQ.PaceUser(c.caller.Name, len(op.Message), func(d time.Duration) error {
-		sleep.For(c.ctx, d)
-		return context.Cause(c.ctx)
-	})
+	c.listener.service.addressRequest(r)
+	return len(op.Message)
 }
 
 // mustLog reports whether a message of QoS 0 changes the state, or must reach its subscribers without a copy for NATS.
@@ -225,8 +235,7 @@ func (c *connection) accept(r *request, outcome mqtttable.Outcome) {
 	s := c.listener.service
 	p := r.publish
 	if p.unlogged != nil {
-		c.listener.live.deliver(p.message, c.backlog, "" /* via */)
-		s.bus.publish(c.listener.ctx, p.unlogged)
+		c.listener.bypass.publish(c, p)
 		return
 	}
 

@@ -65,6 +65,9 @@ func New(d Deps, cfg Config) *Service {
 	s.metrics = newMetrics(s)
 	s.bus = &bus{metrics: s.metrics, interests: map[string]*interest{}}
 	d.Replica.OnLeader("mqtt", s.lead)
+	if cfg.SessionExpiry > 0 {
+		d.Replica.OnLeader("mqtt-sessions", s.expireSessions)
+	}
 	return s
 }
 

@@ -180,7 +180,7 @@ func TestPacketIDInUseIsNotLapped(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const ids, chunk = 1 << 15, 1 << 10
 		b := startBroker(t)
-		d, sender := b.connect(mqtt.Options{}).subscribe("t", 1), b.connect(mqtt.Options{})
+		d, sender := b.connect(lasting("stuck", mqtt.Options{})).subscribe("t", 1), b.connect(mqtt.Options{})
 		sender.publish("t", "first")
 		first := d.expect(mqtt.Publish)
 		for sent := 1; sent < ids; sent += chunk {
@@ -194,9 +194,15 @@ func TestPacketIDInUseIsNotLapped(t *testing.T) {
 		}
 
 		sender.publish("t", "next round")
-		d.expectNothing(time.Second)
+		next := d.expect(mqtt.Publish)
+		require.NotEqual(t, first.ID, next.ID)
+
+		// It keeps its spare ID, although the usual one has become free.
 		require.NoError(t, d.Ack(mqtt.PubAck, first.ID, 0))
-		require.Equal(t, first.ID, d.expect(mqtt.Publish).ID)
+		d.leave()
+		repeated := b.connect(lasting("stuck", mqtt.Options{})).expect(mqtt.Publish)
+		require.Equal(t, "next round", repeated.Payload)
+		require.Equal(t, next.ID, repeated.ID)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
@@ -60,12 +61,49 @@ var errTooManyLevels = packet.QuotaExceeded.Errorf("the session's filters would 
 
 var tooManySubscriptions = fmt.Sprintf("the session has %d subscriptions, which is the limit; use wildcards", mqtttable.MaxSubscriptions)
 
+// subscribeRequest is a SUBSCRIBE on its way through the log.
+type subscribeRequest struct {
+	conn     *connection
+	packetID uint16
+	codes    []packet.Code
+	problem  string // the first reason for a failure in codes
+
+	// These lists lack the filters that have failed before the command.
+	wanted  []*subscription
+	changes []mqtttable.Change
+
+	activation sync.Once
+	added      []*subscription
+}
+
 // subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
 func (c *connection) subscribe(p *packet.Subscribe) error {
-	codes := make([]packet.Code, len(p.Filters))
-	problem := ""
-	var wanted []*subscription
-	var changes []mqtttable.Change
+	r := &subscribeRequest{conn: c, packetID: p.ID}
+	if err := r.check(p); err != nil {
+		return err
+	}
+
+	c.setPaused(true)
+	defer c.setPaused(false)
+	end, err := c.announce(r.wanted) // before the command, which gives NATS time to tell the other nodes
+	defer end()
+	if err != nil {
+		return err
+	}
+
+	c.subscribing.Store(r)
+	err = r.store()
+	c.subscribing.Store(nil)
+	r.activation.Do(func() {}) // after a failure, it is either active by now or never
+
+	c.adoptSubscriptions(r.added)
+	return err
+}
+
+// check sorts the filters into those that have failed and those that are wanted.
+func (r *subscribeRequest) check(p *packet.Subscribe) error {
+	c := r.conn
+	r.codes = make([]packet.Code, len(p.Filters))
 	levels := c.levels
 	for i, f := range p.Filters {
 		s, err := c.newSubscription(f, p.SubscriptionID)
@@ -75,8 +113,8 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 			}
 		}
 		if err == nil {
-			wanted = append(wanted, s)
-			changes = append(changes, changeOf(s, f))
+			r.wanted = append(r.wanted, s)
+			r.changes = append(r.changes, changeOf(s, f))
 			continue
 		}
 
@@ -84,46 +122,71 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		if needsReconnect(err, reason) { // clients take a failure in SUBACK as final
 			return err
 		}
-		codes[i] = reason.Code
-		problem = cmp.Or(problem, reason.Text)
+		r.codes[i] = reason.Code
+		r.problem = cmp.Or(r.problem, reason.Text)
 	}
+	return nil
+}
 
-	c.setPaused(true)
-	defer c.setPaused(false)
-	end, err := c.announce(wanted) // before the command, which gives NATS time to tell the other nodes
-	defer end()
-	if err != nil {
-		return err
-	}
-	outcomes, err := c.change(c.ctx, changes)
+// store submits the changes, and waits until the listener has activated them at their position.
+func (r *subscribeRequest) store() error {
+	c := r.conn
+	outcomes, err := c.change(c.ctx, r.changes)
 	if err != nil {
 		return err
 	}
 
-	var added []*subscription
-	next := 0 // in wanted, which lacks the filters that have failed
-	for i := range codes {
-		if codes[i].Failed() {
+	position, err := c.listener.readPosition(c.ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.listener.progress.Await(c.ctx, position); err != nil {
+		return err
+	}
+
+	// The request may have had no position, or the node has missed its event.
+	c.listener.stepping.Lock()
+	defer c.listener.stepping.Unlock()
+	r.activate(outcomes)
+	return nil
+}
+
+// activate sends SUBACK, and starts the retained and the live messages at one position. Only the first call counts.
+func (r *subscribeRequest) activate(outcomes []mqtttable.Outcome) {
+	r.activation.Do(func() {
+		c := r.conn
+		getRetained := r.grant(outcomes)
+		c.listener.live.add(r.added, func() {
+			c.out.send(c.peer.SubAck(packet.TypeSubAck, r.packetID, r.codes, r.problem)) // [MQTT-3.8.4-1] [MQTT-3.8.4-2]
+			c.waitlist.addRetained(getRetained)
+		})
+	})
+}
+
+// grant completes the codes, and returns the added subscriptions that get the retained messages.
+func (r *subscribeRequest) grant(outcomes []mqtttable.Outcome) (getRetained []*subscription) {
+	next := 0
+	for i := range r.codes {
+		if r.codes[i].Failed() {
 			continue
 		}
-		s := wanted[next]
-		change := &changes[next]
+		s := r.wanted[next]
+		change := &r.changes[next]
 		outcome := outcomes[next]
 		next++
 		if outcome == mqtttable.Full {
-			codes[i] = packet.QuotaExceeded
-			problem = cmp.Or(problem, tooManySubscriptions)
+			r.codes[i] = packet.QuotaExceeded
+			r.problem = cmp.Or(r.problem, tooManySubscriptions)
 			continue
 		}
 
-		codes[i] = packet.Code(s.QoS) // [MQTT-3.8.4-7]
-		added = append(added, s)
+		r.codes[i] = packet.Code(s.QoS) // [MQTT-3.8.4-7]
+		r.added = append(r.added, s)
 		if change.FeedExisting || (change.FeedNew && outcome != mqtttable.Existed) {
-			c.sendRetainedFor(s)
+			getRetained = append(getRetained, s)
 		}
 	}
-	c.addSubscriptions(added, c.peer.SubAck(packet.TypeSubAck, p.ID, codes, problem)) // [MQTT-3.8.4-1] [MQTT-3.8.4-2]
-	return nil
+	return getRetained
 }
 
 // newSubscription returns what the client is granted.
@@ -241,17 +304,16 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 	if err != nil {
 		return err
 	}
-	c.addSubscriptions(kept, connAck)
+	c.listener.live.add(kept, func() { c.out.send(connAck) })
+	c.adoptSubscriptions(kept)
 	if isMember {
 		c.storeAck(mqtttable.Ack{}) // so it joins its groups
 	}
 	return nil
 }
 
-// addSubscriptions sends the response, and starts the deliveries.
-func (c *connection) addSubscriptions(added []*subscription, response []byte) {
-	c.listener.live.add(added, func() { c.out.send(response) })
-
+// adoptSubscriptions records the subscriptions that have become live, and starts their consumers.
+func (c *connection) adoptSubscriptions(added []*subscription) {
 	for _, s := range added {
 		if old := c.subscriptions[s.filter]; old != nil {
 			c.count(old, -1)
@@ -274,7 +336,7 @@ func (c *connection) removeSubscription(filter string) {
 	if s := c.subscriptions[filter]; s != nil {
 		delete(c.subscriptions, filter)
 		c.listener.live.remove(s)
-		c.delivery.stopRetainedFor(filter)
+		c.waitlist.stopRetained(filter)
 		c.count(s, -1)
 		s.stop()
 		c.subscribed.Add(-1)

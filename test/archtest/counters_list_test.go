@@ -63,6 +63,8 @@ var otherCounters = []struct {
 	}},
 	{"it is a position in an MQTT session, whose packet IDs have 16 bits and repeat anyway", []string{
 		"mq/internal/table/mqtttable.Backlog.Head", "mq/internal/table/mqtttable.Backlog.Next", "mq/internal/table/mqtttable.Backlog.Opened",
+		"mq/internal/table/mqtttable.Entry.ID", "mq/internal/table/mqtttable.Gap.End", "mq/internal/table/mqtttable.Gap.Next",
+		"mq/internal/table/mqtttable.cursor.sequence",
 	}},
 	{"it is a statistic, and identifies nothing", []string{
 		"mq/internal/table/mqtttable.Backlog.Dropped", "mq/internal/table/mqtttable.Totals.Dropped",
@@ -76,7 +78,7 @@ var otherCounters = []struct {
 
 	// Numbers that stay inside the cluster.
 	{"it links rows that are restored together", []string{
-		"mq/internal/table/mqtttable.Totals.Number", "mq/internal/table/queuetable.forwardTotals.next",
+		"mq/internal/table/mqtttable.Totals.Number", "mq/internal/table/queuetable.forwardTotals.next", "mq/internal/table/mqtttable.Backlog.Returns",
 		"services/audit/internal/table.tail.earlierBytes", "warehouse/config/internal/table.Counters.NextID",
 		"warehouse/config/internal/table.Row.ID",
 	}},
@@ -107,7 +109,7 @@ var otherCounters = []struct {
 		"mq/internal/table/streamtable.Progress.AckPending", "mq/internal/table/streamtable.Progress.Redelivered",
 		"naming/internal/table.Changed.Count", "scheduling/internal/table.applyRewind", "services/access/accesstable.Recovered.Have",
 		"services/peer/internal/table.applyInvite", "warehouse/internal/table.Reverted.Deleted", "warehouse/internal/table.Reverted.Put",
-		"mq/internal/table/mqtttable.Next",
+		"mq/internal/table/mqtttable.Next", "mq/internal/table/mqtttable.backlog.scanned",
 	}},
 	{"it is the bound of a scan", []string{
 		"scheduling/internal/table.Candidate.ID", "scheduling/internal/table.RunKey.Run", "scheduling/internal/table.putEntry",

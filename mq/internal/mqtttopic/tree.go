@@ -24,6 +24,9 @@ func (t *Tree[V]) Len() int { return t.entries.Len() }
 // Copy returns a copy that shares the nodes until they change.
 func (t *Tree[V]) Copy() Tree[V] { return Tree[V]{entries: *t.entries.Copy()} }
 
+// Each calls fn for every subscription.
+func (t *Tree[V]) Each(fn func(V)) { t.each("", fn) }
+
 // Match calls fn for each subscription that matches a name, in an order that depends only on the
 // subscriptions. It returns the bytes that it compared.
 func (t *Tree[V]) Match(name string, fn func(V)) (work int) {

@@ -34,6 +34,7 @@ type mqttState struct {
 	limits  mqtttable.Limits
 	shares  mqtttable.Shares
 	devices uint64
+	mark    mqtttable.Mark
 }
 
 // mqttDevice is one connection.
@@ -64,6 +65,11 @@ func (s *mqttState) apply(kind command.Kind, payload []byte) state.Result {
 	return results[0]
 }
 
+func (s *mqttState) upgrade() {
+	s.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.MQTTOrder).Payload)
+	s.mark.Source = 1
+}
+
 // restart gives the listener a new lease, which ends the previous one.
 func (s *mqttState) restart() {
 	result := s.apply(amqptable.KindOpenListener, record.Encode(&amqptable.OpenListener{Node: "n1", TTL: 30_000, Protocol: "mqtt"}))
@@ -74,7 +80,7 @@ func (s *mqttState) restart() {
 func (s *mqttState) batch(ops ...mqtttable.Op) (all mqtttable.Results) {
 	for len(all) < len(ops) {
 		rest := ops[len(all):]
-		result := s.apply(mqtttable.KindBatch, record.Encode(&mqtttable.Batch{Lease: s.lease, Limits: s.limits, Shares: s.shares, Ops: rest[:min(len(rest), mqtttable.MaxOps)]}))
+		result := s.apply(mqtttable.KindBatch, record.Encode(&mqtttable.Batch{Lease: s.lease, Limits: s.limits, Shares: s.shares, Mark: s.mark, Ops: rest[:min(len(rest), mqtttable.MaxOps)]}))
 		require.NoError(s.t, result.Err)
 		all = append(all, stored.Intact(record.Decode[mqtttable.Results](result.Data))...)
 	}
@@ -172,6 +178,9 @@ func (s *mqttState) requireConsistent() {
 	require.NoError(s.t, statetable.Scan(view, mqtttable.Backlogs, nil, nil, func(key []byte, b mqtttable.Backlog) bool {
 		counted := b
 		counted.Messages, counted.Bytes, counted.Open, counted.OpenBytes, counted.Borrowed = 0, 0, 0, 0, nil
+		counted.Declined = 0
+		counted.Gaps = uint64(statetable.Count(view, mqtttable.Gaps, key, stored.PrefixEnd(key)))
+		position := uint64(0)
 		counted.Feeds = uint64(statetable.Count(view, mqtttable.Feeds, key, stored.PrefixEnd(key)))
 		require.NoError(s.t, mqtttable.ScanEntries(view, binary.BigEndian.Uint64(key), 0, 1<<62, func(sequence uint64, e *mqtttable.Entry) bool {
 			counted.Messages, counted.Bytes = counted.Messages+1, counted.Bytes+e.Size
@@ -179,6 +188,16 @@ func (s *mqttState) requireConsistent() {
 				counted.Open, counted.OpenBytes = counted.Open+1, counted.OpenBytes+e.Size
 			} else {
 				require.GreaterOrEqual(s.t, sequence, b.Head)
+			}
+			if s.mark.Source != 0 && sequence >= b.Opened {
+				require.False(s.t, e.IsExpired(view, s.wall-100), "%s keeps an expired entry", b.Name)
+			}
+			if e.Position != 0 {
+				require.GreaterOrEqual(s.t, e.Position, position)
+				position = e.Position
+			}
+			if len(e.DeclinedBy) > 0 {
+				counted.Declined++
 			}
 			if e.Loan != nil {
 				counted.Borrowed = append(counted.Borrowed, sequence)
@@ -228,6 +247,8 @@ func (s *mqttState) randomStep(r *rand.Rand, devices []mqttDevice) {
 		s.do(*d, mqtttable.Op{Changes: []mqtttable.Change{{Filter: filter}}})
 	case n < 72:
 		s.do(*d, mqtttable.Op{Publish: &mqtttable.Publish{Publication: p, PacketID: uint16(p.QoS/2) * uint16(1+r.IntN(9))}})
+	case n < 78:
+		s.do(*d, mqtttable.Op{Ack: &mqtttable.Ack{Declined: b.Borrowed}})
 	case n < 94:
 		split := r.IntN(len(sequences) + 1)
 		s.do(*d, mqtttable.Op{Ack: &mqtttable.Ack{Done: sequences[:split], Received: sequences[split:min(split+1, len(sequences))]}})
@@ -245,7 +266,10 @@ func TestMQTTStateStaysConsistent(t *testing.T) {
 	for seed := range uint64(3) {
 		s, r := newMQTTState(t, mqtttable.Limits{Messages: 8, Bytes: 2000, TotalBytes: 3000}), rand.New(rand.NewPCG(seed, 2))
 		devices := []mqttDevice{{id: "a"}, {id: "b"}, {id: "c"}, {id: "d"}}
-		for range 700 {
+		for step := range 700 {
+			if step == 200 {
+				s.upgrade()
+			}
 			s.randomStep(r, devices)
 			s.maintain()
 			s.requireConsistent()
@@ -298,18 +322,24 @@ func TestMQTTTotalLimitSparesSmallBacklogs(t *testing.T) {
 	require.Equal(t, []string{"0", "1", "2"}, s.payloads(small))
 }
 
-func TestMQTTLargeFanOutKeepsTheOrder(t *testing.T) {
-	s := newMQTTState(t, mqtttable.Limits{Messages: 10, Bytes: 1 << 20, TotalBytes: 1 << 30})
+// connectFleet connects devices with one subscription, and returns the first.
+func (s *mqttState) connectFleet(count int, filter string) mqttDevice {
 	var connects, subscribes []mqtttable.Op
-	for i := range 3500 {
+	for i := range count {
 		connects = append(connects, s.connectOp(fmt.Sprint(i), mqtttable.Forever, 1))
 	}
 	for i, result := range s.batch(connects...) {
-		op := subscribeOp("all", 1)
+		op := subscribeOp(filter, 1)
 		op.Connection, op.Backlog = connects[i].Connection, result.Backlog
 		subscribes = append(subscribes, op)
 	}
 	s.batch(subscribes...)
+	return mqttDevice{backlog: subscribes[0].Backlog}
+}
+
+func TestMQTTLargeFanOutKeepsTheOrder(t *testing.T) {
+	s := newMQTTState(t, mqtttable.Limits{Messages: 10, Bytes: 1 << 20, TotalBytes: 1 << 30})
+	first := s.connectFleet(3500, "all")
 	last, sender := s.connect("last", 1, "all", "one"), s.connect("sender", 1)
 
 	require.Equal(t, mqtttable.OK, s.do(sender, publishOp("all", fmt.Sprintf("%1000s", "first"))).Outcome)
@@ -320,7 +350,7 @@ func TestMQTTLargeFanOutKeepsTheOrder(t *testing.T) {
 	s.maintain()
 	s.requireConsistent()
 	require.Equal(t, []string{"first", "second"}, s.payloads(last))
-	require.Equal(t, []string{"first"}, s.payloads(mqttDevice{backlog: subscribes[0].Backlog}))
+	require.Equal(t, []string{"first"}, s.payloads(first))
 }
 
 func TestMQTTDelayedConnectDoesNotReplaceALaterOne(t *testing.T) {

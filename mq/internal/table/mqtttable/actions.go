@@ -68,6 +68,7 @@ var actions = [...]actionByMode{
 
 	RetainedFull: {Strict: Refuse, Final: AwaitRoom, Patient: AwaitRoom, BestEffort: SkipRetain, unknownMode: Refuse},
 	Unretained:   always(Accept), // the applier has done SkipRetain
+	Outdated:     always(Refuse),
 }
 
 func always(a Action) (row actionByMode) {

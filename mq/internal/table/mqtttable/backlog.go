@@ -16,8 +16,10 @@ func (u *update) push(b *backlog, e *Entry) {
 	}
 
 	u.insert(b, b.Next, e)
-	if b.Opened == b.Next && b.hasRoom() {
-		b.open(b.Next, e)
+	if b.Opened == b.Next && b.HasRoom() {
+		u.open(b, b.Next, e)
+	} else {
+		entryTimers{u}.set(b.number, b.Next, e)
 	}
 	b.Next++
 }
@@ -83,11 +85,15 @@ func (u *update) insert(b *backlog, sequence uint64, e *Entry) {
 	b.Messages++
 	b.Bytes += e.bytes()
 	b.changed = true
+	if len(e.DeclinedBy) > 0 {
+		b.Declined++
+	}
 }
 
 func (u *update) remove(b *backlog, sequence uint64, e *Entry) {
 	u.tx.DeleteFound(Entries, pairKey(b.number, sequence))
 	u.bodies.release(&e.Content)
+	entryTimers{u}.cancel(b.number, sequence, e)
 	u.rows++
 
 	u.totals.Messages--
@@ -101,6 +107,10 @@ func (u *update) remove(b *backlog, sequence uint64, e *Entry) {
 	if sequence < b.Opened {
 		b.Open--
 		b.OpenBytes -= e.bytes()
+		b.usedIDs = nil
+	}
+	if len(e.DeclinedBy) > 0 {
+		b.Declined--
 	}
 	if e.Loan != nil {
 		b.Borrowed = slices.DeleteFunc(b.Borrowed, func(s uint64) bool { return s == sequence })
@@ -111,9 +121,8 @@ func (u *update) entry(b *backlog, sequence uint64) *Entry {
 	return stored.Intact(statetable.Get[Entry](u.tx, Entries, pairKey(b.number, sequence)))
 }
 
-func (b *backlog) hasRoom() bool { return b.Open < b.Window && b.OpenBytes < maxOpenBytes }
-
-func (b *backlog) open(sequence uint64, e *Entry) {
+func (u *update) open(b *backlog, sequence uint64, e *Entry) {
+	assignPacketID(u, b, sequence, e)
 	b.Opened = sequence + 1
 	b.Open++
 	b.OpenBytes += e.bytes()
@@ -123,31 +132,45 @@ func (b *backlog) open(sequence uint64, e *Entry) {
 
 // fillWindow opens the next entries of a connected session.
 func (u *update) fillWindow(b *backlog) {
-	if b.Messages > b.Open && b.hasRoom() {
-		u.scanWaiting(b, func(sequence uint64, e *Entry) bool {
-			b.open(sequence, e)
-			u.rows++
-			return b.hasRoom()
-		})
+	feeder{u, b}.fillGaps()
+	if b.Gaps > 0 {
+		return
 	}
+
+	u.openUpTo(b, b.Next)
 	if b.Messages == b.Open && b.Opened != b.Next { // the entries between them were dropped or returned
 		b.Opened = b.Next
 		b.changed = true
 	}
 }
 
+// openUpTo opens the entries before the sequence end, while the window has room.
+func (u *update) openUpTo(b *backlog, end uint64) {
+	if b.Messages == b.Open || !b.HasRoom() {
+		return
+	}
+	must(ScanEntries(u.tx, b.number, max(b.Opened, b.Head), end, func(sequence uint64, e *Entry) bool {
+		u.open(b, sequence, e)
+		u.rows++
+		return b.HasRoom()
+	}))
+}
+
 // closeWindow takes a session offline. Its entries from the sequence unsent on were not sent.
 func (u *update) closeWindow(b *backlog, unsent uint64) {
-	u.leaveGroups(b)
+	lender{u}.leaveGroups(b)
 
 	if unsent < b.Opened {
-		must(ScanEntries(u.tx, b.number, unsent, b.Opened, func(_ uint64, e *Entry) bool {
+		must(ScanEntries(u.tx, b.number, unsent, b.Opened, func(sequence uint64, e *Entry) bool {
+			entryTimers{u}.set(b.number, sequence, e)
 			b.Open--
 			b.OpenBytes -= e.bytes()
 			return true
 		}))
 		b.Opened = unsent
 		b.Head = unsent
+		b.Oldest = min(b.Oldest, unsent)
+		b.usedIDs = nil
 	}
 	b.Client = topology.Client{}
 	b.Window = 0
@@ -158,6 +181,7 @@ func (u *update) closeWindow(b *backlog, unsent uint64) {
 type Ack struct {
 	Received []uint64 // the sequences that have their PUBREC
 	Done     []uint64 // those that are acknowledged, or that the node has skipped
+	Declined []uint64 // the borrowed ones that another member must take
 }
 
 // Fields defines the stored encoding.
@@ -180,10 +204,16 @@ func (u *update) acknowledge(b *backlog, a *Ack) {
 			u.remove(b, sequence, e)
 		}
 	}
+	for _, sequence := range a.Declined {
+		if e := u.entry(b, sequence); e != nil && e.Loan != nil {
+			lender{u}.decline(b, e)
+			u.remove(b, sequence, e)
+		}
+	}
 
 	u.fillWindow(b)
-	u.feed(b)
-	u.joinGroups(b)
+	feeder{u, b}.continueUnordered()
+	lender{u}.joinGroups(b)
 }
 
 // deleteBacklog deletes the row of a backlog, and as many of its entries as fit into the command.
@@ -207,6 +237,7 @@ func (u *update) clear(number uint64) (done bool) {
 		if done {
 			u.tx.DeleteFound(Entries, key)
 			u.bodies.release(&e.Content)
+			entryTimers{u}.cancel(number, numberIn(key[8:]), &e)
 			u.totals.Messages--
 			u.totals.Bytes -= e.idBytes()
 			u.rows++

@@ -1,6 +1,7 @@
 package mqtttable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -14,6 +15,15 @@ type Batch struct {
 	Limits Limits
 	Ops    []Op
 	Shares Shares
+	// Mark has a Source from clusterversion.MQTTOrder on. Without one, the fields in Op.laterFields are not encoded.
+	Mark Mark
+}
+
+// Mark is a point among the messages that a node has sent past the log. Subscribers get the messages before it
+// first, and then those of the batch.
+type Mark struct {
+	Source uint64 // identifies the node's listener
+	Number uint64 // 0 if the batch need not wait for any message
 }
 
 // Fields defines the stored encoding.
@@ -21,7 +31,16 @@ func (b *Batch) Fields(c *record.Codec) {
 	c.Uint(&b.Lease)
 	b.Limits.Fields(c)
 	record.List(c, &b.Ops, record.Struct[Op])
-	b.Shares.trailingFields(c)
+
+	hasSource := b.Mark.Source != 0
+	b.Shares.trailingFields(c, hasSource)
+	if c.Since(clusterversion.MQTTOrder, hasSource) {
+		c.Uint(&b.Mark.Source)
+		c.Uint(&b.Mark.Number)
+		for i := range b.Ops {
+			b.Ops[i].laterFields(c)
+		}
+	}
 }
 
 // Op is one request of a connection. One of the fields after Backlog is set.
@@ -51,6 +70,19 @@ func (o *Op) Fields(c *record.Codec) {
 	c.Bytes(&o.DiscardWill)
 }
 
+// laterFields defines the encoding of the fields that follow all operations, since an element of a list cannot grow.
+func (o *Op) laterFields(c *record.Codec) {
+	switch {
+	case o.Disconnect != nil:
+		record.Optional(c, &o.Disconnect.LastSeen, record.Struct[LastSeen])
+	case o.Publish != nil:
+		c.Bool(&o.Publish.IsFirstAttempt)
+		c.String(&o.Publish.Group)
+	case o.Ack != nil:
+		record.List(c, &o.Ack.Declined, (*record.Codec).Uint)
+	}
+}
+
 // Outcome says what became of an operation.
 type Outcome uint8
 
@@ -66,6 +98,7 @@ const (
 	Forbidden            // the client ID has another owner
 	RetainedFull         // the retained messages are at their limit
 	Unretained           // the subscribers have the message, but it was not retained
+	Outdated             // the will was discarded, because a client has retained a newer message
 )
 
 // Result is the result of an Op.
@@ -99,6 +132,7 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 
 	u := begin(tx, p.Limits)
 	u.shares = p.Shares
+	u.changes.Mark = p.Mark
 	u.continueFanout()
 	u.rows = 0 // the operations have a budget of their own
 
@@ -110,7 +144,7 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 		}
 
 		op := &p.Ops[i]
-		isClientPublish := op.Publish != nil && op.Connection != 0
+		isClientPublish := op.Publish != nil && op.Connection != 0 && op.Publish.Group == ""
 		if isClientPublish && waiting[op.Connection] { // it must not overtake the repeated one [MQTT-4.6.0-5]
 			results = append(results, Result{Outcome: Later})
 			continue
@@ -123,6 +157,7 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 		results = append(results, result)
 	}
 
+	recordSignOfLife(u, p.Lease)
 	u.finish()
 	return record.Encode(&results), nil
 }
@@ -135,6 +170,9 @@ func (u *update) apply(client topology.Client, op *Op) (r Result) {
 		return Result{Outcome: u.disconnect(client, op.Disconnect)}
 	case op.DiscardWill != nil:
 		u.deleteWill(op.DiscardWill)
+		return r
+	case op.Publish != nil && op.Publish.Group != "":
+		lender{u}.passToGroup(op.Publish)
 		return r
 	case op.Publish != nil && (op.Publish.Will != nil || op.Publish.QoS == 0): // no client repeats these
 		return Result{Outcome: u.publish(op.Backlog, op.Publish)}
@@ -156,9 +194,7 @@ func (u *update) apply(client topology.Client, op *Op) (r Result) {
 			r.Outcome = Existed
 		}
 	default:
-		for i := range op.Changes {
-			r.Changes = append(r.Changes, u.changeSubscription(b, &op.Changes[i]))
-		}
+		r.Changes = u.changeSubscriptions(b, op.Changes)
 		u.acknowledge(b, &Ack{})
 	}
 	return r

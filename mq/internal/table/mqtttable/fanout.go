@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/services/record"
+	"nekoq/services/state"
 )
 
 // fanout is a row of Fanouts. A message for more backlogs than one command may write waits there in parts,
@@ -12,6 +14,7 @@ import (
 type fanout struct {
 	content    Content
 	recipients []recipient
+	gap        *Gap // if set, the one recipient gets this instead of a message
 }
 
 func (f *fanout) Fields(c *record.Codec) {
@@ -21,18 +24,41 @@ func (f *fanout) Fields(c *record.Codec) {
 		c.Bool(&r.isGroup)
 		r.Options.Fields(c)
 	})
-	if c.More(f.content.Since != 0) {
+
+	hasPosition := f.content.Position != 0
+	if c.More(f.content.Since != 0 || hasPosition) {
 		c.Uint(&f.content.Since)
+	}
+	if c.More(hasPosition) {
+		c.Uint(&f.content.Position)
+		record.Optional(c, &f.gap, record.Struct[Gap])
 	}
 }
 
 func (u *update) queueFanout(content Content, recipients []recipient) {
 	for part := range slices.Chunk(recipients, maxRows) {
-		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&fanout{content, part}))
+		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&fanout{content: content, recipients: part}))
 		u.bodies.hold(&content)
 	}
 	u.rows += min(len(recipients), maxRows) * 2 // so a batch adds less than the next one delivers
 	u.isDue = true
+}
+
+func (u *update) queueGap(b *backlog, g *Gap) {
+	row := fanout{content: Content{Position: g.Position}, recipients: []recipient{{backlog: b.number}}, gap: g}
+	u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&row))
+	u.bodies.hold(&row.content)
+	u.rows += 2
+}
+
+// isRetainedInFanout reports whether some backlogs may have yet to get the retained message of a topic.
+func isRetainedInFanout(tx *state.Tx, topic string) (found bool) {
+	must(statetable.Scan(tx, Fanouts, nil, nil, func(_ []byte, oldest fanout) bool {
+		m := stored.MustRead[RetainedMessage](tx, Retained, []byte(topic))
+		found = m.QoS > 0 && m.Position != 0 && m.Position >= oldest.content.Position
+		return false
+	}))
+	return found
 }
 
 // continueFanout delivers the oldest rows of Fanouts.
@@ -49,7 +75,12 @@ func (u *update) continueFanout() {
 
 func (u *update) deliver(f *fanout) {
 	for _, r := range f.recipients {
-		if b := u.backlog(r.backlog); b != nil {
+		switch b := u.backlog(r.backlog); {
+		case b == nil:
+		case f.gap != nil:
+			feeder{u, b}.appendGap(f.gap)
+			u.fillWindow(b) // it may have replaced an earlier gap
+		default:
 			u.push(b, &Entry{Content: f.content, Options: r.Options})
 			b.unserved = r.isGroup
 		}

@@ -3,6 +3,7 @@ package mqtttable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/stored"
@@ -24,14 +25,17 @@ func (l *loan) Fields(c *record.Codec) {
 	l.options.Fields(c)
 }
 
+// lender moves the entries between the groups and their members.
+type lender struct{ *update }
+
 // addMember returns the group of a filter, which it creates for the first member.
-func (u *update) addMember(filter string) (group uint64) {
+func (l lender) addMember(filter string) (group uint64) {
 	var g *backlog
-	if row, exists := u.tx.Get(Groups, []byte(filter)); exists {
-		g = u.backlog(numberIn(row))
+	if row, exists := l.tx.Get(Groups, []byte(filter)); exists {
+		g = l.backlog(numberIn(row))
 	} else {
-		g = u.newBacklog(filter)
-		u.tx.Put(Groups, []byte(filter), numberKey(g.number))
+		g = l.newBacklog(filter)
+		l.tx.Put(Groups, []byte(filter), numberKey(g.number))
 	}
 
 	g.Subscriptions++
@@ -40,100 +44,116 @@ func (u *update) addMember(filter string) (group uint64) {
 }
 
 // removeMember deletes a group with its last member.
-func (u *update) removeMember(group uint64, member *backlog) {
-	u.tx.Delete(Ready, pairKey(group, member.number))
+func (l lender) removeMember(group uint64, member *backlog) {
+	l.tx.Delete(Ready, pairKey(group, member.number))
 
-	g := u.backlog(group)
+	g := l.backlog(group)
+	l.tx.Delete(Cursors, namedKey(member.number, g.Name))
 	g.Subscriptions--
 	g.changed = true
 	if g.Subscriptions == 0 {
-		u.tx.DeleteFound(Groups, []byte(g.Name))
-		u.deleteBacklog(g)
+		l.tx.DeleteFound(Groups, []byte(g.Name))
+		l.deleteBacklog(g)
 	}
 }
 
 // eachShared calls fn for the shared subscriptions of a session.
-func (u *update) eachShared(b *backlog, fn func(Subscription)) {
+func (l lender) eachShared(b *backlog, fn func(Subscription)) {
 	prefix := namedKey(b.number, mqtttopic.SharePrefix)
-	must(statetable.Scan(u.tx, Subscriptions, prefix, stored.PrefixEnd(prefix), func(_ []byte, s Subscription) bool {
+	must(statetable.Scan(l.tx, Subscriptions, prefix, stored.PrefixEnd(prefix), func(_ []byte, s Subscription) bool {
 		fn(s)
-		u.rows++
+		l.rows++
 		return true
 	}))
 }
 
 // joinGroups tells the groups of a session that it has room.
-func (u *update) joinGroups(b *backlog) {
+func (l lender) joinGroups(b *backlog) {
 	if !b.Unready || uint64(len(b.Borrowed)) >= b.Prefetch {
 		return
 	}
 
 	b.Unready = false
 	b.changed = true
-	u.eachShared(b, func(s Subscription) {
-		u.tx.Put(Ready, pairKey(s.Group, b.number), record.Encode(&s))
-		u.backlog(s.Group).unserved = true
+	l.eachShared(b, func(s Subscription) {
+		l.tx.Put(Ready, pairKey(s.Group, b.number), record.Encode(&s))
+		l.backlog(s.Group).unserved = true
 	})
 }
 
 // leaveGroups returns what a session has borrowed, and takes no more until joinGroups.
-func (u *update) leaveGroups(b *backlog) {
-	u.eachShared(b, func(s Subscription) {
-		u.tx.Delete(Ready, pairKey(s.Group, b.number))
+func (l lender) leaveGroups(b *backlog) {
+	l.eachShared(b, func(s Subscription) {
+		l.tx.Delete(Ready, pairKey(s.Group, b.number))
 		b.Unready = true
 	})
 
 	for _, sequence := range slices.Clone(b.Borrowed) {
-		e := u.entry(b, sequence)
-		if g := u.backlog(e.Loan.group); g != nil {
-			u.insert(g, e.Loan.sequence, &Entry{Content: e.Content, Options: e.Loan.options})
+		e := l.entry(b, sequence)
+		if g := l.backlog(e.Loan.group); g != nil {
+			l.insert(g, e.Loan.sequence, &Entry{Content: e.Content, Options: e.Loan.options, DeclinedBy: e.DeclinedBy})
+			entryTimers{l.update}.set(g.number, e.Loan.sequence, e)
+			if l.tx.AtLeastVersion(clusterversion.MQTTPassOn) {
+				g.Returns++
+			}
 			g.Head = min(g.Head, e.Loan.sequence)
 			g.unserved = true
 		}
-		u.remove(b, sequence, e)
+		l.remove(b, sequence, e)
 	}
 }
 
 // serve lends the entries of a group to its members, while any has room.
-func (u *update) serve(g *backlog) {
-	u.scanWaiting(g, func(sequence uint64, e *Entry) bool {
-		member, s := u.nextMember(g)
+func (l lender) serve(g *backlog) {
+	if g.Declined > 0 {
+		l.serveDeclined(g)
+		return
+	}
+
+	l.scanWaiting(g, func(sequence uint64, e *Entry) bool {
+		member, s := l.nextMember(g)
 		if member == nil {
 			return false
 		}
 
-		borrowed := Entry{Content: e.Content, Loan: &loan{g.number, sequence, e.Options}}
-		borrowed.Add(s, e.QoS, e.Retain) // [MQTT-4.8.2-3]
-		u.push(member, &borrowed)
-		member.Borrowed = append(member.Borrowed, member.Next-1)
-
-		u.remove(g, sequence, e)
+		l.lend(g, sequence, e, member, s)
 		g.Head = sequence + 1
-		g.Turn = member.number
 		return true
 	})
 }
 
+// lend moves an entry from a group to a member.
+func (l lender) lend(g *backlog, sequence uint64, e *Entry, member *backlog, s Subscription) {
+	borrowed := Entry{Content: e.Content, Loan: &loan{g.number, sequence, e.Options}, DeclinedBy: e.DeclinedBy}
+	borrowed.Position = 0
+	borrowed.Add(s, e.QoS, e.Retain) // [MQTT-4.8.2-3]
+	l.push(member, &borrowed)
+	member.Borrowed = append(member.Borrowed, member.Next-1)
+
+	l.remove(g, sequence, e)
+	g.Turn = member.number
+}
+
 // nextMember returns the member whose turn it is, or nil. It removes those without room from Ready.
-func (u *update) nextMember(g *backlog) (member *backlog, s Subscription) {
+func (l lender) nextMember(g *backlog) (member *backlog, s Subscription) {
 	try := func(key []byte, row Subscription) bool {
-		b := u.backlog(numberIn(key[8:]))
+		b := l.backlog(numberIn(key[8:]))
 		if uint64(len(b.Borrowed)) < b.Prefetch {
 			member = b
 			s = row
 			return false
 		}
 
-		u.tx.DeleteFound(Ready, key)
+		l.tx.DeleteFound(Ready, key)
 		b.Unready = true
 		b.changed = true
 		return true
 	}
 
 	next := pairKey(g.number, g.Turn+1)
-	must(statetable.Scan(u.tx, Ready, next, numberKey(g.number+1), try))
+	must(statetable.Scan(l.tx, Ready, next, numberKey(g.number+1), try))
 	if member == nil {
-		must(statetable.Scan(u.tx, Ready, numberKey(g.number), next, try))
+		must(statetable.Scan(l.tx, Ready, numberKey(g.number), next, try))
 	}
 	return member, s
 }

@@ -127,7 +127,9 @@ func applyImport(tx *state.Tx, p Import) ([]byte, error) {
 func (u *update) importItem(item *Item) {
 	if item.Retained != nil {
 		if m, err := record.Decode[Message](item.Retained.Message); err == nil && !u.has(Retained, []byte(m.Topic)) {
-			u.retain(m.Topic, u.newContent(item.Retained, 0), item.Retained.QoS)
+			content := u.newContent(item.Retained, 0)
+			content.Position = u.nextPosition() // no existing gap has room for it
+			u.retain(m.Topic, content, item.Retained.QoS, 0 /* from */)
 		}
 		return
 	}
@@ -138,7 +140,7 @@ func (u *update) importItem(item *Item) {
 	case s.Revision != 0:
 	case item.Session != nil && b == nil:
 		s.create()
-		s.Login = Login{Owner: item.Session.Owner, Version: 4, Expiry: Forever}
+		s.Login = Login{Owner: item.Session.Owner, Version: protocol311, Expiry: Forever}
 		s.Since = u.now
 		s.save()
 
@@ -146,7 +148,7 @@ func (u *update) importItem(item *Item) {
 		b.Opened = firstImported
 		b.Next = firstImported
 		for i := range item.Session.Subscriptions {
-			u.changeSubscription(b, &item.Session.Subscriptions[i])
+			u.changeSubscription(b, &item.Session.Subscriptions[i], 0 /* position */)
 		}
 	case b == nil:
 	case item.Queued != nil && item.Unreleased != 0:
@@ -156,14 +158,14 @@ func (u *update) importItem(item *Item) {
 	case item.Received != 0:
 		received := Entry{Options: Options{QoS: 2}, Received: true, ID: item.Received}
 		u.push(b, &received)
-		b.open(b.Next-1, &received) // these come first
+		u.open(b, b.Next-1, &received) // these come first
 	}
 }
 
 // ReadHeld returns the imported message that awaits a PUBREL, or nil. nats-server published a message only then.
 func ReadHeld(r state.Reader, backlog uint64, packetID uint16) (*Publication, error) {
 	encoded, _ := r.Get(Unreleased, pairKey(backlog, uint64(packetID)))
-	if len(encoded) == 0 {
+	if !holdsPublication(encoded) {
 		return nil, nil
 	}
 	held, err := record.Decode[Publication](slices.Clone(encoded))
@@ -173,7 +175,7 @@ func ReadHeld(r state.Reader, backlog uint64, packetID uint16) (*Publication, er
 // publishHeld publishes the result of ReadHeld once. Its packet ID stays until a release of its own.
 func (u *update) publishHeld(from uint64, op *Op) Outcome {
 	key := pairKey(from, uint64(op.Release))
-	if held, _ := u.tx.Get(Unreleased, key); len(held) == 0 {
+	if held, _ := u.tx.Get(Unreleased, key); !holdsPublication(held) {
 		return Existed
 	}
 
@@ -182,6 +184,34 @@ func (u *update) publishHeld(from uint64, op *Op) Outcome {
 		u.tx.Put(Unreleased, key, nil)
 	}
 	return outcome
+}
+
+// certificates matches the copies of Sparkplug's birth messages that nats-server retained. Nothing keeps them
+// current, so those that a release has imported are deleted.
+const certificates = "$sparkplug/certificates/spBv1.0/#"
+
+func scheduleCertificateRemoval(tx *state.Tx) {
+	hadStreams := stored.MustRead[Progress](tx, Meta, importKey).Position != Position{}
+	if hadStreams {
+		tx.Put(Timers, timerKey(1, timerCertificates, nil), nil)
+	}
+}
+
+// removeCertificates deletes some of them, from a topic on, and sets a timer for the rest.
+func removeCertificates(u *update, from string) {
+	scan := RetainedScan{Filter: certificates, From: from}
+	rows, err := scan.Next(u.tx, maxRows, u.now, func(topic string, m *RetainedMessage) bool {
+		if m.Position == 0 { // otherwise a client has published it since the upgrade
+			u.deleteRetained(topic)
+		}
+		return true
+	})
+	must(err)
+
+	u.rows += rows
+	if !scan.Done {
+		u.setTimer(1, timerCertificates, []byte(scan.From))
+	}
 }
 
 // Skip is the payload of KindSkip.

@@ -21,6 +21,10 @@ const (
 	timerReview                    // review the timers after the clock went back; key: the timer below which it continues
 	timerReviewWills               // the same for DueWills
 	timerCountRetained             // count the messages that were retained before clusterversion.RetainedLimit
+	timerEntry                     // a waiting entry expires; key: that of the entry
+	timerOldEntries                // set timers for the entries from before clusterversion.MQTTExpiry; key: the next entry
+	timerServe                     // continue to serve the members of a group; key: its backlog
+	timerCertificates              // delete the imported certificates of Sparkplug; key: the next topic
 )
 
 func timerKey(at uint64, kind byte, key []byte) []byte {
@@ -46,6 +50,8 @@ func OnLeaseEnded(tx *state.Tx, lease uint64) {
 	if statetable.Any(tx, Online, numberKey(lease), numberKey(lease+1)) {
 		tx.Put(Timers, timerKey(stored.WallOf(tx), timerLease, numberKey(lease)), nil)
 		tx.Emit(TopicDue, nil, nil)
+	} else {
+		tx.Delete(Meta, signOfLifeKey(lease))
 	}
 }
 
@@ -68,20 +74,27 @@ func NextDue(r state.Reader) (maintenance, will uint64) {
 
 // Maintain is the payload of KindMaintain.
 type Maintain struct {
-	Limits Limits
-	Shares Shares
+	Limits    Limits
+	Shares    Shares
+	Abandoned Abandoned
 }
 
 // Fields defines the stored encoding.
 func (p *Maintain) Fields(c *record.Codec) {
 	p.Limits.Fields(c)
-	p.Shares.trailingFields(c)
+
+	endsSessions := len(p.Abandoned.ClientIDs) > 0
+	p.Shares.trailingFields(c, endsSessions)
+	if c.Since(clusterversion.MQTTExpiry, endsSessions) {
+		p.Abandoned.Fields(c)
+	}
 }
 
 func applyMaintain(tx *state.Tx, p Maintain) ([]byte, error) {
 	u := begin(tx, p.Limits)
 	u.shares = p.Shares
 	u.continueFanout()
+	p.Abandoned.end(u)
 
 	tx.Scan(Timers, nil, numberKey(u.now+1), func(key, _ []byte) bool {
 		if u.fire(key[8], key[9:]) {
@@ -112,12 +125,22 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 		if m := stored.MustRead[RetainedMessage](u.tx, Retained, key); m.Expires != 0 && !u.postpone(m.Since, m.Expires, kind, key) {
 			u.deleteRetained(string(key))
 		}
+	case timerEntry:
+		entryTimers{u}.fire(key)
+	case timerServe:
+		if g := u.backlog(numberIn(key)); g != nil {
+			g.unserved = true
+		}
 
 	case timerReview:
 		u.review(Timers, kind, key, func(timer []byte) { u.setTimer(u.now, timer[8], timer[9:]) })
 	case timerReviewWills:
 		u.review(DueWills, kind, key, func(timer []byte) { u.reviewWill(timer[8:]) })
 
+	case timerOldEntries:
+		entryTimers{u}.setForOld(key)
+	case timerCertificates:
+		removeCertificates(u, string(key))
 	case timerCountRetained:
 		counted, done := retainedCounter{u.tx}.continueCount()
 		u.rows += counted
@@ -125,17 +148,27 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 	case timerClear:
 		return u.clear(numberIn(key))
 	case timerLease:
-		done = true
-		u.tx.Scan(Online, key, numberKey(numberIn(key)+1), func(_, id []byte) bool {
-			s := u.session(string(id))
-			s.goOffline(u.backlog(s.Backlog).Opened)
-			s.save()
-			done = !u.isSpent()
-			return done
-		})
-		return done
+		return u.endLease(numberIn(key))
 	}
 	return true
+}
+
+// endLease takes some sessions of an ended lease offline, and reports whether none is left.
+func (u *update) endLease(lease uint64) (done bool) {
+	seen := lastSignOfLife(u.tx, lease)
+	done = true
+	u.tx.Scan(Online, numberKey(lease), numberKey(lease+1), func(_, id []byte) bool {
+		s := u.session(string(id))
+		s.goOffline(u.backlog(s.Backlog).Opened, seen)
+		s.save()
+		done = !u.isSpent()
+		return done
+	})
+
+	if done {
+		u.tx.Delete(Meta, signOfLifeKey(lease))
+	}
+	return done
 }
 
 // postpone reports whether a lifetime has yet to end, and then sets a timer for that.
@@ -236,7 +269,7 @@ func (s *session) remove(p *Remove) (state.Note, error) {
 	case p.What == RemoveConnection:
 		note.Action = "disconnect"
 	case p.What == RemoveSubscription:
-		if s.changeSubscription(s.backlog(s.Backlog), &Change{Filter: p.Name}) != Existed {
+		if s.changeSubscription(s.backlog(s.Backlog), &Change{Filter: p.Name}, 0 /* position */) != Existed {
 			return note, errs.New(errs.NotFound, "filter: %q has no subscription to %q", s.id, p.Name).With(errs.Detail{Field: "filter", Value: p.Name})
 		}
 		note.Action = "unsubscribe"

@@ -2,7 +2,8 @@
 // mq/mqtt/DESIGN.md follows a message through it. Comments cite the statements of MQTT 5.0, unless they name 3.1.1.
 //
 // Times are Unix milliseconds, and numbers in keys are big-endian. Backlogs, bodies, wills and fan-outs are
-// numbered from one sequence, and no number is reused.
+// numbered from one sequence, and no number is reused. So is each publish and each SUBSCRIBE, whose number is its
+// position. What was stored before clusterversion.MQTTOrder has the position 0.
 package mqtttable
 
 import (
@@ -29,14 +30,16 @@ const (
 	Entries       state.TableID = 0x176 // backlog, sequence → Entry
 	Bodies        state.TableID = 0x177 // body → Message
 	Refs          state.TableID = 0x178 // body → ref
-	Unreleased    state.TableID = 0x179 // backlog, packet ID of a QoS 2 publish without its PUBREL → nothing, or see ReadHeld
+	Unreleased    state.TableID = 0x179 // backlog, packet ID of a QoS 2 publish without its PUBREL → see unreleased.go
 	Subscriptions state.TableID = 0x17a // backlog, filter → Subscription
 	Retained      state.TableID = 0x17b // topic → RetainedMessage
-	Feeds         state.TableID = 0x17c // backlog, filter → the next retained topic for that subscription
-	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress; see also retained_usage.go
+	Feeds         state.TableID = 0x17c // backlog, filter → the next retained topic, for a subscription without a position
+	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress; see also retained_usage.go and wills.go
 	Groups        state.TableID = 0x161 // filter of a shared subscription → its backlog
 	Ready         state.TableID = 0x162 // backlog of a group, backlog of a member that may have room → Subscription
 	Fanouts       state.TableID = 0x163 // number → fanout
+	Gaps          state.TableID = 0x15f // backlog, end of the gap → Gap
+	Cursors       state.TableID = 0x16c // backlog, filter → cursor
 )
 
 // The commands.
@@ -86,10 +89,14 @@ func Register(reg *state.Registry) {
 	reg.Table(Groups, "mqtt_groups")
 	reg.Table(Ready, "mqtt_ready")
 	reg.Table(Fanouts, "mqtt_fanouts")
+	reg.Table(Gaps, "mqtt_gaps")
+	reg.Table(Cursors, "mqtt_cursors")
 	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return new(Filters) })
 	reg.Current(IndexFilters)
 	reg.OnClockBack(onClockBack)
 	reg.OnUpgrade(clusterversion.RetainedLimit, onRetainedLimit)
+	reg.OnUpgrade(clusterversion.MQTTExpiry, onExpiryTimers)
+	reg.OnUpgrade(clusterversion.MQTTNames, scheduleCertificateRemoval)
 
 	reg.Handle(KindBatch, "mqtt_batch", clusterversion.MQTT, statetable.Decoded(applyBatch))
 	reg.Handle(KindMaintain, "mqtt_maintain", clusterversion.MQTT, statetable.Decoded(applyMaintain))

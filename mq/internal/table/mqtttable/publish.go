@@ -21,6 +21,9 @@ type Publish struct {
 	// Head is the encoding of that topic's stored.Message without its Data, or nil if the topic does not get it.
 	Head []byte
 	Mode Mode
+
+	IsFirstAttempt bool   // the packet has no DUP flag
+	Group          string // if set, only the shared subscription with this filter gets the message; see passToGroup
 }
 
 // Fields defines the stored encoding.
@@ -34,11 +37,21 @@ func (p *Publish) Fields(c *record.Codec) {
 }
 
 // isDuplicate reports whether the message was published before.
-func (p *Publish) isDuplicate(u *update, from uint64) bool {
-	if p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID))) { // [MQTT-4.3.3-10]
+func (p *Publish) isDuplicate(u *update, from uint64, m *Message) bool {
+	if p.PacketID != 0 && repeatsUnreleased(u.tx, from, p, m) {
 		return true
 	}
 	return p.Will != nil && !u.has(Wills, p.Will)
+}
+
+// remember makes a repetition a duplicate. A refused publish is not remembered, so its ID is free [MQTT-4.3.3-9].
+func (p *Publish) remember(u *update, from uint64, m *Message) {
+	if p.PacketID != 0 {
+		awaitRelease(u.tx, from, p.PacketID, m)
+	}
+	if p.Will != nil {
+		u.deleteWill(p.Will) // [MQTT-3.1.2-10]
+	}
 }
 
 // publish applies p. from is the publisher's backlog, or 0 for a will.
@@ -47,8 +60,15 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	if err != nil { // a node omits the message to have it rejected in its turn
 		return Rejected
 	}
-	if p.isDuplicate(u, from) {
+	if p.isDuplicate(u, from, &m) {
 		return Existed
+	}
+	if p.Will != nil && isWillOutdated(u.tx, p.Will, m.Topic) {
+		u.deleteWill(p.Will)
+		return Outdated
+	}
+	if p.Retain && p.QoS == 0 && isRetainedInFanout(u.tx, m.Topic) { // subscribers would end with the older value
+		return Later
 	}
 
 	targets, isLive := u.match(from, m.Topic, &p.Publication)
@@ -78,6 +98,7 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	}
 
 	content := u.newContent(&p.Publication, 0)
+	content.Position = u.nextPosition()
 	switch {
 	case !p.Retain: // the retained message stays [MQTT-3.3.1-8]
 	case len(m.Payload) == 0:
@@ -86,26 +107,20 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		u.deleteRetained(m.Topic)
 		outcome = Unretained
 	default:
-		u.retain(m.Topic, content, p.QoS) // [MQTT-3.3.1-5]
+		u.retain(m.Topic, content, p.QoS, from) // [MQTT-3.3.1-5]
 	}
 
 	// Each session with a matching subscription gets the message [MQTT-4.5.0-1].
 	if isLarge || isBehindFanout {
 		u.queueFanout(content, targets)
 	} else {
-		u.deliver(&fanout{content, targets})
+		u.deliver(&fanout{content: content, recipients: targets})
 	}
 	if isLive {
-		u.changes.Live = append(u.changes.Live, Live{p.Publication, from})
+		u.changes.Steps = append(u.changes.Steps, Step{Position: content.Position, Live: &Live{p.Publication, from}})
 	}
 
-	// From now on it is a duplicate. A refused publish has not come this far, so its ID is free [MQTT-4.3.3-9].
-	if p.PacketID != 0 {
-		u.tx.Put(Unreleased, pairKey(from, uint64(p.PacketID)), nil)
-	}
-	if p.Will != nil {
-		u.deleteWill(p.Will) // [MQTT-3.1.2-10]
-	}
+	p.remember(u, from, &m)
 	return outcome
 }
 

@@ -23,6 +23,15 @@ func ReadBacklog(r state.Reader, number uint64) (Backlog, error) {
 	return b, err
 }
 
+// ReadGroup returns the backlog of a shared subscription, which is zero if that has no members.
+func ReadGroup(r state.Reader, filter string) (Backlog, error) {
+	row, exists := r.Get(Groups, []byte(filter))
+	if !exists {
+		return Backlog{}, nil
+	}
+	return ReadBacklog(r, numberIn(row))
+}
+
 // ScanEntries calls fn for the entries from a sequence up to end, until it returns false.
 func ScanEntries(r state.Reader, backlog, from, end uint64, fn func(sequence uint64, e *Entry) bool) error {
 	if from >= end {

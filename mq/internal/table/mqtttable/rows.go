@@ -80,6 +80,11 @@ type Backlog struct {
 	Borrowed []uint64 // their sequences
 	Unready  bool     // a row of Ready may be missing
 	Turn     uint64   // for a group, the member that was served last
+
+	Gaps     uint64 // its rows in Gaps
+	Oldest   uint64 // no open entry lies before this sequence
+	Declined uint64 // its entries that a member of their group has declined
+	Returns  uint64 // for a group, how often a member has left with a borrowed entry
 }
 
 // Fields defines the stored encoding.
@@ -93,7 +98,16 @@ func (b *Backlog) Fields(c *record.Codec) {
 	}
 	record.List(c, &b.Borrowed, (*record.Codec).Uint)
 	c.Bool(&b.Unready)
+	if c.More(b.Gaps != 0 || b.Oldest != 0 || b.Declined != 0 || b.Returns != 0) {
+		c.Uint(&b.Gaps)
+		c.Uint(&b.Oldest)
+		c.Uint(&b.Declined)
+		c.Uint(&b.Returns)
+	}
 }
+
+// HasRoom reports whether another entry may be opened.
+func (b *Backlog) HasRoom() bool { return b.Open < b.Window && b.OpenBytes < maxOpenBytes }
 
 // Cost returns what the backlog would count towards Totals.Bytes if it shared no body.
 func (b *Backlog) Cost() uint64 { return b.Bytes + b.Messages*entryOverhead }
@@ -117,7 +131,12 @@ type Content struct {
 	Body, Size uint64
 	Inline     []byte
 	Expires    uint64 // 0 for never
-	Since      uint64 // the time from which Expires counts; the rows that hold a Content store it
+
+	// The rows that hold a Content store these fields.
+	Since uint64 // the time from which Expires counts
+	// Position is that of the publish. In a backlog, positions never fall: a retained message has that of
+	// its SUBSCRIBE there, and a borrowed one has none.
+	Position uint64
 }
 
 // Fields defines the stored encoding.
@@ -161,9 +180,10 @@ func (o *Options) Add(s Subscription, qos uint8, retain bool) {
 type Entry struct {
 	Content
 	Options
-	Received bool   // the client has sent PUBREC, and the Content is gone
-	ID       uint16 // the packet ID of an imported entry that was Received
-	Loan     *loan  // nil unless it was borrowed from a group
+	Received   bool     // the client has sent PUBREC, and the Content is gone
+	ID         uint16   // the packet ID of an imported entry that was Received, or a spare one
+	Loan       *loan    // nil unless it was borrowed from a group
+	DeclinedBy []uint64 // the backlogs of the group's members that cannot take it
 }
 
 // Fields defines the stored encoding.
@@ -173,8 +193,14 @@ func (e *Entry) Fields(c *record.Codec) {
 	c.Bool(&e.Received)
 	record.Uint(c, &e.ID)
 	record.Optional(c, &e.Loan, record.Struct[loan])
-	if c.More(e.Since != 0) {
+
+	hasLaterFields := e.Position != 0 || len(e.DeclinedBy) > 0
+	if c.More(e.Since != 0 || hasLaterFields) {
 		c.Uint(&e.Since)
+	}
+	if c.More(hasLaterFields) {
+		c.Uint(&e.Position)
+		record.List(c, &e.DeclinedBy, (*record.Codec).Uint)
 	}
 }
 
@@ -205,6 +231,15 @@ func (s *Subscription) Fields(c *record.Codec) {
 	c.Uint(&s.Group)
 }
 
+// cursor is a row of Cursors. For a subscription that has a gap, sequence is the end of that. For a shared
+// subscription, see declined.go.
+type cursor struct{ sequence, returns uint64 }
+
+func (r *cursor) Fields(c *record.Codec) {
+	c.Uint(&r.sequence)
+	c.Uint(&r.returns)
+}
+
 // ForRetained returns how the subscription gets a message that was retained before it.
 func (s Subscription) ForRetained(m *RetainedMessage) Options {
 	options := Options{Retain: true} // [MQTT-3.3.1-8] of 3.1.1
@@ -217,6 +252,7 @@ type RetainedMessage struct {
 	Content
 	QoS  uint8
 	Time uint64
+	From uint64 // the publisher's backlog; 0 for a will, and for a message without a position
 }
 
 // Fields defines the stored encoding.
@@ -224,6 +260,10 @@ func (m *RetainedMessage) Fields(c *record.Codec) {
 	m.Content.Fields(c)
 	record.Uint(c, &m.QoS)
 	c.Uint(&m.Time)
+	if c.More(m.Position != 0) {
+		c.Uint(&m.Position)
+		c.Uint(&m.From)
+	}
 	m.Since = min(m.Time, m.Expires)
 }
 
@@ -249,10 +289,20 @@ type Will struct {
 	Delay uint32 // seconds
 	Owner owner.Owner
 	DueAt uint64 // 0 while its client is connected
+	// Position is where its connection was lost. The will replaces no retained message after that.
+	Position uint64
 }
 
 // Fields defines the stored encoding.
 func (w *Will) Fields(c *record.Codec) {
+	willInConnect(c, w)
+	if c.More(w.Position != 0) {
+		c.Uint(&w.Position)
+	}
+}
+
+// willInConnect defines the encoding within a command, where other fields follow.
+func willInConnect(c *record.Codec, w *Will) {
 	w.Publication.Fields(c)
 	record.Uint(c, &w.Delay)
 	w.Owner.Fields(c)

@@ -32,7 +32,7 @@ func (p *Connect) Fields(c *record.Codec) {
 	c.Bool(&p.AnyOwner)
 	c.Uint(&p.After)
 	c.Uint(&p.ReceiveMaximum)
-	record.Optional(c, &p.Will, record.Struct[Will])
+	record.Optional(c, &p.Will, willInConnect)
 }
 
 // Disconnect is an operation that ends a connection.
@@ -40,7 +40,8 @@ type Disconnect struct {
 	ClientID string
 	KeepWill bool
 	Expiry   uint32
-	Unsent   uint64 // the first sequence that no connection has sent
+	Unsent   uint64    // the first sequence that no connection has sent
+	LastSeen *LastSeen // nil means just now
 }
 
 // Fields defines the stored encoding.
@@ -115,6 +116,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	s.save()
 	u.tx.Put(Online, pairKey(client.Lease, client.Connection), []byte(s.id))
 	u.totals.Connected++
+	u.hasConnected = true
 
 	// The window is larger than the client's, because an acknowledgement frees credit before it is stored.
 	b := u.backlog(s.Backlog)
@@ -148,7 +150,7 @@ func (u *update) disconnect(client topology.Client, p *Disconnect) Outcome {
 		s.discardWill()
 	}
 	s.Expiry = p.Expiry
-	s.goOffline(p.Unsent)
+	s.goOffline(p.Unsent, p.LastSeen)
 	s.save()
 	return OK
 }
@@ -157,11 +159,11 @@ func (u *update) disconnect(client topology.Client, p *Disconnect) Outcome {
 func (s *session) kick(byOperator bool) {
 	if s.IsConnected() {
 		s.changes.Closed = append(s.changes.Closed, Closed{s.Client, byOperator})
-		s.goOffline(s.backlog(s.Backlog).Opened)
+		s.goOffline(s.backlog(s.Backlog).Opened, lastSignOfLife(s.tx, s.Client.Lease))
 	}
 }
 
-func (s *session) goOffline(unsent uint64) {
+func (s *session) goOffline(unsent uint64, seen *LastSeen) {
 	s.tx.DeleteFound(Online, pairKey(s.Client.Lease, s.Client.Connection))
 	s.totals.Connected--
 	s.closeWindow(s.backlog(s.Backlog), unsent)
@@ -169,6 +171,7 @@ func (s *session) goOffline(unsent uint64) {
 	s.Since = s.now
 
 	if will := s.will(); will != nil {
+		will.Position = s.positionOfLoss(will, seen)
 		s.scheduleWill(will, s.now+uint64(will.Delay)*1000) // [MQTT-3.1.2-8]
 	}
 	if s.Expiry == 0 { // any other session outlasts its connection [MQTT-3.1.2-23]

@@ -20,13 +20,13 @@ type Shares struct {
 	LargeBySessions, LargeByBacklog []string
 }
 
-// trailingFields defines the stored encoding, at the end of a payload.
-func (s *Shares) trailingFields(c *record.Codec) {
-	hasLargeUsers := len(s.LargeBySessions)+len(s.LargeByBacklog) > 0
-	if c.Since(clusterversion.RetainedLimit, s.RetainedBytes != 0 || hasLargeUsers) {
+// trailingFields defines the stored encoding, after the released fields of a payload.
+func (s *Shares) trailingFields(c *record.Codec, isFollowed bool) {
+	needsLists := len(s.LargeBySessions)+len(s.LargeByBacklog) > 0 || isFollowed
+	if c.Since(clusterversion.RetainedLimit, s.RetainedBytes != 0 || needsLists) {
 		c.Uint(&s.RetainedBytes)
 	}
-	if c.Since(clusterversion.LimitShares, hasLargeUsers) {
+	if c.Since(clusterversion.LimitShares, needsLists) {
 		record.List(c, &s.LargeBySessions, (*record.Codec).String)
 		record.List(c, &s.LargeByBacklog, (*record.Codec).String)
 	}

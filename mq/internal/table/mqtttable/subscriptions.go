@@ -23,8 +23,22 @@ func (ch *Change) Fields(c *record.Codec) {
 	c.Bool(&ch.FeedExisting)
 }
 
+// changeSubscriptions applies a SUBSCRIBE or an UNSUBSCRIBE.
+func (u *update) changeSubscriptions(b *backlog, changes []Change) (outcomes []Outcome) {
+	position := u.nextPosition()
+	for i := range changes {
+		outcomes = append(outcomes, u.changeSubscription(b, &changes[i], position))
+	}
+
+	subscribes := len(changes) > 0 && changes[0].Subscription != nil
+	if subscribes && position != 0 {
+		u.changes.Steps = append(u.changes.Steps, Step{Position: position, Subscribed: &Subscribed{b.Client, outcomes}})
+	}
+	return outcomes
+}
+
 // changeSubscription returns Existed, OK if there was no such subscription, or Full.
-func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
+func (u *update) changeSubscription(b *backlog, ch *Change, position uint64) Outcome {
 	key := namedKey(b.number, ch.Filter)
 	old := stored.Intact(statetable.Get[Subscription](u.tx, Subscriptions, key))
 	u.rows++
@@ -36,7 +50,10 @@ func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
 		u.unsubscribe(b, key, old)
 		return Existed
 	case old != nil: // [MQTT-3.8.4-3]
-		u.putSubscription(b, key, *ch.Subscription, old.Group, ch.FeedExisting)
+		u.putSubscription(b, key, *ch.Subscription, old.Group)
+		if ch.FeedExisting {
+			feeder{u, b}.start(ch, position)
+		}
 		return Existed
 	case b.Subscriptions >= MaxSubscriptions && u.limits != Limits{}:
 		return Full
@@ -44,33 +61,32 @@ func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
 
 	group := uint64(0)
 	if _, shared := mqtttopic.CutShare(ch.Filter); shared {
-		group = u.addMember(ch.Filter)
+		group = lender{u}.addMember(ch.Filter)
 	}
 	b.Subscriptions++
 	u.totals.Subscriptions++
-	u.putSubscription(b, key, *ch.Subscription, group, ch.FeedNew)
+	u.putSubscription(b, key, *ch.Subscription, group)
+	if ch.FeedNew {
+		feeder{u, b}.start(ch, position)
+	}
 	return OK
 }
 
-func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group uint64, feed bool) {
+func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group uint64) {
 	s.Group = group
 	u.tx.Put(Subscriptions, key, record.Encode(&s))
 	b.Unready = b.Unready || group != 0
 	b.changed = true
-
-	if feed && s.QoS > 0 {
-		u.endFeed(b, key)
-		u.tx.Put(Feeds, key, nil)
-		b.Feeds++
-	}
 }
 
 // unsubscribe stops new messages [MQTT-3.10.4-2]. Those in the backlog are still delivered [MQTT-3.10.4-3].
 func (u *update) unsubscribe(b *backlog, key []byte, s *Subscription) {
 	u.tx.DeleteFound(Subscriptions, key)
-	u.endFeed(b, key)
+	feeder{u, b}.endUnordered(key)
 	if s.Group != 0 {
-		u.removeMember(s.Group, b)
+		lender{u}.removeMember(s.Group, b)
+	} else {
+		feeder{u, b}.cancel(key)
 	}
 
 	b.Subscriptions--

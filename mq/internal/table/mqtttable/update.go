@@ -1,6 +1,7 @@
 package mqtttable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -12,7 +13,25 @@ import (
 type Changes struct {
 	Sendable []topology.Client // those that have new open entries, or a feed to continue
 	Closed   []Closed
-	Live     []Live
+	Steps    []Step
+	Retained []string // the topics on which clients have retained a message
+
+	Mark     Mark
+	Position uint64 // the latest one after the command
+	Time     uint64
+}
+
+// Step is what the nodes do at a position. It has one of Live and Subscribed.
+type Step struct {
+	Position   uint64
+	Live       *Live
+	Subscribed *Subscribed
+}
+
+// Subscribed is a SUBSCRIBE that was stored.
+type Subscribed struct {
+	Client   topology.Client
+	Outcomes []Outcome // of its changes
 }
 
 // Closed is a connection that has lost its session.
@@ -42,9 +61,10 @@ type update struct {
 	touched  []*backlog // in the order of first use
 	bodies   bodies
 
-	changes Changes
-	isDue   bool
-	places  uint32 // messages stored in NekoQ's topics
+	changes      Changes
+	isDue        bool
+	hasConnected bool
+	places       uint32 // messages stored in NekoQ's topics
 }
 
 // backlog is a row of Backlogs within a command.
@@ -53,7 +73,9 @@ type backlog struct {
 	number           uint64
 	changed, deleted bool
 	sendable         bool
-	unserved         bool // a group has new entries or ready members
+	unserved         bool            // a group has new entries or ready members
+	scanned          int             // the rows that were read to fill its gaps, or to pass declined entries
+	usedIDs          map[uint16]bool // of the open entries; nil unless they were read
 }
 
 func begin(tx *state.Tx, limits Limits) *update {
@@ -74,6 +96,14 @@ func (u *update) isSpent() bool { return u.rows >= 2*maxRows || u.tx.OverBudget(
 func (u *update) nextNumber() uint64 {
 	u.totals.Number++
 	return u.totals.Number
+}
+
+// nextPosition returns 0 below the cluster version that has positions.
+func (u *update) nextPosition() uint64 {
+	if !u.tx.AtLeastVersion(clusterversion.MQTTOrder) {
+		return 0
+	}
+	return u.nextNumber()
 }
 
 // backlog returns a backlog, or nil if it was deleted.
@@ -106,7 +136,7 @@ func (u *update) cache(b *backlog) *backlog {
 func (u *update) finish() {
 	for _, b := range u.touched { // without the members that serve adds
 		if b.unserved && !b.deleted {
-			u.serve(b)
+			lender{u}.serve(b)
 		}
 	}
 
@@ -123,11 +153,17 @@ func (u *update) finish() {
 		}
 	}
 	u.bodies.write()
-	if u.totals != stored.MustRead[Totals](u.tx, Meta, totalsKey) {
+	before := stored.MustRead[Totals](u.tx, Meta, totalsKey)
+	if u.totals != before {
 		u.tx.Put(Meta, totalsKey, record.Encode(&u.totals))
 	}
 
-	if c := u.changes; len(c.Sendable)+len(c.Closed)+len(c.Live) > 0 {
+	// Nodes wait for positions, so they learn of each new one, and of the latest with their first connection.
+	c := u.changes
+	c.Position = u.totals.Number
+	c.Time = u.now
+	isAwaited := c.Position != before.Number || u.hasConnected || c.Mark.Number != 0
+	if isAwaited || len(c.Sendable)+len(c.Closed)+len(c.Steps) > 0 {
 		u.tx.Emit(TopicChanges, nil, &c)
 	}
 	if u.isDue {

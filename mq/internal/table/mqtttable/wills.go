@@ -3,9 +3,11 @@ package mqtttable
 import (
 	"encoding/binary"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/record"
+	"nekoq/services/state"
 )
 
 // WillKey returns the key of a will. It starts with the client ID, so that a new connection finds the wills
@@ -46,4 +48,76 @@ func (u *update) deleteWill(key []byte) {
 		u.tx.DeleteFound(Wills, key)
 		u.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
 	}
+}
+
+// LastSeen says up to where a connection is known to have lasted. The log may learn of its end much later, when
+// the device has long connected again under another client ID, and retained a newer status than its will.
+type LastSeen struct {
+	Position uint64 // the latest one that its node knew then
+	ClosedAt uint64 // the time at which the node saw it close, or 0
+}
+
+// Fields defines the stored encoding.
+func (l *LastSeen) Fields(c *record.Codec) {
+	c.Uint(&l.Position)
+	c.Uint(&l.ClosedAt)
+}
+
+// UsualLag is the time within which a healthy node learns of a command.
+const UsualLag = 1000
+
+// isBefore reports whether a message may have been retained after the connection was lost.
+func (l *LastSeen) isBefore(m *RetainedMessage) bool {
+	wasOnItsWay := m.Time <= l.ClosedAt && l.ClosedAt < m.Time+UsualLag
+	return m.Position > l.Position && !wasOnItsWay
+}
+
+// The connections of a node that dies were last seen with its last batch, which a row of Meta records.
+
+func signOfLifeKey(lease uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte("lease/"), lease)
+}
+
+func recordSignOfLife(u *update, lease uint64) {
+	if lease == 0 || !u.tx.AtLeastVersion(clusterversion.MQTTOrder) {
+		return
+	}
+	if seen := (LastSeen{Position: u.totals.Number}); seen != *lastSignOfLife(u.tx, lease) {
+		u.tx.Put(Meta, signOfLifeKey(lease), record.Encode(&seen))
+	}
+}
+
+func lastSignOfLife(tx *state.Tx, lease uint64) *LastSeen {
+	return new(stored.MustRead[LastSeen](tx, Meta, signOfLifeKey(lease)))
+}
+
+// positionOfLoss returns the Position for the will of a session that goes offline now.
+func (s *session) positionOfLoss(will *Will, seen *LastSeen) uint64 {
+	if !will.Retain || !s.tx.AtLeastVersion(clusterversion.MQTTOrder) {
+		return 0
+	}
+
+	m, err := record.Decode[Message](will.Message)
+	if err != nil || seen == nil {
+		return s.totals.Number
+	}
+
+	// The session's own message is older than its will, however late the log has got it.
+	retained := stored.MustRead[RetainedMessage](s.tx, Retained, []byte(m.Topic))
+	if retained.From != s.Backlog && seen.isBefore(&retained) {
+		return seen.Position
+	}
+	return s.totals.Number
+}
+
+// isWillOutdated reports whether a will would replace a newer retained message. Another will does not count as
+// one, since devices that share a topic for their wills must all be heard.
+func isWillOutdated(tx *state.Tx, key []byte, topic string) bool {
+	if !tx.AtLeastVersion(clusterversion.MQTTOrder) {
+		return false
+	}
+
+	will := stored.MustRead[Will](tx, Wills, key)
+	retained := stored.MustRead[RetainedMessage](tx, Retained, []byte(topic))
+	return will.Retain && retained.From != 0 && retained.Position > will.Position
 }

@@ -1,0 +1,119 @@
+package mqtttable
+
+import (
+	"slices"
+
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// A member declines a message that it may not read, or that exceeds its packet size. The message goes to the end
+// of its group's backlog, and waits there for another member without holding up the later ones.
+//
+// So that no member passes the same entries again and again, its row in Cursors says that it has declined all
+// before a sequence. That holds until a member leaves, and its entries return to their old places.
+
+// MaxDeclines is how many members a message is offered to.
+const MaxDeclines = 1000
+
+// decline gives an entry that a member has borrowed back to its group, unless no other member is left.
+func (l lender) decline(member *backlog, e *Entry) {
+	g := l.backlog(e.Loan.group)
+	if g == nil {
+		return
+	}
+
+	l.rows += len(e.DeclinedBy) / 4
+	if !g.hasUntriedMember(l.tx, e, member.number) {
+		g.Dropped++
+		g.changed = true
+		return
+	}
+
+	declinedBy := append(slices.Clip(e.DeclinedBy), member.number)
+	l.push(g, &Entry{Content: e.Content, Options: e.Loan.options, DeclinedBy: declinedBy})
+	g.unserved = true
+}
+
+// CanPassOn reports whether a borrowed entry goes to another member if its holder declines it.
+func (e *Entry) CanPassOn(r state.Reader, holder uint64) bool {
+	g, err := ReadBacklog(r, e.Loan.group)
+	return err == nil && g.hasUntriedMember(r, e, holder)
+}
+
+func (b *Backlog) hasUntriedMember(r state.Reader, e *Entry, holder uint64) bool {
+	tried := append(slices.Clip(e.DeclinedBy), holder)
+	untried := b.Subscriptions
+	for _, member := range tried {
+		if _, isMember := r.Get(Subscriptions, namedKey(member, b.Name)); isMember {
+			untried--
+		}
+	}
+	return untried > 0 && len(tried) < MaxDeclines
+}
+
+// passToGroup stores a message from NATS that no member on the receiving node can take.
+func (l lender) passToGroup(p *Publish) {
+	row, exists := l.tx.Get(Groups, []byte(p.Group))
+	if _, err := record.Decode[Message](p.Message); err != nil || !exists {
+		return
+	}
+
+	g := l.backlog(numberIn(row))
+	l.push(g, &Entry{Content: l.newContent(&p.Publication, 0)})
+	g.unserved = true
+}
+
+// serveDeclined is serve for a group in which not every member takes every entry.
+func (l lender) serveDeclined(g *backlog) {
+	// A member without an entry to take leaves Ready until the others are served.
+	type readyRow struct{ key, value []byte }
+	var idle []readyRow
+	for g.Messages > 0 && g.scanned < MaxScanned {
+		member, s := l.nextMember(g)
+		if member == nil {
+			break
+		}
+
+		if !l.lendFirstUndeclined(g, member, s) {
+			row := readyRow{pairKey(g.number, member.number), record.Encode(&s)}
+			l.tx.DeleteFound(Ready, row.key)
+			idle = append(idle, row)
+		}
+	}
+
+	for _, row := range idle {
+		l.tx.Put(Ready, row.key, row.value)
+	}
+	if g.scanned >= MaxScanned {
+		l.setTimer(l.now, timerServe, numberKey(g.number))
+	}
+}
+
+// lendFirstUndeclined reports whether the member has got an entry.
+func (l lender) lendFirstUndeclined(g, member *backlog, s Subscription) (lent bool) {
+	key := namedKey(member.number, g.Name)
+	before := stored.MustRead[cursor](l.tx, Cursors, key)
+	next := cursor{sequence: g.Head, returns: g.Returns}
+	if before.returns == g.Returns {
+		next.sequence = max(g.Head, before.sequence)
+	}
+
+	must(ScanEntries(l.tx, g.number, next.sequence, g.Next, func(sequence uint64, e *Entry) bool {
+		next.sequence = sequence + 1
+		if slices.Contains(e.DeclinedBy, member.number) {
+			g.scanned++
+			return g.scanned < MaxScanned
+		}
+
+		l.lend(g, sequence, e, member, s)
+		lent = true
+		return false
+	}))
+
+	if next != before {
+		l.tx.Put(Cursors, key, record.Encode(&next))
+	}
+	return lent
+}

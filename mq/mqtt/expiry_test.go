@@ -1,0 +1,60 @@
+package mqtt_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/services/testkit/virtual"
+	mqtt "nekoq/test/mqttclient"
+)
+
+func TestExpiredMessagesTakeNoRoom(t *testing.T) {
+	for _, filter := range []string{"cmd", "$share/g/cmd"} {
+		virtual.Test(t, func(t *testing.T) {
+			b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.BacklogMessages = 3 })
+			b.connect(lasting("valve", mqtt.Options{})).subscribe(filter, 1).leave()
+
+			sender := b.connect(mqtt.Options{})
+			sender.publish("cmd", "close")
+			for range 5 {
+				sender.send(mqtt.Message{Topic: "cmd", QoS: 1, Properties: mqtt.Properties{{ID: mqtt.MessageExpiry, Number: 1}}})
+				sender.expect(mqtt.PubAck)
+				time.Sleep(2 * time.Second)
+			}
+
+			d := b.connect(lasting("valve", mqtt.Options{}))
+			require.Equal(t, "close", d.receive().Payload)
+			d.expectNothing(time.Second)
+		})
+	}
+}
+
+func TestAbandonedSessionsExpire(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		persistent := func(id string) mqtt.Options { return mqtt.Options{Version: 4, ID: id, Resume: true} }
+		b := startBroker(t)
+		b.connect(persistent("abandoned")).leave()
+		b.connect(persistent("returning")).leave()
+		b.connect(lasting("version 5", mqtt.Options{})).leave()
+		time.Sleep(2 * time.Minute)
+
+		// The setting reaches the sessions that are offline already.
+		b.Stop()
+		b.Config.MQTT.SessionExpiry = time.Minute
+		b.Start().WaitReady()
+		b.connect(persistent("connected"))
+		for range 3 {
+			d := b.connect(persistent("returning"))
+			require.True(t, d.connAck.Present)
+			d.leave()
+			time.Sleep(50 * time.Second)
+		}
+
+		require.False(t, b.connect(persistent("abandoned")).connAck.Present)
+		require.True(t, b.connect(persistent("connected")).connAck.Present)
+		require.True(t, b.connect(lasting("version 5", mqtt.Options{})).connAck.Present)
+	})
+}

@@ -1,0 +1,105 @@
+package mqtt_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/virtual"
+	mqtt "nekoq/test/mqttclient"
+)
+
+// withStatus is a device without a client ID, whose will is the retained status "offline".
+func withStatus(topic string) mqtt.Options {
+	return mqtt.Options{Will: &mqtt.Message{Topic: topic, Payload: "offline", Retain: true}}
+}
+
+func (b *broker) retainedAt(topic string) string {
+	b.t.Helper()
+	return b.connect(mqtt.Options{}).subscribe(topic, 0).receive().Payload
+}
+
+func TestWillsOfADeadNodeReplaceOnlyOlderMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		_, brokers := startCluster(t)
+		survivor, victim := brokers[0], brokers[1]
+		for _, topic := range []string{"back", "gone", "edited"} {
+			victim.connect(withStatus(topic)).retain(topic, "online")
+		}
+		survivor.connect(mqtt.Options{}).retain("edited", "in maintenance")
+		time.Sleep(time.Second)
+
+		victim.Kill()
+		survivor.connect(withStatus("back")).retain("back", "online again")
+		watcher := survivor.connect(mqtt.Options{}).subscribe("back", 0)
+		require.Equal(t, "online again", watcher.receive().Payload)
+		watcher.expectNothing(40 * time.Second)
+
+		require.Equal(t, "online again", survivor.retainedAt("back"))
+		require.Equal(t, "offline", survivor.retainedAt("gone"))
+		require.Equal(t, "offline", survivor.retainedAt("edited"))
+	})
+}
+
+func TestWillThatAPartitionHasDelayed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, brokers := startCluster(t)
+		old := brokers[1].connect(withStatus("status"))
+		c.Isolate(brokers[1].Node)
+		require.NoError(t, old.Close())
+
+		time.Sleep(time.Second)
+		brokers[0].connect(withStatus("status")).retain("status", "online")
+		c.Heal()
+		time.Sleep(40 * time.Second)
+		require.Equal(t, "online", brokers[0].retainedAt("status"))
+	})
+}
+
+func TestLateWillsOfOneNode(t *testing.T) {
+	losses := map[string]func(*broker, mqtt.Options){
+		"keep-alive": func(b *broker, o mqtt.Options) {
+			o.KeepAlive = 10
+			b.connect(o).retain(o.Will.Topic, "online")
+		},
+		"delay": func(b *broker, o mqtt.Options) {
+			o.Will.Properties = mqtt.Properties{{ID: mqtt.WillDelay, Number: 10}}
+			require.NoError(b.t, b.connect(lasting(o.Will.Topic, o)).Close())
+		},
+		"crash": func(b *broker, o mqtt.Options) {
+			b.connect(o).retain(o.Will.Topic, "online")
+			b.Kill()
+			b.Start().WaitReady()
+		},
+	}
+	for name, lose := range losses {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				b := startBroker(t)
+				lose(b, withStatus("gone"))
+				lose(b, withStatus("back"))
+				time.Sleep(time.Millisecond)
+				b.connect(withStatus("back")).retain("back", "online again")
+
+				time.Sleep(time.Minute)
+				require.Equal(t, "online again", b.retainedAt("back"))
+				require.Equal(t, "offline", b.retainedAt("gone"))
+			})
+		})
+	}
+}
+
+func TestDevicesShareTheTopicOfTheirWills(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		devices := []*device{b.connect(withStatus("fleet")), b.connect(withStatus("fleet"))}
+		watcher := b.connect(mqtt.Options{}).subscribe("fleet", 0)
+		b.connect(mqtt.Options{}).retain("fleet", "complete")
+
+		for _, d := range devices {
+			require.NoError(t, d.Close())
+		}
+		require.Equal(t, []string{"complete", "offline", "offline"}, watcher.payloads(3))
+	})
+}

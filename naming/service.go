@@ -217,6 +217,7 @@ func (s *Service) initQueries() {
 // initChecks creates the parts that run health checks and store their results in the catalog.
 func (s *Service) initChecks() {
 	s.sealer = &checkSealer{keys: s.deps.Keys, auth: s.deps.Auth, isUpgraded: s.isUpgraded}
+
 	s.ttls = &ttlTimers{
 		node:       s.deps.NodeID,
 		catalog:    s.catalog,
@@ -226,6 +227,7 @@ func (s *Service) initChecks() {
 		started:    s.clock.Now(),
 		byCheck:    map[checkKey]*ttlTimer{},
 	}
+
 	s.checks = &checkScheduler{
 		node:        s.deps.NodeID,
 		clustered:   s.mesh != nil,

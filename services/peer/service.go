@@ -129,12 +129,14 @@ func New(deps Deps, cfg Config) (*Service, error) {
 func (s *Service) initMonitoring() {
 	s.roster = newRoster(s.env, &s.attached, s.applyMembers)
 	s.links = newLinkPool(s.env, s.tasks, s.dialNode)
+
 	s.cluster = &clusterClient{
 		env:      s.env,
 		attached: &s.attached,
 		roster:   s.roster,
 		call:     s.links.call,
 	}
+
 	s.health = &health{
 		env:      s.env,
 		roster:   s.roster,
@@ -146,6 +148,7 @@ func (s *Service) initMonitoring() {
 		roster:   s.roster,
 		health:   s.health,
 	}
+
 	s.pinger = &pinger{
 		env:       s.env,
 		tasks:     s.tasks,
@@ -172,6 +175,7 @@ func (s *Service) initLeadership() {
 		roster:   s.roster,
 		cluster:  s.cluster,
 	}
+
 	s.upgrader = &upgrader{
 		env:       s.env,
 		attached:  &s.attached,
@@ -181,6 +185,7 @@ func (s *Service) initLeadership() {
 		pinger:    s.pinger,
 		supported: s.deps.Version,
 	}
+
 	s.admin = &memberAdmin{
 		env:             s.env,
 		attached:        &s.attached,

@@ -438,16 +438,19 @@ func (c *Conn) handleFrame(fr frame) error {
 		if !c.completeCall(frame{id: fr.id}, e) {
 			c.endStream(fr.id, e)
 		}
+
 	case frameMessage:
 		return c.handleMessage(fr)
 	case frameEnd:
 		c.endStream(fr.id, io.EOF)
+
 	case framePing:
 		if len(fr.body) != 8 {
 			return violation("a ping has %d bytes, not 8", len(fr.body))
 		}
 		sendControl(c.w, framePong, 0, fr.body)
 	case framePong:
+
 	case frameStatus:
 		return c.handleStatus(fr.body)
 	case frameGoaway:
@@ -459,6 +462,7 @@ func (c *Conn) handleFrame(fr frame) error {
 			return e
 		}
 		c.handleGoaway()
+
 	default:
 		return violation("unexpected frame of type %d from a server", fr.typ)
 	}

@@ -150,12 +150,14 @@ func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Ch
 	for i := range list {
 		item := &list[i]
 		name := Name{item.Area, item.Instance.Service, item.Instance.ID}
+
 		b, existed := tx.Get(Instances, name.instanceKey())
 		if existed {
 			old, err := record.Decode[Instance](b)
 			if err != nil {
 				return result, err
 			}
+
 			item.Instance.Change = old.Change
 			sameClient := old.Client == item.Instance.Client
 			old.Client = item.Instance.Client
@@ -167,10 +169,12 @@ func register(tx *state.Tx, cmd *command.Command, list []RegisterOne) (result Ch
 				continue
 			}
 		}
+
 		name.audit(tx, state.SetAction(existed), "persistent instance")
 		item.Instance.Change = changeOf(tx, cmd)
 		tx.Put(Instances, name.instanceKey(), record.Encode(&item.Instance))
 		tx.Emit(Topic, name.serviceKey(), InstanceEvent{ID: name.ID, Status: "registered", Actor: cmd.Actor})
+
 		result.Count++
 		result.Revisions = append(result.Revisions, item.Instance.Revision)
 	}

@@ -48,7 +48,8 @@ func issue(t *testing.T, issuer *identity, commonName string, template x509.Cert
 
 func TestServerIsVerifiedAsByPsql(t *testing.T) {
 	var plain x509.Certificate
-	ca, stranger := issue(t, nil, "ca", plain), issue(t, nil, "stranger", plain)
+	ca := issue(t, nil, "ca", plain)
+	untrustedCA := issue(t, nil, "untrusted", plain)
 	constrained := issue(t, nil, "constrained", x509.Certificate{PermittedDNSDomains: []string{"example"}})
 	named := x509.Certificate{DNSNames: []string{"other.test"}}
 	addressed := x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 2)}}
@@ -71,8 +72,8 @@ func TestServerIsVerifiedAsByPsql(t *testing.T) {
 		"other common name":      {issue(t, ca, "x", plain), "db.test", VerifyHost, `Common Name is "x"`},
 		"name constraints":       {issue(t, constrained, "db.test", plain), "db.test", VerifyHost, "name constraints"},
 		"chain only":             {issue(t, ca, "x", plain), "db.test", VerifyChain, ""},
-		"other CA":               {issue(t, stranger, "db.test", plain), "db.test", VerifyHost, "unknown authority"},
-		"other CA, chain only":   {issue(t, stranger, "db.test", plain), "db.test", VerifyChain, "unknown authority"},
+		"other CA":               {issue(t, untrustedCA, "db.test", plain), "db.test", VerifyHost, "unknown authority"},
+		"other CA, chain only":   {issue(t, untrustedCA, "db.test", plain), "db.test", VerifyChain, "unknown authority"},
 	} {
 		options := Options{CA: Option{Name: "ca", Value: ca.certPEM + constrained.certPEM}}
 		config, err := options.Config(test.host, test.level, "verify-ca")

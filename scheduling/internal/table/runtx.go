@@ -62,11 +62,13 @@ func (rt *runTx) flush() {
 			rt.tx.Put(Holders, key64(id), record.Encode(&changed))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(rt.limits)) {
 		if l := rt.limits[name]; l != nil && l.dirty {
 			rt.tx.Put(Limits, []byte(name), record.Encode(l))
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(rt.events)) {
 		rt.tx.Emit(TopicHeld, key64(id), rt.events[id])
 	}

@@ -140,14 +140,17 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 			i.count(old, -1)
 			i.replaceByName(old, &row)
 		}
+
 	case Groups:
 		if value == nil {
 			i.current.groups.Delete(name)
 		} else if g, err := record.Decode[Group](value); err == nil {
 			i.current.groups.Set(name, api.Group(g))
 		}
+
 	case Scopes:
 		i.updateScope(name, value)
+
 	case Meta:
 		if !bytes.Equal(key, metaKey) {
 			return

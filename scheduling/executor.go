@@ -272,7 +272,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		err = ex.checkRunOwner(v, a)
 	}
 	if err == nil && a.spec.Target.Hosts != nil {
-		a.deadline, err = hostDeadline(v, k, run)
+		a.hostRules, err = readHostRules(v, k, run)
 	}
 	var timeout time.Duration
 	actsOutside := false

@@ -120,6 +120,23 @@ func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job
 	return s.authorizeTarget(ctx, &spec.Target)
 }
 
+// hostRules are the limits of an attempt on hosts that its definition does not tell.
+type hostRules struct {
+	isStrict     bool           // see table.Head.StrictDefaults
+	offlineUntil table.Deadline // ends the wait for offline hosts
+}
+
+func readHostRules(v *state.View, k table.RunKey, run *table.Run) (rules hostRules, err error) {
+	head, _, err := table.ReadHead(v, k.Job)
+	if err != nil {
+		return rules, err
+	}
+
+	rules.isStrict = head.StrictDefaults
+	rules.offlineUntil, err = hostDeadline(v, k, run)
+	return rules, err
+}
+
 // runOnHosts dispatches the command of a run and waits for its results.
 func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *rendered, timeout time.Duration) table.AttemptResult {
 	hosts := ex.outside.Hosts
@@ -130,7 +147,7 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	target := *a.spec.Target.Hosts
 	target.Args, target.Input = texts.args, texts.body
 	target.Timeout = cmp.Or(target.Timeout, operation.Duration(min(max(timeout, time.Second), maxHostTimeout)))
-	expire, isShortened := limitExpire(time.Duration(target.Expire), a.deadline, millis(ex.clock.Now()))
+	expire, isShortened := limitExpire(time.Duration(target.Expire), a.hostRules.offlineUntil, millis(ex.clock.Now()))
 	target.Expire = operation.Duration(expire)
 
 	asJob := func(ctx context.Context) context.Context {
@@ -174,7 +191,7 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	}
 	end := results.ending(command)
 	if err == nil && isShortened && results.allOffline() {
-		end.Outcome, end.Reason = table.Skipped, a.deadline.Reason()
+		end.Outcome, end.Reason = table.Skipped, a.hostRules.offlineUntil.Reason()
 	}
 	if err == nil {
 		return end

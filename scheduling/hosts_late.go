@@ -27,7 +27,7 @@ type LateResults interface {
 
 // HostAttempt relates a command on hosts to its run and job.
 type HostAttempt struct {
-	Deadline time.Time // ends the command on all hosts
+	Deadline time.Time // ends the command on all hosts; zero for none
 	RetryOf  uint64    // a host that reports a late success of that command does not execute this one; 0 for none
 	Series   string    // a host finishes earlier commands of the series before it begins this one; "" for none
 }
@@ -57,6 +57,12 @@ func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.H
 		return ex.outside.Hosts.Dispatch(ctx, key, target)
 	}
 
+	attempt := hostAttemptOf(a, timeout)
+	if attempt.Deadline.IsZero() && mayOutlast(target, timeout) {
+		// It is not tracked, or a result after the timeout would revise the run, and a retry would wait for it.
+		return late.DispatchAttempt(ctx, key, target, attempt)
+	}
+
 	var earlier []table.TrackedCommand
 	err = ex.withView(ctx, func(v *state.View) (err error) {
 		earlier, err = table.CommandsOf(v, a.key)
@@ -69,25 +75,39 @@ func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.H
 		return earlier[i].Command, nil
 	}
 
-	var retryOf uint64
 	for _, t := range earlier {
-		retryOf = t.Command
-		if succeeded, err := hasSucceeded(ctx, ex.outside.Hosts, late, retryOf); err != nil || succeeded {
-			return retryOf, err
+		attempt.RetryOf = t.Command
+		if succeeded, err := hasSucceeded(ctx, ex.outside.Hosts, late, t.Command); err != nil || succeeded {
+			return t.Command, err
 		}
 	}
 
-	// The attempt times out no earlier than this, so no host still executes it when the next one starts.
-	attempt := HostAttempt{Deadline: timeOf(a.run.Started).Add(timeout), RetryOf: retryOf}
-	if a.spec.Concurrency != api.Allow { // the command of a killed or replaced run may still be running
-		attempt.Series = "job/" + a.vars.Area + "/" + a.vars.Job
-	}
 	command, err := late.DispatchAttempt(ctx, key, target, attempt)
 	if err != nil {
 		return 0, err
 	}
 	tracked := table.TrackedCommand{Key: a.key, Command: command, Attempt: a.run.Attempt, Losses: a.run.Losses}
 	return command, submit(ctx, ex.replica, table.KindTrack, &tracked)
+}
+
+// hostAttemptOf returns the limits of an attempt's command.
+func hostAttemptOf(a *assignment, timeout time.Duration) (attempt HostAttempt) {
+	if !a.hostRules.isStrict {
+		return attempt
+	}
+
+	// The attempt times out no earlier than this, so no host still executes it when the next one starts.
+	attempt.Deadline = timeOf(a.run.Started).Add(timeout)
+	if a.spec.Concurrency != api.Allow { // the command of a killed or replaced run may still be running
+		attempt.Series = "job/" + a.vars.Area + "/" + a.vars.Job
+	}
+	return attempt
+}
+
+// mayOutlast reports whether a target lets a host execute its command beyond the job's timeout.
+func mayOutlast(target *api.HostsTarget, timeout time.Duration) bool {
+	mayBeginLater := target.Batch != "" || target.Expire > 0
+	return mayBeginLater || time.Duration(target.Timeout) > timeout
 }
 
 // hasSucceeded waits for the end of an earlier attempt's command, and reports whether every host is ok.

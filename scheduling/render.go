@@ -254,7 +254,7 @@ type assignment struct {
 	vars  templateVars
 	owner owner.Owner // set by checkRunOwner
 
-	deadline table.Deadline // for offline hosts; set only for the target hosts
+	hostRules hostRules // set only for the target hosts
 
 	overridden bool     // the run has parameters that differ from the job's
 	lenient    leniency // set only for a sample run

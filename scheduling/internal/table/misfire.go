@@ -35,7 +35,7 @@ func ReadNamedMisfire(r state.Reader, job uint32, head *Head) (named NamedMisfir
 
 // WaitingRules returns the rules that judge a job's waiting runs, and the cost of reading them in rows.
 func WaitingRules(r state.Reader, job uint32, head *Head) (rules Rules, scanned int, err error) {
-	runsLatest := head.Rules.Missed == MissedOnce && head.JudgesWaiting && head.Rules.Concurrency != Queue
+	runsLatest := head.Rules.Missed == MissedOnce && head.StrictDefaults && head.Rules.Concurrency != Queue
 	if runsLatest || head.Rules.Missed == MissedSkip {
 		return head.Rules, 0, nil
 	}

@@ -141,9 +141,9 @@ type Head struct {
 	Rules      Rules
 	SendsEmail bool // each finished run gets a row in Emails
 
-	// JudgesWaiting applies the default misfire policy to waiting runs. Jobs from before
-	// clusterversion.StartDeadlines never get it.
-	JudgesWaiting bool
+	// StrictDefaults applies the default misfire policy to waiting runs, and the timeout and concurrency policy to
+	// commands on hosts. Jobs from before clusterversion.StartDeadlines never get it.
+	StrictDefaults bool
 }
 
 // Fields defines the stored encoding.
@@ -155,13 +155,13 @@ func (h *Head) Fields(c *record.Codec) {
 	h.Stamp.Fields(c)
 	h.Rules.Fields(c)
 
-	hasStartFields := h.Rules.StartWithin != 0 || h.JudgesWaiting
+	hasStartFields := h.Rules.StartWithin != 0 || h.StrictDefaults
 	if c.More(h.SendsEmail || hasStartFields) {
 		c.Bool(&h.SendsEmail)
 	}
 	if c.More(hasStartFields) {
 		c.Uint(&h.Rules.StartWithin)
-		c.Bool(&h.JudgesWaiting)
+		c.Bool(&h.StrictDefaults)
 	}
 }
 

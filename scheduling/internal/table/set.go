@@ -371,9 +371,9 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 
 	head := Head{Area: d.Area, Name: d.Name, Version: old.Version + 1, Created: old.Created, Stamp: stampOf(tx, cmd), Rules: d.Rules}
 	head.SendsEmail = d.SendsEmail
-	head.JudgesWaiting = old.JudgesWaiting
+	head.StrictDefaults = old.StrictDefaults
 	if !exists {
-		head.JudgesWaiting = rt.hasDeadlines()
+		head.StrictDefaults = rt.hasDeadlines()
 		head.Created = rt.now
 		plan.Cursor = rt.now
 	}

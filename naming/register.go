@@ -78,8 +78,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	}
 	if persistent == 0 {
 		s.clients.recordConnection(ctx, client)
-		s.clients.markRestores(ctx, client, list)
-		if err := restoreTokens(list, req.Tokens); err != nil {
+		if err := s.restores.mark(ctx, client, list, req.Tokens); err != nil {
 			return nil, err
 		}
 	}
@@ -240,16 +239,19 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 
 	s.clients.recordConnection(ctx, host.client(req.Client))
 	beat := s.registry.Heartbeat(client, versions)
-	switch {
-	case beat.ReplacedBy != "":
+	if beat.Missing && beat.ReplacedBy == "" {
+		s.restores.expect(ctx, host.client(req.Client), versions)
+		return nil, errRegisterAgain(req.Client)
+	}
+
+	s.restores.end(ctx, host.client(req.Client))
+	if beat.ReplacedBy != "" {
 		return nil, errs.New(errs.Conflict,
 			"client: another process, %q, has since registered an instance of %q; unless it is the successor, give each its own instance ID",
 			beat.ReplacedBy, req.Client).
 			With(errs.Detail{Field: "client", Value: req.Client, Help: "register again only if this process should own the instance"})
-	case beat.Missing:
-		s.clients.expectRestore(ctx, host.client(req.Client), versions)
-		return nil, errRegisterAgain(req.Client)
 	}
+
 	interval := s.cfg.Load().HeartbeatInterval
 	if beat.Timeout > 0 {
 		interval = min(interval, beat.Timeout/3)

@@ -2,95 +2,29 @@ package naming
 
 import (
 	"context"
-	"math"
 	"sync"
-	"time"
 
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
-	"nekoq/services/clock"
-	"nekoq/services/errs"
 )
 
 // An instance belongs to the client that registered it last. This file keeps the process that it has replaced
 // from changing it.
 
 const (
-	// restoreWindow is how long after register_again a client's registration counts as its response.
-	restoreWindow = time.Minute
 	// recentCapacity is the number of entries that a recentMap keeps at least.
 	recentCapacity = 20_000
 	// nativeDoor is the listener's name in the principals of the client port.
 	nativeDoor = "native"
 )
 
-// clockToRestore returns the value of Registration.Restores for a version that a client has sent.
-func clockToRestore(v registry.Version) uint64 {
-	if v.String() == withheldToken {
-		return 0
-	}
-	return min(v.Clock, math.MaxInt64)
-}
-
-// restoreTokens sets Restores in registrations from the tokens of the earlier ones, if the client has sent them.
-func restoreTokens(list []registry.Registration, tokens []string) error {
-	for i, token := range tokens {
-		v, ok := registry.ParseVersion(token)
-		if !ok {
-			return errs.Invalid("tokens", token, "the tokens that the registration returned")
-		}
-		list[i].Restores = clockToRestore(v)
-	}
-	return nil
-}
-
 // clientMemory holds what a request does not say about its client, but earlier requests to this node did.
 type clientMemory struct {
 	registry *registry.Registry
-	clock    clock.Clock
 
 	mu           sync.Mutex
-	restores     recentMap[restore] // by client ID and user
-	byConnection recentMap[string]  // the client ID that a connection to the client port has used last
-}
-
-// restore is a register_again that this node has returned.
-type restore struct {
-	latest uint64 // the clock of the client's latest registration
-	at     time.Time
-}
-
-// expectRestore records that a client with the given versions was told to register again.
-func (m *clientMemory) expectRestore(ctx context.Context, client string, versions []registry.Version) {
-	asked := restore{at: m.clock.Now()}
-	for _, v := range versions {
-		asked.latest = max(asked.latest, clockToRestore(v))
-	}
-	if asked.latest == 0 {
-		return
-	}
-
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.restores.put(registry.ClientKey(client, auth.FromContext(ctx).Name), asked)
-}
-
-// markRestores sets Restores in a client's registrations, if they are its response to register_again. Older
-// SDKs need this, because they send no tokens with that response.
-func (m *clientMemory) markRestores(ctx context.Context, client string, list []registry.Registration) {
-	key := registry.ClientKey(client, auth.FromContext(ctx).Name)
-	m.mu.Lock()
-	asked, ok := m.restores.get(key)
-	m.restores.delete(key)
-	m.mu.Unlock()
-	if !ok || m.clock.Now().Sub(asked.at).Abs() > restoreWindow {
-		return
-	}
-
-	for i := range list {
-		list[i].Restores = asked.latest
-	}
+	byConnection recentMap[string] // the client ID that a connection to the client port has used last
 }
 
 // recordConnection remembers the client of a connection to the client port. Proxies share HTTP connections.

@@ -149,6 +149,38 @@ func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 	})
 }
 
+// Older SDKs send no tokens when they register again.
+func TestRegisteringAgainOnAnotherNodeLeavesTheSuccessor(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startNamingCluster(t)
+		register := func(node int, client string) (token string) {
+			registered, err := c.service(node).Register(t.Context(), registration(client, "web", "a"))
+			require.NoError(t, err)
+			time.Sleep(time.Second)
+			return registered.Instances[0].Token
+		}
+		heartbeat := func(node int, client, token string) errs.Code {
+			_, err := c.service(node).Heartbeat(t.Context(), &api.HeartbeatRequest{Client: client, Tokens: []string{token}})
+			return errs.CodeOf(err)
+		}
+
+		old := register(0, "old")
+		time.Sleep(time.Minute) // it expires
+		successor := register(1, "new")
+		require.Equal(t, errs.RegisterAgain, heartbeat(0, "old", old))
+		c.stop(0)
+
+		for _, node := range []int{1, 1, 2} { // as if responses were lost
+			old = register(node, "old")
+			require.Empty(t, heartbeat(node, "new", successor))
+		}
+		require.Equal(t, errs.Conflict, heartbeat(2, "old", old))
+
+		register(1, "old")
+		require.Equal(t, errs.Conflict, heartbeat(1, "new", successor), "a deliberate registration takes it over")
+	})
+}
+
 // rollingRestart restarts each node in turn while 1,000 instances register and deregister. No watcher of
 // the service may see an empty list.
 func rollingRestart(t *testing.T, c *namingCluster) {

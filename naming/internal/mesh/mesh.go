@@ -75,7 +75,7 @@ const (
 	// catchUpTimeout limits how long the instances of a lost node stay hidden after it returns. It
 	// matters if the node's changes arrive only through other nodes.
 	catchUpTimeout = 3 * digestInterval
-	// ackTimeout limits how long a deregistration waits for a peer to acknowledge it.
+	// ackTimeout limits how long a deregistration or a broadcast waits for a peer to acknowledge it.
 	ackTimeout = 200 * time.Millisecond
 )
 
@@ -242,6 +242,21 @@ func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 	_ = m.withAnyVoter(func(peer string) error { return m.pushTo(ctx, peer, chunk) })
+}
+
+// Broadcast calls a method on all reachable peers, and waits up to ackTimeout for them. It ignores failures, because
+// discovery must work without any peer.
+func (m *Mesh) Broadcast(ctx context.Context, method wire.Method, payload []byte) {
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
+	defer cancel()
+
+	var calls sync.WaitGroup
+	for _, peer := range m.opts.Peers.Others() {
+		if m.opts.Peers.Silence(peer) <= digestInterval { // its stream of changes may not have resumed yet
+			calls.Go(func() { _, _ = m.opts.Peers.Call(ctx, peer, method, payload) })
+		}
+	}
+	calls.Wait()
 }
 
 func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {

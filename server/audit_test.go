@@ -57,6 +57,8 @@ var audited = []struct {
 	{"config.publish", "POST", "/v1/warehouse/config/items/eu/shop/prices/publish", `{"content":"a=1","comment":"first"}`, []string{"publish config eu/shop/prices (first)"}},
 	{"config.publish", "POST", "/v1/warehouse/config/items/eu/shop/prices/publish", `{"content":"a=2"}`, []string{"publish config eu/shop/prices"}},
 	{"config.rollback", "POST", "/v1/warehouse/config/items/eu/shop/prices/rollback", `{"number":1}`, []string{"rollback config eu/shop/prices"}},
+	{"config.publish", "POST", "/v1/warehouse/config/items/eu/shop/prices/publish", `{"content":"a=9","force":true}`, []string{"publish config eu/shop/prices", "force config eu/shop/prices (forced publish: broken dependants are accepted)"}},
+	{"config.rollback", "POST", "/v1/warehouse/config/items/eu/shop/prices/rollback", `{"number":1,"force":true}`, []string{"rollback config eu/shop/prices", "force config eu/shop/prices (forced rollback: broken dependants are accepted)"}},
 	{"config.draft", "PUT", "/v1/warehouse/config/items/eu/shop/prices/draft", `{"content":"a=3"}`, []string{"draft config eu/shop/prices"}},
 	{"config.discard", "DELETE", "/v1/warehouse/config/items/eu/shop/prices/draft", "", []string{"discard config eu/shop/prices"}},
 	{"config.draft", "PUT", "/v1/warehouse/config/items/eu/shop/prices/draft", `{"content":"a=4"}`, []string{"draft config eu/shop/prices"}},

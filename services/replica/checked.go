@@ -63,10 +63,9 @@ func submitFirstOf(ctx context.Context, p Proposer, steps []state.Step) (Result,
 		return Result{}, withoutStepNumber(err)
 	}
 	results, err := state.StepResults(res.Data)
-	if err != nil || len(results) == 0 {
-		return Result{}, errOtherSteps.Wrap(err)
+	if err == nil && len(results) == len(steps) { // an attempt from before an upgrade had only the first
+		res.Data = results[0].Data
 	}
-	res.Data = results[0].Data
 	return res, nil
 }
 

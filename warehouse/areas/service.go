@@ -56,6 +56,9 @@ func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.hooks.OnTreeChange(
 // CanMove reports whether a command can give an area another parent.
 func CanMove(kind command.Kind) bool { return kind == table.KindUpdate }
 
+// OnCreateOrDelete adds a function that appliers call when they create or delete an area.
+func (r *Registered) OnCreateOrDelete(f func(tx *state.Tx, area string)) { r.hooks.OnCreateOrDelete(f) }
+
 // Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 

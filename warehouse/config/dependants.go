@@ -63,7 +63,7 @@ func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step, isRet
 // withGuard adds a guard to the last write of items, whose own errors and those of earlier steps thus come first.
 // A change of areas gets a step for it.
 func withGuard(steps []state.Step, guard *table.Guard) []state.Step {
-	if !guard.Unchecked && len(guard.Reads)+len(guard.Writes) == 0 {
+	if !guard.Unchecked && len(guard.Reads)+len(guard.Writes)+len(guard.Areas) == 0 {
 		return steps
 	}
 
@@ -176,9 +176,12 @@ func (d *dependantsChecker) checkOps(ctx context.Context, v *state.View, ops ...
 // guardOf returns the guard of a change that a comparison has accepted.
 func guardOf(revision uint64, c *change, result *comparison) *table.Guard {
 	reads := map[table.Bucket]bool{}
-	for name := range result.families {
+	for name, f := range result.families {
 		reads[name.bucket()] = true
 		reads[table.TreeBucket] = true
+		for _, area := range slices.Concat(f.namedAreas, f.affectedAreas) {
+			reads[table.AreaBucket(area)] = true
+		}
 	}
 	for i := range c.ops {
 		// An op that changes nothing now might do so after a concurrent one.
@@ -191,12 +194,25 @@ func guardOf(revision uint64, c *change, result *comparison) *table.Guard {
 	for a := range result.changed {
 		writes[nameOf(a).bucket()] = true
 	}
-	// Most areas are named by no reference. Creating or deleting those stays a single command.
+	// Most areas are named by no reference. Creating or deleting those conflicts only with the first that does.
 	hasDependants := len(result.addedOrRemoved) > 0 && len(result.families) > 0
 	if len(result.moved) > 0 || hasDependants {
 		writes[table.TreeBucket] = true
 	}
-	return &table.Guard{Revision: revision, Reads: slices.Sorted(maps.Keys(reads)), Writes: slices.Sorted(maps.Keys(writes))}
+
+	ownAreas := map[table.Bucket]bool{}
+	for area := range c.parents {
+		ownAreas[table.AreaBucket(area)] = true
+		delete(reads, table.AreaBucket(area)) // or the change would conflict with itself
+	}
+
+	return &table.Guard{
+		Revision: revision,
+		Reads:    slices.Sorted(maps.Keys(reads)),
+		Writes:   slices.Sorted(maps.Keys(writes)),
+		Areas:    slices.Sorted(maps.Keys(ownAreas)),
+		Forced:   result.forced,
+	}
 }
 
 // newlyScheduled returns the items whose release a change schedules, and the latest of their times.

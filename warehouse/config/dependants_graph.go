@@ -204,7 +204,7 @@ func (c *comparison) refersTo(row *table.Row, names map[itemName]bool) bool {
 // family describes the items of one name, in all areas, before and after the change.
 type family struct {
 	refersTo      map[itemName]bool
-	pinned        bool                // a reference names an area
+	namedAreas    []string            // those that references name
 	areas         []string            // those with an item
 	affectedAreas []string            // those of them that inherit from an area with a change
 	canaries      map[string][]canary // by area
@@ -241,7 +241,7 @@ func (c *comparison) familyOf(name itemName) *family {
 
 func (f *family) add(row *table.Row, all []references) {
 	for _, refs := range all {
-		f.pinned = f.pinned || len(refs.areas) > 0
+		f.namedAreas = append(f.namedAreas, refs.areas...)
 		for _, name := range refs.names {
 			f.refersTo[name] = true
 		}
@@ -261,7 +261,7 @@ func (c *comparison) isAffected(area string) bool {
 type inputs struct {
 	names    map[itemName]bool
 	families []*family
-	pinned   bool
+	pinned   bool // a reference names an area
 }
 
 // inputsOf follows the references of a name.
@@ -274,7 +274,7 @@ func (c *comparison) inputsOf(name itemName) (*inputs, error) {
 		}
 
 		in.families = append(in.families, f)
-		in.pinned = in.pinned || f.pinned
+		in.pinned = in.pinned || len(f.namedAreas) > 0
 		for _, next := range sortedNames(f.refersTo) {
 			if !in.names[next] {
 				in.names[next] = true

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
@@ -180,9 +182,14 @@ func (d *dependantsChecker) override(
 		return nil, errs.Invalid("force", true, "no force in a transaction; publish the item on its own")
 	}
 
+	version, err := replica.Read(ctx, d.service.replica, replica.Linearizable, (*state.View).ClusterVersion)
+	if err != nil {
+		return nil, err
+	}
+
 	item, err := write(context.WithValue(ctx, forceKey{}, true))
-	if err == nil {
-		forced := auth.Demand{Action: "force", Resource: api.Resource(op.Area, op.Group, op.Key)}
+	if err == nil && version < clusterversion.ConfigDependants { // no guard tells the applier of the force
+		forced := auth.Demand{Action: table.ForceAction, Resource: api.Resource(op.Area, op.Group, op.Key)}
 		auth.Note(d.service.auth, auth.FromContext(ctx), forced, nil)
 	}
 	return item, err

@@ -278,6 +278,39 @@ func TestConcurrentChangesCannotBreakADependantTogether(t *testing.T) {
 	}
 }
 
+func TestAnAreaConflictsWithTheFirstReferenceToIt(t *testing.T) {
+	changes := map[string]func(context.Context, *centre) error{
+		"create": func(ctx context.Context, c *centre) error {
+			return errorOf(c.areas.Create(ctx, &areasapi.CreateRequest{Name: "eu"}))
+		},
+		"delete": func(ctx context.Context, c *centre) error {
+			return errorOf(c.areas.Delete(ctx, &areasapi.DeleteRequest{Name: "asia"}))
+		},
+		"refer": func(ctx context.Context, c *centre) error {
+			content := `["${mysql/password@eu}", ${mysql/password@asia}]`
+			return errorOf(c.Publish(ctx, api.PublishRequest{Address: database, Bytes: []byte(content)}))
+		},
+	}
+	for _, order := range [][2]string{{"create", "refer"}, {"refer", "create"}, {"delete", "refer"}, {"refer", "delete"}} {
+		virtual.Test(t, func(t *testing.T) {
+			c := startCentre(t)
+			c.publish(password, `"quoted"`)
+
+			var checked replica.Checked
+			require.NoError(t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) (err error) {
+				require.NoError(t, changes[order[1]](ctx, c))
+				checked, err = d.Checkers.Check(c.ctx, d.Steps, false /* isRetry */)
+				return err
+			}))
+			require.NoError(t, changes[order[0]](c.ctx, c))
+
+			err := errorOf(replica.Submit(c.ctx, c.replica, state.KindSteps, state.Steps(checked.Steps)))
+			require.True(t, state.IsCheckOutdated(err), "%v: %v", order, err)
+			require.Equal(t, errs.InvalidArgument, errs.CodeOf(changes[order[1]](c.ctx, c)), order)
+		})
+	}
+}
+
 // interferingChecker lets another change happen after the first check.
 type interferingChecker struct {
 	replica.Checker

@@ -15,6 +15,7 @@ import (
 type everyArea struct{}
 
 func (everyArea) Exists(state.Reader, string) bool                { return true }
+func (everyArea) OnCreateOrDelete(func(*state.Tx, string))        {}
 func (everyArea) AddUser(string, func(state.Reader, string) bool) {}
 
 func TestADeletedItemExpiresAfterARestore(t *testing.T) {

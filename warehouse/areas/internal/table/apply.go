@@ -24,6 +24,7 @@ func (h *Hooks) applyCreate(tx *state.Tx, cmd *command.Command, p Create) ([]byt
 	}
 
 	a := Area{Name: p.Name, Parent: p.Parent, Description: p.Description, CreatedRevision: tx.Next(), Created: tx.Time()}
+	h.notifyCreateOrDelete(tx, a.Name)
 	return writeArea(tx, cmd, a, nil), h.notifyTreeChange(tx)
 }
 
@@ -79,6 +80,7 @@ func (h *Hooks) applyDelete(tx *state.Tx, cmd *command.Command, p Delete) ([]byt
 	tx.Put(Meta, metaKey, record.Encode(&meta{revision: a.Revision}))
 	tx.Emit(Topic, []byte(a.Name), Event{Area: a, Deleted: true})
 	tx.Note(state.Note{Kind: "area", Name: []byte(a.Name), Action: state.Deleted})
+	h.notifyCreateOrDelete(tx, a.Name)
 	return record.Encode(&a), h.notifyTreeChange(tx)
 }
 

@@ -103,8 +103,9 @@ type Event struct {
 // Hooks holds the hooks of the services that use areas. Services add
 // them during registration, identically on all nodes.
 type Hooks struct {
-	checks       []usageCheck
-	onTreeChange func(tx *state.Tx) error
+	checks           []usageCheck
+	onCreateOrDelete []func(tx *state.Tx, area string)
+	onTreeChange     func(tx *state.Tx) error
 }
 
 type usageCheck struct {
@@ -116,6 +117,17 @@ type usageCheck struct {
 // them in the error, such as "config items". uses runs in the applier and must read only r.
 func (h *Hooks) Add(name string, uses func(r state.Reader, area string) bool) {
 	h.checks = append(h.checks, usageCheck{name: name, uses: uses})
+}
+
+// OnCreateOrDelete adds a function that appliers call when they create or delete an area.
+func (h *Hooks) OnCreateOrDelete(f func(tx *state.Tx, area string)) {
+	h.onCreateOrDelete = append(h.onCreateOrDelete, f)
+}
+
+func (h *Hooks) notifyCreateOrDelete(tx *state.Tx, area string) {
+	for _, f := range h.onCreateOrDelete {
+		f(tx, area)
+	}
 }
 
 // OnTreeChange sets the function that appliers call after an area is created, moved or deleted. It exists

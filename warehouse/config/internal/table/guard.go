@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -49,6 +50,11 @@ func BucketOf(group, key string) Bucket {
 	return Bucket(xxh3.HashString(group+"/"+key) % nameBuckets)
 }
 
+// AreaBucket returns the bucket that stands for the existence of an area.
+func AreaBucket(area string) Bucket {
+	return TreeBucket + 1 + Bucket(xxh3.HashString(area)%nameBuckets)
+}
+
 // Guard is the optimistic lock of a change whose dependants were checked before it was proposed. It fails if
 // another change has since written what the check read, or has relied on what this change writes.
 type Guard struct {
@@ -57,6 +63,12 @@ type Guard struct {
 	// Unchecked means that the ops failed on that state. They are proposed for the sake of their error, or of an
 	// earlier attempt's result, and must not take effect.
 	Unchecked bool
+
+	// Areas are those that other steps create, move or delete. They are checked like Writes, but markArea leaves their
+	// marks, so that the guard's step takes no revision for them.
+	Areas []Bucket
+	// Forced means that the check was told to accept broken dependants.
+	Forced bool
 }
 
 // Fields defines the stored encoding.
@@ -65,6 +77,10 @@ func (g *Guard) Fields(c *record.Codec) {
 	record.List(c, &g.Reads, record.Uint[Bucket])
 	record.List(c, &g.Writes, record.Uint[Bucket])
 	c.Bool(&g.Unchecked)
+	if c.More(len(g.Areas) > 0 || g.Forced) {
+		record.List(c, &g.Areas, record.Uint[Bucket])
+		c.Bool(&g.Forced)
+	}
 }
 
 // mark is a row of Meta: the revision of the last change that has read a bucket, or of the last that has written it.
@@ -93,7 +109,7 @@ func (g *Guard) check(r state.Reader) error {
 	if err := g.checkMarks(r, writeMark, g.Reads); err != nil {
 		return err
 	}
-	return g.checkMarks(r, readMark, g.Writes)
+	return g.checkMarks(r, readMark, slices.Concat(g.Writes, g.Areas))
 }
 
 func (g *Guard) checkMarks(r state.Reader, kind byte, buckets []Bucket) error {
@@ -121,5 +137,12 @@ func (g *Guard) leaveMarks(tx *state.Tx) {
 	}
 	for _, b := range g.Writes {
 		tx.Put(Meta, markKey(writeMark, b), now)
+	}
+}
+
+// markArea records the creation or deletion of an area for the guards of concurrent changes.
+func markArea(tx *state.Tx, area string) {
+	if tx.AtLeastVersion(clusterversion.ConfigDependants) {
+		tx.Put(Meta, markKey(writeMark, AreaBucket(area)), record.Encode(&mark{tx.Next()}))
 	}
 }

@@ -63,6 +63,7 @@ const (
 type Areas interface {
 	Exists(r state.Reader, area string) bool
 	AddUser(name string, uses func(r state.Reader, area string) bool)
+	OnCreateOrDelete(f func(tx *state.Tx, area string))
 }
 
 // Register declares the tables, the appliers and the index.
@@ -100,6 +101,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })
 	areas.AddUser("config items", usesArea)
 	areas.AddUser("configuration scopes", scopeUsesArea)
+	areas.OnCreateOrDelete(markArea)
 }
 
 // Event signals a change that may affect listening clients. Its key is an ItemKey, groupEvent or scopeEvent.

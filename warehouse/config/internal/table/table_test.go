@@ -32,6 +32,8 @@ type anyArea struct {
 
 func (*anyArea) Exists(_ state.Reader, area string) bool { return area != "none" }
 
+func (*anyArea) OnCreateOrDelete(func(*state.Tx, string)) {}
+
 func (a *anyArea) AddUser(_ string, uses func(state.Reader, string) bool) {
 	a.users = append(a.users, uses)
 }

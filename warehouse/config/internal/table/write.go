@@ -22,6 +22,7 @@ type writer struct {
 	areaExists func(area string) bool
 	counters   Counters
 	stamp      api.Stamp
+	forced     bool // see Guard.Forced
 	writes     []pendingWrite
 	seen       map[string]bool // keys of the items in the batch so far
 }
@@ -59,6 +60,7 @@ func applyWrite(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error)
 
 	ops := write.Ops
 	w := &writer{tx: tx, seen: map[string]bool{}}
+	w.forced = write.Guard != nil && write.Guard.Forced
 	w.areaExists = func(area string) bool { return areas.Exists(tx, area) }
 	if w.counters, err = ReadCounters(tx); err != nil {
 		return nil, err
@@ -176,6 +178,9 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	return row, true, nil
 }
 
+// ForceAction is the action of the audit entry that follows that of a forced op.
+const ForceAction = "force"
+
 // audit records an op in the audit log. The published contents before and after it are represented by their hashes.
 func (w *writer) audit(o *Op, before, after *api.Release) {
 	n := state.Note{Kind: "config", Name: []byte(o.Path()), Action: string(o.Verb), By: w.stamp.Actor, Detail: w.stamp.Comment}
@@ -193,7 +198,13 @@ func (w *writer) audit(o *Op, before, after *api.Release) {
 	if after != nil {
 		n.After = []byte(after.Hash)
 	}
+
 	w.tx.Note(n)
+	if w.forced {
+		n.Action = ForceAction
+		n.Detail = "forced " + string(o.Verb) + ": broken dependants are accepted"
+		w.tx.Note(n)
+	}
 }
 
 // CheckCondition enforces the op's if_revision. An unknown or deleted item is at revision 0.

@@ -102,6 +102,12 @@ func (s *workSession) isLeaseCertain() bool {
 	return time.Now().Before(s.deadline)
 }
 
+// isInTime reports whether a run is certain to meet its start_within. An assignment can wait in a socket for any
+// time, so only the request that has asked for it limits its age.
+func isInTime(a *api.Assignment, asked time.Time) bool {
+	return a.StartWithin == 0 || time.Since(asked) < time.Duration(a.StartWithin)
+}
+
 // reportInterval returns the time between two reports. It is shorter while a missed renewal would cancel runs.
 func (s *workSession) reportInterval(idle bool) time.Duration {
 	if idle {

@@ -213,3 +213,41 @@ func TestFailureThatIsReportedLateRemainsAFailure(t *testing.T) {
 		require.Equal(t, api.Failed, w.state())
 	})
 }
+
+func TestWorkerBeginsNoRunAfterStartWithin(t *testing.T) {
+	for name, routing := range map[string]api.Routing{"whole": {}, "shards": {Mode: "shard", Shards: 2}} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				spec := client.JobSpec{StartWithin: operation.Duration(time.Second), Routing: routing}
+				w := startProxiedWorker(t, spec, func(context.Context) error { return nil })
+				time.Sleep(2 * time.Second)
+				require.Equal(t, api.Succeeded, w.state())
+				begun := len(w.started)
+
+				w.link.Stall(faultproxy.Back)
+				run, err := w.direct.Jobs().Run(t.Context(), "", "report", nil)
+				require.NoError(t, err)
+				w.run = run.ID
+				w.cutFor(2 * time.Second)
+
+				time.Sleep(time.Second)
+				require.Equal(t, api.Skipped, w.state())
+				require.Len(t, w.started, begun)
+			})
+		})
+	}
+}
+
+func TestLaterShardsBeginAfterStartWithin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		spec := client.JobSpec{StartWithin: operation.Duration(time.Second), Routing: api.Routing{Mode: "shard", Shards: 3}}
+		w := startProxiedWorker(t, spec, func(context.Context) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		})
+
+		time.Sleep(10 * time.Second)
+		require.Equal(t, api.Succeeded, w.state())
+		require.Len(t, w.started, 3)
+	})
+}

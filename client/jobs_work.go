@@ -169,6 +169,7 @@ type workSession struct {
 	handlers   *runHandlers
 
 	streaming      atomic.Bool // the assignment stream is working
+	needsRecheck   atomic.Bool // the next report must fetch the runs again; see isInTime
 	lastFullReport time.Time   // when a report last listed all runs
 	listedToken    uint64      // the highest token that a successful report has listed
 
@@ -272,7 +273,7 @@ func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 		for err == nil {
 			var p *api.Polled
 			if p, err = stream.Next(ctx); err == nil {
-				s.applyAssignments(runCtx, p)
+				s.applyAssignments(runCtx, p, time.Time{})
 			}
 			s.streaming.Store(err == nil)
 		}
@@ -294,35 +295,17 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced, Timeouts: s.deadlines}
 
 	// A busy worker reconciles all its runs with the server once a second, not with each result.
-	if req.ReportOnly = s.streaming.Load() && time.Since(s.lastFullReport) < time.Second; !req.ReportOnly {
+	isRecheck := s.needsRecheck.Swap(false)
+	req.ReportOnly = !isRecheck && s.streaming.Load() && time.Since(s.lastFullReport) < time.Second
+	if !req.ReportOnly {
 		s.lastFullReport = time.Now()
 	}
-
-	// Report a run as finished only once all its output is sent, because readers of its log stop at that point.
-	s.mu.Lock()
-	var logPending map[string]bool
-	req.Log, logPending = s.log.nextBatch()
-	resultBytes := 0
-	for _, done := range s.done[:min(len(s.done), api.MaxReport)] {
-		if resultBytes += len(done.Output); logPending[done.Run] || resultBytes > maxResultBytes {
-			break
-		}
-		req.Done = append(req.Done, done)
-	}
-	for _, done := range s.done[len(req.Done):] {
-		req.Running = append(req.Running, api.RunningRun{Run: done.Run, Token: done.Token})
-	}
-	for id, run := range s.runs {
-		req.Running = append(req.Running, api.RunningRun{Run: id, Token: run.Token, Progress: run.percent})
-	}
-	s.mu.Unlock()
-	if req.ReportOnly {
-		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 && r.Token <= s.listedToken })
-	}
+	s.fillReport(req)
 
 	sent := time.Now()
 	resp, err := Call(ctx, s.c, &api.Poll, req)
 	if err != nil {
+		s.lastFullReport = time.Time{}
 		return false, err
 	}
 	s.extendLease(sent)
@@ -332,10 +315,10 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	for _, rejected := range resp.Refused {
 		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
-	if leaving {
+	if leaving && !isRecheck {
 		resp.Runs = nil
 	}
-	s.applyAssignments(runCtx, resp)
+	s.applyAssignments(runCtx, resp, sent)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -348,8 +331,36 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	return len(s.runs)+unsent == 0, nil
 }
 
-// applyAssignments starts new runs, and applies the server's cancellations and changed timeouts.
-func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
+// fillReport adds the output, the results and the running runs to a report.
+func (s *workSession) fillReport(req *api.PollRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	// Report a run as finished only once all its output is sent, because readers of its log stop at that point.
+	var logPending map[string]bool
+	req.Log, logPending = s.log.nextBatch()
+	resultBytes := 0
+	for _, done := range s.done[:min(len(s.done), api.MaxReport)] {
+		if resultBytes += len(done.Output); logPending[done.Run] || resultBytes > maxResultBytes {
+			break
+		}
+		req.Done = append(req.Done, done)
+	}
+
+	for _, done := range s.done[len(req.Done):] {
+		req.Running = append(req.Running, api.RunningRun{Run: done.Run, Token: done.Token})
+	}
+	for id, run := range s.runs {
+		req.Running = append(req.Running, api.RunningRun{Run: id, Token: run.Token, Progress: run.percent})
+	}
+	if req.ReportOnly {
+		req.Running = slices.DeleteFunc(req.Running, func(r api.RunningRun) bool { return r.Progress == 0 && r.Token <= s.listedToken })
+	}
+}
+
+// applyAssignments starts new runs, and applies the server's cancellations and changed timeouts. asked is when
+// the poll was sent, or zero for a message of the stream.
+func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, asked time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range p.Cancel {
@@ -373,6 +384,11 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 		}
 		if old != nil {
 			old.cancel(errRunEnded)
+		}
+		if !isInTime(&a, asked) {
+			s.needsRecheck.Store(true)
+			wake.Notify(s.reportNow)
+			continue
 		}
 
 		ctx, cancel := context.WithCancelCause(runCtx)

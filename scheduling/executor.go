@@ -267,13 +267,18 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		}
 		return
 	}
+
 	a, err := ex.renderer.loadAssignment(v, k, run)
 	if err == nil {
 		err = ex.checkRunOwner(v, a)
 	}
+	if err == nil {
+		a.startBy, err = nodeDeadline(v, k, run)
+	}
 	if err == nil && a.spec.Target.Hosts != nil {
 		a.hostRules, err = readHostRules(v, k, run)
 	}
+
 	var timeout time.Duration
 	actsOutside := false
 	if err != nil {
@@ -311,6 +316,8 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	switch {
 	case err != nil:
 		end = table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
+	case millis(ex.clock.Now()) > a.startBy.At:
+		end = missedResult(a.key, a.run, a.startBy)
 	case a.spec.Target.HTTP != nil:
 		end = ex.runHTTP(timeoutCtx, a, texts)
 	case a.spec.Target.Message != nil:

@@ -43,6 +43,7 @@ type HostResult struct {
 	Error   string
 	Output  string
 	Late    bool // it has replaced an assumed outcome
+	Missed  bool // the host was not ready to begin by HostAttempt.StartBy
 }
 
 // logText returns the lines for the run's log.
@@ -123,6 +124,7 @@ func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job
 // hostRules are the limits of an attempt on hosts that its definition does not tell.
 type hostRules struct {
 	isStrict     bool           // see table.Head.StrictDefaults
+	startBy      table.Deadline // for hosts that were sent the command
 	offlineUntil table.Deadline // ends the wait for offline hosts
 }
 
@@ -132,7 +134,10 @@ func readHostRules(v *state.View, k table.RunKey, run *table.Run) (rules hostRul
 		return rules, err
 	}
 
-	rules.isStrict = head.StrictDefaults
+	rules = hostRules{isStrict: head.StrictDefaults, startBy: table.Deadline{At: table.Never}}
+	if run.Attempt-run.Losses == 1 { // retries have no deadline
+		rules.startBy = head.Rules.StartWithinDeadline(run)
+	}
 	rules.offlineUntil, err = hostDeadline(v, k, run)
 	return rules, err
 }
@@ -189,9 +194,13 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 	if err == nil && len(results.failed()) > 0 { // a host may have reported late, while others were still running
 		err = ex.retryTransient(ctx, follow)
 	}
+
 	end := results.ending(command)
 	if err == nil && isShortened && results.allOffline() {
 		end.Outcome, end.Reason = table.Skipped, a.hostRules.offlineUntil.Reason()
+	}
+	if err == nil && results.missedStart() {
+		end.Outcome, end.Reason = table.Skipped, a.hostRules.startBy.Reason()
 	}
 	if err == nil {
 		return end
@@ -251,12 +260,24 @@ func (h *hostResults) add(r HostResult) bool {
 // Outcomes of hosts.
 const (
 	hostOffline = "offline" // it was never sent the command
+	hostSkipped = "skipped" // it was not allowed to begin the command
 	hostFailed  = "failed"  // it has executed the command
 )
 
 func (h *hostResults) allOffline() bool {
 	wasOnline := func(host string) bool { return h.latest[host].Outcome != hostOffline }
 	return len(h.order) > 0 && !slices.ContainsFunc(h.order, wasOnline)
+}
+
+// missedStart reports whether no host has begun the command, and some because it was too late.
+func (h *hostResults) missedStart() (missed bool) {
+	for _, r := range h.latest {
+		if r.Outcome != hostSkipped && r.Outcome != hostOffline {
+			return false
+		}
+		missed = missed || r.Missed
+	}
+	return missed
 }
 
 // failed names the hosts that are not ok, with their outcomes.

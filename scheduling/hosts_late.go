@@ -27,6 +27,7 @@ type LateResults interface {
 
 // HostAttempt relates a command on hosts to its run and job.
 type HostAttempt struct {
+	StartBy  time.Time // after it, only later batches begin the command; zero for none
 	Deadline time.Time // ends the command on all hosts; zero for none
 	RetryOf  uint64    // a host that reports a late success of that command does not execute this one; 0 for none
 	Series   string    // a host finishes earlier commands of the series before it begins this one; "" for none
@@ -92,6 +93,9 @@ func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.H
 
 // hostAttemptOf returns the limits of an attempt's command.
 func hostAttemptOf(a *assignment, timeout time.Duration) (attempt HostAttempt) {
+	if a.hostRules.startBy.At != table.Never {
+		attempt.StartBy = timeOf(a.hostRules.startBy.At)
+	}
 	if !a.hostRules.isStrict {
 		return attempt
 	}

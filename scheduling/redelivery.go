@@ -67,7 +67,8 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 			lost = append(lost, table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Lost, Reason: reason})
 			continue
 		}
-		if n > 1 {
+		isRecheck := n == 2 && run.StartWithin > 0 // a long poll may have left the deadline in doubt
+		if n > 1 && !isRecheck {
 			s.appendLog(k, run.Attempt, fmt.Sprintf("nekoq: delivery %d of %d: the worker's poll did not list this run\n", n, maxDeliveries))
 		}
 		deliver = append(deliver, run)

@@ -254,7 +254,8 @@ type assignment struct {
 	vars  templateVars
 	owner owner.Owner // set by checkRunOwner
 
-	hostRules hostRules // set only for the target hosts
+	startBy   table.Deadline // set only for a run on a node
+	hostRules hostRules      // set only for the target hosts
 
 	overridden bool     // the run has parameters that differ from the job's
 	lenient    leniency // set only for a sample run

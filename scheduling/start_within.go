@@ -79,6 +79,43 @@ func (s *Service) findConfirmations(ctx context.Context, running []api.RunningRu
 	return reports
 }
 
+// workerDeadline returns until when a worker may begin a run that is assigned to it.
+func workerDeadline(v *state.View, rules *table.Rules, k table.RunKey, run *table.Run, now uint64) (table.Deadline, error) {
+	none := table.Deadline{At: table.Never}
+	if !run.Unconfirmed {
+		return none, nil
+	}
+	deadline := rules.StartWithinDeadline(run)
+	if now < deadline.At {
+		return deadline, nil
+	}
+
+	hasBegun, err := table.AnyPartHasBegun(v, k)
+	if err != nil || hasBegun {
+		return none, err
+	}
+	return deadline, nil
+}
+
+// nodeDeadline returns until when a node may begin a run that is assigned to it. Nodes confirm nothing, so an
+// earlier attempt or another part may have begun.
+func nodeDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
+	if run.Attempt > 1 || run.Shards > 1 {
+		return table.Deadline{At: table.Never}, nil
+	}
+	head, _, err := table.ReadHead(v, k.Job)
+	return head.Rules.StartWithinDeadline(run), err
+}
+
+// missedResult returns the result of an attempt that its holder has not begun in time.
+func missedResult(k table.RunKey, run *table.Run, deadline table.Deadline) table.AttemptResult {
+	reason := deadline.Reason()
+	if run.Losses > 0 {
+		reason += "; an earlier worker was lost, and never confirmed the run"
+	}
+	return table.AttemptResult{Key: k, Token: run.Token, Outcome: table.Skipped, Reason: reason}
+}
+
 // hostDeadline returns until when an attempt may wait for offline hosts. Retries have no deadline.
 func hostDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
 	none := table.Deadline{At: table.Never}

@@ -182,6 +182,10 @@ func (s *Service) awaitRuns(
 		if err := s.failUndeliverable(ctx, out); err != nil {
 			return nil, nil, err
 		}
+		// Unlike the stream, a poll shows that the worker has not begun these runs.
+		if _, err := s.results.submit(ctx, out.missed); err != nil {
+			return nil, nil, err
+		}
 		if resp.Runs, err = s.limitRedelivery(ctx, id, resp.Runs); err != nil {
 			return nil, nil, err
 		}

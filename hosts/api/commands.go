@@ -123,6 +123,8 @@ type DispatchRequest struct {
 	Path []string `json:"-"`
 	// RetryOf is the ID of an earlier command that this one repeats. Only the server sets it.
 	RetryOf uint64 `json:"-"`
+	// StartBy is the last time at which a host may begin, except in later batches. Only the server sets it.
+	StartBy time.Time `json:"-"`
 	// Deadline ends the command on all hosts, even before their Timeout. Only the server sets it.
 	Deadline time.Time `json:"-"`
 	// Series names commands with a Deadline that must not overlap on a host. Only the server sets it.
@@ -143,7 +145,7 @@ const (
 	Offline  = "offline"   // not executed
 	TimedOut = "timed_out" // killed at the deadline, or no result by then
 	Lost     = "lost"      // the host or its agent went away; it may have been executed
-	Skipped  = "skipped"   // not executed: cancelled, or too many hosts failed
+	Skipped  = "skipped"   // not executed: cancelled, too late, or too many hosts failed
 )
 
 // IsFinal reports whether a state is an outcome.
@@ -162,6 +164,8 @@ const (
 
 	// CodeAlreadySucceeded is that of a retry that was not executed, because of an earlier success.
 	CodeAlreadySucceeded = "already_succeeded"
+	// CodeMissedStart is that of a host that was skipped, because a job's start_within had passed.
+	CodeMissedStart = "missed_start"
 )
 
 // Command is a dispatched message and its progress.
@@ -185,7 +189,7 @@ func (c *Command) Succeeded() bool { return c.Outcomes[OK] == c.Total }
 type Result struct {
 	Host       string    `json:"host" maxBytes:"63" doc:"Name of the host."`
 	State      string    `json:"state" maxBytes:"16" enum:"queued,waiting,running,ok,failed,refused,offline,timed_out,lost,skipped" doc:"Progress or outcome."`
-	Code       string    `json:"code,omitempty" maxBytes:"32" doc:"Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded."`
+	Code       string    `json:"code,omitempty" maxBytes:"32" doc:"Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop, missed_start or already_succeeded."`
 	Error      string    `json:"error,omitempty" maxBytes:"1024" doc:"Explanation of an outcome other than ok, or of the code already_succeeded."`
 	ExitStatus *int      `json:"exit_status,omitempty" doc:"Exit status of a command; 128 plus the signal if it was killed."`
 	Stdout     string    `json:"stdout,omitempty" maxBytes:"4096" doc:"Last 1 KiB of the standard output, or of the processor's reply. Bytes that are not UTF-8 are replaced."`

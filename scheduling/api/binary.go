@@ -74,18 +74,23 @@ func (p *Polled) Fields(c *record.Codec) {
 	})
 
 	traced := slices.ContainsFunc(p.Runs, func(a Assignment) bool { return a.Traceparent != "" })
-	if c.More(traced || len(p.Timeouts) > 0) {
+	hasDeadlines := len(p.Timeouts) > 0 || slices.ContainsFunc(p.Runs, func(a Assignment) bool { return a.StartWithin != 0 })
+	if c.More(traced || hasDeadlines) {
 		for i := range p.Runs {
 			c.String(&p.Runs[i].Traceparent)
 			c.String(&p.Runs[i].Tracestate)
 		}
 	}
-	if c.More(len(p.Timeouts) > 0) {
+
+	if c.More(hasDeadlines) {
 		record.List(c, &p.Timeouts, func(c *record.Codec, x *RunTimeout) {
 			c.String(&x.Run)
 			c.Uint(&x.Token)
 			record.Int(c, &x.Timeout)
 		})
+		for i := range p.Runs {
+			record.Int(c, &p.Runs[i].StartWithin)
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ func TestBinaryRoundTrip(t *testing.T) {
 	require.NoError(t, gotRequest.Decode(request.Append(nil)))
 	require.Equal(t, request, gotRequest)
 
-	run := Assignment{"a", 1, "eu", "job", "queue", time.UnixMilli(2).UTC(), 3, 4, 5, 6, map[string]string{"k": "v"}, "in", "parent", "state"}
+	run := Assignment{"a", 1, "eu", "job", "queue", time.UnixMilli(2).UTC(), 3, 4, 5, 6, map[string]string{"k": "v"}, "in", "parent", "state", 9}
 	answer := Polled{[]Assignment{run}, []string{"b"}, []RefusedRun{{"c", "code", "why"}}, []RunTimeout{{"d", 7, 8}}}
 	var gotAnswer Polled
 	require.NoError(t, gotAnswer.Decode(answer.Append(nil)))

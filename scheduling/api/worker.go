@@ -114,6 +114,8 @@ type Assignment struct {
 
 	Traceparent string `json:"traceparent,omitempty" doc:"W3C traceparent with which the run was started, if the worker has set trace_context."`
 	Tracestate  string `json:"tracestate,omitempty" doc:"W3C tracestate that accompanies traceparent."`
+
+	StartWithin operation.Duration `json:"start_within,omitempty" doc:"Time that is left to begin the run. If the poll was sent longer ago than this, or the run came from the stream, do not begin it, and poll again."`
 }
 
 // WorkerRequest names a worker.

@@ -63,6 +63,7 @@ var scenarios = []struct {
 	{"cut-off", (*stage).cutOff},
 	{"worker-cut-off", (*stage).cutOffWorkers},
 	{"run-timed-out", (*stage).timeOutRuns},
+	{"assignment-late", (*stage).delayAssignments},
 	{"process-replaced", (*stage).replaceProcesses},
 	{"node-behind", (*stage).strandWatches},
 }

@@ -50,6 +50,25 @@ func (s *stage) timeOutRuns() {
 	}
 }
 
+// delayAssignments checks that a run is not begun if its assignment arrives after start_within.
+func (s *stage) delayAssignments() {
+	const startWithin = time.Second
+	ctx := s.T.Context()
+	for _, r := range s.currentRunners() {
+		job := r.name + "-late"
+		spec := client.JobSpec{StartWithin: operation.Duration(startWithin), Target: jobs.Target{Worker: &jobs.WorkerTarget{Queue: r.name}}}
+		_, err := r.Client.Jobs().Set(ctx, "default", job, spec)
+		require.NoError(s.T, err)
+
+		r.eachLink(func(l *faultproxy.Link) { l.Delay(faultproxy.Back, startWithin*3/2) })
+		run, err := r.Client.Jobs().Run(ctx, "default", job, nil)
+		require.NoError(s.T, err)
+		require.Equal(s.T, jobs.Skipped, r.awaitEnd(run.ID), r.name)
+		require.NotContains(s.T, r.printed("run"), job)
+		r.eachLink((*faultproxy.Link).Heal)
+	}
+}
+
 // startEndlessRun returns the ID of a run whose handler waits for its cancellation.
 func (r *runner) startEndlessRun(purpose string, spec client.JobSpec) string {
 	ctx, job := r.T.Context(), r.name+"-"+purpose+"-endless"
@@ -68,7 +87,7 @@ func (r *runner) awaitEnd(id string) (state string) {
 	r.until("the run has ended", func(ctx context.Context) error {
 		run, err := r.Client.Jobs().GetRun(ctx, id)
 		state = run.State
-		if err == nil && state == jobs.Running {
+		if err == nil && (state == jobs.Running || state == jobs.Waiting) {
 			return errors.New(state)
 		}
 		return err

@@ -106,3 +106,37 @@ func TestRunWaitsOnAHostForTheCommandOfTheRunThatItReplaces(t *testing.T) {
 		require.Positive(t, db.confirm(successor).TimeLeft)
 	})
 }
+
+func TestHostBeginsNoCommandAfterStartWithin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startHosts(t)
+		db := s.host("db", "db")
+		s.applyJobs(`{name: migrate, start_within: 2s, retry: {most: 1}, target: {hosts: {all: true, command: migrate}}}`)
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+		task := db.nextTask()
+
+		time.Sleep(3 * time.Second)
+		refusal := db.confirm(task).Refusal
+		require.Contains(t, refusal, "start_within")
+
+		succeed(t, db.client, &api.ReportResult, &api.ResultReport{ID: task.ID, Key: task.Key, Outcome: api.Refused, Error: refusal})
+		require.Equal(t, "missed: not started within 2s (start_within)", s.awaitRun("migrate", jobs.Skipped).Reason)
+	})
+}
+
+func TestLaterBatchesBeginAfterStartWithin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startHosts(t)
+		hosts := []*scriptedHost{s.host("web1", "web"), s.host("web2", "web")}
+		s.applyJobs(`{name: reload, start_within: 2s, target: {hosts: {all: true, command: reload, batch: 1}}}`)
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "reload"})
+
+		for _, host := range hosts {
+			task := host.nextTask()
+			require.Positive(t, host.confirm(task).TimeLeft)
+			time.Sleep(3 * time.Second)
+			host.finish(task, api.OK, "")
+		}
+		s.awaitRun("reload", jobs.Succeeded)
+	})
+}

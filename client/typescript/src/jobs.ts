@@ -94,6 +94,11 @@ function finalOutcome({ killed, stoppedAs, watchesSignal }: Execution, outcome: 
   return stoppedAs ?? outcome;
 }
 
+/** Whether a run is certain to meet its start_within. It may be as old as its poll. */
+function isInTime({ start_within: left }: Assignment, asked: number): boolean {
+  return !left || performance.now() - asked < parseDuration(left);
+}
+
 export class Jobs {
   readonly #supervisor: Supervisor;
 
@@ -283,6 +288,7 @@ export class Worker extends Background {
     // A later poll has the runs again, if they are still this worker's.
     if (performance.now() >= this.#deadline) return;
     for (const assignment of polled.runs ?? []) {
+      if (!isInTime(assignment, sent)) continue; // the next poll has the run again, unless it is too late
       if (this.#unreported.get(assignment.run) !== assignment.token) void this.#execute(assignment);
     }
   }

@@ -212,6 +212,9 @@ func outcomeOf(r *api.ResultReport) (table.Outcome, error) {
 		State: r.Outcome, Code: r.Code, Error: r.Error, ExitStatus: r.ExitStatus, Stdout: tail(r.Stdout), Stderr: tail(r.Stderr),
 		Partial: len(r.Stdout) > api.MaxTailBytes || len(r.Stderr) > api.MaxTailBytes,
 	}
+	if r.Outcome == api.Refused && r.Error == table.MissedStart {
+		outcome.State, outcome.Code = api.Skipped, api.CodeMissedStart
+	}
 	if len(r.Children) == 0 {
 		return outcome, nil
 	}

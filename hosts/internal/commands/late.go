@@ -70,6 +70,9 @@ func linkAttempt(view *state.View, r *api.DispatchRequest, spec *table.Spec) err
 	if view.ClusterVersion() < clusterversion.LateResults {
 		return nil
 	}
+	if !r.StartBy.IsZero() {
+		spec.StartBy = r.StartBy.UnixNano()
+	}
 	if !r.Deadline.IsZero() {
 		spec.Deadline = r.Deadline.UnixNano()
 		spec.Series = r.Series

@@ -62,10 +62,22 @@ func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api
 		return api.Permit{Refusal: inMaintenance(host)}
 	case res.State != api.Running:
 		return api.Permit{Wait: true}
+	case missesStart(c, spec, now):
+		return api.Permit{Refusal: MissedStart}
 	case left <= 0:
 		return api.Permit{Refusal: "the command reached the host after its deadline"}
 	}
 	return api.Permit{TimeLeft: operation.Duration(left)}
+}
+
+// MissedStart is the refusal for a host that asks to begin after Spec.StartBy.
+const MissedStart = "the job's start_within has passed"
+
+// missesStart reports whether it is too late to begin a command. Batches continue once a host may have executed it.
+func missesStart(c *Command, spec *Spec, now int64) bool {
+	executed := c.Done - c.Outcomes[api.Refused] - c.Outcomes[api.Offline] - c.Outcomes[api.Skipped]
+	isUnderWay := spec.Batch != "" && executed > 0
+	return spec.StartBy != 0 && now > spec.StartBy && !isUnderWay
 }
 
 // unreported returns an outcome without a report. If the command was sent to the host, it is lost instead.

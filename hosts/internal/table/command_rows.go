@@ -44,6 +44,7 @@ type Spec struct {
 	Path      []string
 	Owner     owner.Owner
 	Origin    uint64 // for a retry: the first command that it repeats
+	StartBy   int64  // after it, only later batches begin; 0 for none
 	Deadline  int64  // when it ends on all hosts, whatever Timeout allows; 0 for none
 
 	// Series names commands that must not overlap on a host; "" for none.
@@ -63,13 +64,16 @@ func (s *Spec) endsAt(started int64) int64 {
 	return min(started+s.Timeout, s.Deadline)
 }
 
-func (s *Spec) isAttempt() bool { return s.Origin != 0 || s.Deadline != 0 }
+func (s *Spec) isAttempt() bool { return s.Origin != 0 || s.Deadline != 0 || s.StartBy != 0 }
 
 func (s *Spec) attemptFields(c *record.Codec) {
 	c.Uint(&s.Origin)
 	c.Int(&s.Deadline)
 	c.String(&s.Series)
 	c.Bool(&s.RepeatsSuccesses)
+	if c.More(s.StartBy != 0) {
+		c.Int(&s.StartBy)
+	}
 }
 
 // Fields is the stored form.

@@ -23,19 +23,25 @@ func (d Deadline) Reason() string {
 	return fmt.Sprintf("missed: not started within %s (%s)", time.Duration(d.within)*time.Millisecond, d.option)
 }
 
+// StartWithinDeadline returns the deadline that start_within gives a run. Unlike the misfire policy, it still applies
+// after the assignment, until the work begins.
+func (r *Rules) StartWithinDeadline(run *Run) Deadline {
+	if r.StartWithin == 0 || run.Cause == ByBackfill {
+		return Deadline{At: Never}
+	}
+	return Deadline{At: run.Due + r.StartWithin, option: "start_within", within: r.StartWithin}
+}
+
 // StartDeadline returns the earliest deadline that a run has by its age alone. A backfill has none, because its
 // times are old on purpose.
 func (r *Rules) StartDeadline(run *Run) Deadline {
-	deadline := Deadline{At: Never}
+	deadline := r.StartWithinDeadline(run)
 	limit := func(option string, within uint64) {
 		if run.Due+within < deadline.At {
 			deadline = Deadline{At: run.Due + within, option: option, within: within}
 		}
 	}
 
-	if r.StartWithin > 0 && run.Cause != ByBackfill {
-		limit("start_within", r.StartWithin)
-	}
 	switch {
 	case run.Cause != BySchedule:
 	case r.Missed == MissedSkip:

@@ -71,6 +71,7 @@ func (h Runner) DispatchAttempt(ctx context.Context, key string, t *jobs.HostsTa
 	}
 
 	request := dispatchRequest(key, t)
+	request.StartBy = attempt.StartBy
 	request.Deadline = attempt.Deadline
 	request.Series = attempt.Series
 	request.RetryOf = attempt.RetryOf
@@ -137,6 +138,7 @@ func eachHostResult(prefix string, results []api.Result, fn func(scheduling.Host
 		}
 		fn(scheduling.HostResult{
 			Host: prefix + r.Host, OK: r.State == api.OK, Outcome: r.State, Error: r.Error, Output: output + r.Stderr, Late: r.Late,
+			Missed: r.Code == api.CodeMissedStart,
 		})
 	}
 }

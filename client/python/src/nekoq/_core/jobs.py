@@ -120,6 +120,12 @@ class _Report(NamedTuple):
     """None for a log entry."""
 
 
+def _is_in_time(assignment: Mapping[str, Any], asked: float) -> bool:
+    """Whether a run is certain to meet its start_within. It may be as old as its poll."""
+    left = assignment.get("start_within")
+    return not left or time.monotonic() - asked < parse_duration(left)
+
+
 class Jobs:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -349,6 +355,8 @@ class Worker(Background):
                     self._deadlines_changed = True
 
         for assignment in polled.get("runs") or ():
+            if not _is_in_time(assignment, sent):
+                continue  # the next poll has the run again, unless it is too late
             run = Run(self, assignment)
             with self._state:
                 if time.monotonic() >= self._deadline:

@@ -290,6 +290,7 @@ func (c *comparison) checkValue(name itemName, r reader) error {
 		if !isNew && !before.absent {
 			c.warnOfMissing(before, after, r)
 		}
+		c.warnOfStandIn(after, r)
 		return nil
 	}
 	if c.forced {
@@ -318,6 +319,7 @@ type verdict struct {
 	viaCanary  *selection // a canary release that it refers to; the changed one, if any
 	viaNew     bool       // it refers to a content that the change starts to serve
 	hasSecret  bool
+	isMasked   bool     // the finding is about the stand-in of a secret
 	missing    []string // its references to items that do not exist
 
 	unescaped func() (api.Reference, bool) // see resolver.unescapedReference
@@ -381,13 +383,14 @@ func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemN
 	}
 	*b -= budget(followCost*len(res.loadedHashes) + resolvedByteCost*len(resolved) + maskedByteCost*maskedBytes + res.size/8)
 
+	v.isMasked = maskedBytes > 0
 	v.noteProblems(problems)
 	if v.unresolved || res.measureOnly {
 		return v, nil
 	}
 
 	value := &resolvedValue{typ: p.content.Type, content: resolved, schema: c.schemaFor(res, &p)}
-	if value.schema != nil && maskedBytes > 0 {
+	if value.schema != nil && v.isMasked {
 		other := c.resolverOf(s, levels, r)
 		defer other.scratch.Release()
 		other.masker.isVariant = true

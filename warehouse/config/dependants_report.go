@@ -137,6 +137,20 @@ func (c *comparison) warnOfMissing(before, after *verdict, r reader) {
 	c.warnOf(after.address, "this change leaves "+what+" unresolved in "+dependant+", so clients get the reference as text")
 }
 
+// warnOfStandIn warns of a value that was tolerated as unparsable, although only a stand-in may have made it so.
+func (c *comparison) warnOfStandIn(v *verdict, r reader) {
+	if !v.isMasked || v.condition != malformed || v.unresolved {
+		return
+	}
+
+	dependant := unreadableDependant
+	if c.mayName(v, r) {
+		dependant = "the dependant " + v.address.Path() + " " + c.whereOf(v, r)
+	}
+	c.warnOf(v.address, "this change could not be checked against "+dependant+
+		", which has a secret that you may not read; ask a user who may read it to validate that item")
+}
+
 func (c *comparison) warnOfUnchecked() {
 	if len(c.unchecked) > 0 {
 		c.warnings = append(c.warnings, fmt.Sprintf(

@@ -170,3 +170,36 @@ func TestACheckThatIsTooLargeOnlyWarns(t *testing.T) {
 		require.Contains(t, c.problemsOf(c.Publish(c.ctx, large)), "1 of the items that depend on this change were not checked")
 	})
 }
+
+func TestAStandInIsValidWhereItsSecretIs(t *testing.T) {
+	for key, format := range map[string]struct {
+		content string
+		secrets []string
+	}{
+		"db.json": {`[${mysql/password}, "${shop/_max}"]`, []string{"1e5", "-2.50E-7", "0e0", `{"a": 3e+8}`}},
+		"db.yaml": {`[${mysql/password}, "${shop/_max}"]`, []string{`"\x41\e\U0001F600"`}},
+		"db.toml": {`a = [${mysql/password}, "${shop/_max}"]`, []string{"1_0e5", "0xdead_beef", "0o17", "0b10", "2027-09-30T23:59:00.5Z"}},
+	} {
+		virtual.Test(t, func(t *testing.T) {
+			c := startCentre(t)
+			require.NoError(t, c.trySecret(password, "1"))
+			c.publish(api.Address{Area: "default", Group: "shop", Key: key}, format.content)
+
+			for _, secret := range format.secrets {
+				require.NoError(t, c.trySecret(password, secret))
+				require.ErrorContains(t, c.as("operator").try(maximum, withQuote), key, secret)
+			}
+		})
+	}
+}
+
+func TestAnUnparsableStandInCausesAWarning(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		require.NoError(t, c.trySecret(password, "inf"))
+		c.publish(api.Address{Area: "default", Group: "shop", Key: "db.toml"}, `a = [${mysql/password}, "${shop/_max}"]`)
+
+		problems := c.problemsOf(c.Publish(c.as("operator").ctx, api.PublishRequest{Address: maximum, Bytes: []byte(withQuote)}))
+		require.Contains(t, problems, "could not be checked against the dependant default/shop/db.toml")
+	})
+}

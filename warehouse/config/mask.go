@@ -7,7 +7,7 @@ import (
 )
 
 // masker replaces a secret by a stand-in with the same syntax. The stand-in keeps the punctuation, which is what
-// breaks a document, and none of the letters and digits.
+// breaks a document, and the notation of numbers and times, but no other letters and digits.
 //
 // Whether a change is accepted tells its author something. With the secret itself, a document with duplicate
 // keys or with aliases would confirm a guess.
@@ -16,8 +16,24 @@ type masker struct {
 	words     int  // stand-ins so far
 }
 
-// maskedToken matches a backslash with what it escapes, or a word.
-var maskedToken = regexp.MustCompile(`\\(?:\\|u[[:xdigit:]]{4}|[\pL\pN])|[\pL\pN]+`)
+// Tokens whose letters are syntax. As words, they would be invalid outside a string.
+const (
+	radixPattern    = `0x[[:xdigit:]]+(?:_[[:xdigit:]]+)*|0o[0-7]+(?:_[0-7]+)*|0b[01]+(?:_[01]+)*`
+	exponentPattern = `(\d+)[eE][+-]?\d+`
+	timePattern     = `\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?[Zz]?`
+)
+
+const escapePattern = `\\(?:\\|u[[:xdigit:]]{4}|U[[:xdigit:]]{8}|x[[:xdigit:]]{2}|[\pL\pN])`
+
+var (
+	// maskedToken matches a backslash with what it escapes, a number or time with letters, or a word.
+	maskedToken = regexp.MustCompile(escapePattern + `|(?:` + radixPattern + `|` + exponentPattern + `|` + timePattern + `)\b|[\pL\pN]+`)
+
+	radixToken    = regexp.MustCompile(`^(?:` + radixPattern + `)$`)
+	exponentToken = regexp.MustCompile(`^` + exponentPattern + `$`)
+	timeToken     = regexp.MustCompile(`^` + timePattern + `$`)
+	digitRun      = regexp.MustCompile(`\d+`)
+)
 
 // mask returns the stand-in for a secret. Equal words get equal stand-ins, but only within one secret.
 func (m *masker) mask(secret []byte) []byte {
@@ -32,19 +48,22 @@ func (m *masker) mask(secret []byte) []byte {
 
 func (m *masker) standIn(token []byte) []byte {
 	switch string(token) {
-	case "true", "false", "null", `\\`:
+	case "true", "false", "null":
 		return token
-	case `\b`, `\f`, `\n`, `\r`, `\t`:
-		return []byte(`\n`)
 	}
 
 	switch {
-	case token[0] == '\\' && len(token) == len(`\u0000`):
-		return []byte(`\n`)
 	case token[0] == '\\':
-		return []byte(`\q`) // no format has this escape
+		return escapeStandIn(token)
 	case len(bytes.Trim(token, "0123456789")) == 0:
 		return m.number(token)
+	case radixToken.Match(token):
+		return append([]byte("0x"), m.number([]byte("1"))...)
+	case exponentToken.Match(token):
+		mantissa := exponentToken.FindSubmatch(token)[1]
+		return append(m.number(mantissa), "e1"...)
+	case timeToken.Match(token):
+		return digitRun.ReplaceAllFunc(token, m.number)
 	}
 
 	m.words++
@@ -52,6 +71,29 @@ func (m *masker) standIn(token []byte) []byte {
 		return []byte("v" + strconv.Itoa(m.words))
 	}
 	return []byte("w" + strconv.Itoa(m.words))
+}
+
+// escapeStandIn returns an escape that is valid in the same formats as the given one.
+func escapeStandIn(escape []byte) []byte {
+	switch string(escape) {
+	case `\\`:
+		return escape
+	case `\b`, `\f`, `\n`, `\r`, `\t`:
+		return []byte(`\n`)
+	case `\0`, `\a`, `\e`, `\v`, `\L`, `\N`, `\P`:
+		return []byte(`\a`)
+	}
+
+	hasDigits := len(escape) > len(`\u`)
+	switch {
+	case hasDigits && escape[1] == 'u':
+		return []byte(`\n`)
+	case hasDigits && escape[1] == 'U':
+		return []byte(`\U0000000a`)
+	case hasDigits && escape[1] == 'x':
+		return []byte(`\x0a`)
+	}
+	return []byte(`\q`) // no format has this escape
 }
 
 // number keeps the length and a leading zero. Its digits are valid in every field of a date or time.

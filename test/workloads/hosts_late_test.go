@@ -7,10 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func (h *scriptedHost) confirm(task api.Task) *api.Permit {
@@ -138,5 +140,55 @@ func TestLaterBatchesBeginAfterStartWithin(t *testing.T) {
 			host.finish(task, api.OK, "")
 		}
 		s.awaitRun("reload", jobs.Succeeded)
+	})
+}
+
+// startWithOlderJobs applies a file before an upgrade, and again after it.
+func startWithOlderJobs(t *testing.T, file string) *site {
+	node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+		neverOffline(&n.Config)
+		n.Config.Services.MQ = false
+		n.Deps.ClusterVersion = clusterversion.LateResults - 1
+	}}).Nodes[0]
+	awaitVersion := func() *site {
+		s := siteOf(t, node.WaitReady())
+		wait.For(t, "the cluster has its version", func() bool {
+			status, err := s.root.ClusterStatus(t.Context())
+			return err == nil && status.Version == node.Deps.ClusterVersion
+		})
+		return s
+	}
+	awaitVersion().applyJobs(file)
+
+	node.Stop()
+	node.Deps.ClusterVersion = clusterversion.LateResults
+	node.Start()
+	s := awaitVersion()
+	s.applyJobs(file)
+	return s
+}
+
+func TestCommandOfAnOlderJobOutlastsItsAttempt(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startWithOlderJobs(t, `{name: migrate, timeout: 2s, retry: {most: 1, wait: 1ms}, target: {hosts: {all: true, command: migrate, timeout: 1h}}}`)
+		db := s.host("db", "db")
+		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+
+		for range 2 { // the retry does not wait
+			require.Greater(t, db.confirm(db.nextTask()).TimeLeft, operation.Duration(time.Minute))
+		}
+		s.awaitRun("migrate", jobs.TimedOut)
+	})
+}
+
+func TestRunOfAnOlderJobDoesNotWaitForTheCommandThatItReplaces(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startWithOlderJobs(t, `{name: migrate, concurrency: replace, target: {hosts: {all: true, command: migrate}}}`)
+		db := s.host("db", "db")
+
+		for range 2 {
+			succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+			require.Positive(t, db.confirm(db.nextTask()).TimeLeft)
+		}
 	})
 }

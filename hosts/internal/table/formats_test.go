@@ -61,6 +61,7 @@ func lateSamples() []formats.Command {
 		sampleOf(KindExpire, &Deadline{Command: first, Host: "late1", At: (1_800_000_000 + 80) * 1e9, Running: true}),
 		sampleOf(KindDispatch, &Dispatch{Spec: retry, Hosts: hosts}),
 		sampleOf(KindResult, &Report{Command: first, Host: "late1", Outcome: Outcome{State: api.OK}}),
+		sampleOf(KindDispatch, &Dispatch{Spec: Spec{BatchSize: 1, StartBy: 1_900_000_000e9}, Hosts: hosts}),
 	}
 }
 

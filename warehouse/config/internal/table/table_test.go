@@ -512,6 +512,7 @@ func TestFormats(t *testing.T) {
 			&Guard{Revision: 10, Reads: []Bucket{BucketOf("app", "other"), TreeBucket}, Writes: []Bucket{BucketOf("app", "k")}},
 		)},
 		write(Op{Verb: DoGray, Gray: "some", Rule: &rule}), // records its base
+		{Kind: KindWrite, Payload: WithGuard(Batch{}.Encode(), &Guard{Areas: []Bucket{AreaBucket("eu")}, Forced: true})},
 	})
 }
 

@@ -776,6 +776,8 @@ export interface Assignment {
   shard?: number;
   /** Number of shards of the run. */
   shards?: number;
+  /** Time that is left to begin the run. If the poll was sent longer ago than this, or the run came from the stream, do not begin it, and poll again. */
+  start_within?: string;
   /** Time that the attempt has left until its timeout. The worker must then stop it, even without contact to a server. */
   timeout?: string;
   /** Fencing token, which increases with each attempt. Include it in the run's writes to other systems. */
@@ -2805,7 +2807,7 @@ export interface HostsRelease {
 export interface HostsResult {
   /** For an attached cluster: the results of its hosts. */
   children?: HostsResult[];
-  /** Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded. */
+  /** Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop, missed_start or already_succeeded. */
   code?: string;
   /** Explanation of an outcome other than ok, or of the code already_succeeded. */
   error?: string;

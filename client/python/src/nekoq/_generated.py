@@ -752,6 +752,8 @@ class Assignment(TypedDict):
     """Shard number, starting at 0."""
     shards: NotRequired[int]
     """Number of shards of the run."""
+    start_within: NotRequired[str]
+    """Time that is left to begin the run. If the poll was sent longer ago than this, or the run came from the stream, do not begin it, and poll again."""
     timeout: NotRequired[str]
     """Time that the attempt has left until its timeout. The worker must then stop it, even without contact to a server."""
     token: int
@@ -2706,7 +2708,7 @@ class HostsResult(TypedDict):
     children: NotRequired[list[HostsResult]]
     """For an attached cluster: the results of its hosts."""
     code: NotRequired[str]
-    """Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop or already_succeeded."""
+    """Reason for the outcome: unknown_command, not_allowed, unknown_type, processor_down, maintenance, not_started, no_hosts, loop, missed_start or already_succeeded."""
     error: NotRequired[str]
     """Explanation of an outcome other than ok, or of the code already_succeeded."""
     exit_status: NotRequired[int]

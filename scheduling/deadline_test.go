@@ -7,8 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/clock"
+	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -48,4 +50,26 @@ func TestNodeInterruptsItsRequestsBeforeItsLeaseEnds(t *testing.T) {
 		require.ErrorIs(t, context.Cause(request), errLeaseEnding)
 		require.NoError(t, message.Err())
 	})
+}
+
+func TestNodeBeginsNoRunAfterStartWithin(t *testing.T) {
+	b := newDeadlineBench(t).upgrade()
+	b.join(laneNode, 1)
+	b.setMinutely(api.JobSpec{StartWithin: seconds(5)})
+	b.pass(60)
+
+	view := b.m.View()
+	defer view.Release()
+	key := b.running[0]
+	run, _, err := table.ReadRun(view, key)
+	require.NoError(t, err)
+	a, err := b.s.renderer.loadAssignment(view, key, &run)
+	require.NoError(t, err)
+	a.startBy, err = nodeDeadline(view, key, &run)
+	require.NoError(t, err)
+
+	b.s.clock = fakeclock.New(timeOf(b.now).Add(6 * time.Second))
+	end := (&executor{Service: b.s}).execute(t.Context(), a, time.Minute)
+	require.EqualValues(t, table.Skipped, end.Outcome)
+	require.Contains(t, end.Reason, "start_within")
 }

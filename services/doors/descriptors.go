@@ -193,6 +193,23 @@ func (d *descriptors) releaseSocket(c *limitedConn) {
 	}
 }
 
+// keepOnlySocket takes back the other descriptors of a connection that has not authenticated yet.
+func (d *descriptors) keepOnlySocket(c *limitedConn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	h := c.charge.holder
+	if !d.unidentified.remove(&c.charge.entry) { // it is closed
+		return
+	}
+
+	d.used -= c.charge.taken - 1
+	c.charge.taken = 1
+	c.charge.amount = 1
+	d.unidentified.add(&c.charge.entry, h.name)
+	d.freed.Notify()
+}
+
 func (d *descriptors) uncharge(c *limitedConn, amount int64) {
 	d.settle(c)
 	d.removeFromLedger(c)

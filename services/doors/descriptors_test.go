@@ -101,6 +101,32 @@ func TestSilentConnectionsCloseNoneOfAUser(t *testing.T) {
 	require.Equal(t, 60, countOpen(fleet))
 }
 
+func TestListenerBorrowsWhatOthersLeaveIdle(t *testing.T) {
+	g := newSmallGuard()
+	lender := openPort(t, g, "nats")
+	ln, err := g.Door("websocket").ListenToForward("websocket.listen", "127.0.0.1:0", 3)
+	require.NoError(t, err)
+	defer ln.Close()
+
+	var fleet []testConn
+	for range 60 {
+		c := testPort{t, ln}.connect("", 1)[0]
+		SkipForwarding(c.server)
+		Identify(c.server, c.principal("fleet"))
+		fleet = append(fleet, c)
+	}
+	require.Equal(t, 60, countOpen(fleet))
+
+	require.Equal(t, 20, countOpen(lender.connect("shop", 20)))
+	require.Equal(t, 40, countOpen(fleet))
+
+	for _, c := range fleet {
+		_ = c.server.Close() // some are closed already
+		SkipForwarding(c.server)
+	}
+	require.EqualValues(t, 20, g.Descriptors().Used)
+}
+
 func TestLongestIdleConnectionGivesWay(t *testing.T) {
 	g := newSmallGuard()
 	port := openPort(t, g, "http")

@@ -58,6 +58,14 @@ func (d *Door) ListenToForward(setting, addr string, files int64) (net.Listener,
 	return d.acceptProxyProtocol(setting, ln), nil
 }
 
+// SkipForwarding records that a connection from ListenToForward is served in the process, and so needs only the
+// descriptor of its socket. It must be called before Identify.
+func SkipForwarding(conn net.Conn) {
+	if c := acceptedConn(conn); c != nil {
+		c.door.guard.files.keepOnlySocket(c)
+	}
+}
+
 func (d *Door) openPort(setting, addr string, files int64) (net.Listener, error) {
 	if d.guard.Listen != nil {
 		return d.guard.Listen(addr) // its connections use no file descriptors

@@ -19,6 +19,7 @@ import (
 
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/internal/mqttlink"
+	"nekoq/services/doors"
 )
 
 // MQTT clients share the WebSocket port with those of NATS, but do not reach the server. So their handshake and
@@ -44,6 +45,8 @@ func asksForMQTT(request *http.Request) bool {
 
 // serveMQTT responds to the upgrade request, and serves the connection until it has closed.
 func (l *Listener) serveMQTT(w *filteredWebSocket) {
+	doors.SkipForwarding(w)
+
 	mqtt := l.MQTTListener()
 	_ = w.SetWriteDeadline(time.Now().Add(proxy.GreetingTimeout))
 

@@ -53,6 +53,16 @@ func TestLeafIsTheFallbackOfItsGroup(t *testing.T) {
 	require.ErrorIs(t, err, nats.ErrNoResponders)
 }
 
+func TestLeafKeepsUnicodeSpaces(t *testing.T) {
+	t.Parallel()
+	conn, leaf, received, _ := startWithLeaf(t)
+	require.NoError(t, leaf.Subscribe("home.>", "group"))
+	require.NoError(t, leaf.Flush())
+
+	require.NoError(t, conn.Publish("home.Living\u00a0Room", nil))
+	require.Equal(t, leafMessage{subject: "home.Living\u00a0Room"}, <-received)
+}
+
 func TestLeafDeliversUnderAnotherSubject(t *testing.T) {
 	t.Parallel()
 	conn, leaf, _, _ := startWithLeaf(t)

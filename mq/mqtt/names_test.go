@@ -6,12 +6,16 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/configs"
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
+	"nekoq/test/nodes"
 )
 
 func TestFirstLevelNamesATopic(t *testing.T) {
@@ -132,4 +136,70 @@ func TestControlCharactersReachNoSubscriber(t *testing.T) {
 	require.NoError(t, b.nats().PublishMsg(&nats.Msg{Subject: "home.a\x01.b", Header: nats.Header{"trace": {"a\tb"}}}))
 	require.Equal(t, want, watcher.receive())
 	require.Equal(t, want, worker.receive())
+}
+
+// startAtVersion returns a cluster of one node that stays at an older cluster version until upgrade is called.
+func startAtVersion(t *testing.T, version uint32) *broker {
+	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+		configure(t, []func(*configs.Config){withNATS(t)})(&n.Config)
+		n.Deps.ClusterVersion = version
+	}})
+	b := &broker{Node: c.Leader(), t: t}
+	b.awaitProtocol(mqtt.Options{Version: 4})
+	return b
+}
+
+func (b *broker) upgrade() {
+	b.Stop()
+	b.Deps.ClusterVersion = 0
+	b.Start().WaitReady()
+	b.awaitProtocol(mqtt.Options{})
+}
+
+func (b *broker) awaitProtocol(o mqtt.Options) {
+	wait.For(b.t, "MQTT is open", func() bool {
+		d, ack, err := mqtt.Open(b.socket(), o)
+		return d.Close() == nil && err == nil && ack.Code == 0
+	})
+}
+
+func TestSubjectChangesWithTheClusterVersion(t *testing.T) {
+	t.Parallel()
+	b := startAtVersion(t, clusterversion.MQTTNames-1)
+	b.awaitProtocol(mqtt.Options{})
+	js, err := jetstream.NewWithDomain(b.nats(), "mq")
+	require.NoError(t, err)
+	for name, subject := range map[string]string{"before": "t.a%20b", "after": "t.a%2520b"} {
+		b.makeQueue(name, name, api.QueueSpec{})
+		_, err = js.UpdateStream(wait.Context(t), jetstream.StreamConfig{Name: name, Subjects: []string{subject}, Retention: jetstream.InterestPolicy})
+		require.NoError(t, err)
+	}
+	require.Zero(t, b.connect(mqtt.Options{}).publish("t/a%20b", ""))
+	require.EqualValues(t, 1, b.group("before").Published)
+
+	b.upgrade()
+	d := b.connect(mqtt.Options{})
+	wait.For(t, "the topic has its own subject", func() bool {
+		return d.publish("t/a%20b", "") == 0 && b.group("after").Published > 0
+	})
+	for _, queue := range []string{"$queue/before", "$queue/after"} {
+		require.Equal(t, "t/a%20b", b.connect(mqtt.Options{}).subscribe(queue, 1).receive().Topic)
+	}
+}
+
+func TestImportKeepsNamesAndDropsCertificates(t *testing.T) {
+	t.Parallel()
+	b := startAtVersion(t, clusterversion.MQTT-1)
+	old := b.connect(mqtt.Options{Version: 4})
+	old.publish("spBv1.0/plant/NBIRTH/edge", "birth")
+	old.retain("$sparkplug/other/%20\x01", "kept")
+	require.Equal(t, "birth", old.subscribe("$sparkplug/certificates/#", 0).receive().Payload)
+
+	b.upgrade()
+	d := b.connect(mqtt.Options{}).subscribe("$sparkplug/#", 0)
+	require.Equal(t, "$sparkplug/other/%20%01", d.receive().Topic, "a certificate would sort before it")
+
+	call(b, &api.DeleteMQTTRetained, &api.DeleteMQTTRetainedRequest{Topic: "$sparkplug/other/%20\x01"})
+	b.connect(mqtt.Options{}).retain("$sparkplug/z", "last")
+	require.Equal(t, "last", b.connect(mqtt.Options{}).subscribe("$sparkplug/#", 0).receive().Payload)
 }

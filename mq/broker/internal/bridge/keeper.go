@@ -15,6 +15,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -170,11 +171,11 @@ func (k *Keeper) syncChanged(events []watch.Event) {
 	}
 }
 
-// changesNoGrant reports whether an event concerns only topics and queues that NATS clients cannot name.
+// changesNoGrant reports whether an event concerns only topics and queues that have no subjects.
 func changesNoGrant(e watch.Event) bool {
 	change := e.Data.(topology.Event)
 	if change.Kind == "topic" {
-		return !topology.IsPlainName(change.Name)
+		return !mqtttopic.IsLevel(change.Name) // NATS also carries the messages of a topic that only MQTT can name
 	}
 	return change.Temporary || !slices.ContainsFunc(change.Queues, topology.IsPlainName)
 }

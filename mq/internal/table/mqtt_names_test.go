@@ -11,7 +11,15 @@ import (
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
 	"nekoq/services/state"
+	"nekoq/services/testkit/formats"
 )
+
+func mqttNameSamples() []formats.Command {
+	return []formats.Command{
+		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "spBv1.0"})},
+		{Kind: amqptable.KindDeclareExchange, Payload: record.Encode(&amqptable.DeclareExchange{Name: "spAv1.0"})},
+	}
+}
 
 func TestOnlyNewTopicsOwnAnMQTTLevel(t *testing.T) {
 	s := newMQTTState(t, mqtttable.Limits{})

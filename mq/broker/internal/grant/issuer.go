@@ -176,6 +176,9 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 	}
 
 	for name, topic := range topo.Topics() {
+		if topic.OwnsLevel {
+			r.protectLevel(name, topic.Subjects(name))
+		}
 		if !topology.IsPlainName(name) {
 			continue
 		}
@@ -193,6 +196,17 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 		if !bound[g.Queue] && !mayConsume[g.Queue] && topo.InJetStream(g.Queue) {
 			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
 		}
+	}
+}
+
+// protectLevel applies the rules on a topic that only MQTT clients can name. NATS carries its messages too,
+// among the subjects outside topics.
+func (r *subjectRules) protectLevel(name string, subjects []string) {
+	if !r.may(auth.Write, "topic", name) {
+		r.set(r.publish, false /* allowed */, subjects...)
+	}
+	if !r.may(auth.Read, "topic", name) {
+		r.set(r.subscribe, false /* allowed */, subjects...)
 	}
 }
 

@@ -75,6 +75,8 @@ func rulesWithout(name string) []string {
 	for _, kind := range policy.Kinds() {
 		if slices.Contains([]string{"lease", "auth", "system"}, kind) {
 			rules = append(rules, "deny * "+kind)
+		} else if kind == policy.MQTT {
+			rules = append(rules, "deny * mqtt/c/"+name+"/#")
 		} else {
 			rules = append(rules, "deny * "+kind+"/"+name+"*")
 		}
@@ -252,7 +254,7 @@ func (n *denyNode) collectDNSDenials(out map[string][]string) {
 // collectMessagingDenials publishes to the topics a and b as NATS client and as MQTT device: only b gets
 // something.
 func (n *denyNode) collectMessagingDenials(out map[string][]string) {
-	for _, topic := range []string{"a", "b"} {
+	for _, topic := range []string{"a", "b", "c"} {
 		call(n, n.root, &mqapi.SetTopic, &mqapi.SetTopicRequest{Topic: topic})
 		call(n, n.root, &mqapi.SetQueue, &mqapi.SetQueueRequest{Queue: "of-" + topic})
 		call(n, n.root, &mqapi.Bind, &mqapi.Binding{Topic: topic, Queue: "of-" + topic})
@@ -287,6 +289,16 @@ func (n *denyNode) collectMessagingDenials(out map[string][]string) {
 	require.Equal(n, "allowed", string(taken.Messages[0].Bytes()))
 	require.Empty(n, call(n, n.root, &mqapi.Take, &mqapi.TakeRequest{Queue: "of-a", Max: 10}).Messages)
 	out["topic"] = append(out["topic"], "NATS: permissions violation", "MQTT: dropped")
+
+	// Only the filter c/a/# is denied of the topic c.
+	require.NoError(n, nc.Publish("c.a", nil))
+	require.ErrorIs(n, wait.Receive(n, "a violation", violations), nats.ErrPermissionViolation)
+	_, err = device.Write(append(packet(0x30, text("c/a")+"denied"), packet(0x30, text("c/b")+"allowed")...))
+	require.NoError(n, err)
+
+	taken = call(n, n.root, &mqapi.Take, &mqapi.TakeRequest{Queue: "of-c", Wait: operation.Duration(time.Minute)})
+	require.Equal(n, "allowed", string(taken.Messages[0].Bytes()))
+	out[policy.MQTT] = []string{"NATS: permissions violation", "MQTT: dropped"}
 }
 
 func TestListenersLeakNoDataOrSecrets(t *testing.T) {

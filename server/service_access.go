@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 
+	"nekoq/mq/mqtt"
 	"nekoq/services/access"
 	"nekoq/services/access/oidc"
 	"nekoq/services/access/rest"
+	"nekoq/services/auth"
 	"nekoq/services/peer/trust"
 	"nekoq/services/reseal"
 	"nekoq/services/state"
@@ -30,8 +32,9 @@ func startAccess(_ context.Context, n *node) (running, error) {
 	if n.isCluster() {
 		n.access.UseSecurity(instance[*trust.Keeper](n).IsSecure)
 	}
-	// Every node has the tables of areas, even if that service is disabled.
+	// Every node has the tables of areas and topics, even if their services are disabled.
 	n.access.UseAreas(func() access.Areas { return areas.Present(n.replica) })
+	n.access.UseTopics(func() auth.TopicMap { return mqtt.Topics(n.replica) })
 	if !n.dir.Temporary {
 		n.access.UseFolder(n.dir.Path, n.cluster.quorum)
 	}

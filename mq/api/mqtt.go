@@ -48,7 +48,7 @@ var (
 	DeleteMQTTRetained = operation.Call[DeleteMQTTRetainedRequest, MQTTRemoved]{
 		Name: "mq.mqtt_retained_delete", Method: 0x0587, Effect: operation.Write, Route: "DELETE " + route + "/mqtt/retained",
 		Summary: "Delete retained MQTT messages",
-		Text:    "Deletes the message of a topic, or up to 1,000 that match a filter. Subscribers are not told. If a message belongs to a topic, the caller also needs write on that topic.",
+		Text:    "Deletes the message of a topic, or up to 1,000 that match a filter. Subscribers are not told. The caller also needs the permission to publish each message.",
 		Needs:   func(*DeleteMQTTRetainedRequest) []auth.Demand { return onListener(auth.Admin) },
 	}
 	SkipMQTTImport = operation.Call[SkipMQTTImportRequest, MQTTImport]{

@@ -12,7 +12,6 @@ import (
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
@@ -21,53 +20,46 @@ import (
 	"nekoq/services/state"
 )
 
-// The permissions are those of NATS clients: read or write on the topic that owns a subject, and admin on
-// system/mq/* for all other subjects.
+// A client needs a rule on a filter that matches the message, or else the permission of a NATS client: read or
+// write on the topic that owns the subject, and admin on system/mq/* for all other subjects. The authorizer
+// weighs them against each other (services/access/policy/mqtt.go).
 
 var onOtherSubjects = auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}
 
-// onTopic returns the permission for the subjects of NekoQ's topic, or for the others if that is "".
-func onTopic(action auth.Action, topic string) auth.Demand {
-	if topic == "" {
-		return onOtherSubjects
-	}
-	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: topic}}
+// onMessages returns the permission for the messages of an MQTT topic or filter. topic is NekoQ's topic that
+// owns them, or "".
+func onMessages(action auth.Action, name, topic, clientID string) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: auth.MQTTMessages, Name: name, Topic: topic, ClientID: clientID}}
+}
+
+// onName is onMessages for an MQTT topic, without a client.
+func (s *Service) onName(action auth.Action, name string) auth.Demand {
+	return onMessages(action, name, s.topicOf(mqtttopic.Subject(name)), "" /* clientID */)
 }
 
 // toSubscribe returns the permissions for a filter. Each message is checked again when it is delivered.
-func (s *Service) toSubscribe(text string) []auth.Demand {
+func toSubscribe(text, clientID string) []auth.Demand {
 	if queue, ok := strings.CutPrefix(text, mqtttopic.QueuePrefix); ok {
 		return permission.ToConsume(queue)
 	}
 
 	filter, _ := mqtttopic.CutShare(text)
-	pattern := mqtttopic.Subject(filter)
-	name := ""
-	if root := topology.FirstToken(pattern); root != "*" && root != ">" {
-		name = s.topicOf(pattern)
-	}
-	if topic, _ := s.topology().GetTopic(name); !slices.ContainsFunc(topic.Subjects(name), func(own string) bool { return covers(own, pattern) }) {
-		name = ""
-	}
-	return []auth.Demand{onTopic(auth.Read, name)}
+	return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: auth.MQTTSubscription, Name: filter, ClientID: clientID}}}
 }
 
-// covers reports whether one NATS pattern matches all subjects of another.
-func covers(wide, narrow string) bool {
-	for {
-		w, restOfWide, moreInWide := strings.Cut(wide, ".")
-		n, restOfNarrow, moreInNarrow := strings.Cut(narrow, ".")
-		switch {
-		case w == ">":
-			return true
-		case n == ">", w != n && w != "*", moreInWide != moreInNarrow:
-			return false
-		case !moreInWide:
-			return true
-		}
-		wide = restOfWide
-		narrow = restOfNarrow
+// toReadAll returns permissions with which a caller sees every message of a filter.
+func (s *Service) toReadAll(filter string) (demands []auth.Demand) {
+	reach := Topics(s.deps.Replica).Reach(filter)
+	for _, topic := range reach.Topics {
+		demands = append(demands, onMessages(auth.Read, filter, topic, "" /* clientID */))
 	}
+	if reach.Outside {
+		demands = append(demands, onMessages(auth.Read, filter, "" /* topic */, "" /* clientID */))
+	}
+	if reach.AnyTopic {
+		demands = append(demands, auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: "topic"}})
+	}
+	return demands
 }
 
 func (s *Service) isEnforced() bool {
@@ -88,13 +80,7 @@ func (c *connection) authorize(demands func() []auth.Demand) error {
 	if err := s.read(ctx, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
 		return err
 	}
-
-	needed := demands()
-	err := auth.Ask(c.unconfirmed, s.deps.Auth, needed)
-	if errs.Has(err, errs.Forbidden) && needed[0] == onOtherSubjects {
-		return errs.New(errs.Forbidden, "the first level names no existing topic (`nekoq mq topics create`), and %s", errs.From(err).Message)
-	}
-	return err
+	return auth.Ask(c.unconfirmed, s.deps.Auth, demands())
 }
 
 // check checks permissions against this node's copy of the rules.
@@ -107,10 +93,12 @@ func (c *connection) check(demands ...auth.Demand) error {
 	return nil
 }
 
+const freeClientID = "have an administrator run `nekoq mq mqtt delete-session CLIENT_ID`"
+
 // authorizeAdoption keeps a session from before authentication from a user who may use none of its
 // subscriptions. That user would discard the backlog, and lock the session's own client out.
 func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connect) error {
-	if op.Owner == "" || op.AnyOwner {
+	if op.Owner == "" {
 		return nil
 	}
 
@@ -122,12 +110,12 @@ func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connec
 			return err
 		}
 		return mqtttable.ScanSubscriptions(view, session.Backlog, nil, func(_ []byte, _ uint64, filter string, _ mqtttable.Subscription) bool {
-			denial = c.check(s.toSubscribe(filter)...)
+			denial = c.check(toSubscribe(filter, op.ClientID)...)
 			return denial != nil
 		})
 	})
 	if errs.Has(denial, errs.Forbidden) {
-		denial = errs.New(errs.Forbidden, "%s may use no subscription of the MQTT session %.100q; grant one, or delete the session", op.Owner, op.ClientID)
+		denial = errs.New(errs.Forbidden, "%s may use no subscription of the MQTT session %.100q; grant one, or %s", op.Owner, op.ClientID, freeClientID)
 		auth.Note(s.deps.Auth, c.caller, onOtherSubjects, denial)
 	}
 	return cmp.Or(err, denial)
@@ -197,12 +185,14 @@ func (c *connection) followPermissions() {
 }
 
 func (c *connection) authorizePublish(m *message) error {
-	return c.authorize(func() []auth.Demand { return []auth.Demand{onTopic(auth.Write, c.listener.service.topicOf(m.subject))} })
+	return c.authorize(func() []auth.Demand {
+		return []auth.Demand{onMessages(auth.Write, m.Topic, c.listener.service.topicOf(m.subject), c.clientID)}
+	})
 }
 
 func (c *connection) authorizeSubscription(s *subscription) error {
 	return c.authorize(func() []auth.Demand {
-		s.granted = c.listener.service.toSubscribe(s.filter)
+		s.granted = toSubscribe(s.filter, c.clientID)
 		return s.granted
 	})
 }
@@ -212,7 +202,6 @@ func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) erro
 	s := c.listener.service
 	if s.isEnforced() {
 		op.Owner = c.caller.Name
-		op.AnyOwner = c.check(onOtherSubjects) == nil
 	}
 	if will == nil {
 		return nil
@@ -232,17 +221,18 @@ func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) erro
 }
 
 // reauthorizePublish checks a publish against this node's copy of the rules. topic is NekoQ's topic that gets it.
-func (c *connection) reauthorizePublish(_ *message, topic string) error {
+func (c *connection) reauthorizePublish(m *message, topic string) error {
 	s := c.listener.service
 	if !s.isEnforced() {
 		return nil
 	}
-	return auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onTopic(auth.Write, topic)})
+	return auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onMessages(auth.Write, m.Topic, topic, c.clientID)})
 }
 
 // authorizeWill checks that the owner of a will may still publish it. topic is NekoQ's topic that gets it.
-func (s *Service) authorizeWill(will *mqtttable.DueWill, _ *message, topic string) error {
-	return s.deps.Owners.Check(will.Owner, onTopic(auth.Write, topic))
+func (s *Service) authorizeWill(will *mqtttable.DueWill, m *message, topic string) error {
+	clientID, _, _ := strings.Cut(string(will.Key), "\x00") // see mqtttable.WillKey
+	return s.deps.Owners.Check(will.Owner, onMessages(auth.Write, m.Topic, topic, clientID))
 }
 
 // readPermission is what each subscriber of a message needs.
@@ -255,14 +245,17 @@ func (s *Service) toRead(topic string) readPermission {
 	if !s.isEnforced() {
 		return readPermission{}
 	}
-	return readPermission{demand: new(onTopic(auth.Read, s.topicOf(mqtttopic.Subject(topic))))}
+	return readPermission{demand: new(s.onName(auth.Read, topic))}
 }
 
 func (p readPermission) check(c *connection) error {
 	if p.demand == nil {
 		return nil
 	}
-	return c.check(*p.demand)
+
+	demand := *p.demand
+	demand.Resource.ClientID = c.clientID
+	return c.check(demand)
 }
 
 func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
@@ -274,7 +267,7 @@ func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
 	case mqtttable.DiskFull:
 		return packet.QuotaExceeded.Errorf("the disk of a node is nearly full; connect without a new persistent session or a large will")
 	case mqtttable.Forbidden:
-		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user", c.caller.Name, c.clientID)
+		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user; choose another ID, or %s", c.caller.Name, c.clientID, freeClientID)
 		auth.Note(c.listener.service.deps.Auth, c.caller, onOtherSubjects, err)
 		return err
 	}

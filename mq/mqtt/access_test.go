@@ -45,7 +45,7 @@ func TestPermissionsOfTopics(t *testing.T) {
 		root := b.connect(mqtt.Options{}).subscribe("#", 1)
 
 		d := b.connect(ann)
-		for _, filter := range []string{"secret", "other", "#", "+/a", "$share/g/secret/#", "$queue/work"} {
+		for _, filter := range []string{"secret", "other", "other/#", "$share/g/secret/#", "$queue/work"} {
 			require.Equal(t, notAuthorized, d.trySubscribe(filter, 1), filter)
 		}
 		require.Equal(t, notAuthorized, d.publish("secret", "refused"))
@@ -133,7 +133,14 @@ func TestClientIDsHaveOwners(t *testing.T) {
 
 		require.Equal(t, notAuthorized, b.try(lasting("meter", bob)).connAck.Code)
 		d.expectNothing(time.Second)
-		require.False(t, b.connect(mqtt.Options{ID: "meter"}).connAck.Present, "an administrator takes it")
+
+		refusal := b.try(mqtt.Options{ID: "meter"}).connAck
+		require.Equal(t, notAuthorized, refusal.Code, "not even root takes it")
+		require.Contains(t, reasonIn(refusal), "nekoq mq mqtt delete-session")
+		d.expectNothing(time.Second)
+
+		call(b, &api.DeleteMQTTSession, &api.MQTTClientRequest{ClientID: "meter"})
+		require.False(t, b.connect(lasting("meter", bob)).connAck.Present)
 	})
 }
 
@@ -148,7 +155,7 @@ func TestSessionFromBeforeAuthentication(t *testing.T) {
 		sender.publish("secret/a", "hidden")
 		sender.publish("open/a", "visible")
 
-		ann, bob := b.addUser("ann", "allow read topic/open"), b.addUser("bob")
+		ann, bob := b.addUser("ann", "allow read topic/open"), b.addUser("bob", "allow admin system/mq/*")
 		require.Equal(t, notAuthorized, b.try(lasting("meter", bob)).connAck.Code)
 		bob.ID = "meter"
 		require.Equal(t, notAuthorized, b.try(bob).connAck.Code, "a clean start would end the session")

@@ -200,15 +200,11 @@ func (s *Service) listRetained(ctx context.Context, req *api.ListMQTTRetainedReq
 		return nil, errs.Invalid("filter", req.Filter, "an MQTT topic filter, in which + is a whole level and # the last one")
 	}
 	mayRead := func(topic string) bool {
-		return !s.isEnforced() || auth.May(auth.Unconfirmed(ctx), s.deps.Auth, []auth.Demand{onTopic(auth.Read, s.topicOf(mqtttopic.Subject(topic)))})
+		return !s.isEnforced() || auth.May(auth.Unconfirmed(ctx), s.deps.Auth, []auth.Demand{s.onName(auth.Read, topic)})
 	}
 
 	list := &api.MQTTRetainedList{Messages: []api.MQTTRetained{}}
-	whole := s.toSubscribe(cmp.Or(req.Filter, "#"))
-	if whole[0].Resource.Kind != "topic" { // the filter can match any of them
-		whole = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: "topic"}}}
-	}
-	list.Filtered = !auth.May(auth.Unconfirmed(ctx), s.deps.Auth, whole)
+	list.Filtered = !auth.May(auth.Unconfirmed(ctx), s.deps.Auth, s.toReadAll(cmp.Or(req.Filter, "#")))
 	return list, s.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		scan := mqtttable.RetainedScan{Filter: req.Filter, From: string(req.Cursor())}
 		_, scanErr := scan.Next(view, math.MaxInt, s.now(view), func(topic string, row *mqtttable.RetainedMessage) bool {

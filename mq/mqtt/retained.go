@@ -3,7 +3,6 @@ package mqtt
 import (
 	"context"
 	"math"
-	"slices"
 
 	"nekoq/internal/share"
 	"nekoq/mq/api"
@@ -68,19 +67,15 @@ func (s *Service) deleteRetained(ctx context.Context, req *api.DeleteMQTTRetaine
 	return s.remove(ctx, mqtttable.Remove{What: mqtttable.RemoveRetained, Name: req.Topic})
 }
 
-// authorizeDeletion checks that the caller may write to NekoQ's topics that own some MQTT topics.
+// authorizeDeletion checks that the caller may publish to some MQTT topics.
 func (s *Service) authorizeDeletion(ctx context.Context, topics ...string) error {
 	if !s.isEnforced() {
 		return nil
 	}
 
-	var owners []string
-	var demands []auth.Demand
-	for _, topic := range topics {
-		if owner := s.topicOf(mqtttopic.Subject(topic)); !slices.Contains(owners, owner) {
-			owners = append(owners, owner)
-			demands = append(demands, onTopic(auth.Write, owner))
-		}
+	demands := make([]auth.Demand, len(topics))
+	for i, topic := range topics {
+		demands[i] = s.onName(auth.Write, topic)
 	}
 	return auth.Ask(ctx, s.deps.Auth, demands)
 }
@@ -112,9 +107,14 @@ func (s *Service) deleteMatching(ctx context.Context, filter string) (*api.MQTTR
 		return &api.MQTTRemoved{}, err
 	}
 
-	if err := s.authorizeDeletion(ctx, topics...); err != nil {
+	err = s.authorizeDeletion(ctx, topics...)
+	if errs.Has(err, errs.Forbidden) { // the denial names a topic that may be hidden from the caller
+		return nil, errs.New(errs.Forbidden, "%s may not write every MQTT topic that %.200q matches; narrow the filter", auth.FromContext(ctx).Name, filter)
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	removed, err := s.remove(ctx, mqtttable.Remove{What: mqtttable.RemoveRetained, Name: filter, Topics: topics})
 	if err != nil {
 		return nil, err

@@ -21,9 +21,10 @@ type authorizer struct {
 	rejectWhileDisabled atomic.Bool // see Insist
 
 	// The Use methods of Service set these fields, and requests read them without a lock.
-	areas           func() Areas     // if nil, areas do not inherit rules
-	hosts           Hosts            // nil if the hosts service is disabled
-	parentResolvers []parentResolver // so few that a scan per request beats a map
+	areas           func() Areas         // if nil, areas do not inherit rules
+	topics          func() auth.TopicMap // if nil, there are no topics
+	hosts           Hosts                // nil if the hosts service is disabled
+	parentResolvers []parentResolver     // so few that a scan per request beats a map
 	resourceMappers map[string]func(auth.Resource) auth.Resource
 }
 
@@ -80,6 +81,9 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	if r == auth.LoggedIn().Resource {
 		return requireLogin(perms, p)
 	}
+	if r.IsMQTT() {
+		return az.authorizeMQTT(perms, p, a, r)
+	}
 
 	isOneKey := r.Service == "warehouse" && r.Kind == "kv" && r.Name != "" && r.End == ""
 	if isOneKey && az.resourceMappers[p.Door] == nil && perms.AlwaysAllowsKey(a, r.Name) {
@@ -126,11 +130,15 @@ func deniedSubject(p *auth.Principal, perms *accesstable.Rights, q *accesstable.
 	if !perms.TokenRefuses(q) {
 		return p.Name
 	}
+	return describeToken(perms)
+}
+
+func describeToken(perms *accesstable.Rights) string {
 	token := perms.Token.ID
 	if perms.Token.Name != "" {
 		token += " (" + perms.Token.Name + ")"
 	}
-	return "the token " + token + " of " + p.Name
+	return "the token " + token + " of " + perms.Name
 }
 
 // requireLogin checks auth.LoggedIn. A rule for anonymous DNS lookups does not open other listeners.
@@ -161,6 +169,7 @@ func (az *authorizer) buildQuestion(perms *accesstable.Rights, p *auth.Principal
 		q.From = policy.AddressOf(p.Addr)
 	}
 	q.Kind, q.Names = policy.OfDemand(auth.Demand{Action: a, Resource: r})
+	q.Topics = az.topicsFor(perms, q.Kind)
 	if az.areas != nil && policy.HasAreas(q.Kind) {
 		q.Areas = az.areas()
 		if p.Areas != nil {

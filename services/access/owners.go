@@ -106,6 +106,13 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 
 	p := auth.Principal{Name: o.User, Door: o.Listener, Addr: o.Address}
 	for _, demand := range demands {
+		if demand.Resource.IsMQTT() {
+			if s.authorizer.authorizeMQTT(perms, &p, demand.Action, demand.Resource) != nil {
+				return fmt.Sprintf("may not %s mqtt/%s", demand.Action, demand.Resource.Name)
+			}
+			continue
+		}
+
 		q := s.authorizer.buildQuestion(perms, &p, demand.Action, demand.Resource)
 		switch {
 		case perms.TokenRefuses(&q):

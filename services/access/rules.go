@@ -53,6 +53,9 @@ func warningsOf(rules []policy.Rule, areas []string) (warnings []string) {
 			warnings = append(warnings, warning)
 		}
 	}
+	if warning := policy.QueueWarning(rules); warning != "" {
+		warnings = append(warnings, warning)
+	}
 	return warnings
 }
 

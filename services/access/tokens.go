@@ -94,6 +94,9 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 		t.Expires = s.clock.Now().Add(time.Duration(req.TTL)).UnixNano()
 	}
 	if !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
+		if err := limitOwnFilters(rules); err != nil {
+			return nil, err
+		}
 		if err := s.limitOwnToken(&t, p.Shown); err != nil {
 			return nil, err
 		}

@@ -120,6 +120,10 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 		return nil, errs.New(errs.NotFound, "user: user %q not found or disabled", user)
 	}
 
+	if parsed.Kind == policy.MQTT {
+		return s.canMQTT(perms, req, parsed.Names.From)
+	}
+
 	q := accesstable.Question{
 		Action: auth.Action(req.Action),
 		Kind:   parsed.Kind,
@@ -127,18 +131,25 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 		Door:   cmp.Or(req.Door, "http"),
 		From:   policy.AddressOf(req.From),
 		Areas:  s.authorizer.currentAreas(),
+		Topics: s.authorizer.topicsFor(perms, parsed.Kind),
 	}
-	v := &api.Verdict{Allowed: perms.Allows(&q)}
-	if rule := perms.Deciding(&q); rule != nil {
-		v.Rule = rule.Text
-		v.Role = rule.Role
-		v.Group = perms.GroupGiving(rule.Role)
-	}
-	v.Reason = explainVerdict(v, user, req.Action+" "+req.Resource)
+	v := newVerdict(perms, perms.Allows(&q), perms.Deciding(&q), req.Action+" "+req.Resource)
 	if perms.LacksOnlyOwnership(&q) {
 		v.Reason += "; " + foreignQueueHint
 	}
 	return v, nil
+}
+
+// newVerdict describes a decision. rule is nil if none matches.
+func newVerdict(perms *accesstable.Rights, allowed bool, rule *policy.Rule, action string) *api.Verdict {
+	v := &api.Verdict{Allowed: allowed}
+	if rule != nil {
+		v.Rule = rule.Text
+		v.Role = rule.Role
+		v.Group = perms.GroupGiving(rule.Role)
+	}
+	v.Reason = explainVerdict(v, perms.Name, action)
+	return v
 }
 
 // explainVerdict returns a sentence with the decision, the deciding rule and that rule's origin.

@@ -75,6 +75,9 @@ type Resource struct {
 	Kind    string
 	Name    string
 	End     string
+
+	// For the kinds of MQTT: NekoQ's topic that owns the messages, and the client that uses them, if any.
+	Topic, ClientID string
 }
 
 // Authorizer checks permissions. Allow returns nil, or an *errs.Error such as unauthenticated or forbidden.

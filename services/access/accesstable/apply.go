@@ -340,8 +340,16 @@ var kindsOfVersion1 = strings.Fields("key lock election lease area config secret
 // checkRules rejects malformed rules, and kinds and listeners that a node of an older release would reject.
 func checkRules(tx *state.Tx, lines []string) error {
 	rules, err := policy.ParseAll("rules", lines)
-	if err != nil || tx.AtLeastVersion(clusterversion.RabbitMQAccounts) {
+	if err != nil {
 		return err
+	}
+
+	hasFilters := slices.ContainsFunc(rules, func(r policy.Rule) bool { return r.Kind == policy.MQTT })
+	if hasFilters && !tx.AtLeastVersion(clusterversion.MQTTRules) {
+		return state.ErrVersionTooOld("rules of the kind "+policy.MQTT, clusterversion.MQTTRules, tx.ClusterVersion())
+	}
+	if tx.AtLeastVersion(clusterversion.RabbitMQAccounts) {
+		return nil
 	}
 
 	for i := range rules {
@@ -366,9 +374,14 @@ func checkRules(tx *state.Tx, lines []string) error {
 
 func isRabbitKind(kind string) bool { return kind == "vhost" || kind == "management" }
 
+// builtInKinds returns the kinds that built-in roles name. They reach MQTT through the kinds topic and system.
+func builtInKinds() []string {
+	return slices.DeleteFunc(policy.Kinds(), func(kind string) bool { return isRabbitKind(kind) || kind == policy.MQTT })
+}
+
 // readerRules returns rules that allow reading everything except users, secrets and other virtual hosts.
 func readerRules() (rules []string) {
-	for _, kind := range slices.DeleteFunc(policy.Kinds(), isRabbitKind) {
+	for _, kind := range builtInKinds() {
 		rules = append(rules, "allow read "+kind)
 	}
 	return append(rules, "deny read auth", "deny * secret")
@@ -378,7 +391,7 @@ func readerRules() (rules []string) {
 // virtual hosts. The last two are omitted instead of denied, so that a second role can grant them.
 func operatorRules() (rules []string) {
 	limited := map[string]string{"host": "read,admin", "command": "read", "app": "read"}
-	for _, kind := range slices.DeleteFunc(policy.Kinds(), isRabbitKind) {
+	for _, kind := range builtInKinds() {
 		rules = append(rules, "allow "+cmp.Or(limited[kind], "*")+" "+kind)
 	}
 	return append(rules, "deny write,admin auth")

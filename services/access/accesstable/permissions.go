@@ -36,6 +36,8 @@ type Question struct {
 	From   netip.Addr
 	// Areas makes rules that name an area apply to its descendants. It may be nil for kinds without areas.
 	Areas policy.Areas
+	// Topics makes deny rules on MQTT's filters apply to the kinds topic and system. It is nil for other kinds.
+	Topics auth.TopicMap
 	// Publishes marks a write to a queue that only adds a message, which the queue's owner cannot reserve.
 	Publishes bool
 }
@@ -187,7 +189,7 @@ func (r *Rights) TokenRefuses(q *Question) bool {
 // Deciding returns the rule that decides q, or nil if no rule matches.
 func (r *Rights) Deciding(q *Question) *policy.Rule {
 	if r.Root { // root overrides the deny rules of other roles
-		return &rulesOf([]string{Root}, nil)[0]
+		return rootRule()
 	}
 	rule := r.rules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 	if r.TokenRefuses(q) && (rule == nil || !rule.Deny) {
@@ -195,6 +197,8 @@ func (r *Rights) Deciding(q *Question) *policy.Rule {
 	}
 	return rule
 }
+
+func rootRule() *policy.Rule { return &rulesOf([]string{Root}, nil)[0] }
 
 // MayComeFrom reports whether the user may connect from addr, given as host:port.
 func (r *Rights) MayComeFrom(addr string) bool {
@@ -249,9 +253,10 @@ func (r *Rights) MayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool
 
 // ruleSet parses and compiles rules on first use.
 type ruleSet struct {
-	parsed   func() []policy.Rule
-	base     func() *policy.Set
-	expanded atomic.Pointer[expandedSet] // cached for the most recent area tree
+	parsed     func() []policy.Rule
+	base       func() *policy.Set
+	expanded   atomic.Pointer[expandedSet]   // cached for the most recent area tree
+	beyondMQTT atomic.Pointer[setBeyondMQTT] // cached for the most recent topics
 }
 
 // expandedSet is a rule set with the inherited rules for one version of the area tree.
@@ -267,6 +272,9 @@ func newRuleSet(parse func() []policy.Rule) *ruleSet {
 
 // setFor returns the rules for evaluating q, including those inherited from parent areas if q's kind has areas.
 func (s *ruleSet) setFor(q *Question) *policy.Set {
+	if q.Topics != nil {
+		return s.setForTopics(q.Topics)
+	}
 	if q.Areas == nil || !policy.HasAreas(q.Kind) {
 		return s.base()
 	}

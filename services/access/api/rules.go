@@ -25,8 +25,8 @@ type Explanation struct {
 	Deny    bool     `json:"deny,omitempty" doc:"Whether the rule denies."`
 	Actions []string `json:"actions,omitempty" doc:"The actions: read, watch, write, delete and admin. read includes watch, and write includes delete."`
 	Kind    string   `json:"kind,omitempty" doc:"The kind of resource, or * for all."`
-	Match   string   `json:"match,omitempty" doc:"Which names the rule covers: all, name, prefix or range."`
-	Name    string   `json:"name,omitempty" doc:"The name, the prefix, or the start of the range."`
+	Match   string   `json:"match,omitempty" doc:"Which names the rule covers: all, name, prefix, range, or filter for an MQTT topic filter."`
+	Name    string   `json:"name,omitempty" doc:"The name, the prefix, the filter, or the start of the range."`
 	End     string   `json:"end,omitempty" doc:"The first name after the range."`
 	Area    string   `json:"area,omitempty" doc:"The area that the rule names. It also applies to that area's descendants."`
 	Via     []string `json:"via,omitempty" doc:"The listeners to which the rule is limited."`

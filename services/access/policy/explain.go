@@ -17,14 +17,18 @@ var fixedNames = map[string][]string{
 // listenerKinds lists the kinds of the listeners that serve only some.
 var listenerKinds = map[string]string{
 	"dns": "service", "etcd": "key lease lock election auth system", "consul": "key lease lock election service area system",
-	"nats": "topic queue reply system", "amqp": "topic queue reply vhost management system", "grpc": "topic queue reply vhost telemetry system",
+	"nats": "topic queue reply mqtt system", "amqp": "topic queue reply vhost management system", "grpc": "topic queue reply vhost telemetry system",
 }
 
 // nameParts is the number of parts in the full names of a kind that begins with an area.
 var nameParts = map[string]int{"config": 3, "secret": 3, "service": 2, "job": 2, "host": 2, "app": 2, "package": 2, "worker": 2}
 
-// Name returns the name or prefix that the rule covers, and how: "all", "name", "prefix" or "range".
+// Name returns the name or prefix that the rule covers, and how: "all", "name", "prefix", "range" or "filter".
 func (r *Rule) Name() (name, match string) {
+	if len(r.filter) > 0 {
+		return r.Names.From, "filter"
+	}
+
 	switch r.Names {
 	case Span{}:
 		return "", "all"
@@ -61,6 +65,17 @@ func (r *Rule) Warning(areas []string) string {
 	return fmt.Sprintf("the rule %q %s; did you mean %q?", r.Text, problem, corrected)
 }
 
+// QueueWarning says that some rules deny reading an MQTT filter, but allow a queue that may have its messages.
+// It is "" if they do not.
+func QueueWarning(rules []Rule) string {
+	denying := slices.IndexFunc(rules, func(r Rule) bool { return r.deniesFilter() && r.Actions&canRead != 0 })
+	allowing := slices.IndexFunc(rules, func(r Rule) bool { return !r.Deny && r.coversKind("queue") && r.Actions&canRead != 0 })
+	if denying < 0 || allowing < 0 {
+		return ""
+	}
+	return fmt.Sprintf("the rule %q does not apply to messages in the queues that %q allows; check their bindings", rules[denying].Text, rules[allowing].Text)
+}
+
 // findSlip returns the problem of a rule and, if there is a likely one, the resource that was meant.
 func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	name, match := r.Name()
@@ -77,6 +92,8 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	case r.Kind == "secret" && r.Actions&(canRead|canAdmin) == 0:
 		return "matches nothing, because the rules on config decide who may change a secret", "config/" + r.Names.String()
 	case match == "all":
+	case r.Kind == MQTT:
+		return findFilterSlip(name)
 	case r.Kind == "vhost":
 		return r.findHostSlip()
 	case isHosted(r.Kind, name):
@@ -105,7 +122,7 @@ func findTopicSlip(name string) (problem, corrected string) {
 	if at := strings.IndexAny(name, "/."); at > 0 && strings.Trim(name[at+1:], "#>") == "" {
 		return problem, "topic/" + name[:at]
 	}
-	return problem + "; give this part a topic of its own", ""
+	return problem + "; give this part a topic of its own, or use mqtt/FILTER for MQTT clients", ""
 }
 
 func (r *Rule) coversFixed(name string) bool {

@@ -28,6 +28,8 @@ type Rule struct {
 	From    []netip.Prefix // client networks; empty matches all
 	Text    string         // source text
 	Role    string         // the role that contains the rule, if known
+
+	filter filter // of the kind mqtt, whose Names hold only its text
 }
 
 // Actions is a set of actions.
@@ -120,6 +122,9 @@ func Parse(field, text string) (Rule, error) {
 
 	// The remaining words are "via" and "from" conditions.
 	for at := 3; at < len(words); at += 2 {
+		if r.Kind == MQTT && words[at] != "via" && words[at] != "from" {
+			return r, syntaxError(at, `via, from, or double quotes around a whole filter with spaces, as in mqtt/"a b/#"`)
+		}
 		if at+1 == len(words) {
 			return r, syntaxError(at+1, "a list after "+words[at])
 		}
@@ -173,6 +178,8 @@ func (r *Rule) parseResource(word string) string {
 		return "a resource of kind " + strings.Join(Kinds(), ", ") + " or *"
 	case kind == "*" && hasNames:
 		return "* alone, or a kind before the names"
+	case kind == MQTT:
+		return r.parseMQTT(names, hasNames)
 	case !hasNames:
 		r.Names = Span{} // all names
 		return ""

@@ -25,6 +25,7 @@ var kinds = []struct{ word, service, kind string }{
 	{"topic", "mq", "topic"},
 	{"queue", "mq", "queue"},
 	{"reply", "mq", "reply"},
+	{MQTT, "mq", auth.MQTTMessages},
 	{"vhost", "mq", "vhost"},
 	{"management", "mq", "management"},
 	{"job", "scheduling", "job"},
@@ -103,6 +104,8 @@ func kindAndPrefix(r auth.Resource) (kind, prefix string) {
 		return "topic", ""
 	case r.Kind == "queue_input", r.Kind == "private_queue":
 		return "queue", ""
+	case r.Kind == auth.MQTTSubscription:
+		return MQTT, ""
 	}
 
 	for i := range kinds {
@@ -134,8 +137,9 @@ func Back(r auth.Resource, ruleSpans []Span) []auth.Names {
 
 // Set evaluates the rules of one principal.
 type Set struct {
-	rules       []Rule
-	conditional []int // indexes of the rules with "via" or "from"
+	rules         []Rule
+	conditional   []int // indexes of the rules with "via" or "from"
+	deniesFilters bool
 
 	unconditional func() *spanTable // built lazily from the other rules
 	byConditions  syncmap.Map       // cache: which conditional rules apply (one byte each) → *spanTable
@@ -148,6 +152,7 @@ func NewSet(rules []Rule) *Set {
 		if rules[i].isConditional() {
 			s.conditional = append(s.conditional, i)
 		}
+		s.deniesFilters = s.deniesFilters || rules[i].deniesFilter()
 	}
 	s.unconditional = sync.OnceValue(func() *spanTable { return newSpanTable(rules, func(i int) bool { return !rules[i].isConditional() }) })
 	return s
@@ -165,10 +170,7 @@ func (s *Set) AlwaysAllows(a auth.Action, kind, name string) bool {
 	if len(s.conditional) > 0 {
 		return false
 	}
-
-	allowed := s.unconditional().lookup(a, kind)
-	after := sort.Search(len(allowed), func(i int) bool { return allowed[i].From > name })
-	return after > 0 && (allowed[after-1].To == "" || name < allowed[after-1].To)
+	return s.unconditional().allowsName(a, kind, name)
 }
 
 // Within returns the parts of a span on which an action is allowed.
@@ -237,6 +239,7 @@ type spanTable struct {
 	byKind     map[string]*[numActions][]Span
 	otherKinds [numActions][]Span // for kinds that no rule names
 	everywhere []*Rule            // see deniesEverywhere
+	filters    filterTable
 }
 
 const numActions = 5
@@ -244,10 +247,15 @@ const numActions = 5
 func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
 	out := &spanTable{byKind: map[string]*[numActions][]Span{"management": {}}}
 	for i := range rules {
-		if rules[i].deniesEverywhere() && applies(i) {
+		if !applies(i) {
+			continue
+		}
+
+		out.filters.add(&rules[i])
+		if rules[i].deniesEverywhere() {
 			out.everywhere = append(out.everywhere, &rules[i])
 		}
-		if kind := rules[i].Kind; kind != "*" && applies(i) && out.byKind[kind] == nil {
+		if kind := rules[i].Kind; kind != "*" && out.byKind[kind] == nil {
 			out.byKind[kind] = new([numActions][]Span)
 		}
 	}
@@ -288,6 +296,12 @@ func (s *spanTable) lookup(a auth.Action, kind string) []Span {
 
 func (s *spanTable) allow(a auth.Action, kind string, names Span) bool {
 	return covers(s.lookup(a, kind), names) && s.deniedEverywhere(a, kind, names) == nil
+}
+
+func (s *spanTable) allowsName(a auth.Action, kind, name string) bool {
+	allowed := s.lookup(a, kind)
+	after := sort.Search(len(allowed), func(i int) bool { return allowed[i].From > name })
+	return after > 0 && (allowed[after-1].To == "" || name < allowed[after-1].To)
 }
 
 // HasConditions reports whether any rule is restricted to listeners or networks.

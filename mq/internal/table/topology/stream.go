@@ -132,6 +132,17 @@ func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	return "", false
 }
 
+// StreamsCapturing returns the names of the streams that overlap with a pattern, whose first token must be
+// literal. A name can occur more than once.
+func (t *Topology) StreamsCapturing(pattern string) (names []string) {
+	for stream := range t.candidateStreams(pattern) {
+		if stream.Captures(pattern) {
+			names = append(names, stream.Name)
+		}
+	}
+	return names
+}
+
 // candidateStreams returns the streams that may overlap with a subject or pattern, because one of their
 // subjects has the same tokens up to the first wildcard of either. The first token must be literal.
 func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {

@@ -98,12 +98,13 @@ func (a *app) authCan() *cobra.Command {
 	req := api.CanRequest{}
 	cmd := &cobra.Command{
 		Use: "can USER ACTION RESOURCE", Short: "Check a permission and show the rule that decides it", Args: cobra.ExactArgs(3),
-		Example: "  nekoq auth can alice write key/shop/prices",
+		Example: "  nekoq auth can alice write key/shop/prices\n  nekoq auth can meter write mqtt/meters/m7/power --client-id m7",
 	}
-	cmd.Flags().StringVar(&req.Door, "listener", "", "listener of the simulated request (default http)")
+	cmd.Flags().StringVar(&req.Door, "listener", "", "listener of the simulated request (default http, or nats for mqtt/TOPIC)")
 	syntax.Alias(cmd.Flags(), "listener", "via")
 	cmd.Flags().StringVar(&req.From, "address", "", "client address of the simulated request")
 	syntax.Alias(cmd.Flags(), "address", "from")
+	cmd.Flags().StringVar(&req.ClientID, "client-id", "", "MQTT client ID of the simulated request")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.User, req.Action, req.Resource = args[0], args[1], args[2]
 		decision, err := client.Call(ctx, c, &api.Can, &req)
@@ -124,7 +125,8 @@ func (a *app) authRole() *cobra.Command {
 or admin), a resource, and optionally "via LISTENERS" and "from NETWORKS". Deny takes precedence,
 and anything that no rule allows is denied.`,
 		Example: `  nekoq auth role set shop --rule 'allow read,write key/eu/shop/*' --rule 'deny read,write key/eu/shop/secret/*'
-  nekoq auth role set scraper --rule 'allow read service via http,dns from 10.0.0.0/8'`,
+  nekoq auth role set scraper --rule 'allow read service via http,dns from 10.0.0.0/8'
+  nekoq auth role set device --rule 'allow read,write mqtt/devices/%u/#'`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Role = args[0]
 			role, err := client.Call(ctx, c, &api.SetRole, &req)

@@ -24,7 +24,8 @@ func TestAccess(t *testing.T) {
 	page.Click("Roles")
 	page.Click("New role …")
 	page.Fill("Name", "shop")
-	page.Fill("Rules", "allow read key/shop/*\ndeny read key/shop/secret/*\ndeny * secret/billing/*")
+	page.Fill("Rules", "allow read key/shop/*\ndeny read key/shop/secret/*\ndeny * secret/billing/*\nallow read mqtt/tills/%c/#")
+	page.WaitText("Allows reading: every MQTT topic that matches “tills/%c/#”.")
 	page.WaitText("Allows reading: every key whose name begins with “shop/”.")
 	page.WaitGone("Only through")
 	page.CheckAccess()
@@ -71,6 +72,11 @@ func TestAccess(t *testing.T) {
 
 	page.Go("/portal/access?show=test&user=alice&action=read&resource=key%2Fother")
 	page.WaitText("From role system:reader of group auditors.")
+
+	page.Fill("Resource", "mqtt/tills/t7/price")
+	page.Fill("Client ID", "t7")
+	page.Click("Check")
+	page.WaitText("allow read mqtt/tills/%c/#")
 
 	page.Click("Audit log")
 	page.WaitText("users/alice")

@@ -19,6 +19,8 @@ function describeActions(actions) {
 /** @param {Explanation} rule */
 function describeNames({kind, match, name, end}) {
 	if (kind === '*') return t`everything`;
+	if (match === 'filter') return t`every MQTT topic that matches “${name}”`;
+	if (kind === 'mqtt') return t`every MQTT topic`;
 	if (match === 'name') return t`only the ${kind} named “${name}”`;
 	if (match === 'prefix') return t`every ${kind} whose name begins with “${name}”`;
 	if (match === 'range') return t`every ${kind} from “${name}” to before “${end}”`;
@@ -30,6 +32,8 @@ function describe(rule) {
 	const actions = describeActions(rule.actions), names = describeNames(rule);
 	return [
 		rule.deny ? t`Denies ${actions}: ${names}.` : t`Allows ${actions}: ${names}.`,
+		rule.match === 'filter' && /%[uc]/.test(rule.name ?? '') && t`%u stands for the user’s name, and %c for the client ID.`,
+		rule.kind === 'mqtt' && rule.deny && t`In other protocols, it closes each topic that can have such messages.`,
 		rule.area && t`It also applies in the areas below ${rule.area}.`,
 		rule.via?.length && t`Only through ${rule.via.join(', ')}.`,
 		rule.from?.length && t`Only from ${rule.from.join(', ')}.`,

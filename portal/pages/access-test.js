@@ -9,21 +9,24 @@ const actions = ['read', 'watch', 'write', 'delete', 'admin'], doors = ['http', 
 
 export function Test({url}) {
 	const given = (name, other) => url.searchParams.get(name) ?? other;
-	const [asked, set] = useState({user: given('user', ''), action: given('action', 'read'), resource: given('resource', ''), door: given('door', 'http')});
+	const [asked, set] = useState({user: given('user', ''), action: given('action', 'read'), resource: given('resource', ''), door: given('door', 'http'), client_id: given('client_id', '')});
+	const isMQTT = asked.resource.startsWith('mqtt/');
 	const input = (name) => (e) => set({...asked, [name]: e.target.value}), choice = (name, words) => html`<select value=${asked[name]} onChange=${input(name)}>
 		${words.map((word) => html`<option>${word}</option>`)}</select>`;
 	const submit = (e) => {
 		e.preventDefault();
-		setQuery(asked);
+		setQuery(isMQTT ? {...asked, door: 'nats'} : {...asked, client_id: ''});
 	};
 
 	return html`<form class="row asks" onSubmit=${submit}>
 			<${Field} name="user" label=${t`User`}><input class="mono" value=${asked.user} spellcheck="false" placeholder=${t`current user`} onInput=${input('user')} /><//>
 			<${Field} name="action" label=${t`Action`}>${choice('action', actions)}<//>
 			<${Field} name="resource" label=${t`Resource`}><input class="mono" value=${asked.resource} spellcheck="false" placeholder="key/shop/a" onInput=${input('resource')} /><//>
-			<${Field} name="door" label=${t`Protocol`}>${choice('door', doors)}<//>
+			${isMQTT
+				? html`<${Field} name="client_id" label=${t`Client ID`}><input class="mono" value=${asked.client_id} spellcheck="false" onInput=${input('client_id')} /><//>`
+				: html`<${Field} name="door" label=${t`Protocol`}>${choice('door', doors)}<//>`}
 			<button class="main" disabled=${!asked.resource}>${t`Check`}</button></form>
-		${given('resource', '') && html`<${Verdict} asked=${{user: given('user', ''), action: given('action', 'read'), resource: given('resource', ''), door: given('door', 'http')}} />`}`;
+		${given('resource', '') && html`<${Verdict} asked=${{user: given('user', ''), action: given('action', 'read'), resource: given('resource', ''), door: given('door', 'http'), client_id: given('client_id', '')}} />`}`;
 }
 
 function Verdict({asked}) {

@@ -2251,9 +2251,9 @@ export interface Explanation {
   from?: string[];
   /** The kind of resource, or * for all. */
   kind?: string;
-  /** Which names the rule covers: all, name, prefix or range. */
+  /** Which names the rule covers: all, name, prefix, range, or filter for an MQTT topic filter. */
   match?: string;
-  /** The name, the prefix, or the start of the range. */
+  /** The name, the prefix, the filter, or the start of the range. */
   name?: string;
   /** The listeners to which the rule is limited. */
   via?: string[];
@@ -8711,10 +8711,12 @@ export interface AuthCanInput {
   action?: "read" | "watch" | "write" | "delete" | "admin";
   /** Resource as written in rules, such as key/app/db. */
   resource?: string;
-  /** Listener on which the request would arrive. Default: http. */
+  /** Listener on which the request would arrive. Default: http, or nats for the kind mqtt. */
   door?: string;
   /** Client address from which the request would come. */
   from?: string;
+  /** MQTT client ID, for which %c stands in rules of the kind mqtt. */
+  client_id?: string;
 }
 
 export type AuthCanOutput = Verdict;
@@ -13671,7 +13673,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "auth-account-list": { method: "GET", path: "/v1/auth/services", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "auth-account-register": { method: "POST", path: "/v1/auth/services/{service}/register", pathParams: ["service"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-account-set": { method: "PUT", path: "/v1/auth/services/{service}", pathParams: ["service"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
-  "auth-can": { method: "GET", path: "/v1/auth/can", pathParams: [], queryParams: ["user", "action", "resource", "door", "from"], body: null, idempotencyKey: false, streams: false },
+  "auth-can": { method: "GET", path: "/v1/auth/can", pathParams: [], queryParams: ["user", "action", "resource", "door", "from", "client_id"], body: null, idempotencyKey: false, streams: false },
   "auth-certificate-create": { method: "POST", path: "/v1/auth/users/{user}/certificate", pathParams: ["user"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "auth-device": { method: "POST", path: "/v1/auth/device", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-device-session": { method: "POST", path: "/v1/auth/device/session", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -14052,7 +14054,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "auth-account-list": {  },
   "auth-account-register": { "service": "" },
   "auth-account-set": { "service": "", "new": "", "description": "", "disabled": "", "if_roles": "", "networks": "", "roles": "" },
-  "auth-can": { "user": "", "action": "", "resource": "", "door": "", "from": "" },
+  "auth-can": { "user": "", "action": "", "resource": "", "door": "", "from": "", "client_id": "" },
   "auth-certificate-create": { "user": "", "request": "", "ttl": "" },
   "auth-device": {  },
   "auth-device-session": { "device_code": "", "interval": "" },

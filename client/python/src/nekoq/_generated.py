@@ -8469,6 +8469,7 @@ AuthCanInput = TypedDict("AuthCanInput", {  # noqa: RUF100, UP013
     "resource": "NotRequired[str]",
     "door": "NotRequired[str]",
     "from": "NotRequired[str]",
+    "client_id": "NotRequired[str]",
 })
 
 
@@ -13324,7 +13325,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "auth-account-list": OperationInfo("GET", "/v1/auth/services", (), (), None, False, False),
     "auth-account-register": OperationInfo("POST", "/v1/auth/services/{service}/register", ("service",), (), None, True, False),
     "auth-account-set": OperationInfo("PUT", "/v1/auth/services/{service}", ("service",), ("new",), "json", True, False),
-    "auth-can": OperationInfo("GET", "/v1/auth/can", (), ("user", "action", "resource", "door", "from"), None, False, False),
+    "auth-can": OperationInfo("GET", "/v1/auth/can", (), ("user", "action", "resource", "door", "from", "client_id"), None, False, False),
     "auth-certificate-create": OperationInfo("POST", "/v1/auth/users/{user}/certificate", ("user",), (), "json", True, False),
     "auth-device": OperationInfo("POST", "/v1/auth/device", (), (), None, True, False),
     "auth-device-session": OperationInfo("POST", "/v1/auth/device/session", (), (), "json", True, False),

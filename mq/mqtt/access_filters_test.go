@@ -81,6 +81,24 @@ func TestWideFilterNeedsNoAdminPermission(t *testing.T) {
 	})
 }
 
+func TestMembersGetWhatTheirFiltersAllow(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		ann := b.addUser("ann", "allow read mqtt/jobs/%c")
+		first := b.connect(lasting("a", ann)).subscribe("$share/g/jobs/#", 1)
+		second := b.connect(lasting("b", ann)).subscribe("$share/g/jobs/#", 1)
+
+		root := b.connect(mqtt.Options{})
+		for _, id := range []string{"a", "a", "nobody", "b", "b"} {
+			root.publish("jobs/"+id, id)
+		}
+		require.Equal(t, []string{"a", "a"}, first.payloads(2))
+		require.Equal(t, []string{"b", "b"}, second.payloads(2))
+		first.expectNothing(time.Second)
+		second.expectNothing(time.Second)
+	})
+}
+
 func TestRevokedFilter(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

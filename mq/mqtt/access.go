@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/permission"
@@ -193,8 +194,27 @@ func (c *connection) authorizePublish(m *message) error {
 func (c *connection) authorizeSubscription(s *subscription) error {
 	return c.authorize(func() []auth.Demand {
 		s.granted = toSubscribe(s.filter, c.clientID)
+		if c.listener.service.isTooWideToShare(c.ctx, s.filter) {
+			s.granted = append(s.granted, onOtherSubjects)
+		}
 		return s.granted
 	})
+}
+
+// isTooWideToShare reports whether a shared subscription reaches beyond one topic while members cannot pass
+// messages on yet. Any but an administrator would be disconnected by each message that it may not read.
+func (s *Service) isTooWideToShare(ctx context.Context, text string) (tooWide bool) {
+	filter, isShared := mqtttopic.CutShare(text)
+	if !isShared {
+		return false
+	}
+
+	_ = s.read(ctx, replica.Stale, func(view *state.View) error { // after a failure, each delivery is still checked
+		topics := topicMap{s.topology()}
+		tooWide = view.ClusterVersion() < clusterversion.MQTTPassOn && !topics.isWithinOne(filter)
+		return nil
+	})
+	return tooWide
 }
 
 // addCaller adds the owner and the will to op.

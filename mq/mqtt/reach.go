@@ -43,6 +43,12 @@ func (m topicMap) Reach(filter string) (reach auth.Reach) {
 	return reach
 }
 
+// isWithinOne reports whether a single topic owns the pattern of a filter.
+func (m topicMap) isWithinOne(filter string) bool {
+	pattern := mqtttopic.Subject(filter)
+	return m.ownsAll(mqtttable.TopicOf(m.topology, pattern), pattern)
+}
+
 // ownsAll reports whether a topic owns all subjects of a pattern.
 func (m topicMap) ownsAll(name, pattern string) bool {
 	topic, _ := m.topology.GetTopic(name)

@@ -176,3 +176,14 @@ func TestRateLimitSlowsAClientDown(t *testing.T) {
 		require.InDelta(t, 4, time.Since(start).Seconds(), 1)
 	})
 }
+
+func TestTopicCannotOpenTheSubjectsOfBuckets(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		d := b.connect(b.addUser("team", "allow * topic"))
+		for _, level := range []string{"$KV", "$O"} {
+			call(b, &api.SetTopic, &api.SetTopicRequest{Topic: level})
+			require.EqualValues(t, 0x87, d.publish(level+"/bucket/key", "value"))
+		}
+	})
+}

@@ -19,6 +19,9 @@ func (t *Topic) ClaimLevel(tx *state.Tx, name string) {
 	if !mqtttopic.IsLevel(name) || mqtttopic.IsReserved(mqtttopic.Subject(name)) {
 		return
 	}
+	if name == "$KV" || name == "$O" { // the topic's permissions would open all buckets or object stores
+		return
+	}
 	t.OwnsLevel = topo.CheckSubjects(name, subjectsOfLevel(name)) == nil
 }
 

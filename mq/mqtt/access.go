@@ -111,7 +111,7 @@ func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connec
 			return err
 		}
 		return mqtttable.ScanSubscriptions(view, session.Backlog, nil, func(_ []byte, _ uint64, filter string, _ mqtttable.Subscription) bool {
-			denial = c.check(toSubscribe(filter, op.ClientID)...)
+			denial = s.checkAdoptable(c, filter)
 			return denial != nil
 		})
 	})
@@ -120,6 +120,17 @@ func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connec
 		auth.Note(s.deps.Auth, c.caller, onOtherSubjects, denial)
 	}
 	return cmp.Or(err, denial)
+}
+
+// checkAdoptable checks one subscription of such a session. Every reader may use a filter that starts with a
+// wildcard, so that needs more.
+func (s *Service) checkAdoptable(c *connection, text string) error {
+	filter, _ := mqtttopic.CutShare(text)
+	startsWithWildcard := strings.HasPrefix(filter, "+") || strings.HasPrefix(filter, "#")
+	if startsWithWildcard && c.check(onOtherSubjects) != nil {
+		return c.check(onMessages(auth.Read, filter, "" /* topic */, c.clientID))
+	}
+	return c.check(toSubscribe(text, c.clientID)...)
 }
 
 // identify authenticates the client by its password or token or, if it sent neither, by its certificate.

@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/testkit/virtual"
 	mqtt "nekoq/test/mqttclient"
 )
@@ -71,4 +73,15 @@ func TestQoS2PacketIDIsReusedAfterAReboot(t *testing.T) {
 		require.Equal(t, []string{"first", "second"}, d.payloads(2))
 		d.expectNothing(time.Second)
 	})
+}
+
+func TestNATSClientCannotPassOnAStamp(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	d := b.connect(mqtt.Options{}).subscribe("t", 0)
+
+	fromOtherCluster := mqttlink.Stamp{Source: 1, After: 1 << 40}
+	header := nats.Header{mqttlink.StampHeader: {fromOtherCluster.Header()}}
+	require.NoError(t, b.nats().PublishMsg(&nats.Msg{Subject: "t", Header: header, Data: []byte("at once")}))
+	require.Equal(t, "at once", d.receive().Payload)
 }

@@ -29,7 +29,7 @@ func relayedValue(name, value string) string {
 	if strings.EqualFold(name, server.MsgTraceDest) {
 		return server.MsgTraceDestDisabled
 	}
-	if name == mqttlink.OriginHeader {
+	if name == mqttlink.OriginHeader || name == mqttlink.StampHeader {
 		return ""
 	}
 	return LineBreaks.Replace(value)
@@ -131,13 +131,14 @@ func WithoutStaleQoS(headers api.Headers, subject string) api.Headers {
 	return slices.DeleteFunc(headers, func(h api.Header) bool { return strings.EqualFold(h.Name, mqttlink.QoSHeader) })
 }
 
-var originLine = []byte("\n" + mqttlink.OriginHeader + ":")
+// originLine also begins the line of mqttlink.StampHeader.
+var originLine = []byte("\n" + mqttlink.OriginHeader)
 
-// VoidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
+// VoidMQTTOrigin renames those headers in a NATS client's message, in place. Otherwise a client that passes on a
 // message with its headers would keep it from topics and from MQTT subscribers.
 func VoidMQTTOrigin(headers []byte) {
 	for i := bytes.Index(headers, originLine); i >= 0; i = bytes.Index(headers, originLine) {
 		headers = headers[i:]
-		copy(headers, "\nNekoq-Void:")
+		copy(headers, "\nNekoq-Void")
 	}
 }

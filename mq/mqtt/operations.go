@@ -125,7 +125,7 @@ func (s *Service) listSessions(ctx context.Context, req *api.ListMQTTSessionsReq
 			}
 
 			var session api.MQTTSession
-			session, err = describeSession(view, string(id), &row)
+			session, err = s.describeSession(view, string(id), &row)
 			switch {
 			case req.State == "connected" && !session.Connected, req.State == "offline" && session.Connected:
 			case req.State == "dropping" && session.Backlog.Dropped == 0:
@@ -141,11 +141,14 @@ func (s *Service) listSessions(ctx context.Context, req *api.ListMQTTSessionsReq
 	})
 }
 
-func describeSession(view *state.View, id string, row *mqtttable.Session) (api.MQTTSession, error) {
+func (s *Service) describeSession(view *state.View, id string, row *mqtttable.Session) (api.MQTTSession, error) {
 	backlog, err := mqtttable.ReadBacklog(view, row.Backlog)
 	session := api.MQTTSession{
 		ClientID: id, Owner: row.Owner, Connected: row.IsConnected(), Protocol: "3.1.1", Node: row.Node, Address: row.Address, Since: timeOf(row.Since),
 		Persistent: row.Expiry > 0, Expires: timeOf(row.EndsAt), Subscriptions: backlog.Subscriptions, Backlog: describeBacklog(&backlog),
+	}
+	if at := row.AbandonedAt(view, s.cfg.sessionLifetime(), s.now(view)); at != mqtttable.Never {
+		session.Expires = timeOf(at)
 	}
 	if packet.Version(row.Version) == packet.V5 {
 		session.Protocol = "5"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -17,6 +18,8 @@ const KindSteps command.Kind = 0x0006
 const (
 	MaxSteps      = 1000
 	MaxStepAnswer = 1 << 20 // total bytes of the results, which a session must cache
+
+	maxGuardSteps = 8 // that the checks of a change may add to a full transaction
 )
 
 // Step is one command of a Steps transaction.
@@ -80,7 +83,12 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(steps) > MaxSteps {
+
+	limit := MaxSteps
+	if tx.AtLeastVersion(clusterversion.ConfigDependants) {
+		limit += maxGuardSteps
+	}
+	if len(steps) > limit {
 		return nil, errs.Invalid("steps", len(steps), "up to "+strconv.Itoa(MaxSteps)+" steps")
 	}
 

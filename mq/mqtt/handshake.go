@@ -227,8 +227,13 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 		if err := c.loadFlights(view, result.Unsent); err != nil {
 			return err
 		}
+
+		gaps, err := mqtttable.ReadGapPositions(view, c.backlog)
+		if err != nil {
+			return err
+		}
 		return mqtttable.ScanSubscriptions(view, c.backlog, nil, func(_ []byte, _ uint64, filter string, row mqtttable.Subscription) bool {
-			stored = append(stored, &subscription{conn: c, filter: filter, Subscription: row})
+			stored = append(stored, &subscription{conn: c, filter: filter, Subscription: row, gapPosition: gaps[filter]})
 			return true
 		})
 	})

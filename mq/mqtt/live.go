@@ -111,8 +111,8 @@ func (l *liveSubscriptions) sendRetainedUpTo(position uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 
-	from := l.listener.progress.Position() + 1
-	l.tree.Each(func(s *subscription) { s.conn.waitlist.addScan(s, from, position) })
+	missed := retainedScan{from: l.listener.progress.Position() + 1, upTo: position, asLive: true}
+	l.tree.Each(func(s *subscription) { s.conn.waitlist.addScan(s, missed) })
 }
 
 // messageFromNATS returns nil for a message that subscribers get from the log, or cannot get.

@@ -85,3 +85,22 @@ func TestNATSClientCannotPassOnAStamp(t *testing.T) {
 	require.NoError(t, b.nats().PublishMsg(&nats.Msg{Subject: "t", Header: header, Data: []byte("at once")}))
 	require.Equal(t, "at once", d.receive().Payload)
 }
+
+func TestResumedSessionGetsTheRestOfItsRetainedMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		sender := b.connect(mqtt.Options{})
+		for i := range 5 {
+			sender.retain(fmt.Sprint("door/", i), "old")
+		}
+		d := b.connect(lasting("panel", oneAtATime)).subscribe("door/+", 1)
+		d.expect(mqtt.Publish)
+		d.leave()
+
+		sender.send(mqtt.Message{Topic: "door/4", Payload: "new", Retain: true})
+		sender.publish("stored", "")
+		d = b.connect(lasting("panel", oneAtATime))
+		require.ElementsMatch(t, []string{"old", "old", "old", "old", "new"}, d.payloads(5))
+		d.expectNothing(time.Second)
+	})
+}

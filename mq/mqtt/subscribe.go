@@ -25,6 +25,8 @@ type subscription struct {
 	filter  string
 	granted []auth.Demand
 	stop    func() // ends the consumer of a queue, or the interest in NATS
+
+	gapPosition uint64 // if the session was resumed before all its retained messages were sent
 }
 
 func (s *subscription) queue() (name string, ok bool) {
@@ -304,7 +306,14 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 	if err != nil {
 		return err
 	}
-	c.listener.live.add(kept, func() { c.out.send(connAck) })
+
+	c.listener.stepping.Lock()
+	c.listener.live.add(kept, func() {
+		c.out.send(connAck)
+		c.waitlist.resumeRetained(kept)
+	})
+	c.listener.stepping.Unlock()
+
 	c.adoptSubscriptions(kept)
 	if isMember {
 		c.storeAck(mqtttable.Ack{}) // so it joins its groups

@@ -34,6 +34,7 @@ type retainedScan struct {
 	mqtttable.RetainedScan
 	subscription mqtttable.Subscription
 	from, upTo   uint64 // their positions; later ones arrive as live messages
+	asLive       bool   // it stands in for live messages that the node has missed
 }
 
 // optionsFor returns how the session with that backlog gets a message, unless the scan leaves it out.
@@ -41,11 +42,11 @@ func (s *retainedScan) optionsFor(m *mqtttable.RetainedMessage, backlog uint64) 
 	switch {
 	case m.Position < s.from || m.Position > s.upTo:
 		return options, false
-	case s.from == 0:
+	case !s.asLive:
 		options = s.subscription.ForRetained(m)
 	case s.subscription.NoLocal && m.From == backlog:
 		return options, false
-	default: // it stands in for a live message that the node has missed
+	default:
 		options.Add(s.subscription, m.QoS, true /* retain */)
 	}
 	return options, options.QoS == 0
@@ -86,20 +87,34 @@ func (w *waitlist) offer(m *liveMessage) (unwritten int) {
 func (w *waitlist) addRetained(subscriptions []*subscription) {
 	for _, s := range subscriptions {
 		w.stopRetained(s.filter)
-		w.addScan(s, 0 /* from */, w.conn.listener.progress.Position())
+		w.addScan(s, retainedScan{upTo: w.conn.listener.progress.Position()})
+	}
+}
+
+// resumeRetained completes the subscriptions that an earlier connection has left within their gap. The gap omits
+// a topic that was updated since, and an update with QoS 0 was not kept.
+func (w *waitlist) resumeRetained(subscriptions []*subscription) {
+	for _, s := range subscriptions {
+		if s.gapPosition != 0 {
+			w.addScan(s, retainedScan{from: s.gapPosition + 1, upTo: w.conn.listener.progress.Position()})
+		}
 	}
 }
 
 // addScan adds the retained messages of a subscription within a range of positions. A subscription has one scan,
 // so an unfinished one begins again with the longer range.
-func (w *waitlist) addScan(s *subscription, from, upTo uint64) {
+func (w *waitlist) addScan(s *subscription, scan retainedScan) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if earlier := w.scans[s.filter]; earlier != nil {
-		from = w.items.Remove(earlier).(*waitingItem).scan.from
+	scan.Filter = s.filter
+	scan.subscription = s.Subscription
+	if element := w.scans[s.filter]; element != nil {
+		earlier := w.items.Remove(element).(*waitingItem).scan
+		scan.from = earlier.from
+		scan.asLive = earlier.asLive
 	}
-	item := &waitingItem{scan: &retainedScan{mqtttable.RetainedScan{Filter: s.filter}, s.Subscription, from, upTo}}
+	item := &waitingItem{scan: &scan}
 	w.append(item)
 
 	if w.scans == nil {

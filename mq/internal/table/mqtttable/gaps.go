@@ -38,6 +38,16 @@ func ReadFirstGap(r state.Reader, backlog uint64) (first *Gap, err error) {
 	return first, err
 }
 
+// ReadGapPositions returns the position of each subscription that has a gap, by its filter.
+func ReadGapPositions(r state.Reader, backlog uint64) (map[string]uint64, error) {
+	positions := map[string]uint64{}
+	err := statetable.Scan(r, Gaps, numberKey(backlog), numberKey(backlog+1), func(_ []byte, g Gap) bool {
+		positions[g.scan.Filter] = g.Position
+		return true
+	})
+	return positions, err
+}
+
 // feeder gives a session the retained messages of its new subscriptions.
 type feeder struct {
 	*update

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"nekoq/internal/wake"
@@ -39,6 +40,7 @@ type input struct {
 	maxSize     int
 	keepAlive   time.Duration
 	connectedAt time.Time // when CONNECT arrived
+	isBroken    bool      // TCP has timed out or was reset, so its client may have been gone for a while
 
 	timeout time.Duration // of the current step, or 0 for none
 	isTimed bool          // the socket has the deadline of that step
@@ -183,6 +185,8 @@ func (in *input) explain(err error, awaited string) error {
 	if reason, ok := errors.AsType[*packet.Reason](err); ok {
 		return reason
 	}
+
+	in.isBroken = errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ETIMEDOUT)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return packet.KeepAliveTimeout.Errorf("%s did not arrive within %s", awaited, in.timeout)
 	}

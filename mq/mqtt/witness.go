@@ -77,7 +77,7 @@ func (w *witness) lastSeen(c *connection, cause error) *mqtttable.LastSeen {
 
 	now := w.now()
 	seen := &mqtttable.LastSeen{Position: w.listener.progress.Position(), ClosedAt: now}
-	if reasonOf(cause).Code == packet.KeepAliveTimeout { // the client has been gone since its last packet
+	if c.in.isBroken || reasonOf(cause).Code == packet.KeepAliveTimeout { // the client may have been gone since its last packet
 		seen = &mqtttable.LastSeen{Position: c.heard}
 	}
 

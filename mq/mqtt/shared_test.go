@@ -47,3 +47,18 @@ func TestMessageFromNATSIsPassedOnThroughTheLog(t *testing.T) {
 	require.Equal(t, "short", small.receive().Payload)
 	require.Equal(t, large, b.connect(lasting("large", mqtt.Options{})).receive().Payload)
 }
+
+func TestDeclinedMessageIsOfferedAgainAfterAReconnect(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.connect(lasting("absent", mqtt.Options{})).subscribe("$share/g/jobs", 1).leave()
+		small := mqtt.Options{Properties: mqtt.Properties{{ID: mqtt.MaximumPacketSize, Number: 200}}}
+		d := b.connect(lasting("worker", small)).subscribe("$share/g/jobs", 1)
+
+		large := strings.Repeat("x", 300)
+		b.connect(mqtt.Options{}).publish("jobs", large)
+		d.expectNothing(time.Second)
+		d.leave()
+		require.Equal(t, large, b.connect(lasting("worker", mqtt.Options{})).receive().Payload)
+	})
+}

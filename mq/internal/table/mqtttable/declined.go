@@ -36,6 +36,17 @@ func (l lender) decline(member *backlog, e *Entry) {
 	g.unserved = true
 }
 
+// reoffer forgets who has declined the entries of a group. A member that leaves may have been the last that could
+// take them, or may come back with other permissions.
+func (l lender) reoffer(g *backlog) {
+	if g.Declined > 0 {
+		g.Reoffered = g.Next
+		g.Returns++
+		g.changed = true
+		g.unserved = true
+	}
+}
+
 // CanPassOn reports whether a borrowed entry goes to another member if its holder declines it.
 func (e *Entry) CanPassOn(r state.Reader, holder uint64) bool {
 	g, err := ReadBacklog(r, e.Loan.group)
@@ -102,7 +113,7 @@ func (l lender) lendFirstUndeclined(g, member *backlog, s Subscription) (lent bo
 
 	must(ScanEntries(l.tx, g.number, next.sequence, g.Next, func(sequence uint64, e *Entry) bool {
 		next.sequence = sequence + 1
-		if slices.Contains(e.DeclinedBy, member.number) {
+		if sequence >= g.Reoffered && slices.Contains(e.DeclinedBy, member.number) {
 			g.scanned++
 			return g.scanned < MaxScanned
 		}

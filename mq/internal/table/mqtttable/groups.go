@@ -49,6 +49,7 @@ func (l lender) removeMember(group uint64, member *backlog) {
 
 	g := l.backlog(group)
 	l.tx.Delete(Cursors, namedKey(member.number, g.Name))
+	l.reoffer(g)
 	g.Subscriptions--
 	g.changed = true
 	if g.Subscriptions == 0 {
@@ -85,6 +86,9 @@ func (l lender) joinGroups(b *backlog) {
 func (l lender) leaveGroups(b *backlog) {
 	l.eachShared(b, func(s Subscription) {
 		l.tx.Delete(Ready, pairKey(s.Group, b.number))
+		if l.tx.AtLeastVersion(clusterversion.MQTTPassOn) {
+			l.reoffer(l.backlog(s.Group))
+		}
 		b.Unready = true
 	})
 
@@ -124,7 +128,10 @@ func (l lender) serve(g *backlog) {
 
 // lend moves an entry from a group to a member.
 func (l lender) lend(g *backlog, sequence uint64, e *Entry, member *backlog, s Subscription) {
-	borrowed := Entry{Content: e.Content, Loan: &loan{g.number, sequence, e.Options}, DeclinedBy: e.DeclinedBy}
+	borrowed := Entry{Content: e.Content, Loan: &loan{g.number, sequence, e.Options}}
+	if sequence >= g.Reoffered {
+		borrowed.DeclinedBy = e.DeclinedBy
+	}
 	borrowed.Position = 0
 	borrowed.Add(s, e.QoS, e.Retain) // [MQTT-4.8.2-3]
 	l.push(member, &borrowed)

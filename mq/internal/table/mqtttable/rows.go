@@ -81,10 +81,11 @@ type Backlog struct {
 	Unready  bool     // a row of Ready may be missing
 	Turn     uint64   // for a group, the member that was served last
 
-	Gaps     uint64 // its rows in Gaps
-	Oldest   uint64 // no open entry lies before this sequence
-	Declined uint64 // its entries that a member of their group has declined
-	Returns  uint64 // for a group, how often a member has left with a borrowed entry
+	Gaps      uint64 // its rows in Gaps
+	Oldest    uint64 // no open entry lies before this sequence
+	Declined  uint64 // its entries that a member of their group has declined
+	Returns   uint64 // for a group, how often the cursors of its members have become outdated
+	Reoffered uint64 // for a group, the entries before this sequence are offered to all members again
 }
 
 // Fields defines the stored encoding.
@@ -103,6 +104,7 @@ func (b *Backlog) Fields(c *record.Codec) {
 		c.Uint(&b.Oldest)
 		c.Uint(&b.Declined)
 		c.Uint(&b.Returns)
+		c.Uint(&b.Reoffered)
 	}
 }
 

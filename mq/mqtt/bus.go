@@ -24,6 +24,8 @@ const (
 
 	busTimeout        = 5 * time.Second
 	busReconnectDelay = 50 * time.Millisecond
+	// busWriteTimeout allows for thousands of wildcard subscriptions, on which the server can spend seconds.
+	busWriteTimeout = 30 * time.Second
 	// inboxSize exceeds the number of messages in one read of nats.go.
 	inboxSize = 8192
 )
@@ -69,7 +71,7 @@ func (b *bus) connect() {
 	b.inbox = make(chan *nats.Msg, inboxSize)
 	conn, _ := nats.Connect("", nats.InProcessServer(b), b.link().Login(), nats.Name("nekoq-mqtt"), nats.NoEcho(), // it retries instead of failing
 		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(busReconnectDelay),
-		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busTimeout), nats.Timeout(busTimeout),
+		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busWriteTimeout), nats.Timeout(busTimeout),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // instead of printing
 	b.conn.Store(conn)
 }
@@ -96,6 +98,16 @@ func (c *pacedConn) Read(p []byte) (int, error) {
 			return c.Conn.Read(p)
 		}
 	}
+}
+
+// Write closes the connection after a failure, so that nats.go reconnects and subscribes again. It would otherwise
+// go on without the subscriptions and pings that were not written.
+func (c *pacedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		_ = c.Close()
+	}
+	return n, err
 }
 
 func (b *bus) dispatch(m *nats.Msg) {

@@ -143,21 +143,22 @@ func (b *bypass) sendMark() (number uint64) {
 }
 
 // logOvertaken sends those messages through the log that a later request of the turn would overtake, since the
-// others leave only after its command.
+// others leave only after its command. Messages of QoS 1 and 2 may pass those of other topics.
 func (t *turn) logOvertaken() {
 	if !slices.ContainsFunc(t.requests, (*request).bypassesLog) {
 		return
 	}
 
-	disconnects := false
+	logsAll := false
 	loggedLater := map[string]bool{}
 	for _, r := range slices.Backward(t.requests) {
 		switch {
 		case r.op.Disconnect != nil:
-			disconnects = true
+			logsAll = true
 		case r.isLoggedPublish():
 			loggedLater[r.publish.Topic] = true
-		case r.bypassesLog() && (disconnects || loggedLater[r.publish.Topic]):
+			logsAll = logsAll || r.publish.qos == 0
+		case r.bypassesLog() && (logsAll || loggedLater[r.publish.Topic]):
 			r.sendThroughLog(t.conn)
 		}
 	}

@@ -96,7 +96,7 @@ func (l lender) leaveGroups(b *backlog) {
 		e := l.entry(b, sequence)
 		if g := l.backlog(e.Loan.group); g != nil {
 			l.insert(g, e.Loan.sequence, &Entry{Content: e.Content, Options: e.Loan.options, DeclinedBy: e.DeclinedBy})
-			entryTimers{l.update}.set(g.number, e.Loan.sequence, e)
+			entryTimers(l).set(g.number, e.Loan.sequence, e)
 			if l.tx.AtLeastVersion(clusterversion.MQTTPassOn) {
 				g.Returns++
 			}

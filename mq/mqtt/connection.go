@@ -38,9 +38,9 @@ type connection struct {
 
 	in       input
 	out      output
+	waitlist waitlist
 	requests lane
 	delivery delivery
-	waitlist waitlist
 
 	ctx    context.Context // ends with the reason to close the connection
 	cancel context.CancelCauseFunc

@@ -258,19 +258,26 @@ type fanOut struct {
 	*message
 	service    *Service
 	permission readPermission
-	properties packet.Properties
-	shared     *sharedPayload
+	properties packet.Properties // without subscription identifiers
+	out        liveMessage       // for the current subscriber
 	lags       bool
 }
 
 func (l *liveSubscriptions) newFanOut(m *message) *fanOut {
-	return &fanOut{message: m, service: l.service, permission: l.service.toRead(m.Topic), properties: propertiesFor(m.Properties, m.expiry, nil)}
+	f := &fanOut{message: m, service: l.service, permission: l.service.toRead(m.Topic)}
+	f.out.Publish = packet.Publish{Topic: m.Topic, Properties: propertiesFor(m.Properties, m.expiry, nil), Payload: m.Payload}
+	f.out.Escape()
+	f.properties = f.out.Properties
+	return f
 }
 
 func (f *fanOut) mayRead(c *connection) bool { return f.permission.check(c) == nil }
 
-func (f *fanOut) messageFor(c *connection, options *mqtttable.Options) (m liveMessage) {
-	m.Publish = packet.Publish{Topic: f.Topic, Retain: options.Retain, Properties: propertiesFor(f.properties, 0, options.IDs), Payload: f.Payload}
+// messageFor returns the message of one subscriber, which is valid until the next call.
+func (f *fanOut) messageFor(c *connection, options *mqtttable.Options) *liveMessage {
+	m := &f.out
+	m.Retain = options.Retain
+	m.Properties = propertiesFor(f.properties, 0, options.IDs)
 	m.size = c.peer.PublishSize(&m.Publish)
 	return m
 }
@@ -286,11 +293,10 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 		return
 	}
 
-	if f.shared == nil && len(f.Payload) >= minSharedBytes {
-		f.shared = sharePayload(f.Payload, c.listener.deps.Door)
+	if m.shared == nil && len(f.Payload) >= minSharedBytes {
+		m.shared = sharePayload(f.Payload, c.listener.deps.Door)
 	}
-	m.shared = f.shared
-	unwritten := c.waitlist.offer(&m)
+	unwritten := c.waitlist.offer(m)
 	if unwritten == 0 {
 		f.service.metrics.drop(droppedSlow, f.Topic, slowError{c})
 	}
@@ -298,7 +304,7 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 }
 
 func (f *fanOut) finish() {
-	f.shared.release()
+	f.out.shared.release()
 	if f.lags { // waiting for them instead would let a stalled subscriber slow the publisher down
 		runtime.Gosched()
 	}

@@ -74,7 +74,7 @@ func (w *waitlist) offer(m *liveMessage) (unwritten int) {
 		return m.size
 	}
 
-	waiting := *m // so that the usual message stays on its caller's stack
+	waiting := *m // the caller uses m again
 	unwritten = out.reserveLive(&waiting)
 	if unwritten > 0 {
 		w.append(&waitingItem{message: &waiting})

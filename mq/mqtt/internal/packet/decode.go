@@ -116,6 +116,8 @@ type Publish struct {
 	ID          uint16
 	Properties  Properties
 	Payload     []byte
+
+	isEscaped bool // see Escape
 }
 
 // The flags of PUBLISH.

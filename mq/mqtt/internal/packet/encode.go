@@ -113,8 +113,7 @@ func (p Peer) Disconnect(r Reason) []byte {
 
 // PublishSize returns the length of a whole PUBLISH packet.
 func (p Peer) PublishSize(m *Publish) int {
-	escaped := p.escaped(m)
-	return Header{Length: p.publishLength(&escaped)}.Size()
+	return Header{Length: p.publishLength(m.escaped())}.Size()
 }
 
 func (p Peer) publishLength(m *Publish) int {
@@ -130,7 +129,7 @@ func (p Peer) publishLength(m *Publish) int {
 
 // AppendPublishHead appends a PUBLISH up to its payload. It escapes the characters that a client may reject.
 func (p Peer) AppendPublishHead(b []byte, message *Publish) []byte {
-	m := p.escaped(message)
+	m := message.escaped()
 
 	first := byte(TypePublish)<<4 | m.QoS<<qosShift
 	if m.Retain {
@@ -140,7 +139,7 @@ func (p Peer) AppendPublishHead(b []byte, message *Publish) []byte {
 		first |= dupFlag
 	}
 
-	b = appendText(appendVarint(append(b, first), p.publishLength(&m)), m.Topic)
+	b = appendText(appendVarint(append(b, first), p.publishLength(m)), m.Topic)
 	if m.QoS > 0 {
 		b = binary.BigEndian.AppendUint16(b, m.ID)
 	}

@@ -98,21 +98,35 @@ func escape[T string | []byte](text T, limit int) T {
 	return T(escaped)
 }
 
-// escaped returns a message as it is sent to the peer.
-func (p Peer) escaped(m *Publish) Publish {
+// Escape replaces what a receiver may reject. That spares the encoder its own check, which it would repeat for each
+// subscriber. No text may be added to the message afterwards.
+func (m *Publish) Escape() {
+	m.Topic = escape(m.Topic, MaxTextBytes)
+	m.Properties = m.Properties.escaped()
+	m.isEscaped = true
+}
+
+// escaped returns the message as it is sent, and leaves m unchanged.
+func (m *Publish) escaped() *Publish {
+	if m.isEscaped {
+		return m
+	}
 	out := *m
-	out.Topic = escape(m.Topic, MaxTextBytes)
-	if p.Version != V5 || m.Properties.firstDisallowed() == nil {
-		return out
+	out.Escape()
+	return &out
+}
+
+func (p Properties) escaped() (out Properties) {
+	if p.firstDisallowed() == nil {
+		return p
 	}
 
-	out.Properties = nil
-	for property := range m.Properties.All() {
+	for property := range p.All() {
 		if property.ID != CorrelationData {
 			property.Name = escape(property.Name, MaxTextBytes)
 			property.Value = escape(property.Value, MaxTextBytes)
 		}
-		out.Properties = out.Properties.Append(property)
+		out = out.Append(property)
 	}
 	return out
 }

@@ -52,24 +52,47 @@ func TestNodeInterruptsItsRequestsBeforeItsLeaseEnds(t *testing.T) {
 	})
 }
 
+// confirmAll has the node confirm its runs with a clock that is ahead of the log's, and returns which may begin.
+func (b *deadlineBench) confirmAll(keys []table.RunKey, ahead time.Duration) (inTime []bool) {
+	b.s.clock = fakeclock.New(timeOf(b.now).Add(ahead))
+	b.s.results = newResultBatcher(b.t.Context(), b, &b.s.metrics)
+	go b.s.results.run()
+
+	for _, key := range keys {
+		view := b.m.View()
+		run, _, err := table.ReadRun(view, key)
+		require.NoError(b.t, err)
+		startBy, err := nodeDeadline(view, key, &run)
+		require.NoError(b.t, err)
+		view.Release()
+
+		mayBegin, err := (&executor{Service: b.s}).confirmStart(b.t.Context(), &assignment{key: key, run: &run, startBy: startBy})
+		require.NoError(b.t, err)
+		inTime = append(inTime, mayBegin)
+	}
+	return inTime
+}
+
 func TestNodeBeginsNoRunAfterStartWithin(t *testing.T) {
-	b := newDeadlineBench(t).upgrade()
-	b.join(laneNode, 1)
-	b.setMinutely(api.JobSpec{StartWithin: seconds(5)})
-	b.pass(60)
+	assign := func(routing api.Routing) *deadlineBench {
+		b := newDeadlineBench(t).upgrade()
+		b.join(laneNode, 2)
+		b.setMinutely(api.JobSpec{StartWithin: seconds(5), Routing: routing})
+		b.pass(60)
+		return b
+	}
+	shards := api.Routing{Mode: "shard", Shards: 2}
 
-	view := b.m.View()
-	defer view.Release()
-	key := b.running[0]
-	run, _, err := table.ReadRun(view, key)
-	require.NoError(t, err)
-	a, err := b.s.renderer.loadAssignment(view, key, &run)
-	require.NoError(t, err)
-	a.startBy, err = nodeDeadline(view, key, &run)
-	require.NoError(t, err)
+	b := assign(api.Routing{})
+	require.Equal(t, []bool{false}, b.confirmAll(b.running, 6*time.Second), "the response is late")
 
-	b.s.clock = fakeclock.New(timeOf(b.now).Add(6 * time.Second))
-	end := (&executor{Service: b.s}).execute(t.Context(), a, time.Minute)
-	require.EqualValues(t, table.Skipped, end.Outcome)
-	require.Contains(t, end.Reason, "start_within")
+	b = assign(shards)
+	b.pass(6)
+	require.Equal(t, []bool{false, false}, b.confirmAll(b.running, 0))
+	require.Equal(t, []int{60}, b.dueIn(api.Skipped))
+
+	b = assign(shards)
+	require.Equal(t, []bool{true}, b.confirmAll(b.running[:1], 0))
+	b.pass(6)
+	require.Equal(t, []bool{true}, b.confirmAll(b.running[1:], 0), "the run has begun in time")
 }

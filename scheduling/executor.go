@@ -313,10 +313,15 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	texts, release, err := ex.renderer.renderRun(timeoutCtx, a, ex.areas.of(a.vars.Area))
 	defer release()
 
+	inTime := false
+	if err == nil {
+		inTime, err = ex.confirmStart(timeoutCtx, a)
+	}
+
 	switch {
 	case err != nil:
 		end = table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
-	case millis(ex.clock.Now()) > a.startBy.At:
+	case !inTime:
 		end = missedResult(a.key, a.run, a.startBy)
 	case a.spec.Target.HTTP != nil:
 		end = ex.runHTTP(timeoutCtx, a, texts)

@@ -97,14 +97,33 @@ func workerDeadline(v *state.View, rules *table.Rules, k table.RunKey, run *tabl
 	return deadline, nil
 }
 
-// nodeDeadline returns until when a node may begin a run that is assigned to it. Nodes confirm nothing, so an
-// earlier attempt or another part may have begun.
+// nodeDeadline returns until when a node may begin a run that is assigned to it.
 func nodeDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
-	if run.Attempt > 1 || run.Shards > 1 {
+	if !run.Unconfirmed {
 		return table.Deadline{At: table.Never}, nil
 	}
 	head, _, err := table.ReadHead(v, k.Job)
 	return head.Rules.StartWithinDeadline(run), err
+}
+
+// confirmStart reports whether this node may begin a run now. See table/confirm.go.
+func (ex *executor) confirmStart(ctx context.Context, a *assignment) (inTime bool, _ error) {
+	if !a.run.Unconfirmed {
+		return true, nil
+	}
+
+	confirmation := []table.AttemptResult{{Key: a.key, Token: a.run.Token, Outcome: table.Running}}
+	var statuses []byte
+	err := ex.retryTransient(ctx, func() (err error) {
+		statuses, err = ex.results.submit(ctx, confirmation)
+		return err
+	})
+	if err != nil || statuses[0] != table.Accepted {
+		return false, err
+	}
+
+	// The response may have been delayed. A part begins regardless, because the others now count on it.
+	return a.run.Shards > 1 || millis(ex.clock.Now()) <= a.startBy.At, nil
 }
 
 // missedResult returns the result of an attempt that its holder has not begun in time.

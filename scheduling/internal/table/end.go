@@ -92,7 +92,14 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 		return Repeated, nil
 	}
 
-	run.Unconfirmed = false
+	awaitsNode := rt.awaitsNode(&run)
+	if awaitsNode && e.Outcome == Running {
+		if missed, err := rt.endIfMissed(e.Key, &run); err != nil || missed {
+			return Stale, err
+		}
+	}
+
+	run.Unconfirmed = awaitsNode && e.Outcome == Lost // the node has given it up unstarted
 	if e.Outcome == Running {
 		run.Percent = e.Percent
 		rt.tx.Put(Runs, e.Key.bytes(), record.Encode(&run))

@@ -105,17 +105,6 @@ func readUnstarted(r state.Reader, job uint32) (unstarted []OpenRun, scanned int
 	return unstarted, scanned, err
 }
 
-// AnyPartHasBegun reports whether a worker has confirmed a run, or one of its parts.
-func AnyPartHasBegun(r state.Reader, k RunKey) (begun bool, err error) {
-	start := RunKey{Job: k.Job, Run: k.Run}
-	end := RunKey{Job: k.Job, Run: k.Run + 1}
-	err = statetable.Scan(r, Runs, start.bytes(), end.bytes(), func(_ []byte, part Run) bool {
-		begun = part.Attempt > 0 && !part.Unconfirmed && part.State != Skipped
-		return !begun
-	})
-	return begun, err
-}
-
 // hasDeadlines reports whether the cluster judges runs while they wait.
 func (rt *runTx) hasDeadlines() bool { return rt.tx.AtLeastVersion(clusterversion.StartDeadlines) }
 

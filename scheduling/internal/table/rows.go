@@ -320,7 +320,7 @@ type Run struct {
 
 	Trace tracecontext.Trace // set by KindStartTraced, and inherited by dependent runs
 
-	// Unconfirmed is set while no worker has reported on any attempt. The worker may have been dead already, so
+	// Unconfirmed is set while no holder has reported on any attempt. The holder may have been dead already, so
 	// the run counts as unstarted if it has to wait again.
 	Unconfirmed bool
 }

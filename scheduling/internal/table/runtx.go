@@ -143,8 +143,7 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 		return false
 	}
 
-	canBeMissed := run.Cause == BySchedule || head.Rules.StartWithin > 0
-	run.Unconfirmed = h.Confirms && canBeMissed && !run.hasStarted()
+	run.Unconfirmed = h.mustConfirm(&head.Rules, run)
 
 	run.State = Running
 	run.Token = rt.tx.Next()

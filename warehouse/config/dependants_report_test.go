@@ -159,6 +159,18 @@ func TestAnUnreadableSecretHidesNoBreak(t *testing.T) {
 	require.ErrorContains(t, operator.try(maximum, "many"), "not valid json")
 }
 
+func TestASchemaRevealsNoBooleanSecret(t *testing.T) {
+	c := startCentre(t)
+	require.NoError(t, c.trySecret(password, "false"))
+	c.publish(maximum, "1")
+	c.publish(database, `{"secret": ${mysql/password}, "guess": ${shop/_max}}`)
+	schema := `{"if": {"properties": {"guess": {"const": 2}}}, "then": {"properties": {"secret": {"const": true}}}}`
+	require.NoError(t, errorOf(c.Settings(c.ctx, api.SettingsRequest{Address: database, Schema: &schema})))
+
+	require.ErrorContains(t, c.try(maximum, "2"), "does not match the item's schema")
+	require.NoError(t, c.as("operator").try(maximum, "2"))
+}
+
 func TestACheckThatIsTooLargeOnlyWarns(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
@@ -176,7 +188,7 @@ func TestAStandInIsValidWhereItsSecretIs(t *testing.T) {
 		content string
 		secrets []string
 	}{
-		"db.json": {`[${mysql/password}, "${shop/_max}"]`, []string{"1e5", "-2.50E-7", "0e0", `{"a": 3e+8}`}},
+		"db.json": {`[${mysql/password}, "${shop/_max}"]`, []string{"1e5", "-2.50E-7", "0e0", `{"a": 3e+8}`, "false", "null"}},
 		"db.yaml": {`[${mysql/password}, "${shop/_max}"]`, []string{`"\x41\e\U0001F600"`}},
 		"db.toml": {`a = [${mysql/password}, "${shop/_max}"]`, []string{"1_0e5", "0xdead_beef", "0o17", "0b10", "2027-09-30T23:59:00.5Z"}},
 	} {

@@ -48,8 +48,8 @@ func (m *masker) mask(secret []byte) []byte {
 
 func (m *masker) standIn(token []byte) []byte {
 	switch string(token) {
-	case "true", "false", "null":
-		return token
+	case "true", "false", "null": // they stay valid outside a string, but cannot be told apart
+		return strconv.AppendBool(nil, !m.isVariant)
 	}
 
 	switch {

@@ -91,7 +91,7 @@ type MQTTImport struct {
 type MQTTBacklog struct {
 	Messages uint64 `json:"messages" doc:"Number of messages."`
 	Bytes    uint64 `json:"bytes" doc:"Their size in bytes."`
-	Dropped  uint64 `json:"dropped" doc:"Number of messages that were dropped at a limit."`
+	Dropped  uint64 `json:"dropped" doc:"Number of messages that were dropped at a limit, or that no member of a shared subscription could take."`
 }
 
 // ListMQTTSessionsRequest selects sessions.

@@ -233,6 +233,7 @@ func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) erro
 	s := c.listener.service
 	if s.isEnforced() {
 		op.Owner = c.caller.Name
+		op.Token = c.caller.Shown.Token
 	}
 	if will == nil {
 		return nil

@@ -146,6 +146,7 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 			if err == nil {
 				progress, err = mqtttable.ReadProgress(view)
 			}
+			l.noteVersion(view)
 			old = session.Client
 			op.After = view.Revision()
 			return err

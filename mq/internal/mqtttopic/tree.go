@@ -1,6 +1,7 @@
 package mqtttopic
 
 import (
+	"iter"
 	"strings"
 
 	"github.com/tidwall/btree"
@@ -26,6 +27,14 @@ func (t *Tree[V]) Copy() Tree[V] { return Tree[V]{entries: *t.entries.Copy()} }
 
 // Each calls fn for every subscription.
 func (t *Tree[V]) Each(fn func(V)) { t.each("", fn) }
+
+// Subscribers returns the subscriptions that have exactly this filter.
+func (t *Tree[V]) Subscribers(filter string) iter.Seq[V] {
+	prefix := filter + "\x00"
+	return func(yield func(V) bool) {
+		t.entries.Ascend(prefix, func(key string, v V) bool { return strings.HasPrefix(key, prefix) && yield(v) })
+	}
+}
 
 // Match calls fn for each subscription that matches a name, in an order that depends only on the
 // subscriptions. It returns the bytes that it compared.

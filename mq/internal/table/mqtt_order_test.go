@@ -127,7 +127,7 @@ func mqttOrderSamples() []formats.Command {
 	}
 	connect := func(id string) mqtttable.Op {
 		will := &mqtttable.Will{Publication: stateOp("door/1", "gone", 1).Publish.Publication}
-		return mqtttable.Op{Connect: &mqtttable.Connect{ClientID: id, After: 1 << 20, ReceiveMaximum: 1, Will: will}}
+		return mqtttable.Op{Connect: &mqtttable.Connect{ClientID: id, After: 1 << 20, ReceiveMaximum: 1, Will: will, Token: "t1"}}
 	}
 
 	expiring := stateOp("door/1", "open", 2)

@@ -39,6 +39,17 @@ type Directory struct {
 	guard           *command.Guard
 }
 
+// DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
+func DirectoryOf(r state.IndexReader) *Directory {
+	switch found := r.PeekIndex(IndexName).(type) {
+	case *index:
+		return found.Freeze().(*Directory)
+	case *Directory:
+		return found
+	}
+	return nil
+}
+
 // tokenRights is a *btree.Map by token ID. As the type of a field, the tree would be compiled again in
 // each package that can reach a Directory.
 type tokenRights interface {

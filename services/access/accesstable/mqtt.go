@@ -5,7 +5,8 @@ import (
 	"nekoq/services/auth"
 )
 
-// AllowsMQTT reports whether the user's rules and those of the token allow q.
+// AllowsMQTT reports whether the user's rules and those of the token allow q. MQTT's appliers call it, so a change
+// of its results needs a new cluster version.
 func (r *Rights) AllowsMQTT(q *policy.MQTTQuestion) bool {
 	if r.Root {
 		return true

@@ -73,6 +73,8 @@ func (o *Op) Fields(c *record.Codec) {
 // laterFields defines the encoding of the fields that follow all operations, since an element of a list cannot grow.
 func (o *Op) laterFields(c *record.Codec) {
 	switch {
+	case o.Connect != nil:
+		c.String(&o.Connect.Token)
 	case o.Disconnect != nil:
 		record.Optional(c, &o.Disconnect.LastSeen, record.Struct[LastSeen])
 	case o.Publish != nil:

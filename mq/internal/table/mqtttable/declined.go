@@ -67,13 +67,13 @@ func (b *Backlog) hasUntriedMember(r state.Reader, e *Entry, holder uint64) bool
 // passToGroup stores a message from NATS that no member on the receiving node can take.
 func (l lender) passToGroup(p *Publish) {
 	row, exists := l.tx.Get(Groups, []byte(p.Group))
-	if _, err := record.Decode[Message](p.Message); err != nil || !exists {
+	m, err := record.Decode[Message](p.Message)
+	if err != nil || !exists {
 		return
 	}
 
-	g := l.backlog(numberIn(row))
-	l.push(g, &Entry{Content: l.newContent(&p.Publication, 0)})
-	g.unserved = true
+	group := recipient{backlog: numberIn(row), isGroup: true}
+	l.deliver(&fanout{content: l.newContent(&p.Publication, 0), topic: m.Topic, recipients: []recipient{group}})
 }
 
 // serveDeclined is serve for a group in which not every member takes every entry.

@@ -13,6 +13,7 @@ import (
 // and later messages wait behind it, to keep their order [MQTT-4.6.0-5].
 type fanout struct {
 	content    Content
+	topic      string // "" without a position
 	recipients []recipient
 	gap        *Gap // if set, the one recipient gets this instead of a message
 }
@@ -31,16 +32,18 @@ func (f *fanout) Fields(c *record.Codec) {
 	}
 	if c.More(hasPosition) {
 		c.Uint(&f.content.Position)
+		c.String(&f.topic)
 		record.Optional(c, &f.gap, record.Struct[Gap])
 	}
 }
 
-func (u *update) queueFanout(content Content, recipients []recipient) {
-	for part := range slices.Chunk(recipients, maxRows) {
-		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&fanout{content: content, recipients: part}))
-		u.bodies.hold(&content)
+func (u *update) queueFanout(f *fanout) {
+	for part := range slices.Chunk(f.recipients, maxRows) {
+		row := fanout{content: f.content, topic: f.topic, recipients: part}
+		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&row))
+		u.bodies.hold(&f.content)
 	}
-	u.rows += min(len(recipients), maxRows) * 2 // so a batch adds less than the next one delivers
+	u.rows += min(len(f.recipients), maxRows) * 2 // so a batch adds less than the next one delivers
 	u.isDue = true
 }
 
@@ -74,12 +77,18 @@ func (u *update) continueFanout() {
 }
 
 func (u *update) deliver(f *fanout) {
+	readers := audienceOf(u, f.topic)
 	for _, r := range f.recipients {
 		switch b := u.backlog(r.backlog); {
 		case b == nil:
 		case f.gap != nil:
 			feeder{u, b}.appendGap(f.gap)
 			u.fillWindow(b) // it may have replaced an earlier gap
+		case r.isGroup && !readers.includesGroup(b): // as if all members had declined it
+			b.Dropped++
+			b.changed = true
+		case !r.isGroup && !readers.includesSession(b):
+			u.rows++
 		default:
 			u.push(b, &Entry{Content: f.content, Options: r.Options})
 			b.unserved = r.isGroup

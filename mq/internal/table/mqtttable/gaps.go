@@ -122,9 +122,12 @@ func (f feeder) fill(g *Gap, isNext bool) {
 		return
 	}
 
-	rows, err := g.scan.Next(f.tx, MaxScanned-b.scanned, f.now, func(_ string, m *RetainedMessage) bool {
+	rows, err := g.scan.Next(f.tx, MaxScanned-b.scanned, f.now, func(topic string, m *RetainedMessage) bool {
 		e := Entry{Content: m.Content, Options: g.subscription.ForRetained(m)}
 		if e.QoS == 0 || m.Position > g.Position {
+			return true
+		}
+		if readers := audienceOf(f.update, topic); !readers.includesSession(b) {
 			return true
 		}
 		if !isNext || !b.HasRoom() {

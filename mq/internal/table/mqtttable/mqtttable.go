@@ -129,6 +129,7 @@ const IndexFilters = "mqtt_filters"
 type Filters struct {
 	sessions mqtttopic.Tree[target]
 	groups   mqtttopic.Tree[uint64] // backlogs of shared subscriptions
+	members  mqtttopic.Tree[uint64] // backlogs of their sessions, by the filter with $share/NAME/
 }
 
 // target is a subscription with the backlog of its session.
@@ -161,7 +162,12 @@ func (f *Filters) Change(t state.TableID, key, value []byte) {
 		return
 	}
 
-	switch filter := string(key[8:]); {
+	filter := string(key[8:])
+	switch _, isShared := mqtttopic.CutShare(filter); {
+	case isShared && value == nil:
+		f.members.Delete(filter, string(key[:8]))
+	case isShared:
+		f.members.Set(filter, string(key[:8]), numberIn(key))
 	case mqtttopic.IsDivided(filter):
 	case value == nil:
 		f.sessions.Delete(filter, string(key[:8]))
@@ -171,7 +177,9 @@ func (f *Filters) Change(t state.TableID, key, value []byte) {
 }
 
 // Freeze implements state.Index.
-func (f *Filters) Freeze() any { return &Filters{sessions: f.sessions.Copy(), groups: f.groups.Copy()} }
+func (f *Filters) Freeze() any {
+	return &Filters{sessions: f.sessions.Copy(), groups: f.groups.Copy(), members: f.members.Copy()}
+}
 
 // Save implements state.Index.
 func (f *Filters) Save() (restore func()) {

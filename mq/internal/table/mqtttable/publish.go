@@ -111,10 +111,11 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	}
 
 	// Each session with a matching subscription gets the message [MQTT-4.5.0-1].
+	deliveries := fanout{content: content, topic: m.Topic, recipients: targets}
 	if isLarge || isBehindFanout {
-		u.queueFanout(content, targets)
-	} else {
-		u.deliver(&fanout{content: content, recipients: targets})
+		u.queueFanout(&deliveries)
+	} else if len(targets) > 0 {
+		u.deliver(&deliveries)
 	}
 	if isLive {
 		u.changes.Steps = append(u.changes.Steps, Step{Position: content.Position, Live: &Live{p.Publication, from}})

@@ -24,6 +24,7 @@ type Session struct {
 	EndsAt   uint64          // time of its timer, or 0
 	Will     uint64          // number of the will that a reconnect can cancel, or 0
 	WillAt   uint64          // time at which that is due, or 0 while the client is connected
+	Token    string          // the ID of the API token of the latest connection, or ""
 }
 
 // Fields defines the stored encoding.
@@ -36,6 +37,9 @@ func (s *Session) Fields(c *record.Codec) {
 	c.Uint(&s.EndsAt)
 	c.Uint(&s.Will)
 	c.Uint(&s.WillAt)
+	if c.More(s.Token != "") {
+		c.String(&s.Token)
+	}
 }
 
 // IsConnected reports whether the session has a connection.

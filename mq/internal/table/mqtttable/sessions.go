@@ -22,6 +22,7 @@ type Connect struct {
 	After          uint64
 	ReceiveMaximum uint64
 	Will           *Will
+	Token          string // the ID of the client's API token, or ""
 }
 
 // Fields defines the stored encoding.
@@ -104,6 +105,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 
 	s.setEnd(0) // a connected session does not expire [MQTT-4.1.0-1]
 	s.Login = login
+	s.Token = p.Token
 	s.Client = client
 	s.Revision = u.tx.Next()
 	s.Since = u.now
@@ -121,6 +123,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	// The window is larger than the client's, because an acknowledgement frees credit before it is stored.
 	b := u.backlog(s.Backlog)
 	b.Client = client
+	b.reader = nil
 	b.Window = min(2*p.ReceiveMaximum, MaxWindow)
 	b.Prefetch = min(p.ReceiveMaximum, MaxPrefetch)
 	b.changed = true

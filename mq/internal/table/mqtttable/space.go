@@ -126,10 +126,22 @@ func (p *Publish) findBacklog(v *state.View, topic string, from uint64) (name st
 
 	for i, number := range recipients {
 		b, _ := ReadBacklog(v, number) // the applier reports a damaged row
-		isOffline := i >= groups && b.Name != "" && b.Window == 0
-		if isOffline || b.Bytes > queuetable.BacklogBytes {
+		isGroup := i < groups
+		isOffline := !isGroup && b.Name != "" && b.Window == 0
+		isBehind := isOffline || b.Bytes > queuetable.BacklogBytes
+		if isBehind && (isGroup || p.isReadableBy(v, topic, b.Name)) {
 			return b.Name, true
 		}
 	}
 	return "", false
+}
+
+func (p *Publish) isReadableBy(v *state.View, topic, clientID string) bool {
+	users := enforcedUsers(v, v.ClusterVersion())
+	if users == nil {
+		return true
+	}
+
+	session, _ := loadReader(v, users, clientID) // the applier reports a damaged row
+	return session.mayRead(topic, p.Topic)
 }

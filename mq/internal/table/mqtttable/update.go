@@ -76,6 +76,7 @@ type backlog struct {
 	unserved         bool            // a group has new entries or ready members
 	scanned          int             // the rows that were read to fill its gaps, or to pass declined entries
 	usedIDs          map[uint16]bool // of the open entries; nil unless they were read
+	reader           *reader         // nil unless it was loaded
 }
 
 func begin(tx *state.Tx, limits Limits) *update {

@@ -24,10 +24,12 @@ func TestWillsOfADeadNodeReplaceOnlyOlderMessages(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		_, brokers := startCluster(t)
 		survivor, victim := brokers[0], brokers[1]
-		for _, topic := range []string{"back", "gone", "edited"} {
+		for _, topic := range []string{"back", "gone", "edited", "cleared"} {
 			victim.connect(withStatus(topic)).retain(topic, "online")
 		}
 		survivor.connect(mqtt.Options{}).retain("edited", "in maintenance")
+		time.Sleep(time.Second)
+		survivor.connect(mqtt.Options{}).retain("cleared", "")
 		time.Sleep(time.Second)
 
 		victim.Kill()
@@ -39,6 +41,7 @@ func TestWillsOfADeadNodeReplaceOnlyOlderMessages(t *testing.T) {
 		require.Equal(t, "online again", survivor.retainedAt("back"))
 		require.Equal(t, "offline", survivor.retainedAt("gone"))
 		require.Equal(t, "offline", survivor.retainedAt("edited"))
+		require.Equal(t, "offline", survivor.retainedAt("cleared"))
 	})
 }
 
@@ -79,12 +82,15 @@ func TestLateWillsOfOneNode(t *testing.T) {
 				b := startBroker(t)
 				lose(b, withStatus("gone"))
 				lose(b, withStatus("back"))
+				lose(b, withStatus("cleared"))
 				time.Sleep(time.Millisecond)
+				b.connect(withStatus("cleared")).retain("cleared", "")
 				b.connect(withStatus("back")).retain("back", "online again")
 
 				time.Sleep(time.Minute)
 				require.Equal(t, "online again", b.retainedAt("back"))
 				require.Equal(t, "offline", b.retainedAt("gone"))
+				b.connect(mqtt.Options{}).subscribe("cleared", 0).expectNothing(time.Second)
 			})
 		})
 	}

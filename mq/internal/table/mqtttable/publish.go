@@ -102,9 +102,9 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	switch {
 	case !p.Retain: // the retained message stays [MQTT-3.3.1-8]
 	case len(m.Payload) == 0:
-		u.deleteRetained(m.Topic) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
+		tombstones{u}.clearTopic(m.Topic, content.Position, from) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
 	case exceedsLimit: // the previous message must not pass for the current one; [MQTT-3.3.1-7] of 3.1.1
-		u.deleteRetained(m.Topic)
+		tombstones{u}.clearTopic(m.Topic, content.Position, from)
 		outcome = Unretained
 	default:
 		u.retain(m.Topic, content, p.QoS, from) // [MQTT-3.3.1-5]

@@ -113,7 +113,9 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	s.WillAt = 0
 	if p.Will != nil { // [MQTT-3.1.2-7]
 		s.Will = u.nextNumber()
-		u.tx.Put(Wills, WillKey(s.id, s.Will), record.Encode(p.Will))
+		key := WillKey(s.id, s.Will)
+		u.tx.Put(Wills, key, record.Encode(p.Will))
+		tombstones{u}.addWill(key, p.Will)
 	}
 	s.save()
 	u.tx.Put(Online, pairKey(client.Lease, client.Connection), []byte(s.id))

@@ -47,6 +47,7 @@ func (u *update) deleteWill(key []byte) {
 	if will := stored.Intact(statetable.Get[Will](u.tx, Wills, key)); will != nil {
 		u.tx.DeleteFound(Wills, key)
 		u.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
+		tombstones{u}.removeWill(key, will)
 	}
 }
 
@@ -103,7 +104,7 @@ func (s *session) positionOfLoss(will *Will, seen *LastSeen) uint64 {
 	}
 
 	// The session's own message is older than its will, however late the log has got it.
-	retained := stored.MustRead[RetainedMessage](s.tx, Retained, []byte(m.Topic))
+	retained := latestOn(s.tx, m.Topic)
 	if retained.From != s.Backlog && seen.isBefore(&retained) {
 		return seen.Position
 	}
@@ -118,6 +119,6 @@ func isWillOutdated(tx *state.Tx, key []byte, topic string) bool {
 	}
 
 	will := stored.MustRead[Will](tx, Wills, key)
-	retained := stored.MustRead[RetainedMessage](tx, Retained, []byte(topic))
+	retained := latestOn(tx, topic)
 	return will.Retain && retained.From != 0 && retained.Position > will.Position
 }

@@ -133,6 +133,8 @@ func messageFromNATS(in *nats.Msg) *message {
 
 // deliverFromNATS delivers the copy of a message that the node got for one filter.
 func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
+	l.service.keepEscapes(m, filter)
+
 	switch inner, shared := mqtttopic.CutShare(filter); {
 	case !shared:
 		l.deliver(m, 0 /* from */, filter)

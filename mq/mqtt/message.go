@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/mqttlink"
@@ -34,6 +33,7 @@ type message struct {
 	expiry  uint32 // seconds; 0 for never
 
 	addressed string // the result of subjectInUse, once address has run
+	hasOrigin bool   // it has come through NATS or a queue with its exact topic
 }
 
 func messageOf(p *packet.Publish) *message {
@@ -193,8 +193,8 @@ func foreignMessage(subject string, headers api.Headers, payload []byte) (m *mes
 
 	// The origin goes into packets unchanged, so it must be valid there.
 	origin, applies := mqttlink.ParseOrigin(headers.Get(mqttlink.OriginHeader), subject)
-	hasOrigin := applies && packet.IsText([]byte(origin.Topic)) && packet.AreOfMessage(origin.Properties)
-	if !hasOrigin {
+	m.hasOrigin = applies && packet.IsText([]byte(origin.Topic)) && packet.AreOfMessage(origin.Properties)
+	if !m.hasOrigin {
 		m.Topic = mqtttopic.NameOf(subject)
 		m.Properties = propertiesOf(headers)
 		return m, false
@@ -213,7 +213,7 @@ func copyOf(m *message, logged bool) *nats.Msg {
 	if mqtttopic.IsReserved(subject) || len(subject) > maxSubjectBytes {
 		return nil
 	}
-	if !logged && mqtttopic.LegacySubject(subject) != subject { // it depends on the cluster version, so it needs address
+	if !logged && mqtttopic.LegacySubject(subject) != subject { // it depends on the cluster, so it needs address
 		return nil
 	}
 
@@ -246,16 +246,30 @@ func (s *Service) topicOf(subject string) string {
 	return mqtttable.TopicOf(s.topology(), s.subjectInUse(subject))
 }
 
-// subjectInUse returns a subject as all nodes and their appliers know it in the current cluster version.
+// subjectInUse returns a subject as all nodes of this cluster and their appliers know it.
 func (s *Service) subjectInUse(subject string) string {
-	legacy := mqtttopic.LegacySubject(subject)
-	if legacy == subject {
-		return subject
-	}
-
-	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	if err == nil && version < clusterversion.MQTTNames {
+	if legacy := mqtttopic.LegacySubject(subject); legacy != subject && s.hasLegacySubjects() {
 		return legacy
 	}
 	return subject
+}
+
+func (s *Service) hasLegacySubjects() bool {
+	isLegacy, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, func(view *state.View) bool {
+		return mqtttable.HasLegacySubjects(view, view.ClusterVersion())
+	})
+	return err == nil && isLegacy
+}
+
+// keepEscapes gives a NATS client's message the topic "a%20b" instead of "a b", if the two share their subject and
+// only the first matches the subscription.
+func (s *Service) keepEscapes(m *message, subscription string) {
+	if m.hasOrigin || !strings.Contains(m.subject, "%") {
+		return
+	}
+
+	filter, _ := mqtttopic.CutShare(subscription)
+	if !mqtttopic.Matches(filter, m.Topic) && s.hasLegacySubjects() {
+		m.Topic = mqtttopic.LiteralNameOf(m.subject)
+	}
 }

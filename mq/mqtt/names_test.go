@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"nekoq/configs"
 	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
+	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
@@ -153,6 +155,9 @@ func (b *broker) upgrade() {
 	b.Stop()
 	b.Deps.ClusterVersion = 0
 	b.Start().WaitReady()
+	wait.For(b.t, "the cluster version has risen", func() bool {
+		return strings.Contains(b.get("/v1/system/cluster"), fmt.Sprintf(`"cluster_version":%d`, state.MaxClusterVersion))
+	})
 	b.awaitProtocol(mqtt.Options{})
 }
 
@@ -163,27 +168,35 @@ func (b *broker) awaitProtocol(o mqtt.Options) {
 	})
 }
 
-func TestSubjectChangesWithTheClusterVersion(t *testing.T) {
+func TestUpgradeKeepsTheSubjects(t *testing.T) {
 	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTTNames-1)
-	b.awaitProtocol(mqtt.Options{})
-	js, err := jetstream.NewWithDomain(b.nats(), "mq")
-	require.NoError(t, err)
-	for name, subject := range map[string]string{"before": "t.a%20b", "after": "t.a%2520b"} {
-		b.makeQueue(name, name, api.QueueSpec{})
-		_, err = js.UpdateStream(wait.Context(t), jetstream.StreamConfig{Name: name, Subjects: []string{subject}, Retention: jetstream.InterestPolicy})
+	for _, version := range []uint32{clusterversion.MQTT - 1, clusterversion.MQTTNames - 1} {
+		b := startAtVersion(t, version)
+		b.makeQueue("stream", "work", api.QueueSpec{})
+		js, err := jetstream.NewWithDomain(b.nats(), "mq")
 		require.NoError(t, err)
-	}
-	require.Zero(t, b.connect(mqtt.Options{}).publish("t/a%20b", ""))
-	require.EqualValues(t, 1, b.group("before").Published)
+		_, err = js.UpdateStream(wait.Context(t), jetstream.StreamConfig{Name: "stream", Subjects: []string{"t.a%20b"}, Retention: jetstream.InterestPolicy})
+		require.NoError(t, err)
 
-	b.upgrade()
-	d := b.connect(mqtt.Options{})
-	wait.For(t, "the topic has its own subject", func() bool {
-		return d.publish("t/a%20b", "") == 0 && b.group("after").Published > 0
-	})
-	for _, queue := range []string{"$queue/before", "$queue/after"} {
-		require.Equal(t, "t/a%20b", b.connect(mqtt.Options{}).subscribe(queue, 1).receive().Topic)
+		b.upgrade()
+		conn := b.nats()
+		sub, err := conn.SubscribeSync("u.a%20b")
+		require.NoError(t, err)
+		require.NoError(t, conn.Flush())
+
+		sender := b.connect(mqtt.Options{})
+		require.Zero(t, sender.publish("t/a%20b", ""))
+		require.Equal(t, "t/a%20b", b.connect(mqtt.Options{}).subscribe("$queue/work", 1).receive().Topic)
+		sender.send(mqtt.Message{Topic: "u/a%20b"})
+		_, err = sub.NextMsg(wait.Timeout)
+		require.NoError(t, err)
+
+		for filter, topic := range map[string]string{"v/a%20b": "v/a%20b", "$share/g/v/a%20b": "v/a%20b", "v/a b": "v/a b", "v/+": "v/a b"} {
+			d := b.connect(mqtt.Options{}).subscribe(filter, 0)
+			require.NoError(t, conn.Publish("v.a%20b", nil))
+			require.Equal(t, topic, d.receive().Topic)
+			d.leave()
+		}
 	}
 }
 

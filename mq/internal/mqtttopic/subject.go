@@ -65,8 +65,8 @@ func Subject(topic string) string {
 	return string(subject[:len(subject)-1])
 }
 
-// LegacySubject converts a result of Subject to what it is below clusterversion.MQTTNames, where no percent sign
-// is encoded, and so "a b" and "a%20b" share a subject.
+// LegacySubject converts a result of Subject to what it is in a cluster that has served MQTT below
+// clusterversion.MQTTNames. No percent sign is encoded there, so "a b" and "a%20b" share a subject.
 func LegacySubject(subject string) string {
 	if !strings.Contains(subject, "%25") {
 		return subject
@@ -88,7 +88,7 @@ func Patterns(filter string) []string {
 	}
 
 	for _, pattern := range patterns {
-		if legacy := LegacySubject(pattern); legacy != pattern { // for the nodes that are not upgraded yet
+		if legacy := LegacySubject(pattern); legacy != pattern { // for a cluster that keeps those
 			patterns = append(patterns, legacy)
 		}
 	}

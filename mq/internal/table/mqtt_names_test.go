@@ -23,7 +23,6 @@ func mqttNameSamples() []formats.Command {
 
 func TestOnlyNewTopicsOwnAnMQTTLevel(t *testing.T) {
 	s := newMQTTState(t, mqtttable.Limits{})
-	d := s.connect("edge", 1)
 	setTopic := func(name, description string) {
 		set := topology.SetTopic{Name: name, Spec: topology.TopicSpec{Description: description}, Change: true}
 		require.NoError(t, s.apply(topology.KindSetTopic, record.Encode(&set)).Err)
@@ -38,6 +37,7 @@ func TestOnlyNewTopicsOwnAnMQTTLevel(t *testing.T) {
 	require.NoError(t, s.apply(amqptable.KindDeclareExchange, record.Encode(&amqptable.DeclareExchange{Name: "exchange.0"})).Err)
 
 	// The applier puts off a publish for which the node has named another topic.
+	d := s.connect("edge", 1)
 	for level, owner := range map[string]string{
 		"old.0": "", "$SYS": "", "new.0": "new.0", "a b": "a b", "a%20b": "a%20b", "exchange.0": "exchange.0",
 	} {

@@ -97,6 +97,7 @@ func Register(reg *state.Registry) {
 	reg.OnUpgrade(clusterversion.RetainedLimit, onRetainedLimit)
 	reg.OnUpgrade(clusterversion.MQTTExpiry, onExpiryTimers)
 	reg.OnUpgrade(clusterversion.MQTTNames, scheduleCertificateRemoval)
+	reg.OnUpgrade(clusterversion.MQTTNames, keepLegacySubjects)
 
 	reg.Handle(KindBatch, "mqtt_batch", clusterversion.MQTT, statetable.Decoded(applyBatch))
 	reg.Handle(KindMaintain, "mqtt_maintain", clusterversion.MQTT, statetable.Decoded(applyMaintain))

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+	"unsafe"
 
 	"github.com/stretchr/testify/require"
 )
@@ -79,6 +80,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 
 func TestPlainTextIsNotCopied(t *testing.T) {
 	m := messageWith("home/猫")
-	buffer := make([]byte, 0, 256)
-	require.Zero(t, testing.AllocsPerRun(10, func() { Peer{Version: V5}.AppendPublishHead(buffer, &m) }))
+	sent := m.escaped()
+	require.Same(t, unsafe.StringData(m.Topic), unsafe.StringData(sent.Topic))
+	require.Same(t, &m.Properties[0], &sent.Properties[0])
 }

@@ -172,6 +172,7 @@ func (c *connection) onDisconnect(body []byte) error {
 		}
 		c.expiry = expiry.Number
 	}
+	c.heard = c.listener.progress.Position()
 	c.keepWill = code != packet.Success // [MQTT-3.14.4-3]
 	return errLeft
 }

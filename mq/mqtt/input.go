@@ -40,7 +40,7 @@ type input struct {
 	maxSize     int
 	keepAlive   time.Duration
 	connectedAt time.Time // when CONNECT arrived
-	isBroken    bool      // TCP has timed out or was reset, so its client may have been gone for a while
+	hasTimedOut bool      // TCP has given up, so its client may have been gone for a while
 
 	timeout time.Duration // of the current step, or 0 for none
 	isTimed bool          // the socket has the deadline of that step
@@ -186,7 +186,7 @@ func (in *input) explain(err error, awaited string) error {
 		return reason
 	}
 
-	in.isBroken = errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ETIMEDOUT)
+	in.hasTimedOut = errors.Is(err, syscall.ETIMEDOUT)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return packet.KeepAliveTimeout.Errorf("%s did not arrive within %s", awaited, in.timeout)
 	}

@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"net"
 	"testing"
 	"time"
 
@@ -108,4 +109,59 @@ func TestDevicesShareTheTopicOfTheirWills(t *testing.T) {
 		}
 		require.Equal(t, []string{"complete", "offline", "offline"}, watcher.payloads(3))
 	})
+}
+
+func TestSocketOutlastsItsDevice(t *testing.T) {
+	for name, end := range map[string]func(*broker, *device){
+		"a balancer closes it": func(b *broker, old *device) { require.NoError(b.t, old.Close()) },
+		"its node stops":       func(b *broker, _ *device) { b.Stop() },
+		"its node dies":        func(b *broker, _ *device) { b.Kill() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				_, brokers := startCluster(t)
+				old := brokers[1].connect(withStatus("status"))
+				time.Sleep(time.Second)
+				successor := brokers[0].connect(withStatus("status"))
+				successor.retain("status", "online")
+				time.Sleep(3 * time.Second)
+
+				end(brokers[1], old)
+				time.Sleep(40 * time.Second)
+				require.Equal(t, "online", brokers[0].retainedAt("status"))
+
+				require.NoError(t, successor.Close())
+				time.Sleep(time.Second)
+				require.Equal(t, "offline", brokers[0].retainedAt("status"))
+			})
+		})
+	}
+}
+
+func TestDeviceThatIsHeardHasNoSuccessor(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		first := b.connect(withStatus("fleet"))
+		b.connect(withStatus("fleet")).retain("fleet", "complete")
+		time.Sleep(time.Second)
+		first.publish("reading", "")
+
+		require.NoError(t, first.Close())
+		time.Sleep(time.Second)
+		require.Equal(t, "offline", b.retainedAt("fleet"))
+	})
+}
+
+func TestWillAfterATCPReset(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	socket := b.socket().(*net.TCPConn)
+	_, _, err := mqtt.Open(socket, withStatus("lamp"))
+	require.NoError(t, err)
+	b.connect(mqtt.Options{}).retain("lamp", "on")
+	watcher := b.connect(mqtt.Options{}).subscribe("lamp", 0)
+
+	require.NoError(t, socket.SetLinger(0))
+	require.NoError(t, socket.Close())
+	require.Equal(t, []string{"on", "offline"}, watcher.payloads(2))
 }

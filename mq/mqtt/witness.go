@@ -77,7 +77,7 @@ func (w *witness) lastSeen(c *connection, cause error) *mqtttable.LastSeen {
 
 	now := w.now()
 	seen := &mqtttable.LastSeen{Position: w.listener.progress.Position(), ClosedAt: now}
-	if c.in.isBroken || reasonOf(cause).Code == packet.KeepAliveTimeout { // the client may have been gone since its last packet
+	if c.in.hasTimedOut || reasonOf(cause).Code == packet.KeepAliveTimeout { // the client may have been gone since its last packet
 		seen = &mqtttable.LastSeen{Position: c.heard}
 	}
 
@@ -87,5 +87,6 @@ func (w *witness) lastSeen(c *connection, cause error) *mqtttable.LastSeen {
 		seen.Position = min(seen.Position, max(w.absentFrom, c.connected))
 		seen.ClosedAt = 0
 	}
+	seen.Heard = min(c.heard, seen.Position)
 	return seen
 }

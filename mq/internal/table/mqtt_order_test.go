@@ -145,7 +145,7 @@ func mqttOrderSamples() []formats.Command {
 		batch(viewer, subscribeOp("door/+", 1), subscribeOp("$share/g/jobs", 1)),
 		batch(member, mqtttable.Op{Ack: &mqtttable.Ack{Declined: []uint64{0}}}),
 		batch(viewer, mqtttable.Op{Disconnect: &mqtttable.Disconnect{
-			ClientID: "viewer", KeepWill: true, Expiry: 600, LastSeen: &mqtttable.LastSeen{Position: 8, ClosedAt: 2},
+			ClientID: "viewer", KeepWill: true, Expiry: 600, LastSeen: &mqtttable.LastSeen{Position: 8, ClosedAt: 2, Heard: 7},
 		}}),
 		{Kind: mqtttable.KindMaintain, Payload: record.Encode(&mqtttable.Maintain{Abandoned: abandoned})},
 	}

@@ -1,6 +1,7 @@
 package mqtttable
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"nekoq/internal/clusterversion"
@@ -56,12 +57,14 @@ func (u *update) deleteWill(key []byte) {
 type LastSeen struct {
 	Position uint64 // the latest one that its node knew then
 	ClosedAt uint64 // the time at which the node saw it close, or 0
+	Heard    uint64 // the position at the client's last packet, or 0 if that is unknown
 }
 
 // Fields defines the stored encoding.
 func (l *LastSeen) Fields(c *record.Codec) {
 	c.Uint(&l.Position)
 	c.Uint(&l.ClosedAt)
+	c.Uint(&l.Heard)
 }
 
 // UsualLag is the time within which a healthy node learns of a command.
@@ -103,12 +106,27 @@ func (s *session) positionOfLoss(will *Will, seen *LastSeen) uint64 {
 		return s.totals.Number
 	}
 
-	// The session's own message is older than its will, however late the log has got it.
-	retained := latestOn(s.tx, m.Topic)
-	if retained.From != s.Backlog && seen.isBefore(&retained) {
+	switch latest := latestOn(s.tx, m.Topic); {
+	case latest.From == s.Backlog: // it is older than the will, however late the log has got it
+	case seen.isBefore(&latest):
 		return seen.Position
+	case latest.Position > seen.Heard && s.isSucceededBy(latest.From, will):
+		return seen.Heard
 	}
 	return s.totals.Number
+}
+
+// isSucceededBy reports whether a backlog is that of a later connection with the same will. That is taken for the
+// same device, whose old socket can stay open long after it has lost its power.
+func (s *session) isSucceededBy(backlog uint64, will *Will) bool {
+	b := s.backlog(backlog)
+	if b == nil {
+		return false
+	}
+
+	other := s.session(b.Name)
+	otherWill := other.will()
+	return otherWill != nil && other.Will > s.Will && bytes.Equal(otherWill.Message, will.Message)
 }
 
 // isWillOutdated reports whether a will would replace a newer retained message. Another will does not count as

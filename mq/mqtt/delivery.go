@@ -26,7 +26,8 @@ type delivery struct {
 	blocked bool   // a message waits for an acknowledgement
 	flights map[uint16]*flight
 
-	pending pendingTopics
+	pending    pendingTopics
+	superseded supersededTopics // nil unless a late scan waits
 
 	// For the messages of queues.
 	held        int
@@ -195,6 +196,8 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 	case !s.out.offerStored(p, size):
 		return postponed
 	}
+
+	s.delivery.superseded.add(m.Topic, e)
 	return sent
 }
 

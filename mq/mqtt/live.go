@@ -111,7 +111,7 @@ func (l *liveSubscriptions) sendRetainedUpTo(position uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 
-	missed := retainedScan{from: l.listener.progress.Position() + 1, upTo: position, asLive: true}
+	missed := retainedScan{from: l.listener.progress.Position() + 1, upTo: position, asLive: true, isLate: true}
 	l.tree.Each(func(s *subscription) { s.conn.waitlist.addScan(s, missed) })
 }
 

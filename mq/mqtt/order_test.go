@@ -98,9 +98,10 @@ func TestResumedSessionGetsTheRestOfItsRetainedMessages(t *testing.T) {
 		d.leave()
 
 		sender.send(mqtt.Message{Topic: "door/4", Payload: "new", Retain: true})
-		sender.publish("stored", "")
+		sender.send(mqtt.Message{Topic: "door/5", Payload: "superseded", Retain: true})
+		sender.publish("door/5", "new")
 		d = b.connect(lasting("panel", oneAtATime))
-		require.ElementsMatch(t, []string{"old", "old", "old", "old", "new"}, d.payloads(5))
+		require.ElementsMatch(t, []string{"old", "old", "old", "old", "new", "new"}, d.payloads(6))
 		d.expectNothing(time.Second)
 	})
 }

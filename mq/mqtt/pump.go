@@ -54,6 +54,12 @@ func (s *sender) run() (err error) {
 	}
 	s.listener.noteVersion(s.view)
 
+	if !s.waitlist.hasLateScan.Load() {
+		d.superseded = nil
+	} else if d.superseded == nil {
+		d.superseded = supersededTopics{}
+	}
+
 	d.blocked = false
 	s.merge()
 
@@ -123,12 +129,11 @@ func (s *sender) sendItem(item *waitingItem) (done bool) {
 }
 
 func (s *sender) sendRetained(scan *retainedScan, after uint64) (done bool) {
-	if scan.upTo > s.position {
-		return false
-	}
-
 	mayGoOn := true
 	rows, err := scan.Next(s.view, mqtttable.MaxScanned-s.scanned, s.now, func(topic string, m *mqtttable.RetainedMessage) bool {
+		if scan.isLate && s.delivery.superseded.has(topic, m) {
+			return true
+		}
 		if options, applies := scan.optionsFor(m, s.backlog); applies {
 			entry := mqtttable.Entry{Content: m.Content, Options: options}
 			mayGoOn = !s.wouldOvertake(topic, after) && s.send(&entry, 0 /* id */, false /* isRepeat */) != postponed

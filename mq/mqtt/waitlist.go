@@ -19,6 +19,8 @@ type waitlist struct {
 	scans   map[string]*list.Element // by filter
 	changes uint64                   // how often the backlog has got something to send
 	closed  bool
+
+	hasLateScan atomic.Bool // it may stay set until the last scan has ended
 }
 
 // waitingItem has one of message and scan.
@@ -35,6 +37,7 @@ type retainedScan struct {
 	subscription mqtttable.Subscription
 	from, upTo   uint64 // their positions; later ones arrive as live messages
 	asLive       bool   // it stands in for live messages that the node has missed
+	isLate       bool   // it follows entries of the backlog that can be newer than its messages
 }
 
 // optionsFor returns how the session with that backlog gets a message, unless the scan leaves it out.
@@ -54,9 +57,9 @@ func (s *retainedScan) optionsFor(m *mqtttable.RetainedMessage, backlog uint64) 
 
 func (w *waitlist) init(c *connection) { w.conn = c }
 
-// append adds an item at the node's position. The caller holds mu.
+// append adds an item at the node's position, unless it has a later one. The caller holds mu.
 func (w *waitlist) append(item *waitingItem) {
-	item.after = w.conn.listener.progress.Position()
+	item.after = max(item.after, w.conn.listener.progress.Position())
 	item.element = w.items.PushBack(item)
 	w.isIdle.Store(false)
 }
@@ -96,7 +99,7 @@ func (w *waitlist) addRetained(subscriptions []*subscription) {
 func (w *waitlist) resumeRetained(subscriptions []*subscription) {
 	for _, s := range subscriptions {
 		if s.gapPosition != 0 {
-			w.addScan(s, retainedScan{from: s.gapPosition + 1, upTo: w.conn.listener.progress.Position()})
+			w.addScan(s, retainedScan{from: s.gapPosition + 1, upTo: w.conn.listener.progress.Position(), isLate: true})
 		}
 	}
 }
@@ -114,7 +117,10 @@ func (w *waitlist) addScan(s *subscription, scan retainedScan) {
 		scan.from = earlier.from
 		scan.asLive = earlier.asLive
 	}
-	item := &waitingItem{scan: &scan}
+	if scan.isLate {
+		w.hasLateScan.Store(true)
+	}
+	item := &waitingItem{after: scan.upTo, scan: &scan}
 	w.append(item)
 
 	if w.scans == nil {
@@ -129,7 +135,7 @@ func (w *waitlist) stopRetained(filter string) {
 
 	if element := w.scans[filter]; element != nil {
 		w.items.Remove(element)
-		delete(w.scans, filter)
+		w.forgetScan(filter)
 		w.conn.out.wake() // for what has waited behind it
 	}
 }
@@ -152,7 +158,15 @@ func (w *waitlist) remove(item *waitingItem) {
 
 	w.items.Remove(item.element)
 	if item.scan != nil && w.scans[item.scan.Filter] == item.element {
-		delete(w.scans, item.scan.Filter)
+		w.forgetScan(item.scan.Filter)
+	}
+}
+
+// forgetScan needs mu.
+func (w *waitlist) forgetScan(filter string) {
+	delete(w.scans, filter)
+	if len(w.scans) == 0 {
+		w.hasLateScan.Store(false)
 	}
 }
 

@@ -116,21 +116,22 @@ func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connec
 		})
 	})
 	if errs.Has(denial, errs.Forbidden) {
-		denial = errs.New(errs.Forbidden, "%s may use no subscription of the MQTT session %.100q; grant one, or %s", op.Owner, op.ClientID, freeClientID)
+		denial = errs.New(errs.Forbidden,
+			"%s may read no whole subscription of the MQTT session %.100q; grant one, or %s", op.Owner, op.ClientID, freeClientID)
 		auth.Note(s.deps.Auth, c.caller, onOtherSubjects, denial)
 	}
 	return cmp.Or(err, denial)
 }
 
-// checkAdoptable checks one subscription of such a session. Every reader may use a filter that starts with a
-// wildcard, so that needs more.
+// checkAdoptable checks one subscription of such a session. The user must be able to read all of it, since each
+// device of a fleet may read a part of its backend's filter.
 func (s *Service) checkAdoptable(c *connection, text string) error {
-	filter, _ := mqtttopic.CutShare(text)
-	startsWithWildcard := strings.HasPrefix(filter, "+") || strings.HasPrefix(filter, "#")
-	if startsWithWildcard && c.check(onOtherSubjects) != nil {
-		return c.check(onMessages(auth.Read, filter, "" /* topic */, c.clientID))
+	if queue, ok := strings.CutPrefix(text, mqtttopic.QueuePrefix); ok {
+		return c.check(permission.ToConsume(queue)...)
 	}
-	return c.check(toSubscribe(text, c.clientID)...)
+
+	filter, _ := mqtttopic.CutShare(text)
+	return c.check(onMessages(auth.Read, filter, s.topicOf(mqtttopic.Subject(filter)), c.clientID))
 }
 
 // identify authenticates the client by its password or token or, if it sent neither, by its certificate.

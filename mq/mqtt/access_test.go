@@ -191,9 +191,9 @@ func TestTopicCannotOpenTheSubjectsOfBuckets(t *testing.T) {
 func TestWideSessionFromBeforeAuthenticationIsNotForEveryReader(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		b.connect(lasting("archive", mqtt.Options{})).subscribe("#", 1).leave()
+		b.connect(lasting("archive", mqtt.Options{})).subscribe("#", 1).subscribe("meter/+/state", 1).leave()
 
-		require.EqualValues(t, 0x87, b.try(lasting("archive", b.addUser("meter", "allow read mqtt/meter/#"))).connAck.Code)
+		require.EqualValues(t, 0x87, b.try(lasting("archive", b.addUser("meter", "allow read mqtt/meter/%u/#"))).connAck.Code)
 		require.True(t, b.connect(lasting("archive", b.addUser("archiver", "allow read mqtt/#"))).connAck.Present)
 	})
 }

@@ -146,12 +146,12 @@ func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
 // overlap is what the matching subscriptions of one client add up to.
 type overlap struct {
 	mqtttable.Options
-	first string // filter
+	oldest *subscription
 }
 
 // deliver sends one copy to each subscriber that does not get the message from its backlog. from is the
-// publisher's backlog. NATS sends the node a copy for each filter, so if via is set, only those whose first
-// matching filter that is get this one.
+// publisher's backlog. NATS sends the node a copy for each filter, so if via is set, only those whose oldest
+// matching filter that is get this one. A filter that is added between two copies then changes nothing.
 func (l *liveSubscriptions) deliver(m *message, from uint64, via string) {
 	f := l.newFanOut(m)
 	defer f.finish()
@@ -173,14 +173,16 @@ func (l *liveSubscriptions) deliver(m *message, from uint64, via string) {
 				overlaps = map[*connection]*overlap{}
 			}
 			if overlaps[c] == nil {
-				overlaps[c] = &overlap{first: s.filter}
+				overlaps[c] = &overlap{oldest: s}
+			} else if s.number < overlaps[c].oldest.number {
+				overlaps[c].oldest = s
 			}
 			overlaps[c].Add(s.Subscription, m.qos, m.retain)
 		}
 	})
 
 	for c, o := range overlaps {
-		if via == "" || via == o.first {
+		if via == "" || via == o.oldest.filter {
 			f.send(c, &o.Options)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -216,4 +217,33 @@ func TestNodeRegistersItsMQTTPort(t *testing.T) {
 				slices.ContainsFunc(in.Ports, func(p naming.Port) bool { return p.Name == "websocket" })
 		})
 	})
+}
+
+func TestChangingAnOverlappingFilterLosesNothing(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	d := b.connect(mqtt.Options{}).subscribe("site/+/power", 0)
+	conn := b.nats()
+
+	const rounds, perRound = 30, 200
+	for round := range rounds {
+		if round%2 == 0 {
+			require.NoError(t, d.Subscribe(1, nil, 0, "site/#"))
+		} else {
+			require.NoError(t, d.Unsubscribe(1, "site/#"))
+		}
+		for i := range perRound {
+			require.NoError(t, conn.Publish("site.a.power", []byte(strconv.Itoa(i))))
+		}
+
+		next := 0
+		for range perRound + 1 { // with the response
+			p, err := d.Next()
+			require.NoError(t, err)
+			if p.Type == mqtt.Publish {
+				require.Equal(t, strconv.Itoa(next), p.Payload)
+				next++
+			}
+		}
+	}
 }

@@ -62,6 +62,12 @@ func TestMQTTNothingRetainedPassesALargeFanOut(t *testing.T) {
 	require.Equal(t, mqtttable.Later, s.do(sender, stateOp("door", "locked", 0)).Outcome)
 
 	s.maintain()
+	for _, earlier := range []mqtttable.Op{publishOp("all", "unretained"), stateOp("all", "", 1)} {
+		s.do(sender, earlier)
+		require.Equal(t, mqtttable.Later, s.do(sender, stateOp("all", "newer", 0)).Outcome)
+		s.maintain()
+	}
+
 	require.Equal(t, []string{"open", "closed", "closed"}, s.payloads(viewer))
 	require.Equal(t, mqtttable.OK, s.do(sender, stateOp("door", "locked", 0)).Outcome)
 	s.requireConsistent()

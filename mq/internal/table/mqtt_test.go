@@ -222,6 +222,13 @@ func (s *mqttState) requireConsistent() {
 	delete(bodies, 0)
 	require.EqualValues(s.t, len(bodies), count(mqtttable.Bodies))
 	require.EqualValues(s.t, len(bodies), count(mqtttable.Refs))
+
+	countMeta := func(prefix string) int {
+		return statetable.Count(view, mqtttable.Meta, []byte(prefix), stored.PrefixEnd([]byte(prefix)))
+	}
+	require.LessOrEqual(s.t, countMeta("fanout/"), int(count(mqtttable.Fanouts)))
+	require.LessOrEqual(s.t, countMeta("will/"), int(count(mqtttable.Wills)))
+	require.LessOrEqual(s.t, countMeta("cleared/"), countMeta("will/"))
 }
 
 // randomStep applies one operation of a random client, whose connection may be stale.

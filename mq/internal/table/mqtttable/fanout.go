@@ -1,10 +1,11 @@
 package mqtttable
 
 import (
+	"bytes"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -43,6 +44,10 @@ func (u *update) queueFanout(f *fanout) {
 		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&row))
 		u.bodies.hold(&f.content)
 	}
+	if f.content.Position != 0 {
+		u.tx.Put(Meta, lastFanoutKey(f.topic), numberKey(u.totals.Number))
+	}
+
 	u.rows += min(len(f.recipients), maxRows) * 2 // so a batch adds less than the next one delivers
 	u.isDue = true
 }
@@ -54,14 +59,16 @@ func (u *update) queueGap(b *backlog, g *Gap) {
 	u.rows += 2
 }
 
-// isRetainedInFanout reports whether some backlogs may have yet to get the retained message of a topic.
-func isRetainedInFanout(tx *state.Tx, topic string) (found bool) {
-	must(statetable.Scan(tx, Fanouts, nil, nil, func(_ []byte, oldest fanout) bool {
-		m := stored.MustRead[RetainedMessage](tx, Retained, []byte(topic))
-		found = m.QoS > 0 && m.Position != 0 && m.Position >= oldest.content.Position
+// lastFanoutKey is a row of Meta, whose value is the key of the last row of Fanouts with that topic. It exists
+// while some backlogs have yet to get a message of the topic.
+func lastFanoutKey(topic string) []byte { return []byte("fanout/" + topic) }
+
+func isInFanout(tx *state.Tx, topic string) bool {
+	if !tx.AtLeastVersion(clusterversion.MQTTOrder) {
 		return false
-	}))
-	return found
+	}
+	_, exists := tx.Get(Meta, lastFanoutKey(topic))
+	return exists
 }
 
 // continueFanout delivers the oldest rows of Fanouts.
@@ -69,6 +76,12 @@ func (u *update) continueFanout() {
 	start := u.rows
 	must(statetable.Scan(u.tx, Fanouts, nil, nil, func(key []byte, f fanout) bool {
 		u.deliver(&f)
+		if f.topic != "" {
+			if last, _ := u.tx.Get(Meta, lastFanoutKey(f.topic)); bytes.Equal(last, key) {
+				u.tx.DeleteFound(Meta, lastFanoutKey(f.topic))
+			}
+		}
+
 		u.tx.DeleteFound(Fanouts, key)
 		u.bodies.release(&f.content)
 		u.rows++

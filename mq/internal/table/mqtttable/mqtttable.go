@@ -34,7 +34,7 @@ const (
 	Subscriptions state.TableID = 0x17a // backlog, filter → Subscription
 	Retained      state.TableID = 0x17b // topic → RetainedMessage
 	Feeds         state.TableID = 0x17c // backlog, filter → the next retained topic, for a subscription without a position
-	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress; see also retained_usage.go, wills.go, tombstones.go and topic.go
+	Meta          state.TableID = 0x17d // totalsKey → Totals; importKey → Progress; other files describe their own rows
 	Groups        state.TableID = 0x161 // filter of a shared subscription → its backlog
 	Ready         state.TableID = 0x162 // backlog of a group, backlog of a member that may have room → Subscription
 	Fanouts       state.TableID = 0x163 // number → fanout

@@ -67,7 +67,7 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		u.deleteWill(p.Will)
 		return Outdated
 	}
-	if p.Retain && p.QoS == 0 && isRetainedInFanout(u.tx, m.Topic) { // subscribers would end with the older value
+	if p.Retain && p.QoS == 0 && isInFanout(u.tx, m.Topic) { // subscribers would end with the older value
 		return Later
 	}
 

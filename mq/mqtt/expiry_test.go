@@ -58,3 +58,21 @@ func TestAbandonedSessionsExpire(t *testing.T) {
 		require.True(t, b.connect(lasting("version 5", mqtt.Options{})).connAck.Present)
 	})
 }
+
+func TestQoS0ExpiresWhileItWaits(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		d := b.connect(oneAtATime).subscribe("t", 1)
+		sender := b.connect(mqtt.Options{})
+		sender.publish("t", "first")
+		sender.publish("t", "second")
+		for _, seconds := range []uint32{2, 10} {
+			sender.send(mqtt.Message{Topic: "t", Properties: mqtt.Properties{{ID: mqtt.MessageExpiry, Number: seconds}}})
+		}
+
+		time.Sleep(3500 * time.Millisecond)
+		require.Equal(t, []string{"first", "second"}, d.payloads(2))
+		require.EqualValues(t, 7, d.receive().Properties.Get(mqtt.MessageExpiry).Number)
+		d.expectNothing(time.Second)
+	})
+}

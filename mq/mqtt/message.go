@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -87,6 +88,26 @@ func propertiesFor(forwarded packet.Properties, expiry uint32, subscriptionIDs [
 		all = all.Append(packet.Property{ID: packet.SubscriptionID, Number: id})
 	}
 	return all
+}
+
+// afterWaiting returns the properties of a delivery with what is left of its expiry interval [MQTT-3.3.2-6].
+func afterWaiting(properties packet.Properties, wait time.Duration) (changed packet.Properties, isExpired bool) {
+	waited := uint32(wait / time.Second)
+	expiry := properties.Number(packet.MessageExpiry)
+	switch {
+	case waited == 0 || expiry == 0:
+		return properties, false
+	case waited >= expiry:
+		return nil, true
+	}
+
+	for property := range properties.All() {
+		if property.ID == packet.MessageExpiry {
+			property.Number = expiry - waited
+		}
+		changed = changed.Append(property)
+	}
+	return changed, false
 }
 
 // secondsUntil returns the expiry interval that is left of a deadline [MQTT-3.3.2-6], or 0 if there is none.

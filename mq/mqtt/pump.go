@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/replica"
@@ -121,10 +122,17 @@ func (s *sender) sendItem(item *waitingItem) (done bool) {
 		return s.sendRetained(item.scan, item.after)
 	}
 
-	if s.wouldOvertake(item.message.Topic, item.after) {
+	m := item.message
+	properties, isExpired := afterWaiting(m.Properties, time.Since(item.since))
+	switch {
+	case isExpired: // [MQTT-3.3.2-5]
+		s.out.discardReserved(m)
+	case s.wouldOvertake(m.Topic, item.after):
 		return false
+	default:
+		m.Properties = properties
+		s.out.sendReserved(m)
 	}
-	s.out.sendReserved(item.message)
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"nekoq/mq/internal/table/mqtttable"
 )
@@ -27,6 +28,7 @@ type waitlist struct {
 type waitingItem struct {
 	after   uint64 // the position that it follows
 	message *liveMessage
+	since   time.Time // when the message began to wait
 	scan    *retainedScan
 	element *list.Element
 }
@@ -80,7 +82,7 @@ func (w *waitlist) offer(m *liveMessage) (unwritten int) {
 	waiting := *m // the caller uses m again
 	unwritten = out.reserveLive(&waiting)
 	if unwritten > 0 {
-		w.append(&waitingItem{message: &waiting})
+		w.append(&waitingItem{message: &waiting, since: time.Now()})
 		out.wake()
 	}
 	return unwritten

@@ -147,10 +147,11 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 			return
 		}
 		hasDelay := slices.ContainsFunc(req.Messages[i].Headers, func(h api.Header) bool { return h.Name == "x-delay" })
-		if topic, _ := s.topology().GetTopic(req.Topic); hasDelay && topic.IsDelayed() {
+		topic, _ := s.topology().GetTopic(req.Topic)
+		if hasDelay && topic.IsDelayed() {
 			continue
 		}
-		if topology.IsPlainName(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
+		if topic.HasSubjects(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
 			network.ShowEvent(req.Topic, &req.Messages[i])
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/protocol"
+	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -154,7 +155,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 		return
 	}
 
-	out := d.encoder.Encode(topic, m)
+	out := d.encoder.Encode(topology.RootOf(topic), m)
 	out.Reply = ""
 	if protocol.IsStoredEventCopy(out) && b.TopicOf(out.Subject) == topic {
 		d.access.CatchUp()
@@ -186,7 +187,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.running.CurrentBridge(); b != nil && topology.IsPlainName(name) {
+	if b := d.running.CurrentBridge(); b != nil && mqtttopic.IsLevel(name) {
 		b.AwaitTopic(ctx, name)
 	}
 }

@@ -105,13 +105,13 @@ func Headers(from []stored.Header) api.Headers {
 	return headers
 }
 
-// Address sets the key of a message that was published to subject. If the subject's first token is the
-// topic's name, the key is the rest. Otherwise the key is the whole subject, which stored.SubjectHeader
-// marks.
-func Address(m *api.NewMessage, topic, subject string) {
-	root, key, _ := strings.Cut(subject, ".")
+// Address sets the key of a message that was published to subject. If the subject's first token is root, the
+// result of topology.RootOf, the key is the rest. Otherwise the key is the whole subject, which
+// stored.SubjectHeader marks.
+func Address(m *api.NewMessage, root, subject string) {
+	first, key, _ := strings.Cut(subject, ".")
 	m.Key = key
-	if root != topic {
+	if first != root {
 		m.Key, m.Headers = subject, append(slices.Clip(m.Headers), api.Header{Name: stored.SubjectHeader, Value: subject})
 	}
 }

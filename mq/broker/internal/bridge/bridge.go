@@ -139,7 +139,7 @@ func subscribeAll(conn *nats.Conn, handlers map[string]nats.MsgHandler) error {
 
 // TopicOf returns the topic that receives a subject, or "" if there is none.
 func (b *Bridge) TopicOf(subject string) string {
-	topic, _ := b.streams.Topology().TopicOf(subject, "")
+	topic, _ := b.streams.Topology().OwnerOf(subject, "")
 	return topic
 }
 

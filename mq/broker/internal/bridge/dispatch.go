@@ -96,9 +96,9 @@ func (b *Bridge) mayRespondTo(reply string) bool {
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
 func (b *Bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 	switch {
-	case !topology.IsPlainName(name):
+	case !topic.HasSubjects(name):
 		return nil
-	case protocol.IsInbox(name + "."):
+	case protocol.IsInbox(topology.RootOf(name) + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
 	case topic.Log && b.deps.Logs.ExternalClient() != nil:
 		return b.publisher.forwardToExternal

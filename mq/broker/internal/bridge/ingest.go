@@ -20,6 +20,7 @@ import (
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -150,7 +151,7 @@ func (p *publisher) newMessage(topic string, m *nats.Msg) (*api.NewMessage, erro
 	headers = protocol.WithoutStaleQoS(headers, m.Subject)
 
 	message := &api.NewMessage{ID: m.Header.Get(protocol.HeaderID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
-	streams.Address(message, topic, m.Subject)
+	streams.Address(message, topology.RootOf(topic), m.Subject)
 	return message, p.checkDeliverable(message)
 }
 

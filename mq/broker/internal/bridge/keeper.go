@@ -175,7 +175,7 @@ func (k *Keeper) syncChanged(events []watch.Event) {
 func changesNoGrant(e watch.Event) bool {
 	change := e.Data.(topology.Event)
 	if change.Kind == "topic" {
-		return !mqtttopic.IsLevel(change.Name) // NATS also carries the messages of a topic that only MQTT can name
+		return !mqtttopic.IsLevel(change.Name) // a name that is not plain can have subjects too
 	}
 	return change.Temporary || !slices.ContainsFunc(change.Queues, topology.IsPlainName)
 }

@@ -176,14 +176,9 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 	}
 
 	for name, topic := range topo.Topics() {
-		if topic.OwnsLevel {
-			r.protectLevel(name, topic.Subjects(name))
-		}
+		r.addTopic(name, &topic)
 		if !topology.IsPlainName(name) {
 			continue
-		}
-		if !protocol.IsInbox(name + ".") {
-			r.addTopic(name, topic.Subjects(name))
 		}
 		for _, g := range topo.ConsumersOf(name) {
 			bound[g.Queue] = true
@@ -199,17 +194,6 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 	}
 }
 
-// protectLevel applies the rules on a topic that only MQTT clients can name. NATS carries its messages too,
-// among the subjects outside topics.
-func (r *subjectRules) protectLevel(name string, subjects []string) {
-	if !r.may(auth.Write, "topic", name) {
-		r.set(r.publish, false /* allowed */, subjects...)
-	}
-	if !r.may(auth.Read, "topic", name) {
-		r.set(r.subscribe, false /* allowed */, subjects...)
-	}
-}
-
 // addVisible is addTopology for a list without deny rules. It visits only the names in the ranges that
 // see returns, so its cost does not grow with the topics and queues of other users.
 func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action, string) []auth.Names) {
@@ -217,9 +201,9 @@ func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action,
 	for _, names := range slices.Concat(see(auth.Read, "topic"), see(auth.Write, "topic"), see(auth.Admin, "topic")) {
 		topo.AscendTopics(names.From, func(name string, topic topology.Topic) bool {
 			inRange := names.To == "" || name < names.To
-			if inRange && !added[name] && topology.IsPlainName(name) && !protocol.IsInbox(name+".") {
+			if inRange && !added[name] {
 				added[name] = true
-				r.addTopic(name, topic.Subjects(name))
+				r.addTopic(name, &topic)
 			}
 			return inRange
 		})
@@ -257,7 +241,12 @@ func subjectsToPull(stream, consumer string) []string {
 	return []string{protocol.NextPrefix + stream + "." + consumer, protocol.AckPrefix + "*." + stream + "." + consumer + ".>"}
 }
 
-func (r *subjectRules) addTopic(name string, subjects []string) {
+func (r *subjectRules) addTopic(name string, topic *topology.Topic) {
+	if !topic.HasSubjects(name) || protocol.IsInbox(topology.RootOf(name)+".") {
+		return
+	}
+
+	subjects := topic.Subjects(name)
 	var mqttSubjects []string
 	for _, subject := range subjects {
 		mqttSubjects = append(mqttSubjects, legacymqtt.MessagesPrefix+subject)
@@ -276,7 +265,13 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 		r.set(r.subscribe, false /* allowed */, mqttSubjects...)
 	}
 
-	// An event log is a stream with the name of its topic, outside the domain mq.
+	if topology.IsPlainName(name) { // any other name could be a wildcard, or several tokens
+		r.addStream(name, read)
+	}
+}
+
+// addStream adds the API of the stream that has the name of a topic outside the domain mq, as an event log has.
+func (r *subjectRules) addStream(name string, read bool) {
 	r.set(r.publish, read, subjectsToConsume(name)...)
 
 	// The response to a direct get is the bare message, sent to any reply subject. It is

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
+	"nekoq/mq/internal/mqtttopic"
 )
 
 // MQTT 3.1.1 has no headers, and its subscribers get the same payload as NATS subscribers. A node with an
@@ -27,12 +28,12 @@ type TopicEncoder struct {
 	ForMQTT    bool // this node has an MQTT port
 }
 
-// Encode converts m into the NATS message that the subscribers of a topic receive.
-func (e *TopicEncoder) Encode(topic string, m *api.NewMessage) *nats.Msg {
+// Encode converts m into the NATS message that the subscribers of a topic receive. Its subject starts with root.
+func (e *TopicEncoder) Encode(root string, m *api.NewMessage) *nats.Msg {
 	bound := *m
 	bound.Headers = cloudevents.ToNATS(m.Headers, &m.Content)
-	out := NATSMessage(topic, &bound)
-	if !e.ForMQTT || !cloudevents.IsEvent(m.Headers) || !e.Service.IsTopic(topic) {
+	out := NATSMessage(root, &bound)
+	if !e.ForMQTT || !cloudevents.IsEvent(m.Headers) || !e.Service.IsTopic(mqtttopic.NameOf(root)) {
 		return out
 	}
 	event := cloudevents.JSON(&api.Message{Headers: m.Headers, Content: m.Content})

@@ -45,7 +45,7 @@ type Topic struct {
 	Exchange *Exchange // nil unless an AMQP client has declared it
 	Policy   ExchangePolicy
 
-	OwnsLevel bool // its name is not plain, but MQTT clients can use it as a first level
+	OwnsLevel bool // its name is not plain, but is a first level for MQTT, and has the subjects of that level
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.

@@ -64,7 +64,7 @@ func (s *Stream) Retains(consumed bool) bool { return s.Retention != RetainInter
 // Keeps reports whether the topic retains messages independently of its queues.
 func (t *Topic) Keeps() bool { return t.Stream != nil || t.TopicSpec.Keeps() }
 
-// IsPlainName reports whether a topic or queue of that name is available over NATS. Otherwise topic a.b
+// IsPlainName reports whether NATS can use the name of a topic or queue as it is. Otherwise topic a.b
 // would receive the key b of topic a. It accepts the same names as api.CheckName.
 func IsPlainName(name string) bool {
 	return name != "" && len(name) <= 128 && ascii.IsAlnumOr(name, "_-")

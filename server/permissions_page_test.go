@@ -61,7 +61,7 @@ Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~adm
 
 In another [virtual host](rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
 
-Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/*~, and changing them ~admin system/mq/*~. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
+Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/nats/*~, and changing them ~admin system/mq/nats/*~. A rule on ~system/mq/*~ includes that resource. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.
 - A command and its results require ~read~ or ~write~ on ~command/COMMAND~, and each result the same on ~host/AREA/HOST~. Retrying and cancelling require what dispatching does. ~COMMAND~ is the command, or a processor's message type.

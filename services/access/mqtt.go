@@ -118,6 +118,9 @@ func (s *Service) canMQTT(perms *accesstable.Rights, req *api.CanRequest, filter
 	v := newVerdict(perms, perms.AllowsMQTT(&q), rule, asked)
 	if !v.Allowed {
 		v.Reason += explainPlaceholders(&q)
+		if req.ClientID == "" && perms.UsesClientID(action) {
+			v.Reason += "; a rule has %c, so give the client ID to check it (--client-id)"
+		}
 	} else if hasWildcard {
 		v.Reason += "; each message is checked by its own topic"
 	}

@@ -43,6 +43,14 @@ func (r *Rights) DeniesFilters() bool {
 	return !r.Root && (r.rules.base().DeniesFilters() || (r.tokenRules != nil && r.tokenRules.base().DeniesFilters()))
 }
 
+// UsesClientID reports whether a rule of the user or of the token on an action has the placeholder %c.
+func (r *Rights) UsesClientID(a auth.Action) bool {
+	if r.Root {
+		return false
+	}
+	return r.rules.base().UsesClientID(a) || (r.tokenRules != nil && r.tokenRules.base().UsesClientID(a))
+}
+
 // setBeyondMQTT is the result of policy.BeyondMQTT for one version of the topics.
 type setBeyondMQTT struct {
 	topics auth.TopicMap

@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // The placeholders of a filter. They are those of Mosquitto.
 const (
@@ -62,6 +65,10 @@ func parseLevel(text string) (l level) {
 }
 
 func (l level) hasPlaceholder() bool { return len(l) > 1 }
+
+func (l level) hasClientID() bool {
+	return slices.Contains(l, piece{text: clientIDPlaceholder, isPlaceholder: true})
+}
 
 func (l level) is(wildcard string) bool { return l[0].text == wildcard }
 

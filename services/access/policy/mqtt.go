@@ -164,6 +164,13 @@ func (s *Set) DecidingMQTT(q *MQTTQuestion) *Rule {
 	return s.Deciding(auth.Admin, "system", otherSubjects, q.Door, q.From)
 }
 
+// UsesClientID reports whether a rule on an action has the placeholder %c.
+func (s *Set) UsesClientID(a auth.Action) bool {
+	return slices.ContainsFunc(s.rules, func(r Rule) bool {
+		return r.Actions&actionBit(a) != 0 && slices.ContainsFunc(r.filter, level.hasClientID)
+	})
+}
+
 // DeniesFilters reports whether the set has a deny rule of the kind mqtt.
 func (s *Set) DeniesFilters() bool { return s.deniesFilters }
 

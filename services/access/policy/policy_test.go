@@ -127,6 +127,7 @@ func TestSyntaxErrors(t *testing.T) {
 		"allow read key/b..a":         "a range",
 		"allow read */a":              "* alone",
 		"allow read key/a via":        "a list after via",
+		"allow read mqtt/a via mqtt":  "nats, because MQTT counts as that listener",
 		"allow read key/a via telnet": "one or more of the listeners",
 		"allow read key/a from here":  "networks",
 		"allow read key/a or key/b":   "via LISTENERS or from",

@@ -132,6 +132,9 @@ func Parse(field, text string) (Rule, error) {
 		switch words[at] {
 		case "via":
 			for _, listener := range list {
+				if listener == MQTT {
+					return r, syntaxError(at+1, MQTTListener+", because MQTT counts as that listener")
+				}
 				if !slices.Contains(Doors, listener) {
 					return r, syntaxError(at+1, "one or more of the listeners "+strings.Join(Doors, ", "))
 				}

@@ -99,10 +99,12 @@ func (c *connection) admit(caller auth.Principal) error {
 			return err
 		}
 	}
+	if err := doors.Identify(c.socket, &caller); err != nil {
+		return err
+	}
 
 	c.unfollow()
 	c.caller.Store(&caller)
-	doors.Identify(c.socket, &caller)
 	c.rate = deps.Door.Rates.Of(caller)
 	c.unfollow = c.follow(func(denial error) { c.fail(cmp.Or(c.checkHost(), denial)) }, c.toStayOpen()...)
 	return nil

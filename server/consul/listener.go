@@ -220,7 +220,10 @@ func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 		s.writeLoginError(w, hr, err)
 		return
 	}
-	doors.IdentifyRequest(hr, &caller)
+	if _, err := doors.IdentifyRequest(w, hr, &caller); err != nil {
+		s.writeError(w, hr, err)
+		return
+	}
 	if delay := s.deps.Door.Rates.Early(&caller); delay > 0 {
 		s.deps.Door.Rates.CloseIfRefused(w, &caller)
 		w.Header().Set("Retry-After", "1")

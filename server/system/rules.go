@@ -75,7 +75,7 @@ func checkFileDescriptors(s *Service, _ context.Context) *api.Notice {
 
 	return &api.Notice{
 		Code: "files_nearly_used", Severity: api.Warn, Link: linkNode + s.NodeID + "/clients",
-		Text:   text + ". At the limit, it closes idle connections of the user who has the most",
+		Text:   text + ". At the limit, it rejects or closes connections of the user who has the most",
 		Remedy: "Block the user who leaks connections, or raise the limit (ulimit -n, or LimitNOFILE in the systemd unit) and restart the node",
 	}
 }

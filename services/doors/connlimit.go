@@ -73,13 +73,20 @@ func (l *ConnLimit) Admit(conn net.Conn, p *auth.Principal) (release func(), err
 			return nil, l.reached()
 		}
 	}
-	return l.addAndUnlock(conn, &id, payer), nil
+	release = l.addAndUnlock(conn, &id, payer)
+
+	if err := identifyConn(conn, &id); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
 }
 
 // AdmitOperator is Admit for root's CLI, which is never rejected. Guard.Disconnect leaves it alone.
 func (l *ConnLimit) AdmitOperator(conn net.Conn, p *auth.Principal) (release func()) {
 	id := identityOf(p)
 	id.isOperator = true
+	_ = identifyConn(conn, &id) // an operator always gets a place
 
 	l.mu.Lock()
 	var payer *holder
@@ -92,6 +99,8 @@ func (l *ConnLimit) AdmitOperator(conn net.Conn, p *auth.Principal) (release fun
 // AdmitReplacement is Admit for a connection that takes over from another one. It adds nothing, so it is never rejected.
 func (l *ConnLimit) AdmitReplacement(conn net.Conn, p *auth.Principal) (release func()) {
 	id := identityOf(p)
+	id.isReplacement = true
+	_ = identifyConn(conn, &id) // a replacement needs no place
 
 	l.mu.Lock()
 	return l.addAndUnlock(conn, &id, nil /* payer */)
@@ -110,8 +119,7 @@ func (l *ConnLimit) addAndUnlock(conn net.Conn, id *identity, payer *holder) (re
 	}
 
 	e := &entry{conn: inProcessConn{conn, link.Nano()}, amount: 1}
-	accepted := acceptedConn(conn)
-	if accepted != nil {
+	if accepted := acceptedConn(conn); accepted != nil {
 		e.conn = accepted
 	}
 	l.ledger.add(e, id.holder)
@@ -119,9 +127,6 @@ func (l *ConnLimit) addAndUnlock(conn net.Conn, id *identity, payer *holder) (re
 
 	if victim != nil {
 		victim.conn.evict()
-	}
-	if accepted != nil {
-		accepted.identify(id)
 	}
 
 	return func() {

@@ -3,11 +3,14 @@ package doors
 import (
 	"container/list"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 
 	"nekoq/internal/share"
 	"nekoq/internal/wake"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/limits"
 )
 
@@ -20,18 +23,20 @@ const (
 
 // descriptors shares the file descriptors of all listeners among their users.
 //
-// The user of a connection is not known when it is accepted, so a sixteenth is kept for these newcomers. One that
-// authenticates while the rest is in use takes the place of another connection, and is settled from then on.
-// Connections that never authenticate take no more than that sixteenth from those that have.
+// The user of a connection is not known when it is accepted, so a sixteenth is kept for these newcomers. While the
+// rest is in use, the largest holder gets no more on the busiest port. Others settle in the first half of that
+// sixteenth, so that a health check or a command closes nothing, and then take the places of a larger holder.
+// No holder takes a place from itself: its clients would reconnect, and close each other for ever.
 type descriptors struct {
 	limit int64
 	log   *slog.Logger
 
 	mu           sync.Mutex
-	used         int64     // includes reservations and the connections of other nodes, which are in no ledger
-	ledger       ledger    // by user
-	unidentified ledger    // by address
-	newcomers    list.List // of *limitedConn, the oldest first
+	used         int64            // includes reservations and the connections of other nodes, which are in no ledger
+	ledger       ledger           // by user
+	unidentified ledger           // by address
+	byPort       map[string]int64 // by the setting of the address
+	newcomers    list.List        // of *limitedConn, the oldest first
 	freed        wake.Broadcast
 	lastWarning  time.Time
 }
@@ -39,6 +44,7 @@ type descriptors struct {
 // charge is what one connection has of the descriptors. Their mutex guards it.
 type charge struct {
 	entry
+	port     string        // its key in byPort
 	taken    int64         // descriptors that have not been returned yet
 	newcomer *list.Element // nil once the connection is settled
 }
@@ -46,15 +52,11 @@ type charge struct {
 // take charges the descriptors of a new connection, and closes other connections if there are none left. It waits
 // only if no connection may be closed, and returns false if done is closed first.
 func (d *descriptors) take(c *limitedConn, done <-chan struct{}) bool {
-	name := "unauthenticated at " + limits.SourceOf(c.TCPConn.RemoteAddr().String())
-
 	for {
 		d.mu.Lock()
 		if c.charge.amount <= d.limit-d.used {
-			d.used += c.charge.amount
-			c.charge.taken = c.charge.amount
-			c.charge.newcomer = d.newcomers.PushBack(c)
-			d.unidentified.add(&c.charge.entry, name)
+			d.count(c, c.charge.amount)
+			d.addUnidentified(c)
 			d.mu.Unlock()
 			return true
 		}
@@ -76,66 +78,108 @@ func (d *descriptors) take(c *limitedConn, done <-chan struct{}) bool {
 	}
 }
 
-// assign moves a connection to the holder that it has authenticated as, and settles it if there is a place.
-func (d *descriptors) assign(c *limitedConn, id *identity) {
-	d.mu.Lock()
-	if !d.removeFromLedger(c) { // it is closed
-		d.mu.Unlock()
-		return
+func (d *descriptors) addUnidentified(c *limitedConn) {
+	if c.charge.newcomer == nil {
+		c.charge.newcomer = d.newcomers.PushBack(c)
 	}
+	d.unidentified.add(&c.charge.entry, "unauthenticated at "+limits.SourceOf(c.TCPConn.RemoteAddr().String()))
+}
 
-	var victim *limitedConn
-	if c.charge.newcomer != nil {
-		victim = d.findPlace(c, id)
-	}
-	if !id.isNode {
-		d.ledger.add(&c.charge.entry, id.holder)
-	}
-	d.mu.Unlock()
-
+// assign moves a connection to the holder that it has authenticated as. If that holder gets no place, the
+// connection counts as unauthenticated until it is closed.
+func (d *descriptors) assign(c *limitedConn, id *identity) error {
+	victim, err := d.move(c, id)
 	if victim != nil {
 		victim.closeSocket()
 	}
+	return err
 }
 
-// findPlace settles a newcomer that is not in the ledger, and returns the connection that must be closed for it,
-// if any. If all holders are small and none is larger, it remains a newcomer: it is served until the descriptors
-// run out.
-func (d *descriptors) findPlace(c *limitedConn, id *identity) (victim *limitedConn) {
-	if d.used-d.unidentified.total <= d.limit-d.limit/newcomerDivisor {
-		d.settle(c)
-		return nil
+// move is the part of assign that needs the mutex.
+func (d *descriptors) move(c *limitedConn, id *identity) (victim *limitedConn, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.removeFromLedger(c) { // it is closed
+		return nil, nil
 	}
 
-	if id.isOperator || id.isNode {
-		d.settle(c)
-		victim = d.victimForAnyone()
-	} else if h := d.payerFor(id.holder, c.charge.amount); h != nil {
-		d.settle(c)
-		victim = h.longestIdle().conn.(*limitedConn)
+	// Clients of HTTP and etcd are anonymous while they log in, which must not get their user a place.
+	previous := c.identity.Swap(id)
+	hasLoggedIn := previous != nil && previous.name == auth.Anonymous && id.name != auth.Anonymous
+	if previous == nil || hasLoggedIn {
+		victim, err = d.findPlace(c, id)
+	}
+	if err != nil {
+		c.identity.Store(nil)
+		d.addUnidentified(c)
+		d.warn()
+		return nil, err
 	}
 
 	if victim != nil {
 		d.displace(victim)
 	}
-	return victim
+	if !id.isNode {
+		d.ledger.add(&c.charge.entry, id.holder)
+	}
+	return victim, nil
 }
 
-// payerFor returns the holder that gives up a connection for a new one of the named holder, or nil.
-func (d *descriptors) payerFor(name string, amount int64) *holder {
-	if larger := d.ledger.largerThan(name, amount); larger != nil {
-		return larger
+// findPlace settles or rejects a connection that is in no ledger, and returns the one that must be closed for it,
+// if any.
+func (d *descriptors) findPlace(c *limitedConn, id *identity) (victim *limitedConn, err error) {
+	if d.leavesFree(d.limit/newcomerDivisor) || id.isReplacement {
+		d.settle(c)
+		return nil, nil
 	}
-	if share.IsSmall(d.limit, d.ledger.held(name)) {
-		return nil
+
+	isPrivileged := id.isOperator || id.isNode
+	larger := d.ledger.largerThan(id.holder, c.charge.amount)
+	switch {
+	case !isPrivileged && larger == nil && d.isBusiest(c.charge.port):
+		return nil, d.exhausted()
+	case !d.isOverfull():
+		d.settle(c)
+		return nil, nil
+	case isPrivileged:
+		d.settle(c)
+		return d.victimForAnyone(), nil
+	case larger != nil:
+		d.settle(c)
+		return larger.longestIdle().conn.(*limitedConn), nil
+	case share.IsSmall(d.limit, d.ledger.held(id.holder)):
+		return nil, nil // it remains a newcomer, and is served until the descriptors run out
 	}
-	return d.ledger.byName[name]
+	return nil, d.exhausted()
+}
+
+// leavesFree reports whether an amount is left for connections that have not authenticated.
+func (d *descriptors) leavesFree(amount int64) bool {
+	return d.used-d.unidentified.total <= d.limit-amount
+}
+
+// isOverfull reports whether those connections are left with less than half of their sixteenth.
+func (d *descriptors) isOverfull() bool { return !d.leavesFree(d.limit / newcomerDivisor / 2) }
+
+func (d *descriptors) isBusiest(port string) bool {
+	for _, amount := range d.byPort {
+		if amount > d.byPort[port] {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *descriptors) exhausted() error {
+	const help = "close connections, raise the server's limit (ulimit -n, LimitNOFILE), or use another node"
+	return errs.New(errs.TooManyRequests, "the server is near its limit of %d file descriptors for connections; %s", d.limit, help).
+		With(errs.Detail{Limit: strconv.FormatInt(d.limit, 10), Help: help})
 }
 
 // victimForAnyone returns the connection to close whoever needs its place, or nil. It is never a settled
 // connection of a small holder.
 func (d *descriptors) victimForAnyone() *limitedConn {
-	if h := d.unidentified.largest(); h != nil && d.unidentified.total >= d.limit/newcomerDivisor {
+	if h := d.unidentified.largest(); h != nil && !d.isOverfull() {
 		return h.longestIdle().conn.(*limitedConn)
 	}
 	if h := d.ledger.largest(); h != nil && !share.IsSmall(d.limit, h.amount) {
@@ -166,14 +210,18 @@ func (d *descriptors) settle(c *limitedConn) {
 // displace logs the lack of descriptors, and takes back that of the victim's socket, which the caller must close.
 // A forwarded connection keeps its other descriptors until its server has closed it. victim may be nil.
 func (d *descriptors) displace(victim *limitedConn) {
-	if now := time.Now(); now.Sub(d.lastWarning) > warningInterval {
-		d.lastWarning = now
-		d.log.Warn("the listeners are out of file descriptors, and close idle connections of the user who has the most",
-			"holders", d.usage().ListLargest(),
-			"help", "stop a leak with nekoq clients refuse; if the load is legitimate, raise the process limit (ulimit -n, LimitNOFILE)")
-	}
+	d.warn()
 	if victim != nil {
 		d.uncharge(victim, 1)
+	}
+}
+
+func (d *descriptors) warn() {
+	if now := time.Now(); now.Sub(d.lastWarning) > warningInterval {
+		d.lastWarning = now
+		d.log.Warn("the listeners are out of file descriptors, and reject or close connections of the user who has the most",
+			"holders", d.usage().ListLargest(),
+			"help", "stop a leak with nekoq clients refuse; if the load is legitimate, raise the process limit (ulimit -n, LimitNOFILE)")
 	}
 }
 
@@ -203,8 +251,7 @@ func (d *descriptors) keepOnlySocket(c *limitedConn) {
 		return
 	}
 
-	d.used -= c.charge.taken - 1
-	c.charge.taken = 1
+	d.count(c, 1-c.charge.taken)
 	c.charge.amount = 1
 	d.unidentified.add(&c.charge.entry, h.name)
 	d.freed.Notify()
@@ -214,9 +261,19 @@ func (d *descriptors) uncharge(c *limitedConn, amount int64) {
 	d.settle(c)
 	d.removeFromLedger(c)
 
-	c.charge.taken -= amount
-	d.used -= amount
+	d.count(c, -amount)
 	d.freed.Notify()
+}
+
+// count changes the number of descriptors that a connection has.
+func (d *descriptors) count(c *limitedConn, change int64) {
+	if d.byPort == nil {
+		d.byPort = map[string]int64{}
+	}
+
+	c.charge.taken += change
+	d.byPort[c.charge.port] += change
+	d.used += change
 }
 
 // reserve takes descriptors for something other than an accepted connection, if they are free.

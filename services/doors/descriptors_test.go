@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
@@ -19,7 +20,8 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// testDescriptors leaves 60 places for settled connections, and 4 for newcomers. A holder of 4 is not small.
+// testDescriptors leaves 60 places for anyone, 2 more for other users and ports, and 2 for newcomers.
+// A holder of 4 is not small.
 const testDescriptors = 64
 
 func newSmallGuard() *Guard {
@@ -44,7 +46,7 @@ func openPort(t *testing.T, g *Guard, name string) testPort {
 	return testPort{t, ln}
 }
 
-// connect opens connections of a user. Those of the user "" do not authenticate.
+// connect opens connections of a user, and closes the rejected ones. Those of the user "" do not authenticate.
 func (p testPort) connect(user string, count int) (conns []testConn) {
 	for range count {
 		c := testConn{client: dial(p.t, p.Addr())}
@@ -53,8 +55,8 @@ func (p testPort) connect(user string, count int) (conns []testConn) {
 		require.NoError(p.t, err)
 		p.t.Cleanup(func() { _ = c.server.Close() })
 
-		if user != "" {
-			Identify(c.server, c.principal(user))
+		if user != "" && Identify(c.server, c.principal(user)) != nil {
+			require.NoError(p.t, c.server.Close())
 		}
 		conns = append(conns, c)
 	}
@@ -84,11 +86,65 @@ func TestLeakClosesOnlyItsOwnConnections(t *testing.T) {
 			require.Equal(t, 6, countOpen(before))
 			require.Equal(t, 10, countOpen(after))
 			require.True(t, leaked[0].isClosed())
-			require.False(t, leaked[len(leaked)-1].isClosed())
+			require.Equal(t, leaker != "", leaked[len(leaked)-1].isClosed(), "only a user can be rejected")
 			require.LessOrEqual(t, 16+countOpen(leaked), testDescriptors)
 			require.EqualValues(t, 16+countOpen(leaked), g.Descriptors().Used)
 		})
 	}
+}
+
+func TestHolderTakesNoPlaceFromItself(t *testing.T) {
+	for _, user := range []string{"fleet", auth.Anonymous} {
+		t.Run(user, func(t *testing.T) {
+			g := newSmallGuard()
+			port := openPort(t, g, "mqtt")
+			fleet := port.connect(user, 60)
+
+			require.Zero(t, countOpen(port.connect(user, testDescriptors)))
+			require.NoError(t, fleet[0].server.Close())
+			fleet[0] = port.connect(user, 1)[0]
+
+			elsewhere := openPort(t, g, "http").connect(user, testDescriptors)
+			port.connect("", testDescriptors)
+			require.Equal(t, 2, countOpen(elsewhere[:2]), "it is not locked out of other listeners")
+			require.Zero(t, countOpen(elsewhere[2:]))
+			require.Equal(t, 60, countOpen(fleet))
+		})
+	}
+}
+
+func TestLoginGetsAFullUserNoPlace(t *testing.T) {
+	port := openPort(t, newSmallGuard(), "http")
+	fleet := port.connect("fleet", 60)
+
+	for range testDescriptors {
+		c := port.connect(auth.Anonymous, 1)[0]
+		require.False(t, c.isClosed())
+
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(WithConn(t.Context(), c.server), http.MethodGet, "/", http.NoBody)
+		_, err := IdentifyRequest(w, r, c.principal("fleet"))
+		require.ErrorContains(t, err, "limit of 64 file descriptors")
+		require.Equal(t, "close", w.Header().Get("Connection"))
+	}
+	require.Equal(t, 60, countOpen(fleet))
+}
+
+func TestFullUserCanOnlyReplaceAConnection(t *testing.T) {
+	g := newSmallGuard()
+	port := openPort(t, g, "mqtt")
+	limit := g.Door("mqtt").NewConnLimit("mq.mqtt.max_connections", 100)
+	fleet := port.connect("fleet", 60)
+
+	c := port.connect("", 1)[0]
+	_, err := limit.Admit(c.server, c.principal("fleet"))
+	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+	require.Zero(t, limit.Usage().Used)
+
+	limit.AdmitReplacement(c.server, c.principal("fleet"))
+	port.connect("", testDescriptors)
+	require.False(t, c.isClosed())
+	require.Equal(t, 60, countOpen(fleet))
 }
 
 func TestSilentConnectionsCloseNoneOfAUser(t *testing.T) {
@@ -112,13 +168,13 @@ func TestListenerBorrowsWhatOthersLeaveIdle(t *testing.T) {
 	for range 60 {
 		c := testPort{t, ln}.connect("", 1)[0]
 		SkipForwarding(c.server)
-		Identify(c.server, c.principal("fleet"))
+		require.NoError(t, Identify(c.server, c.principal("fleet")))
 		fleet = append(fleet, c)
 	}
 	require.Equal(t, 60, countOpen(fleet))
 
 	require.Equal(t, 20, countOpen(lender.connect("shop", 20)))
-	require.Equal(t, 40, countOpen(fleet))
+	require.Equal(t, 42, countOpen(fleet))
 
 	for _, c := range fleet {
 		_ = c.server.Close() // some are closed already
@@ -137,10 +193,10 @@ func TestLongestIdleConnectionGivesWay(t *testing.T) {
 	_, err = io.ReadFull(shop[0].server, make([]byte, 1))
 	require.NoError(t, err)
 
-	port.connect("pay", 1)
+	port.connect("pay", 3)
 	require.Equal(t, 59, countOpen(shop))
 	require.True(t, shop[1].isClosed())
-	require.Equal(t, "user shop has 59, user pay has 1", g.Descriptors().ListLargest())
+	require.Equal(t, "user shop has 59, user pay has 3", g.Descriptors().ListLargest())
 }
 
 func TestEqualUsersLeaveEachOtherAlone(t *testing.T) {
@@ -162,13 +218,16 @@ func TestSmallUsersKeepTheirConnections(t *testing.T) {
 
 	operator := port.connect("", 1)[0]
 	g.Door("native").NewConnLimit("native.max_connections", 1).AdmitOperator(operator.server, operator.principal("root"))
+	require.Zero(t, countOpen(port.connect("surplus", 1)))
+
+	other := openPort(t, g, "etcd")
 	for i := range 20 {
-		late = append(late, port.connect("late"+string(rune('A'+i)), 1)...)
+		late = append(late, other.connect("late"+string(rune('A'+i)), 1)...)
 	}
 
 	require.Equal(t, 60, countOpen(settled))
 	require.False(t, operator.isClosed())
-	require.Equal(t, 3, countOpen(late[17:]), "the newest are served")
+	require.Equal(t, 2, countOpen(late[18:]), "the newest are served")
 	require.Equal(t, 3, countOpen(late))
 }
 
@@ -189,7 +248,7 @@ func TestAcceptWaitsIfNoConnectionMayBeClosed(t *testing.T) {
 	g := newSmallGuard()
 	port := openPort(t, g, "http")
 	require.True(t, g.files.reserve(testDescriptors-1))
-	first := port.connect("shop", 1)[0]
+	first := port.connect("", 1)[0]
 	IdentifyNode(first.server)
 
 	accepted := make(chan error)
@@ -258,9 +317,9 @@ func TestHTTPClientsAreListedAndDisconnected(t *testing.T) {
 	g := newSmallGuard()
 	door := g.Door("http")
 	causes := make(chan error, 1)
-	addr := serveAt(t, door, &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	addr := serveAt(t, door, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := &auth.Principal{Name: r.URL.Query().Get("user"), Door: "http", Addr: r.RemoteAddr}
-		IdentifyRequest(r, caller)
+		_, _ = IdentifyRequest(w, r, caller) // there is room
 		if r.URL.Path == "/wait" {
 			ctx, cancel := context.WithCancelCause(r.Context())
 			defer door.BeginWait(caller, cancel)()

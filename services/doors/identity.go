@@ -17,9 +17,10 @@ type identity struct {
 	listener, name, addr string // of the principal
 	holder               string // see limits.HolderOf
 
-	isHTTP     bool
-	isOperator bool // root's CLI, which always gets a place
-	isNode     bool // another node of the cluster, which always gets a place and never loses it
+	isHTTP        bool
+	isOperator    bool // root's CLI, which always gets a place
+	isReplacement bool // it takes over from another connection, and so needs no place of its own
+	isNode        bool // another node of the cluster, which always gets a place and never loses it
 }
 
 func identityOf(p *auth.Principal) identity {
@@ -28,38 +29,48 @@ func identityOf(p *auth.Principal) identity {
 
 // Identify records who uses a connection from Listen, so that it counts towards that user's share of the file
 // descriptors and ends when the user is refused. Listeners call it after authentication. If the descriptors are
-// nearly used up, it closes another connection. It ignores connections that have no descriptor.
-func Identify(conn net.Conn, p *auth.Principal) {
+// nearly used up, it closes a connection of another user, or returns an error with which the listener must reject
+// the client. It ignores connections that have no descriptor.
+func Identify(conn net.Conn, p *auth.Principal) error {
 	if c := acceptedConn(conn); c != nil && c.changesHands(p) {
-		c.identify(new(identityOf(p)))
+		return c.identify(new(identityOf(p)))
 	}
+	return nil
 }
 
-// IdentifyRequest is Identify for the connection of an HTTP request, which belongs to its latest user. It returns
-// limits.HolderOf(p).
-func IdentifyRequest(r *http.Request, p *auth.Principal) (holder string) {
+// IdentifyRequest is Identify for the connection of an HTTP request, which belongs to its latest user. It always
+// returns limits.HolderOf(p). After an error, the connection ends with the response, so a health check may be served.
+func IdentifyRequest(w http.ResponseWriter, r *http.Request, p *auth.Principal) (holder string, err error) {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
 	c := acceptedConn(conn)
 	if c == nil {
-		return limits.HolderOf(p)
+		return limits.HolderOf(p), nil
 	}
 
 	if c.changesHands(p) {
 		id := identityOf(p)
 		id.isHTTP = true
-		c.identify(&id)
+		if err := c.identify(&id); err != nil {
+			w.Header().Set("Connection", "close")
+			return id.holder, err
+		}
 	}
-	if id := c.identity.Load(); id.name == p.Name && id.addr == p.Addr {
-		return id.holder // which saves an allocation
+	if id := c.identity.Load(); id != nil && id.name == p.Name && id.addr == p.Addr {
+		return id.holder, nil // which saves an allocation
 	}
-	return limits.HolderOf(p)
+	return limits.HolderOf(p), nil
 }
 
 // IdentifyNode records that a connection comes from another node of the cluster. It is never closed for a client.
 func IdentifyNode(conn net.Conn) {
+	_ = identifyConn(conn, &identity{isNode: true}) // a node always gets a place
+}
+
+func identifyConn(conn net.Conn, id *identity) error {
 	if c := acceptedConn(conn); c != nil {
-		c.identify(&identity{isNode: true})
+		return c.identify(id)
 	}
+	return nil
 }
 
 // WithConn returns the context for the HTTP requests of a connection, for IdentifyRequest. ServeHTTP does that itself.
@@ -98,10 +109,7 @@ func (c *limitedConn) changesHands(p *auth.Principal) bool {
 	return p.Name != auth.Anonymous
 }
 
-func (c *limitedConn) identify(id *identity) {
-	c.identity.Store(id)
-	c.door.guard.files.assign(c, id)
-}
+func (c *limitedConn) identify(id *identity) error { return c.door.guard.files.assign(c, id) }
 
 // Read notes that the connection is not idle.
 func (c *limitedConn) Read(b []byte) (int, error) {

@@ -29,7 +29,7 @@ func maxConnections(spare int64) int64 {
 // returns connections after their handshake (see TLSState).
 //
 // Connections never take the file descriptors that the node needs for its log. When the others run out, a new
-// connection takes the place of an idle one of the user who has the most, so the server must call Identify.
+// connection is rejected, or takes the place of an idle one of a user who has more, so the server must call Identify.
 func (d *Door) Listen(setting, addr string) (net.Listener, error) {
 	return d.listen(setting, addr, false /* acceptPlaintext */)
 }
@@ -78,7 +78,7 @@ func (d *Door) openPort(setting, addr string, files int64) (net.Listener, error)
 	if files == 0 {
 		return ln, nil
 	}
-	return &limitedListener{Listener: ln, door: d, files: files, done: make(chan struct{})}, nil
+	return &limitedListener{Listener: ln, door: d, setting: setting, files: files, done: make(chan struct{})}, nil
 }
 
 // Reserve reserves file descriptors for a server that accepts connections without Listen, and returns
@@ -132,10 +132,11 @@ func listenError(setting, addr string, err error) error {
 // limitedListener charges descriptors for each connection that it accepts.
 type limitedListener struct {
 	net.Listener
-	door  *Door
-	files int64 // descriptors per connection
-	once  sync.Once
-	done  chan struct{}
+	door    *Door
+	setting string
+	files   int64 // descriptors per connection
+	once    sync.Once
+	done    chan struct{}
 }
 
 // SetSuspended closes the Door's connections, and each new one while it is on. Clients that balance over
@@ -177,6 +178,7 @@ func (l *limitedListener) accept() (*limitedConn, error) {
 
 	c := &limitedConn{TCPConn: socket.(*net.TCPConn), door: l.door, since: time.Now()}
 	c.charge.entry = entry{conn: c, amount: l.files}
+	c.charge.port = l.setting
 	c.readAt.Store(link.Nano())
 	if !l.door.guard.files.take(c, l.done) {
 		_ = socket.Close()

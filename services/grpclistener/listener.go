@@ -121,7 +121,9 @@ func (l *Listener) Begin(ctx context.Context) (context.Context, error) {
 		return nil, err
 	}
 
-	grpcserver.SetClient(ctx, caller)
+	if err := grpcserver.AdmitClient(ctx, caller); err != nil {
+		return nil, err
+	}
 	return auth.NewContext(ctx, caller), nil
 }
 

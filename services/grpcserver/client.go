@@ -10,15 +10,19 @@ import (
 
 // SetClient records the authenticated caller of the request of ctx. Server.Clients and Server.Reconnect
 // then identify the connection by that principal. It does nothing with Options.Standard.
-func SetClient(ctx context.Context, principal auth.Principal) {
+func SetClient(ctx context.Context, principal auth.Principal) { _ = AdmitClient(ctx, principal) }
+
+// AdmitClient is like SetClient, but returns the error of doors.Identify, with which the request must be rejected.
+func AdmitClient(ctx context.Context, principal auth.Principal) error {
 	if s, ok := ctx.Value(streamKey{}).(*stream); ok {
-		s.c.setClient(&principal)
+		return s.c.setClient(&principal)
 	}
+	return nil
 }
 
-func (c *conn) setClient(principal *auth.Principal) {
+func (c *conn) setClient(principal *auth.Principal) error {
 	c.client.Store(principal)
-	doors.Identify(c.nc, principal)
+	return doors.Identify(c.nc, principal)
 }
 
 // UntilDrain returns a context that is also cancelled, with cause, when the request's connection starts

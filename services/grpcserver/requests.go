@@ -13,6 +13,7 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip" // clients may compress their requests so
 	"google.golang.org/grpc/status"
 
+	"nekoq/services/errs"
 	"nekoq/services/internal/link"
 	"nekoq/services/limits"
 )
@@ -171,7 +172,7 @@ func (c *conn) openStream(id uint32, now int64) {
 		return
 	}
 
-	allowed := c.throttle()
+	rejection := c.throttle()
 	if s.m.stream != nil {
 		s.dataReady = make(chan struct{}, 1)
 	}
@@ -180,8 +181,8 @@ func (c *conn) openStream(id uint32, now int64) {
 	}
 
 	switch {
-	case !allowed:
-		c.reject(s, rateLimited(c.caller))
+	case rejection != nil:
+		c.reject(s, rejection)
 	case s.m.stream != nil:
 		c.startHandler(s)
 	case s.clientEnded:
@@ -195,10 +196,10 @@ var (
 )
 
 // throttle applies the caller's rate limit to the request whose headers were just read. It pauses the
-// read loop while the caller is over its rate, and reports whether the request may proceed.
-func (c *conn) throttle() bool {
+// read loop while the caller is over its rate, and returns nil if the request may proceed.
+func (c *conn) throttle() *status.Status {
 	if c.srv.opts.Caller == nil || strings.HasPrefix(c.header.path, healthService) {
-		return true
+		return nil
 	}
 	token, ok := fieldValue(c.header.custom, "token")
 	if !ok {
@@ -207,7 +208,10 @@ func (c *conn) throttle() bool {
 	if !c.callerResolved || token != c.callerToken {
 		c.caller, c.callerToken, c.callerResolved = c.srv.opts.Caller(c.principal, token), token, true
 		if c.caller != nil {
-			c.setClient(new(c.caller.Principal()))
+			if err := c.setClient(new(c.caller.Principal())); err != nil {
+				c.callerResolved = false // the next request asks again
+				return status.New(codes.ResourceExhausted, errs.From(err).Message)
+			}
 		}
 	}
 
@@ -216,7 +220,10 @@ func (c *conn) throttle() bool {
 		limits.Pause(context.Background(), pause)
 		c.markRead() // keepalive must not blame the client for this pause
 	}
-	return allowed
+	if !allowed {
+		return rateLimited(c.caller)
+	}
+	return nil
 }
 
 const healthService = "/grpc.health.v1."

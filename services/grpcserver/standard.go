@@ -20,6 +20,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/doors"
+	"nekoq/services/errs"
 	"nekoq/services/internal/link"
 	"nekoq/services/limits"
 )
@@ -84,7 +85,9 @@ func (x *standardServer) throttle(ctx context.Context, path string) error {
 
 	caller := x.s.opts.Caller(auth.FromContext(ctx), token)
 	if info, ok := principalInfoOf(ctx); ok && caller != nil {
-		doors.Identify(info.conn, new(caller.Principal()))
+		if err := doors.Identify(info.conn, new(caller.Principal())); err != nil {
+			return status.Error(codes.ResourceExhausted, errs.From(err).Message)
+		}
 	}
 
 	pause, allowed := caller.Take()

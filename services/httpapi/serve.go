@@ -66,7 +66,11 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 			Fail(c, err)
 			return
 		}
-		holder := doors.IdentifyRequest(c.Request, &r.principal)
+		holder, err := doors.IdentifyRequest(c.Writer, c.Request, &r.principal)
+		if err != nil && !isProbe(rt.Path) {
+			Fail(c, err)
+			return
+		}
 		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.Path) {
 			s.connLimits.Rates.CloseIfRefused(c.Writer, &r.principal)
 			Fail(c, s.connLimits.Rates.Rejection(&r.principal))

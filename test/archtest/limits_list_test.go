@@ -14,7 +14,7 @@ var sharedLimits = []struct {
 	}},
 	{"user or address", "services/doors", []string{
 		"doors.spare_files", "native.max_connections", "mq.nats.max_connections", "mq.mqtt.max_connections",
-		"services/doors.reached",
+		"services/doors.reached", "services/doors.exhausted",
 	}},
 	{"connection", "services/internal/link", []string{
 		"doors.memory_bytes", "services/internal/link.ErrEvicted", "services/internal/link.ErrMemoryLimit",

@@ -131,9 +131,14 @@ func (s *Door) guardMetrics(next http.Handler) http.Handler {
 // serveRateLimited rejects API requests that exceed the caller's rate limit. Paths outside /v3, such as
 // health checks, are never rejected.
 func (g *gateway) serveRateLimited(next http.Handler, caller *auth.Principal, w http.ResponseWriter, r *http.Request) {
-	doors.IdentifyRequest(r, caller)
+	isAPI := strings.HasPrefix(r.URL.Path, "/v3")
+	if _, err := doors.IdentifyRequest(w, r, caller); err != nil && isAPI {
+		writeGatewayError(r.Context(), nil, nil, w, r, status.Error(codes.ResourceExhausted, errs.From(err).Message))
+		return
+	}
+
 	delay := g.guard.Rates.Early(caller)
-	if delay == 0 || !strings.HasPrefix(r.URL.Path, "/v3") {
+	if delay == 0 || !isAPI {
 		r.Header.Set(runtime.MetadataHeaderPrefix+clientHeader, r.RemoteAddr) // overwrites any value that the client sent
 		next.ServeHTTP(w, r)
 		return

@@ -125,7 +125,9 @@ func (l *Listener) Stop(context.Context) error {
 func (l *Listener) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	caller, err := l.authenticate(hr)
 	if err == nil {
-		identifyConnection(hr, caller)
+		err = identifyConnection(w, hr, caller)
+	}
+	if err == nil {
 		if delay := l.deps.Door.Rates.Early(&caller); delay > 0 {
 			l.deps.Door.Rates.CloseIfRefused(w, &caller)
 			defer limits.HoldBack(w, hr, delay)
@@ -144,9 +146,10 @@ func (l *Listener) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 }
 
 // identifyConnection lists a client under a listener name of its own, because it has no AMQP connection.
-func identifyConnection(hr *http.Request, caller auth.Principal) {
+func identifyConnection(w http.ResponseWriter, hr *http.Request, caller auth.Principal) error {
 	caller.Door = "amqp-management"
-	doors.IdentifyRequest(hr, &caller)
+	_, err := doors.IdentifyRequest(w, hr, &caller)
+	return err
 }
 
 func (l *Listener) authenticate(hr *http.Request) (caller auth.Principal, err error) {

@@ -87,7 +87,7 @@ var Table = []Info{
 	{Canceled, 499, false, "The client cancelled the request."},
 	{Internal, 500, false, "Internal server error. The server log has the cause under the request ID."},
 	{Unimplemented, 501, false, "This server does not support the operation."},
-	{NoLeader, 503, true, "The cluster has no leader. Nothing was changed."},
+	{NoLeader, 503, true, "This node has no leader, or is too far behind it. Nothing was changed."},
 	{
 		OutcomeUnknown,
 		503,

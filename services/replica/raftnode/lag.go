@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -102,6 +103,19 @@ func (m *lagMeter) measure(known marks, index uint64) replica.Lag {
 	lag.Age = time.Since(since)
 	lag.Behind = !lag.Known || lag.Age > m.maxLag
 	return lag
+}
+
+// explainTimeout returns why a request has run out of time: that this node is behind its leader, or else fallback.
+func (m *lagMeter) explainTimeout(fallback string) string {
+	n := m.node
+	leader := n.leader.current()
+	if leader == "" || leader == n.id {
+		return fallback
+	}
+	if lag := n.Lag(); !lag.Behind && lag.Entries == 0 {
+		return fallback
+	}
+	return fmt.Sprintf("this node (%s) is behind the leader (%s) and did not catch up in time; use another node", n.id, leader)
 }
 
 // missingEntries returns the number of entries after index that this node knows to be committed.

@@ -113,7 +113,7 @@ func (n *Node) notSentError(ctx context.Context, err error) error {
 	if errs.Has(err, errs.ShuttingDown) || errs.Has(err, errs.Unavailable) {
 		return err
 	}
-	return errs.New(errs.NoLeader, "no leader was found in time; nothing was changed").Wrap(err)
+	return errs.New(errs.NoLeader, "%s; nothing was changed", n.lag.explainTimeout("no leader was found in time")).Wrap(err)
 }
 
 // leaderTimeout limits a request to Config.LeaderPatience, unless the request has an earlier deadline.

@@ -176,9 +176,9 @@ func (n *Node) readError(ctx context.Context, err error) error {
 	}
 
 	if n.leader.current() != "" && ctx.Err() != nil {
-		return errs.New(errs.DeadlineExceeded, "the leader did not confirm its leadership in time").Wrap(err)
+		return errs.New(errs.DeadlineExceeded, "%s", n.lag.explainTimeout("the leader did not confirm its leadership in time")).Wrap(err)
 	}
-	return errs.New(errs.NoLeader, "no leader confirmed the read in time").Wrap(err)
+	return errs.New(errs.NoLeader, "%s", n.lag.explainTimeout("no leader confirmed the read in time")).Wrap(err)
 }
 
 // readIndex returns the leader's commit index and term, without confirming the term. It fails unless this

@@ -1,6 +1,8 @@
 package raftnode_test
 
 import (
+	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,5 +125,38 @@ func TestSlowFollowerRespondsAfterApplying(t *testing.T) {
 		shown, err := follower.Get(ctx, "k", replica.Stale)
 		require.NoError(t, err)
 		require.Equal(t, "four", shown)
+	})
+}
+
+func TestReadOnAFollowerThatIsBehindSaysSo(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const kindHold = command.Kind(0x7ff8)
+		var made, held atomic.Int32 // nodes register in the order of their ids
+		gate := make(chan struct{})
+		defer close(gate)
+		c := cluster.New(t, cluster.Options{Register: func(reg *state.Registry) {
+			node := made.Add(1) - 1
+			reg.Handle(kindHold, "test.hold", 1, func(*state.Tx, *command.Command) ([]byte, error) {
+				if node == held.Load() {
+					<-gate
+				}
+				return nil, nil
+			})
+		}})
+
+		leader := c.WaitLeader()
+		follower := c.Followers()[0]
+		held.Store(int32(slices.Index(c.Members, follower)))
+		_, err := leader.Replica.Propose(t.Context(), command.Command{Kind: kindHold})
+		require.NoError(t, err)
+
+		for timeout, code := range map[time.Duration]errs.Code{time.Second: errs.DeadlineExceeded, time.Hour: errs.NoLeader} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			_, _, err := follower.Replica.View(ctx, replica.Linearizable)
+			cancel()
+
+			require.Equal(t, code, errs.CodeOf(err))
+			require.Regexp(t, "is behind the leader .* use another node", errs.From(err).Message)
+		}
 	})
 }

@@ -50,6 +50,7 @@ type comparison struct {
 	view          *state.View
 	caller        *callerAccess
 	forced        bool // a broken dependant causes only a warning
+	acceptsForce  bool // the request has the option force
 	before, after *snapshot
 
 	changed        map[api.Address]*table.Row // the items that serve something else, or have another schema
@@ -72,6 +73,7 @@ func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, re
 		ctx: ctx, checker: d, view: v, before: before, after: after,
 		caller:         newCallerAccess(ctx, d.service.auth, req),
 		forced:         isForced(ctx),
+		acceptsForce:   acceptsForce(ctx),
 		changed:        map[api.Address]*table.Row{},
 		addedOrRemoved: map[string]bool{},
 		changedAreas:   map[string]bool{},

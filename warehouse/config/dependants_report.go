@@ -36,7 +36,10 @@ func (c *comparison) rejection(v *verdict, r reader, isAsWritten bool) error {
 
 	wayOut := "change the dependant first, or in the same transaction or manifest"
 	if v.viaNew {
-		wayOut = "choose another value, or " + wayOut + "; to accept the break, publish or roll back with force"
+		wayOut = "choose another value, or " + wayOut
+	}
+	if v.viaNew && c.acceptsForce {
+		wayOut += "; to accept the break, repeat this with force"
 	}
 
 	detail := errs.Detail{Field: dependantField, Help: wayOut}
@@ -179,21 +182,38 @@ func (c *comparison) warnOfFilters() {
 	}
 }
 
+// forceKey holds the option force of a request that accepts it.
 type forceKey struct{}
 
-func isForced(ctx context.Context) bool { return ctx.Value(forceKey{}) != nil }
+func acceptsForce(ctx context.Context) bool { return ctx.Value(forceKey{}) != nil }
+
+func isForced(ctx context.Context) bool {
+	force, _ := ctx.Value(forceKey{}).(bool)
+	return force
+}
+
+// checkForce returns an error if the request for an op does not accept force.
+func checkForce(ctx context.Context, op *table.Op) error {
+	switch {
+	case op.Verb == table.DoSchedule:
+		return errs.Invalid("force", true, "no force with at; a scheduled release is checked again when it is due")
+	case replica.IsStep(ctx):
+		return errs.Invalid("force", true, "no force in a transaction; publish the item on its own")
+	}
+	return nil
+}
 
 // override calls write. With force, a broken dependant then causes only a warning, and the audit log records that.
 func (d *dependantsChecker) override(
 	ctx context.Context, op *table.Op, force bool, write func(context.Context) (*api.Item, error),
 ) (*api.Item, error) {
-	switch {
-	case !force:
+	if err := checkForce(ctx, op); err == nil {
+		ctx = context.WithValue(ctx, forceKey{}, force)
+	} else if force {
+		return nil, err
+	}
+	if !force {
 		return write(ctx)
-	case op.Verb == table.DoSchedule:
-		return nil, errs.Invalid("force", true, "no force with at; a scheduled release is checked again when it is due")
-	case replica.IsStep(ctx):
-		return nil, errs.Invalid("force", true, "no force in a transaction; publish the item on its own")
 	}
 
 	version, err := replica.Read(ctx, d.service.replica, replica.Linearizable, (*state.View).ClusterVersion)
@@ -201,7 +221,7 @@ func (d *dependantsChecker) override(
 		return nil, err
 	}
 
-	item, err := write(context.WithValue(ctx, forceKey{}, true))
+	item, err := write(ctx)
 	if err == nil && version < clusterversion.ConfigDependants { // no guard tells the applier of the force
 		forced := auth.Demand{Action: table.ForceAction, Resource: api.Resource(op.Area, op.Group, op.Key)}
 		auth.Note(d.service.auth, auth.FromContext(ctx), forced, nil)

@@ -43,7 +43,6 @@ func TestRejectionsNameTheCause(t *testing.T) {
 		err := c.tryCanary(password, "beta", withQuote)
 		require.ErrorContains(t, err, "the canary release beta of default/mysql/password")
 		require.ErrorContains(t, err, "write ${mysql/password|json}")
-		require.ErrorContains(t, err, "force")
 
 		c.publish(database, barePassword)
 		require.NotContains(t, c.try(password, withQuote).Error(), "|json")
@@ -74,6 +73,20 @@ func TestForceOverridesTheCheck(t *testing.T) {
 
 		forced.At = new(time.Now().Add(time.Hour))
 		require.ErrorContains(t, errorOf(c.Publish(c.ctx, forced)), "force")
+	})
+}
+
+func TestForceIsAdvisedOnlyWhereItIsAccepted(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "first")
+		c.publish(database, quotedPassword)
+
+		require.ErrorContains(t, errorOf(c.Publish(c.ctx, api.PublishRequest{Address: password, Bytes: []byte(withQuote)})), "with force")
+		for _, err := range []error{c.trySchedule(password, withQuote, time.Now().Add(time.Hour)), c.tryCanary(password, "beta", withQuote)} {
+			require.ErrorContains(t, err, "change the dependant first")
+			require.NotContains(t, err.Error(), "force")
+		}
 	})
 }
 

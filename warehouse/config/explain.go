@@ -79,7 +79,7 @@ func (res *resolver) levelsByKey(area string, query *effectiveQuery) (map[string
 // levelOf describes the content that an item would supply to the client, and subtracts the returned bytes
 // from remaining. It omits the bytes of secrets, and of hidden items, which only their managers may read.
 func (res *resolver) levelOf(row *table.Row, via string, remaining *int) (api.Level, error) {
-	l := api.Level{ItemContent: api.ItemContent{Item: row.Item}, Via: via}
+	l := api.Level{ItemContent: api.ItemContent{Item: listed(res.view, row)}, Via: via}
 	p, ok := res.selectContent(row)
 	if !ok {
 		return l, nil

@@ -55,11 +55,7 @@ func staleWarning(v state.Reader, row *table.Row, which string) (api.StaleWarnin
 
 // staleWarnings returns the warnings about all stale contents of an item, without diffs.
 func staleWarnings(v state.Reader, row *table.Row) (warnings []api.StaleWarning) {
-	contents := []string{table.WhichDraft, table.WhichScheduled}
-	for i := range row.Gray {
-		contents = append(contents, table.WhichCanary(row.Gray[i].Name))
-	}
-	for _, which := range contents {
+	for _, which := range row.PreparedNames() {
 		if w, isStale := staleWarning(v, row, which); isStale {
 			warnings = append(warnings, w)
 		}
@@ -167,6 +163,32 @@ func (r staleReporter) beforePublishing(v *state.View, row *table.Row, op *table
 
 	if w, isStale := r.warningOf(v, row, which); isStale {
 		return []api.StaleWarning{asPublished(w)}
+	}
+	return nil
+}
+
+// beforePublishingCopy is beforePublishing for an op with its own content, which may equal a stale one.
+func (r staleReporter) beforePublishingCopy(op *table.Op) []api.StaleWarning {
+	if op.Verb != table.DoPublish {
+		return nil
+	}
+	v, err := r.service.view(r.ctx, true /* stale */)
+	if err != nil {
+		return nil // the write reports the error
+	}
+	defer v.Release()
+
+	row, ok := indexOf(v).Item(op.Address)
+	if !ok {
+		return nil
+	}
+	for _, which := range row.PreparedNames() {
+		if p, _, err := table.PreparedOf(v, row, which); err != nil || p.Hash != op.Content.Hash {
+			continue
+		}
+		if w, isStale := r.warningOf(v, row, which); isStale {
+			return []api.StaleWarning{asPublished(w)}
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package config_test
 import (
 	"bytes"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,6 +45,61 @@ func TestStaleContentsCauseWarnings(t *testing.T) {
 
 		require.Equal(t, []string{"release", "gray:beta"}, stale(c.Publish(c.ctx, api.PublishRequest{Address: password})))
 		require.Equal(t, []string{"release"}, stale(c.GrayPromote(c.ctx, api.GrayEndRequest{Address: password, Name: "beta"})))
+	})
+}
+
+func TestEqualContentStaysStale(t *testing.T) {
+	writers := map[string]func(c *centre, content string) error{
+		"draft": func(c *centre, content string) error {
+			return errorOf(c.Draft(c.ctx, api.WriteRequest{Address: password, Bytes: []byte(content)}))
+		},
+		"scheduled": func(c *centre, content string) error {
+			return c.trySchedule(password, content, time.Now().Add(time.Hour))
+		},
+		"gray:beta": func(c *centre, content string) error { return c.tryCanary(password, "beta", content) },
+	}
+
+	for from, prepare := range writers {
+		for to, write := range writers {
+			t.Run(from+" to "+to, func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) {
+					c := startCentre(t)
+					c.publish(password, "one")
+					require.NoError(t, prepare(c, "two"))
+					c.publish(password, "hotfix")
+
+					require.NoError(t, write(c, "two"))
+					require.Contains(t, c.staleContents(), to)
+
+					require.NoError(t, write(c, "two and hotfix"))
+					require.Equal(t, to == "draft", slices.Contains(c.staleContents(), to), "only a draft stays stale after an edit")
+				})
+			})
+		}
+	}
+}
+
+// staleContents returns the names of the stale contents of the only item in the group mysql.
+func (c *centre) staleContents() (names []string) {
+	list, err := c.Items(c.ctx, api.ItemsRequest{Group: "mysql"})
+	require.NoError(c.t, err)
+	for _, w := range list.Items[0].Warnings {
+		names = append(names, w.Which)
+	}
+	return names
+}
+
+func TestPublishingACopyOfStaleContentWarns(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "one")
+		require.NoError(t, c.tryCanary(password, "beta", "two"))
+		c.publish(password, "hotfix")
+
+		item, err := c.Publish(c.ctx, api.PublishRequest{Address: password, Bytes: []byte("two")})
+		require.NoError(t, err)
+		require.Len(t, item.Warnings, 1)
+		require.Contains(t, item.Warnings[0].Message, "a rollback to release 2 restores them")
 	})
 }
 

@@ -51,12 +51,18 @@ func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b [
 			return nil, err
 		}
 		op.Content, op.Bytes, op.SchemaHash = &c, stored, &schemaHash
+		warnings := staleReporter{ctx, s}.beforePublishingCopy(&op)
+
 		item, err := s.writeOne(ctx, op)
 		if attempt < 3 && errs.Has(err, errs.Conflict) {
 			ctx = withoutRequestID(ctx)
 			continue
 		}
-		return item, err
+		if err != nil {
+			return nil, err
+		}
+		item.Warnings = append(warnings, item.Warnings...)
+		return item, nil
 	}
 }
 

@@ -41,7 +41,7 @@ type Value struct {
 	Hash     string   `json:"hash" doc:"Hash of the content type and content."`
 	Revision uint64   `json:"revision" doc:"Store revision of the release."`
 	Origin   Origin   `json:"origin" doc:"Item and release that provide the value."`
-	Problems []string `json:"problems,omitempty" doc:"References that could not be resolved. They are left unchanged in the content."`
+	Problems []string `json:"problems,omitempty" doc:"Problems of the value: unresolved references, which are left unchanged in the content, or a result that is invalid or violates the schema."`
 	Levels   []Level  `json:"levels,omitzero" doc:"With explain: all items that could provide the value, in order of precedence."`
 }
 

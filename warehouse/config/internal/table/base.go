@@ -67,6 +67,20 @@ func PreparedOf(r state.Reader, row *Row, which string) (p Prepared, ok bool, er
 	return p, false, nil
 }
 
+// PreparedNames returns the names of the contents that wait for their publication.
+func (r *Row) PreparedNames() (names []string) {
+	if r.Draft != nil {
+		names = append(names, WhichDraft)
+	}
+	if r.Scheduled != nil {
+		names = append(names, WhichScheduled)
+	}
+	for i := range r.Gray {
+		names = append(names, WhichCanary(r.Gray[i].Name))
+	}
+	return names
+}
+
 // which returns the name of a part that is no history entry.
 func (p *Part) which() string {
 	switch p.Kind {
@@ -137,6 +151,55 @@ func (w *writer) setBase(row *Row, which string, base uint64) {
 		row.Bases = map[string]uint64{}
 	}
 	row.Bases[which] = base
+}
+
+// baseFor returns the base of a content that a request supplies: the current release, or the base of an equal
+// content that the item has already. Sending it again does not make it any newer.
+func (w *writer) baseFor(row *Row, c *api.Content) (uint64, error) {
+	base := row.releaseNumber()
+	isPublished := row.Release != nil && row.Release.Hash == c.Hash
+	if isPublished || w.tx.ClusterVersion() < clusterversion.StaleDrafts {
+		return base, nil
+	}
+
+	for _, which := range row.PreparedNames() {
+		p, _, err := PreparedOf(w.tx, row, which)
+		if err != nil {
+			return 0, err
+		}
+		if p.Hash == c.Hash {
+			base = min(base, p.Base)
+		}
+	}
+	return base, nil
+}
+
+// canaryBase returns the base that a canary release has after an op.
+func (w *writer) canaryBase(o *Op, row *Row, g *api.Gray) (uint64, error) {
+	if o.Content == nil { // a new rule or priority does not make the content any newer
+		return w.keptBase(row, WhichCanary(g.Name), g.Stamp)
+	}
+	return w.baseFor(row, o.Content)
+}
+
+// scheduledBase returns the base of the content that an op schedules: its own, or the draft.
+func (w *writer) scheduledBase(o *Op, row *Row) (uint64, error) {
+	if o.Content != nil {
+		return w.baseFor(row, o.Content)
+	}
+	if row.Draft == nil {
+		return 0, errMissing(o, "draft")
+	}
+	return row.Draft.Base, nil
+}
+
+// draftBase returns the base that the draft has after an op. An edit does not make it any newer.
+func (w *writer) draftBase(o *Op, row *Row) (uint64, error) {
+	base, err := w.baseFor(row, o.Content)
+	if row.Draft != nil {
+		base = min(base, row.Draft.Base)
+	}
+	return base, err
 }
 
 // keptBase returns the base that a content keeps when it gets a new stamp or becomes the draft.

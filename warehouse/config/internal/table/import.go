@@ -52,7 +52,7 @@ func (w *writer) importItem(o *Op, row *Row) error {
 		switch p.Kind {
 		case api.PartHistory:
 		case api.PartDraft:
-			w.saveDraft(&partOp, row)
+			err = w.saveDraft(&partOp, row)
 		case api.PartScheduled:
 			err = w.schedule(&partOp, row)
 		case api.PartGray:

@@ -264,7 +264,9 @@ func (w *writer) applyVerb(o *Op, row *Row) error {
 
 	switch o.Verb {
 	case DoDraft:
-		w.saveDraft(o, row)
+		if err := w.saveDraft(o, row); err != nil {
+			return err
+		}
 		return w.updateSettings(o, row) // an import may include settings
 	case DoDiscard:
 		if row.Draft == nil {
@@ -307,18 +309,18 @@ func errMissing(o *Op, what string) error {
 	return errs.New(errs.FailedPrecond, "item %s has no %s", o.Path(), what).With(errs.Detail{Field: what, Value: o.Path()})
 }
 
-func (w *writer) saveDraft(o *Op, row *Row) {
+func (w *writer) saveDraft(o *Op, row *Row) error {
 	if d := row.Draft; d != nil && d.Content == *o.Content && d.Comment == o.Comment {
-		return
+		return nil
 	}
-	base := uint64(0)
-	if row.Draft != nil {
-		base = row.Draft.Base
-	} else if row.Release != nil {
-		base = row.Release.Number
+	base, err := w.draftBase(o, row)
+	if err != nil {
+		return err
 	}
+
 	row.Draft = &api.Draft{Content: *o.Content, Stamp: w.stamp, Base: base}
 	w.put(Contents, SlotKey(row.ID, SlotDraft), o.Bytes)
+	return nil
 }
 
 func (w *writer) dropDraft(row *Row) {
@@ -371,9 +373,9 @@ func (w *writer) publish(o *Op, row *Row) error {
 }
 
 func (w *writer) schedule(o *Op, row *Row) error {
-	base := row.releaseNumber()
-	if o.Content == nil && row.Draft != nil {
-		base = row.Draft.Base
+	base, err := w.scheduledBase(o, row)
+	if err != nil {
+		return err
 	}
 	w.setBase(row, WhichScheduled, base)
 
@@ -531,13 +533,9 @@ func (w *writer) putCanary(o *Op, row *Row) error {
 		}
 	}
 
-	// A new rule or priority does not make the content any newer.
-	base := row.releaseNumber()
-	if o.Content == nil {
-		var err error
-		if base, err = w.keptBase(row, WhichCanary(g.Name), g.Stamp); err != nil {
-			return err
-		}
+	base, err := w.canaryBase(o, row, &g)
+	if err != nil {
+		return err
 	}
 	w.setBase(row, WhichCanary(g.Name), base)
 

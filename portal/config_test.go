@@ -319,6 +319,34 @@ func TestConfigStaleDraftShowsWhatItUndoes(t *testing.T) {
 	page.WaitFor(`document.querySelector('.note.warn pre')?.textContent.includes('+{"hotfix": true}')`)
 }
 
+func TestConfigListsMarkStaleContents(t *testing.T) {
+	t.Parallel()
+	const item = configAPI + "/items/default/shop/motto"
+	server := shopServer(t)
+	server.Do("PUT", item+"/draft", `{"content":"two"}`)
+	server.Do("POST", item+"/publish", `{"content":"hotfix"}`)
+	server.Do("PUT", item+"/gray/beta", `{"content":"two", "rule": {"percent": 5}}`)
+
+	page := server.Open("/portal/config/shop/motto?area=default")
+	waitIn(page, ".side .note", "This was prepared before release 1.")
+	for _, path := range []string{"/portal/config/shop?area=default", "/portal/config?show=changes"} {
+		page := server.Open(path)
+		page.WaitText("draft (stale)")
+		page.WaitText("beta (stale)")
+	}
+}
+
+func TestConfigGroupShowsTheProblemOfAValue(t *testing.T) {
+	t.Parallel()
+	const items = configAPI + "/items/default/db/"
+	server := shopServer(t)
+	server.Do("POST", items+"port/publish", `{"content":"1"}`)
+	server.Do("POST", items+"ports.json/publish", `{"content":"[${db/port}]"}`)
+	server.Do("POST", items+"port/publish", `{"content":"none", "force": true}`)
+
+	server.Open("/portal/config/db?area=default").WaitText("not valid json")
+}
+
 func TestConfigAreas(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)

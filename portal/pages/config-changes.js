@@ -2,12 +2,12 @@
 import {html, useEffect, useState} from '../lib/preact.js';
 import {Sides} from '../ui/diff.js';
 import {List} from '../ui/list.js';
-import {Answer, Badge, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
+import {Answer, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, moment, t} from '../ui/text.js';
 import {api, inheritedOf, itemLink, itemPath, keysOf, nameOf, whoGets} from './config-data.js';
 import {StayBehind} from './config-publish.js';
-import {Stale} from './config-stale.js';
+import {PendingBadge, Stale} from './config-stale.js';
 
 export default function Changes({url}) {
 	const [asked, ask] = useState(null), run = (what) => (rows, done) => ask({what, items: rows.filter((i) => i.draft), done});
@@ -30,9 +30,9 @@ export default function Changes({url}) {
 const latest = (i) => i.draft ?? i.scheduled ?? i.gray[0];
 const kindsOf = (i) => [i.draft && 'draft', i.scheduled && 'scheduled', i.gray?.length && 'gray'].filter(Boolean).join(' ');
 
-const Waits = ({item}) => html`${item.draft && html`<${Badge} is="accent">${t`draft`}<//> `}
-	${item.scheduled && html`<${Badge}>${moment(item.scheduled.at)}<//> `}
-	${item.gray?.map((g) => html`<${Badge} is="warn">${g.name}<//> <span class="soft">${whoGets(g.rule)}</span> `)}`;
+const Waits = ({item}) => html`${item.draft && html`<${PendingBadge} item=${item} which="draft" is="accent" name=${t`draft`} /> `}
+	${item.scheduled && html`<${PendingBadge} item=${item} which="scheduled" name=${moment(item.scheduled.at)} /> `}
+	${item.gray?.map((g) => html`<${PendingBadge} item=${item} which="gray:${g.name}" is="warn" name=${g.name} /> <span class="soft">${whoGets(g.rule)}</span> `)}`;
 
 const NoDrafts = ({close}) => html`<${Confirm} title=${t`None of the selected items has a draft`} verb=${t`Close`} action=${async () => true} close=${close} />`;
 

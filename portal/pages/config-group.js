@@ -9,6 +9,7 @@ import {api, groupLink, itemLink, keysOf, nameOf, oneLine, useAreas} from './con
 import {Reached} from './config-listeners.js';
 import NewValue from './config-new.js';
 import GroupSettings from './config-settings.js';
+import {PendingBadge} from './config-stale.js';
 
 export default function Group({group, area, url}) {
 	const areas = useAreas(), groups = useGet(`${api}/overview?limit=1000`, {of: 'config:'}).data?.groups ?? [];
@@ -66,7 +67,7 @@ function Values({keys, levels, group, area, filter}) {
 }
 
 const Key = ({of, group, area}) => html`<a class="mono" href=${itemLink({area, group, key: of.key})} title=${of.key}>${of.key}</a>
-	${of.problems?.length > 0 && html` <span title=${of.problems.join('\n')}><${Badge} is="warn">${t`unresolved reference`}<//></span>`}`;
+	${of.problems?.map((problem) => html`<div class="problems"><${Badge} is="warn">${problem}<//></div>`)}`;
 
 // Level is what one area says of a key, or the way to say something there.
 function Level({k, level, group}) {
@@ -89,5 +90,6 @@ const Cell = ({level, own}) => html`<a class="cell" href=${itemLink(level)} titl
 		${previewOf(level)}</span>`
 		: html`<span class="soft">${t`not published`}</span>`}
 	${level.group !== own && html`<${Badge}>${t`from ${level.group}`}<//>`}
-	${level.draft && html`<${Badge} is="accent">${t`draft`}<//>`}${level.scheduled && html`<${Badge}>${t`scheduled`}<//>`}
-	${level.gray?.map((g) => html`<${Badge} is="warn">${g.name}<//>`)}</a>`;
+	${level.draft && html`<${PendingBadge} item=${level} which="draft" is="accent" name=${t`draft`} />`}
+	${level.scheduled && html`<${PendingBadge} item=${level} which="scheduled" name=${t`scheduled`} />`}
+	${level.gray?.map((g) => html`<${PendingBadge} item=${level} which="gray:${g.name}" is="warn" name=${g.name} />`)}</a>`;

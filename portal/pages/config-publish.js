@@ -6,7 +6,7 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {itemPath, nameOf, whoGets} from './config-data.js';
-import {Stale} from './config-stale.js';
+import {Stale, isStale} from './config-stale.js';
 
 // nextHour is a time as an input wants it, in the browser's zone. It is at least five minutes away, so that it is still ahead when it is confirmed.
 function nextHour() {
@@ -22,6 +22,9 @@ async function publish(at, own, text, typed, {to, time, comment, gray, endGray, 
 	let revision = own?.revision ?? 0;
 	const content = {content: text, ...secret !== isSecret(own) && {secret}}; // the item says it else
 	if (to === 'some') {
+		// An edit of a stale draft is stale too. The server knows that only of a canary release that equals the draft.
+		if (typed && isStale(own, 'draft')) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
+
 		const body = {...content, comment, rule: ruleOf(gray)};
 		return call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, body);
 	}

@@ -75,6 +75,7 @@ function Gray({at, own, gray, reload}) {
 		: t`Received by ${num(have.length) + (listening.next_page_token ? '+' : '')} of ${many(listening.total, '1 listener', '{} listeners')}`;
 	return html`<div><h2>${t`Canary release`}</h2>
 		<p><strong class="mono">${gray.name}</strong>: ${whoGets(gray.rule)}</p>
+		<${Stale} at=${at} which=${which} />
 		<p class="soft" title=${have.join('\n')}>${count}${have.length > 0 && `: ${have.slice(0, 3).join(', ')}${have.length > 3 ? ' …' : ''}`}</p>
 		<p class="row"><button class="bare" onClick=${() => own.release ? compare('release', which) : compare(which, 'nothing')}>${t`View`}</button>
 			<button data-writes class="bare" onClick=${() => show('rule')}>${t`Edit rule …`}</button></p>

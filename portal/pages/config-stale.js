@@ -1,11 +1,27 @@
 // @ts-check
 // The warning about a draft, a scheduled release or a canary release that was prepared from an older release.
 import {html} from '../lib/preact.js';
+import {Badge} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {itemPath} from './config-data.js';
 
 /** @typedef {{which: string, latest: number, diff?: string}} Warning */
+
+/**
+ * @param {{warnings?: Warning[]} | undefined} item
+ * @param {string} which
+ */
+export const isStale = (item, which) => Boolean(item?.warnings?.some((w) => w.which === which));
+
+/**
+ * PendingBadge names a content in a list, and marks it if it is stale.
+ * @param {{item: {warnings?: Warning[]}, which: string, name: string, is?: string}} props
+ */
+export function PendingBadge({item, which, name, is}) {
+	if (isStale(item, which)) return html`<${Badge} is="bad">${t`${name} (stale)`}<//>`;
+	return html`<${Badge} is=${is}>${name}<//>`;
+}
 
 /**
  * Stale shows what publishing the content that `which` names would undo. It shows nothing if that content is current.

@@ -141,9 +141,12 @@ func parseEnum(problems *errs.Limits, field, word string, words ...string) uint8
 // boundedMillis checks that d, or def if d is 0, is within [lo, hi], and returns it in milliseconds.
 func boundedMillis(problems *errs.Limits, field string, d operation.Duration, def, lo, hi time.Duration) uint64 {
 	v := cmp.Or(time.Duration(d), def)
-	problems.Want(v >= lo && v <= hi, field, d, lo.String()+" to "+hi.String())
+	problems.Want(v >= lo && v <= hi, field, d, formatBound(lo)+" to "+formatBound(hi))
 	return uint64(v.Milliseconds())
 }
+
+// formatBound formats a limit as the manual does: 24h instead of 24h0m0s.
+func formatBound(d time.Duration) string { return strings.Replace(d.String(), "h0m0s", "h", 1) }
 
 // boundedCount checks that n is within [0, hi] and returns it, or def if n is 0.
 func boundedCount(problems *errs.Limits, field string, n, def, hi int) uint64 {

@@ -397,6 +397,11 @@ func TestStartWithinIsValidated(t *testing.T) {
 	}
 }
 
+func TestStartWithinNamesItsLimits(t *testing.T) {
+	err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: seconds(1) / 2}, clusterversion.StartDeadlines)
+	require.Equal(t, "1s to 87600h", errs.From(err).Details[0].Limit)
+}
+
 func TestOfflineHostsAreAwaitedUntilTheDeadline(t *testing.T) {
 	const due, next = 1_000_000, 1_060_000
 	for name, c := range map[string]struct {

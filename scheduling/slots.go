@@ -168,7 +168,7 @@ func (s *Service) slotUsage(ctx context.Context) share.Usage {
 // reasonUndispatched is the reason of a ready run, unless more is known.
 const reasonUndispatched = "waiting to be dispatched"
 
-// waitExplainer names the area that holds the slots, in the runs of one response.
+// waitExplainer names the limit, or the area that holds the slots, in the runs of one response.
 type waitExplainer struct {
 	view    *state.View
 	areas   *topAreas
@@ -179,18 +179,29 @@ func (s *Service) newWaitExplainer(v *state.View) *waitExplainer {
 	return &waitExplainer{view: v, areas: &s.areas, reasons: map[string]string{}}
 }
 
-// explain replaces the reason of a run that waits while all nodes are full.
+// explain replaces the reason of a run that waits while a concurrency limit is reached or all nodes are full.
 func (e *waitExplainer) explain(run *api.Run) {
 	if run.Reason != reasonUndispatched {
 		return
 	}
 	job, _ := table.FindJob(e.view, run.Area, run.Job)
 	head, exists, err := table.ReadHead(e.view, job)
-	if err != nil || !exists || !isNodeLane(head.Rules.Lane) {
+	if err != nil || !exists {
 		return
 	}
 
+	for _, name := range head.Rules.Limits {
+		limit, exists, err := table.ReadNamed[table.Limit](e.view, table.Limits, name)
+		if err == nil && exists && limit.Running >= limit.Max {
+			run.Reason = fmt.Sprintf("waiting for the concurrency limit %q", name)
+			return
+		}
+	}
+
 	lane := head.Rules.Lane
+	if !isNodeLane(lane) {
+		return
+	}
 	if _, known := e.reasons[lane]; !known {
 		e.reasons[lane] = e.describeLane(lane)
 	}

@@ -366,3 +366,17 @@ func TestAWaitingRunAndTheConsoleNameTheHolderOfTheSlots(t *testing.T) {
 
 	require.Equal(t, []share.Holder{{Name: "shop", Amount: 5}}, b.s.slotUsage(t.Context()).Largest)
 }
+
+func TestAWaitingRunNamesItsLimit(t *testing.T) {
+	b := newLeaderBench(t)
+	b.join(laneNode, 5)
+	b.setLimit("all", 5)
+	b.setLimit("db", 1)
+	b.define("default", "job", table.Rules{Lane: laneNode, Concurrency: table.Allow, Limits: []string{"all", "db"}})
+	b.start("default", "job")
+	second := b.start("default", "job")
+
+	run, err := b.s.GetRun(t.Context(), &api.RunRequest{Run: formatRunID(second, false /* isPart */)})
+	require.NoError(t, err)
+	require.Equal(t, `waiting for the concurrency limit "db"`, run.Reason)
+}

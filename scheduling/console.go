@@ -95,32 +95,66 @@ func (s *Service) Rules() []console.Rule {
 // monitoringMaxAge is the maximum age of the overview for console rules and metrics, which are evaluated often.
 const monitoringMaxAge = 30 * time.Second
 
-func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
+// jobFailure is a way in which the last run of a job went wrong.
+type jobFailure struct {
+	subject, verb, remedy string
+	affects               func(r state.Reader, job uint32, plan *table.Plan) bool
+}
+
+var (
+	lastRunFailed = jobFailure{
+		subject: "jobs",
+		verb:    "failed",
+		remedy:  "Check the run's log, fix the job or its target, and run it again",
+		affects: func(r state.Reader, job uint32, plan *table.Plan) bool {
+			return plan.Failures > 0 && !table.HasMissed(r, job, plan)
+		},
+	}
+	lastRunMissed = jobFailure{
+		subject: "missed runs",
+		verb:    "was missed",
+		remedy:  "Check the job's workers or hosts, its concurrency limits and its earlier runs, and run it again",
+		affects: table.HasMissed,
+	}
+)
+
+func (s *Service) failingJobNotices(ctx context.Context) (notices []console.Notice) {
 	totals, err := s.overview.get(ctx, &api.Choice{}, monitoringMaxAge)
 	if err != nil || totals.Failing == 0 {
 		return nil
 	}
 
-	name, source := "", auth.Resource{}
 	_ = s.withView(ctx, func(v *state.View) error {
-		return eachJob(v, &api.Choice{}, nil, func(_ []byte, _ uint32, head *table.Head, plan *table.Plan) bool {
-			if plan.Failures > 0 {
-				name, source = head.Area+"/"+head.Name, api.JobResource(head.Area, head.Name)
-			}
-			return name == ""
-		})
+		notices = append(lastRunFailed.notices(v, totals.Failing-totals.Missed), lastRunMissed.notices(v, totals.Missed)...)
+		return nil
+	})
+	return notices
+}
+
+// notices returns the notice about the count jobs that the failure affects, if there are any.
+func (f *jobFailure) notices(v *state.View, count int) []console.Notice {
+	if count == 0 {
+		return nil
+	}
+
+	name, source := "", auth.Resource{}
+	_ = eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, plan *table.Plan) bool {
+		if f.affects(v, job, plan) {
+			name, source = head.Area+"/"+head.Name, api.JobResource(head.Area, head.Name)
+		}
+		return name == ""
 	})
 	if name == "" {
 		return nil // the jobs have recovered since the overview was cached
 	}
 
-	text, link := fmt.Sprintf("The last run of %d jobs failed, including %s", totals.Failing, name), "/portal/jobs?only=failing"
-	if totals.Failing == 1 {
-		text, link = "The last run of job "+name+" failed", console.Link("jobs", name)
+	text, link := fmt.Sprintf("The last run of %d jobs %s, including %s", count, f.verb, name), "/portal/jobs?only=failing"
+	if count == 1 {
+		text, link = "The last run of job "+name+" "+f.verb, console.Link("jobs", name)
 	}
 	return []console.Notice{{
-		Code: "jobs_failing", Severity: console.Warn, Subject: "jobs", Link: link, Source: source,
-		Text: text, Remedy: "Check the run's log, fix the job or its target, and run it again",
+		Code: "jobs_failing", Severity: console.Warn, Subject: f.subject, Link: link, Source: source,
+		Text: text, Remedy: f.remedy,
 	}}
 }
 

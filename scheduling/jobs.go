@@ -78,6 +78,9 @@ func jobStateToAPI(runs *runCounter, job uint32, head *table.Head, plan *table.P
 		out.LastRun, out.LastOutcome = formatRunID(table.RunKey{Job: job, Run: plan.LastRun}, false /* isPart */), stateNames[plan.LastOutcome]
 		out.LastEnded = timeOf(plan.LastEnded)
 	}
+	if table.HasMissed(runs.view, job, plan) {
+		out.MissedRun = formatRunID(table.RunKey{Job: job, Run: plan.LastMissed}, false /* isPart */)
+	}
 	for _, n := range head.Rules.After {
 		if len(plan.Met) > 0 && !slices.Contains(plan.Met, n.Job) {
 			out.Unmet = append(out.Unmet, n.Area+"/"+n.Name)
@@ -294,7 +297,7 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 	var last []byte
 	var decodeErr error
 	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-		if !matchesOnly(req.Only, plan) {
+		if !matchesOnly(view, req.Only, job, plan) {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, page.Jobs) {
@@ -318,10 +321,10 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 }
 
 // matchesOnly reports whether the option "only" of ListJobs selects the job with this plan.
-func matchesOnly(only string, plan *table.Plan) bool {
+func matchesOnly(v *state.View, only string, job uint32, plan *table.Plan) bool {
 	switch only {
 	case "failing":
-		return plan.Failures > 0
+		return plan.Failures > 0 || table.HasMissed(v, job, plan)
 	case "running":
 		return plan.Active > 0
 	case "paused":

@@ -73,7 +73,7 @@ func overviewGauges(o *api.Overview) []prometheus.Metric {
 	return []prometheus.Metric{
 		gauge("nekoq_jobs", "Jobs.", o.Jobs),
 		gauge("nekoq_jobs_paused", "Paused jobs.", o.Paused),
-		gauge("nekoq_jobs_failing", "Jobs whose last run failed.", o.Failing),
+		gauge("nekoq_jobs_failing", "Jobs whose last run failed or was missed.", o.Failing),
 		gauge("nekoq_jobs_running", "Runs in progress.", o.Running),
 		gauge("nekoq_jobs_waiting", "Waiting runs.", o.Waiting),
 		gauge("nekoq_jobs_workers", "Registered workers.", o.Workers),

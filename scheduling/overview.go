@@ -86,7 +86,11 @@ func (c *overviewCache) compute(ctx context.Context, req *api.Choice) (*api.Over
 		if plan.Paused {
 			totals.Paused++
 		}
-		if plan.Failures > 0 {
+		hasMissed := table.HasMissed(view, job, plan)
+		if hasMissed {
+			totals.Missed++
+		}
+		if plan.Failures > 0 || hasMissed {
 			totals.Failing++
 		}
 		running, waiting := runs.count(job, plan)

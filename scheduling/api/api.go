@@ -212,6 +212,7 @@ type JobState struct {
 	Owner       string    `json:"owner,omitempty" doc:"User who applied the job last, and whose permissions it needs."`
 	Blocked     string    `json:"blocked,omitempty" doc:"Why runs fail without starting, if the owner is gone or lacks a permission."`
 	Waiting     int       `json:"waiting,omitempty" doc:"Number of the unfinished runs that wait for a worker, a concurrency limit, an earlier run or a retry."`
+	MissedRun   string    `json:"missed_run,omitempty" doc:"ID of the latest run that was missed while it waited, unless a later run has started or the job is paused."`
 }
 
 // SetJobRequest creates or updates a job.
@@ -252,7 +253,7 @@ type Choice struct {
 type ListJobsRequest struct {
 	operation.Page
 	Choice
-	Only  string `json:"only,omitempty" enum:"failing,running,paused" doc:"Filter by state: jobs whose last run failed, running jobs, or paused jobs."`
+	Only  string `json:"only,omitempty" enum:"failing,running,paused" doc:"Filter by state: jobs whose last run failed or was missed, running jobs, or paused jobs."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
@@ -406,11 +407,12 @@ type GraphEdge struct {
 type Overview struct {
 	Jobs    int            `json:"jobs" doc:"Number of jobs."`
 	Paused  int            `json:"paused" doc:"Number of paused jobs."`
-	Failing int            `json:"failing" doc:"Number of jobs whose last run failed."`
+	Failing int            `json:"failing" doc:"Number of jobs whose last run failed or was missed."`
 	Running int            `json:"running" doc:"Number of runs in progress."`
 	Waiting int            `json:"waiting" doc:"Number of runs waiting for a worker, a concurrency limit, an earlier run or a retry."`
 	Workers int            `json:"workers" doc:"Number of registered workers."`
 	Queues  []QueueWaiting `json:"queues,omitempty" doc:"Worker queues that have waiting runs."`
+	Missed  int            `json:"missed,omitempty" doc:"Number of the failing jobs whose last run was missed."`
 	operation.Part
 }
 

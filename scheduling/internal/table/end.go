@@ -259,6 +259,10 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 	}
 	putEntry(rt.tx, k.Job, head.Rules.KeepRuns, &e)
 	rt.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
+
+	if rt.hasDeadlines() {
+		plan.updateLastMissed(&e)
+	}
 	if result.Outcome == Skipped { // like a skipped due time, it is not the job's last run
 		rt.backlog.Missed++
 		rt.reportTrouble(head, plan, TroubleSkipped, k.Job, k.Run, run.Due, result.Reason)

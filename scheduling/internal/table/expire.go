@@ -185,6 +185,36 @@ func (rt *runTx) skipRun(head *Head, plan *Plan, m missedRun, result *Result) er
 	return nil
 }
 
+// updateLastMissed records whether a run that has ended was missed.
+func (p *Plan) updateLastMissed(e *Entry) {
+	if e.Run < p.LastMissed {
+		return
+	}
+
+	switch {
+	case e.Outcome == Skipped && e.Run > p.LastRun:
+		p.LastMissed = e.Run
+	case e.Outcome != Skipped && e.Attempt > 0:
+		p.LastMissed = 0
+	}
+}
+
+// HasMissed reports whether a run of a job has missed its start, and no later one has started. It is false for
+// a paused job, which is not expected to run.
+func HasMissed(r state.Reader, job uint32, plan *Plan) bool {
+	if plan.LastMissed == 0 || plan.Paused {
+		return false
+	}
+
+	later := RunKey{Job: job, Run: plan.LastMissed + 1}
+	hasStarted := false
+	err := statetable.Scan(r, Runs, later.bytes(), keyAfter(job), func(_ []byte, run Run) bool {
+		hasStarted = run.hasStarted()
+		return !hasStarted
+	})
+	return err != nil || !hasStarted // the job's runs report the error
+}
+
 // inheritPlace moves a job's oldest scheduled run that waits in its lane up to the place of a missed one. Without
 // that, a job that is due more often than its lane turns over would never reach the front.
 func (rt *runTx) inheritPlace(head *Head, job uint32, place uint64) error {

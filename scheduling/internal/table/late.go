@@ -222,6 +222,11 @@ func revise(e Entry, result *Result, superseded bool) Entry {
 // reviseJob lets the status, the alerts and the dependents of a job follow the new outcome of a run. If
 // a newer run has ended meanwhile, they follow that one.
 func (rt *runTx) reviseJob(head *Head, plan *Plan, job uint32, e *Entry) error {
+	if plan.LastMissed == e.Run && e.Outcome != Skipped { // it has run after all
+		plan.LastMissed = 0
+		putPlan(rt.tx, job, plan)
+	}
+
 	if plan.LastRun != e.Run {
 		return nil
 	}

@@ -231,6 +231,9 @@ type Plan struct {
 	LastSuccess uint64
 	Met         []uint32 // upstream jobs whose condition was met since dependencies last started a run
 	Ran         []Range  // the due times that have run, in case the clock goes back
+
+	// LastMissed is the latest run that missed its start, until a later one has run. See HasMissed.
+	LastMissed uint64
 }
 
 // Fields defines the stored encoding.
@@ -253,8 +256,11 @@ func (p *Plan) Fields(c *record.Codec) {
 	c.Uint(&p.LastEnded)
 	c.Uint(&p.LastSuccess)
 	record.List(c, &p.Met, record.Uint)
-	if c.More(len(p.Ran) > 0) {
+	if c.More(len(p.Ran) > 0 || p.LastMissed > 0) {
 		record.List(c, &p.Ran, record.Struct)
+	}
+	if c.More(p.LastMissed > 0) {
+		c.Uint(&p.LastMissed)
 	}
 }
 

@@ -169,6 +169,9 @@ func describeState(s *api.JobState) string {
 	if s.Paused {
 		parts = append(parts, "paused")
 	}
+	if s.MissedRun != "" {
+		parts = append(parts, "missed its last run")
+	}
 	if s.Running > s.Waiting {
 		parts = append(parts, fmt.Sprintf("%d running", s.Running-s.Waiting))
 	}
@@ -226,6 +229,9 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 		t.Row("status", describeState(&job.State))
 		if job.State.LastRun != "" {
 			t.Row("last run", fmt.Sprintf("%s %s at %s", job.State.LastRun, job.State.LastOutcome, output.Time(job.State.LastEnded)))
+		}
+		if job.State.MissedRun != "" {
+			t.Row("missed run", job.State.MissedRun)
 		}
 		t.Row("version", job.Version)
 		t.Row("revision", job.Revision)

@@ -56,3 +56,21 @@ func TestJobFigures(t *testing.T) {
 	server.Do("DELETE", jobs+"index", "")
 	waitMetrics(t, server, "nekoq_jobs 2", "nekoq_jobs_running 0", "nekoq_jobs_waiting 1")
 }
+
+func TestAJobThatMissedItsRunIsFailing(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/scheduling/jobs/mail", `{"start_within": "1s", "concurrency": "queue", "target": {"worker": {"queue": "mail"}}}`)
+	server.Do("POST", "/v1/scheduling/jobs/mail/run", "{}")
+	waitMetrics(t, server, "nekoq_jobs_failing 1")
+
+	page := server.Open("/portal/jobs?only=failing")
+	waitIn(page, "tbody tr", "mail missed its last run")
+	page.Click("mail")
+	page.WaitText("The last run was missed")
+	page.Click("Definition")
+	page.WaitFor(`[...document.querySelectorAll('option:checked')].some((o) => o.text.startsWith('keep waiting runs'))`)
+
+	page.Click("Pause")
+	waitMetrics(t, server, "nekoq_jobs_failing 0")
+}

@@ -15,7 +15,8 @@ export function Graph() {
 		${(d) => html`<${Picture} jobs=${d.jobs} edges=${d.edges} />`}<//>`;
 }
 
-const noteOf = ({state}) => state.paused ? t`paused` : state.running ? activityOf(state) : state.last_outcome ? stateWord(state.last_outcome) : '';
+const noteOf = ({state}) => state.paused ? t`paused` : state.missed_run ? t`missed its last run`
+	: state.running ? activityOf(state) : state.last_outcome ? stateWord(state.last_outcome) : '';
 const widthOf = (job) => 28 + letter * (fullName(job).length + noteOf(job).length);
 
 // placeJobs puts each job right of all that it runs after. The server gives them in such an order.
@@ -47,7 +48,7 @@ function Picture({jobs, edges}) {
 		const {paused, last_outcome: last} = job.state, name = fullName(job), note = noteOf(job);
 		return html`<g role="link" tabindex="0" aria-label="${name} ${note}" onPointerEnter=${() => point(name)} onPointerLeave=${() => point(null)}
 			onClick=${() => go(jobLink(job))} onKeyDown=${(e) => e.key === 'Enter' && go(jobLink(job))}>
-			<circle class=${isBad(last) ? 'failed' : paused ? 'off' : ''} cx=${place.left} cy=${top(place)} r="4.5" />
+			<circle class=${isBad(last) || job.state.missed_run ? 'failed' : paused ? 'off' : ''} cx=${place.left} cy=${top(place)} r="4.5" />
 			<text x=${place.left + 12} y=${top(place) + 4}>${name}<tspan class="soft" dx="4">${' ' + note}</tspan></text></g>`;
 	};
 	return html`<div class="table" tabindex="0" role="group" aria-label=${t`Dependencies`}><svg class="graph map order" width=${width} height=${height} viewBox="0 0 ${width} ${height}">

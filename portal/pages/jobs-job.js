@@ -46,7 +46,9 @@ function Health({job}) {
 	const {state} = job;
 	const last = state.last_run && html`<a class="plain" href="?run=${state.last_run}" onClick=${(e) => { e.preventDefault(); setQuery({run: state.last_run}); }}><${State} of=${state.last_outcome} /></a>
 		<span class="soft"><${When} at=${state.last_ended} /></span>`;
-	return html`<p class="row lead">${last || html`<span class="soft">${state.running ? t`No finished runs yet.` : t`No runs yet.`}</span>`}
+	const missed = state.missed_run && html`<a href="?run=${state.missed_run}" onClick=${(e) => { e.preventDefault(); setQuery({run: state.missed_run}); }}>
+		<strong>${t`The last run was missed: it could not start in time.`}</strong></a>`;
+	return html`<p class="row lead">${missed || last || html`<span class="soft">${state.running ? t`No finished runs yet.` : t`No runs yet.`}</span>`}
 		${state.failures > 1 && html`<strong>${many(state.failures, 'failed once', 'failed {} times in a row')}</strong>`}
 		${state.running > 0 && html`<span class="soft">· ${activityOf(state)}</span>`}
 		${state.unmet?.length > 0 && html`<span class="soft">· ${t`waiting for ${state.unmet.join(', ')}`}</span>`}

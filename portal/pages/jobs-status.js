@@ -8,6 +8,7 @@ import {num, t} from '../ui/text.js';
  * @property {string} [blocked]
  * @property {boolean} [paused]
  * @property {number} [failures]
+ * @property {string} [missed_run]
  * @property {number} [running] All unfinished runs, including the waiting ones.
  * @property {number} [waiting]
  * @property {string} [next]
@@ -19,11 +20,12 @@ export const activityOf = ({running = 0, waiting = 0}) =>
 
 /** @param {JobState} state */
 export const statusOf = (state) =>
-	[state.blocked && t`blocked`, state.failures && t`failing`, state.paused && t`paused`, activityOf(state)].filter(Boolean).join(', ')
+	[state.blocked && t`blocked`, state.failures && t`failing`, state.missed_run && t`missed its last run`, state.paused && t`paused`, activityOf(state)]
+		.filter(Boolean).join(', ')
 	|| (state.next ? t`on schedule` : t`idle`);
 
 /** @param {{of: JobState}} props */
 export function Status({of}) {
-	const dot = of.failures ? 'bad' : of.blocked || of.paused ? 'warn' : (of.running ?? 0) > (of.waiting ?? 0) ? 'live' : '';
+	const dot = of.failures || of.missed_run ? 'bad' : of.blocked || of.paused ? 'warn' : (of.running ?? 0) > (of.waiting ?? 0) ? 'live' : '';
 	return html`<span class="state"><span class="dot ${dot}" aria-hidden="true"></span>${statusOf(of)}</span>`;
 }

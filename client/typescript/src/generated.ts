@@ -3412,6 +3412,8 @@ export interface JobState {
   last_outcome?: string;
   /** ID of the last finished run. */
   last_run?: string;
+  /** ID of the latest run that was missed while it waited, unless a later run has started or the job is paused. */
+  missed_run?: string;
   /** Whether a clock change shifted the next scheduled time. */
   moved?: boolean;
   /** Next scheduled time. */
@@ -3953,7 +3955,7 @@ export interface MQTT {
 export interface MQTTBacklog {
   /** Their size in bytes. */
   bytes: number;
-  /** Number of messages that were dropped at a limit. */
+  /** Number of messages that were dropped at a limit, or that no member of a shared subscription could take. */
   dropped: number;
   /** Number of messages. */
   messages: number;
@@ -6630,12 +6632,14 @@ export interface SchedulingLogLine {
 }
 
 export interface SchedulingOverview {
-  /** Number of jobs whose last run failed. */
+  /** Number of jobs whose last run failed or was missed. */
   failing: number;
   /** True if items were omitted because the caller lacks permission to read them. */
   filtered?: boolean;
   /** Number of jobs. */
   jobs: number;
+  /** Number of the failing jobs whose last run was missed. */
+  missed?: number;
   /** Number of paused jobs. */
   paused: number;
   /** Worker queues that have waiting runs. */
@@ -7817,7 +7821,7 @@ export interface Value {
   levels?: Level[];
   /** Item and release that provide the value. */
   origin: Origin;
-  /** References that could not be resolved. They are left unchanged in the content. */
+  /** Problems of the value: unresolved references, which are left unchanged in the content, or a result that is invalid or violates the schema. */
   problems?: string[];
   /** Store revision of the release. */
   revision: number;
@@ -11942,7 +11946,7 @@ export interface SchedulingJobListInput {
   labels?: string[];
   /** Select only jobs whose name has this prefix. */
   prefix?: string;
-  /** Filter by state: jobs whose last run failed, running jobs, or paused jobs. */
+  /** Filter by state: jobs whose last run failed or was missed, running jobs, or paused jobs. */
   only?: "failing" | "running" | "paused";
   /** Allow a stale read from this node's local state. */
   stale?: boolean;

@@ -3308,6 +3308,8 @@ class JobState(TypedDict):
     """Outcome of the last finished run."""
     last_run: NotRequired[str]
     """ID of the last finished run."""
+    missed_run: NotRequired[str]
+    """ID of the latest run that was missed while it waited, unless a later run has started or the job is paused."""
     moved: NotRequired[bool]
     """Whether a clock change shifted the next scheduled time."""
     next: NotRequired[str]
@@ -6433,11 +6435,13 @@ class SchedulingLogLine(TypedDict):
 
 class SchedulingOverview(TypedDict):
     failing: int
-    """Number of jobs whose last run failed."""
+    """Number of jobs whose last run failed or was missed."""
     filtered: NotRequired[bool]
     """True if items were omitted because the caller lacks permission to read them."""
     jobs: int
     """Number of jobs."""
+    missed: NotRequired[int]
+    """Number of the failing jobs whose last run was missed."""
     paused: int
     """Number of paused jobs."""
     queues: NotRequired[list[QueueWaiting]]
@@ -7603,7 +7607,7 @@ class Value(TypedDict):
     origin: Origin
     """Item and release that provide the value."""
     problems: NotRequired[list[str]]
-    """References that could not be resolved. They are left unchanged in the content."""
+    """Problems of the value: unresolved references, which are left unchanged in the content, or a result that is invalid or violates the schema."""
     revision: int
     """Store revision of the release."""
     secret: NotRequired[bool]
@@ -11912,7 +11916,7 @@ class SchedulingJobListInput(TypedDict):
     prefix: NotRequired[str]
     """Select only jobs whose name has this prefix."""
     only: NotRequired[Literal["failing", "running", "paused"]]
-    """Filter by state: jobs whose last run failed, running jobs, or paused jobs."""
+    """Filter by state: jobs whose last run failed or was missed, running jobs, or paused jobs."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
     consistency: NotRequired[Literal["linearizable", "stale"]]

@@ -37,6 +37,7 @@ type Directory struct {
 	tokenCache      *accesstoken.Cache        // shared between snapshots
 	formerHashes    *credentials.FormerHashes // shared between snapshots; no applier reads it
 	guard           *command.Guard
+	ruleCache       *ruleCache // for ApplierRights
 }
 
 // DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
@@ -410,6 +411,7 @@ func (x *index) Freeze() any {
 		roles: maps.Clone(x.roles), tokens: &btree.Map[string, *Rights]{}, importedTokens: map[string]*Token{},
 		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
 		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, formerHashes: x.formerHashes, guard: Guard(x.meta.Revision),
+		ruleCache: &ruleCache{},
 	}
 
 	groupsOf := map[string][]*Group{}

@@ -91,12 +91,14 @@ func (r *Rights) withToken(t *Token) *Rights {
 	out.Token = t
 	if len(t.Rules) > 0 {
 		out.Root = false
-		out.tokenRules = newRuleSet(func() []policy.Rule {
-			rules, _ := policy.ParseAll("rules", t.Rules) // validated when the token was created
-			return rules
-		})
+		out.tokenRules = newRuleSet(t.parseRules)
 	}
 	return &out
+}
+
+func (t *Token) parseRules() []policy.Rule {
+	rules, _ := policy.ParseAll("rules", t.Rules) // validated when the token was created
+	return rules
 }
 
 // NarrowedBy returns the permissions that a token with these rules would have.
@@ -284,6 +286,37 @@ func (s *ruleSet) setFor(q *Question) *policy.Set {
 	set := policy.NewSet(policy.InAreas(s.parsed(), q.Areas))
 	s.expanded.Store(&expandedSet{q.Areas, set})
 	return set
+}
+
+// maxCachedRuleBytes limits the text of the rules in a ruleCache. Parsed, they take up to 30 times as much.
+const maxCachedRuleBytes = 1 << 20
+
+// ruleCache shares rule sets between users, and starts over when it is full.
+type ruleCache struct {
+	mu    sync.Mutex
+	sets  map[string]*ruleSet
+	bytes int
+}
+
+// get returns the set for a key. size is that of its text.
+func (c *ruleCache) get(key string, size int, parse func() []policy.Rule) *ruleSet {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if set := c.sets[key]; set != nil {
+		return set
+	}
+
+	rules := parse()
+	const setOverhead, ruleOverhead = 64, 32
+	size += setOverhead + ruleOverhead*len(rules)
+	if c.sets == nil || c.bytes+size > maxCachedRuleBytes {
+		c.sets = map[string]*ruleSet{}
+		c.bytes = 0
+	}
+
+	c.sets[key] = newRuleSet(func() []policy.Rule { return rules })
+	c.bytes += size
+	return c.sets[key]
 }
 
 // rulesOf returns the parsed rules and etcd permissions of the named roles.

@@ -38,6 +38,15 @@ func (f *fanout) Fields(c *record.Codec) {
 	}
 }
 
+func (f *fanout) countGroups() (groups int) {
+	for _, r := range f.recipients {
+		if r.isGroup {
+			groups++
+		}
+	}
+	return groups
+}
+
 func (u *update) queueFanout(f *fanout) {
 	for part := range slices.Chunk(f.recipients, maxRows) {
 		row := fanout{content: f.content, topic: f.topic, recipients: part}
@@ -91,13 +100,14 @@ func (u *update) continueFanout() {
 
 func (u *update) deliver(f *fanout) {
 	readers := audienceOf(u, f.topic)
+	groups := f.countGroups()
 	for _, r := range f.recipients {
 		switch b := u.backlog(r.backlog); {
 		case b == nil:
 		case f.gap != nil:
 			feeder{u, b}.appendGap(f.gap)
 			u.fillWindow(b) // it may have replaced an earlier gap
-		case r.isGroup && !readers.includesGroup(b): // as if all members had declined it
+		case r.isGroup && !readers.includesGroup(b, groups): // as if all members had declined it
 			b.Dropped++
 			b.changed = true
 		case !r.isGroup && !readers.includesSession(b):

@@ -127,9 +127,15 @@ func (f feeder) fill(g *Gap, isNext bool) {
 		if e.QoS == 0 || m.Position > g.Position {
 			return true
 		}
+
+		if b.scanned >= MaxScanned {
+			return false
+		}
+		b.scanned += b.reader.cost()
 		if readers := audienceOf(f.update, topic); !readers.includesSession(b) {
 			return true
 		}
+
 		if !isNext || !b.HasRoom() {
 			return false
 		}

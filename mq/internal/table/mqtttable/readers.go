@@ -13,9 +13,9 @@ import (
 // A filter can match far more than its user may read. Those messages get no entry, since they would push the
 // readable ones out of a full backlog. This grants nothing: the node checks each entry again when it sends it.
 
-// reader has the permissions of the latest connection of a session. The zero value may read everything.
+// reader has the permissions of the latest connection of a session. Without rights, it gets every message.
 type reader struct {
-	rights   *accesstable.Rights
+	rights   *accesstable.ApplierRights
 	question policy.MQTTQuestion
 }
 
@@ -31,11 +31,21 @@ func loadReader(r state.Reader, users *accesstable.Directory, clientID string) (
 		return &reader{}, err
 	}
 
-	question := policy.MQTTQuestion{Action: auth.Read, User: session.Owner, ClientID: clientID, Door: policy.MQTTListener}
-	if rights.HasConditions() {
-		question.From = policy.AddressOf(session.Address)
+	question := policy.MQTTQuestion{
+		Action: auth.Read, User: session.Owner, ClientID: clientID, Door: policy.MQTTListener, From: policy.AddressOf(session.Address),
 	}
-	return &reader{rights, question}, err
+	return &reader{users.ForApplier(rights), question}, err
+}
+
+// ruleBytesPerRow is the size of the rules whose check takes as long as a row.
+const ruleBytesPerRow = 256
+
+// cost returns the work of a check, in rows. The reader may be nil.
+func (r *reader) cost() int {
+	if r == nil || r.rights == nil {
+		return 0
+	}
+	return r.rights.Bytes / ruleBytesPerRow
 }
 
 // mayRead checks the messages of an MQTT topic. owner is NekoQ's topic that has them, or "".
@@ -66,7 +76,6 @@ type audience struct {
 	*update
 	users        *accesstable.Directory // nil if all do
 	topic, owner string
-	members      int // of groups, checked so far
 }
 
 // audienceOf returns the audience of a topic. That of "" includes all backlogs.
@@ -86,22 +95,22 @@ func (a *audience) includesSession(b *backlog) bool {
 	if b.reader == nil {
 		b.reader = stored.Intact(loadReader(a.tx, a.users, b.Name))
 	}
+	a.rows += b.reader.cost()
 	return b.reader.mayRead(a.topic, a.owner)
 }
 
-// includesGroup reports whether a member may read the message. If there are too many to check, the group takes it,
-// and they decline it.
-func (a *audience) includesGroup(g *backlog) bool {
-	if a.users == nil {
+// includesGroup reports whether a member may read the message. The groups of a message have equal parts of maxRows
+// checks. One with more members takes it, and they decline it.
+func (a *audience) includesGroup(g *backlog, groups int) bool {
+	if a.users == nil || g.Subscriptions > uint64(maxRows/groups) {
 		return true
 	}
 
 	filters := a.tx.Index(IndexFilters).(*Filters)
 	for member := range filters.members.Subscribers(g.Name) {
-		if a.members == maxRows || a.includesSession(a.backlog(member)) {
+		if a.includesSession(a.backlog(member)) {
 			return true
 		}
-		a.members++
 		a.rows++
 	}
 	return false

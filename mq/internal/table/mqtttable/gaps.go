@@ -30,8 +30,11 @@ func (g *Gap) Fields(c *record.Codec) {
 }
 
 // ReadFirstGap returns nil if a backlog has no gap.
-func ReadFirstGap(r state.Reader, backlog uint64) (first *Gap, err error) {
-	err = statetable.Scan(r, Gaps, numberKey(backlog), numberKey(backlog+1), func(_ []byte, g Gap) bool {
+func ReadFirstGap(r state.Reader, backlog uint64) (*Gap, error) { return readGapAfter(r, backlog, 0) }
+
+// readGapAfter returns the first gap that ends after a sequence, or nil.
+func readGapAfter(r state.Reader, backlog, sequence uint64) (first *Gap, err error) {
+	err = statetable.Scan(r, Gaps, pairKey(backlog, sequence+1), numberKey(backlog+1), func(_ []byte, g Gap) bool {
 		first = &g
 		return false
 	})
@@ -101,8 +104,10 @@ func (f feeder) appendGap(g *Gap) {
 // fillGaps opens the entries up to the end of the last gap, as far as the window and the budget allow.
 func (f feeder) fillGaps() {
 	b := f.backlog
+	filled := uint64(0) // a scan from the start would pass all deleted gaps again
 	for b.Gaps > 0 && b.HasRoom() {
-		g := stored.Intact(ReadFirstGap(f.tx, b.number))
+		g := stored.Intact(readGapAfter(f.tx, b.number, filled))
+		filled = g.End
 		f.openUpTo(b, g.Next)
 		f.fill(g, true /* isNext */)
 		b.sendable = true // the node asks for the rest, or sends what has waited for the gap

@@ -43,7 +43,19 @@ type liveSubscriptions struct {
 	mu     sync.RWMutex
 	tree   mqtttopic.Tree[*subscription]
 	groups map[string]*members // by filter
+
+	needed atomic.Pointer[neededCopies] // nil after each change of tree
 }
+
+// neededCopies says which copies of the latest message with many overlapping filters reach a subscriber. To find
+// that out again for each copy would take quadratic time.
+type neededCopies struct {
+	topic   string
+	filters map[string]bool
+}
+
+// manyOverlaps is the number of matching filters of one client from which neededCopies pays.
+const manyOverlaps = 8
 
 // members are the clients of this node that have one shared subscription. They take turns for the messages
 // that come from NATS.
@@ -67,6 +79,7 @@ func (l *liveSubscriptions) add(added []*subscription, respond func()) {
 	defer l.mu.Unlock()
 	respond()
 
+	l.needed.Store(nil)
 	for _, s := range added {
 		_, isQueue := s.queue()
 		switch _, shared := mqtttopic.CutShare(s.filter); {
@@ -91,6 +104,7 @@ func (l *liveSubscriptions) remove(s *subscription) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	l.needed.Store(nil)
 	before := l.tree.Len()
 	l.tree.Delete(s.filter, s.key())
 	s.conn.liveFilters -= before - l.tree.Len()
@@ -137,7 +151,9 @@ func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
 
 	switch inner, shared := mqtttopic.CutShare(filter); {
 	case !shared:
-		l.deliver(m, 0 /* from */, filter)
+		if needed := l.needed.Load(); needed == nil || needed.topic != m.Topic || needed.filters[filter] {
+			l.deliver(m, 0 /* from */, filter)
+		}
 	case mqtttopic.Matches(inner, m.Topic):
 		l.deliverToMember(m, filter)
 	}
@@ -147,6 +163,7 @@ func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
 type overlap struct {
 	mqtttable.Options
 	oldest *subscription
+	count  int
 }
 
 // deliver sends one copy to each subscriber that does not get the message from its backlog. from is the
@@ -178,14 +195,31 @@ func (l *liveSubscriptions) deliver(m *message, from uint64, via string) {
 				overlaps[c].oldest = s
 			}
 			overlaps[c].Add(s.Subscription, m.qos, m.retain)
+			overlaps[c].count++
 		}
 	})
 
+	hasMany := false
 	for c, o := range overlaps {
 		if via == "" || via == o.oldest.filter {
 			f.send(c, &o.Options)
 		}
+		hasMany = hasMany || o.count >= manyOverlaps
 	}
+	if hasMany && via != "" {
+		l.noteNeededCopies(m.Topic, overlaps)
+	}
+}
+
+// noteNeededCopies needs mu.
+func (l *liveSubscriptions) noteNeededCopies(topic string, overlaps map[*connection]*overlap) {
+	needed := &neededCopies{topic: topic, filters: map[string]bool{}}
+	l.tree.Match(topic, func(s *subscription) {
+		if o := overlaps[s.conn]; o == nil || o.oldest == s {
+			needed.filters[s.filter] = true
+		}
+	})
+	l.needed.Store(needed)
 }
 
 func (l *liveSubscriptions) deliverToMember(m *message, filter string) {

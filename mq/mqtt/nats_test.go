@@ -247,3 +247,23 @@ func TestChangingAnOverlappingFilterLosesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestManyOverlappingFiltersGetOneCopy(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	filters := []string{"a/b/c", "a/b/+", "a/+/c", "a/+/+", "+/b/c", "+/b/+", "+/+/c", "a/b/#", "a/#"}
+	devices := []*device{b.connect(mqtt.Options{})}
+	for _, filter := range filters {
+		devices[0].subscribe(filter, 0)
+	}
+
+	conn := b.nats()
+	for _, filter := range filters {
+		devices = append(devices, b.connect(mqtt.Options{}).subscribe(filter, 0))
+		require.NoError(t, conn.Publish("a.b.c", []byte(filter)))
+		require.NoError(t, conn.Flush())
+		for _, d := range devices {
+			require.Equal(t, filter, d.receive().Payload)
+		}
+	}
+}

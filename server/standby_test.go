@@ -152,7 +152,7 @@ func TestAHandoverNeedsItsStore(t *testing.T) {
 		end()
 
 		require.NoError(t, u.handover(api.HandoverRequest{}))
-		time.Sleep(3 * time.Second)
+		wait.For(t, "the standby has the handover", func() bool { return s.read().LosesNothing })
 		u.outage()
 		require.ErrorContains(t, u.handover(api.HandoverRequest{Undo: true}), u.dir)
 		require.NoError(t, u.handover(api.HandoverRequest{Undo: true, Force: true}))

@@ -16,5 +16,5 @@ func TestFormatOfAFanout(t *testing.T) {
 func TestFormatOfAQueuedGap(t *testing.T) {
 	gap := Gap{Position: 7, subscription: Subscription{QoS: 1}, scan: RetainedScan{Filter: "#"}}
 	row := fanout{content: Content{Position: 7}, gap: &gap}
-	require.Equal(t, "\x00\x00\x00\x00\x00\x00\a\x01\a\x00\x00\x01\x00\x00\x00\x00\x01#\x00", string(record.Encode(&row)))
+	require.Equal(t, "\x00\x00\x00\x00\x00\x00\a\x00\x01\a\x00\x00\x01\x00\x00\x00\x00\x01#\x00", string(record.Encode(&row)))
 }

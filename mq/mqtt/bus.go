@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"net"
@@ -28,6 +29,8 @@ const (
 	busWriteTimeout = 30 * time.Second
 	// inboxSize exceeds the number of messages in one read of nats.go.
 	inboxSize = 8192
+	// maxDraining limits the ended subscriptions that await their last messages, since each takes a goroutine.
+	maxDraining = 256
 )
 
 // bus is the node's connection to its NATS server, over which all MQTT clients reach NATS, and those of other
@@ -40,11 +43,16 @@ type bus struct {
 	opening  sync.Once
 	conn     atomic.Pointer[nats.Conn]
 	inbox    chan *nats.Msg
-	filters  sync.Map // *nats.Subscription → its filter
+	shared   sync.Map // *nats.Subscription → the filter of its shared subscription
+
+	// ownGroup is the queue group of all other filters. NATS sends a group one copy of a message, however many of
+	// its patterns match.
+	ownGroup string
 
 	mu        sync.Mutex
 	interests map[string]*interest // by filter
 	marks     *nats.Subscription   // from the first interest on
+	draining  int                  // since the last flush in drain
 }
 
 // interest is the node's subscription for all its clients with one filter.
@@ -69,6 +77,7 @@ func (b *bus) open() *nats.Conn {
 
 func (b *bus) connect() {
 	b.inbox = make(chan *nats.Msg, inboxSize)
+	b.ownGroup = "$MQTT." + rand.Text()
 	conn, _ := nats.Connect("", nats.InProcessServer(b), b.link().Login(), nats.Name("nekoq-mqtt"), nats.NoEcho(), // it retries instead of failing
 		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(busReconnectDelay),
 		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busWriteTimeout), nats.Timeout(busTimeout),
@@ -111,13 +120,17 @@ func (c *pacedConn) Write(p []byte) (int, error) {
 }
 
 func (b *bus) dispatch(m *nats.Msg) {
-	filter, isSubscribed := b.filters.Load(m.Sub)
 	switch {
 	case strings.HasPrefix(m.Reply, "$JS."): // JetStream's deliveries show the stored subject, but were sent to somebody's inbox
 	case m.Subject == markSubject:
 		b.receiver.receiveMark(m)
-	case isSubscribed && !mqtttopic.IsPrivate(m.Subject):
-		b.receiver.receive(filter.(string), m)
+	case mqtttopic.IsPrivate(m.Subject):
+	case m.Sub.Queue == b.ownGroup:
+		b.receiver.receive(m, "" /* sharedFilter */)
+	default:
+		if filter, isSubscribed := b.shared.Load(m.Sub); isSubscribed {
+			b.receiver.receive(m, filter.(string))
+		}
 	}
 }
 
@@ -147,7 +160,7 @@ func (b *bus) subscribe(text string) (stop func()) {
 	}
 
 	filter, shared := mqtttopic.CutShare(text)
-	group := ""
+	group := b.ownGroup
 	added := &interest{clients: 1}
 	if shared {
 		group = fmt.Sprintf("$MQTT.%x", sha256.Sum256([]byte(text)))[:40]
@@ -156,9 +169,14 @@ func (b *bus) subscribe(text string) (stop func()) {
 		if len(pattern) > maxPatternBytes {
 			continue
 		}
-		if sub, err := conn.ChanQueueSubscribe(pattern, group, b.inbox); err == nil { // otherwise the node is stopping
-			b.filters.Store(sub, text)
-			added.subscriptions = append(added.subscriptions, sub)
+		sub, err := conn.ChanQueueSubscribe(pattern, group, b.inbox)
+		if err != nil { // the node is stopping
+			continue
+		}
+
+		added.subscriptions = append(added.subscriptions, sub)
+		if shared {
+			b.shared.Store(sub, text)
 		}
 	}
 	b.interests[text] = added
@@ -177,8 +195,24 @@ func (b *bus) unsubscribe(filter string) {
 
 	delete(b.interests, filter)
 	for _, sub := range existing.subscriptions {
-		b.filters.Delete(sub)
-		_ = sub.Unsubscribe() // fails only if the connection is closed
+		b.shared.Delete(sub)
+		b.drain(sub)
+	}
+}
+
+// drain ends a subscription, but takes the messages that are on their way to it: each is also the only copy for the
+// filters that remain. The caller holds mu.
+func (b *bus) drain(sub *nats.Subscription) {
+	if !b.conn.Load().IsConnected() {
+		_ = sub.Unsubscribe() // fails only if the connection is closed, and so does Drain
+		return
+	}
+
+	_ = sub.Drain()
+	b.draining++
+	if b.draining == maxDraining {
+		b.flush()
+		b.draining = 0
 	}
 }
 

@@ -51,7 +51,7 @@ func topicBit(topic string) uint64 { return 1 << (xxh3.HashString(topic) % 64) }
 func (b *bypass) publish(c *connection, p *publish) {
 	l := b.listener
 	after := c.logged.Load()
-	b.deliverAfter(after, p.message, func() { l.live.deliver(p.message, c.backlog, "" /* via */) })
+	b.deliverAfter(after, p.message, func() { l.live.deliver(p.message, c.backlog) })
 
 	if !l.deps.Standalone && l.isOrdered.Load() {
 		stamp := mqttlink.Stamp{Source: b.source, Mark: b.lastMark.Load(), After: after}
@@ -80,8 +80,8 @@ func (b *bypass) deliverAfter(position uint64, m *message, deliver func()) {
 	})
 }
 
-// receive handles the copy of a NATS message that the node got for one filter.
-func (b *bypass) receive(filter string, in *nats.Msg) {
+// receive handles a NATS message for a shared subscription or, if sharedFilter is "", for all other subscriptions.
+func (b *bypass) receive(in *nats.Msg, sharedFilter string) {
 	l := b.listener
 	stamp, isInOrder := b.readStamp(in)
 	m := messageFromNATS(in)
@@ -89,8 +89,10 @@ func (b *bypass) receive(filter string, in *nats.Msg) {
 	case m == nil:
 	case !isInOrder:
 		l.service.metrics.drop(droppedLate, m.Topic, errOvertaken)
+	case sharedFilter != "":
+		b.deliverAfter(stamp.After, m, func() { l.live.deliverToMember(m, sharedFilter) })
 	default:
-		b.deliverAfter(stamp.After, m, func() { l.live.deliverFromNATS(m, filter) })
+		b.deliverAfter(stamp.After, m, func() { l.live.deliverFromNATS(m) })
 	}
 }
 

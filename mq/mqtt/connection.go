@@ -61,18 +61,17 @@ type connection struct {
 	leaveHost   func() // gives up its place in the default virtual host; nil until it has one
 
 	// Only the reader uses these fields.
-	accepted       bool // CONNACK was sent
-	keepWill       bool
-	expiry         uint32 // of the session
-	rate           *limits.Caller
-	aliases        map[uint32]string // they end with the connection [MQTT-3.3.2-7]
-	loggedTopics   uint64            // a hash set; without marks, messages of QoS 0 keep to the log once their topic has needed it
-	heard          uint64            // the node's position at the latest packet
-	subscribeCount uint64
-	subscriptions  map[string]*subscription
-	granted        map[auth.Demand]int // what the subscriptions need
-	levels         int                 // of their filters
-	unfollow       func()
+	accepted      bool // CONNACK was sent
+	keepWill      bool
+	expiry        uint32 // of the session
+	rate          *limits.Caller
+	aliases       map[uint32]string // they end with the connection [MQTT-3.3.2-7]
+	loggedTopics  uint64            // a hash set; without marks, messages of QoS 0 keep to the log once their topic has needed it
+	heard         uint64            // the node's position at the latest packet
+	subscriptions map[string]*subscription
+	granted       map[auth.Demand]int // what the subscriptions need
+	levels        int                 // of their filters
+	unfollow      func()
 
 	logged         atomic.Uint64 // a position after all that it has put into the log
 	unmarkedTopics atomic.Uint64 // a hash set of those that have bypassed the log since its last mark

@@ -73,7 +73,7 @@ func (l *Listener) applyStep(step *mqtttable.Step) {
 
 	if live := step.Live; live != nil {
 		if m, err := decodeMessage(&live.Publication); err == nil { // the applier has decoded it too
-			l.live.deliver(m, live.From, "" /* via */)
+			l.live.deliver(m, live.From)
 		}
 	} else if c := l.find(step.Subscribed.Client); c != nil {
 		if request := c.subscribing.Load(); request != nil {

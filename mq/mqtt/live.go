@@ -43,19 +43,7 @@ type liveSubscriptions struct {
 	mu     sync.RWMutex
 	tree   mqtttopic.Tree[*subscription]
 	groups map[string]*members // by filter
-
-	needed atomic.Pointer[neededCopies] // nil after each change of tree
 }
-
-// neededCopies says which copies of the latest message with many overlapping filters reach a subscriber. To find
-// that out again for each copy would take quadratic time.
-type neededCopies struct {
-	topic   string
-	filters map[string]bool
-}
-
-// manyOverlaps is the number of matching filters of one client from which neededCopies pays.
-const manyOverlaps = 8
 
 // members are the clients of this node that have one shared subscription. They take turns for the messages
 // that come from NATS.
@@ -79,7 +67,6 @@ func (l *liveSubscriptions) add(added []*subscription, respond func()) {
 	defer l.mu.Unlock()
 	respond()
 
-	l.needed.Store(nil)
 	for _, s := range added {
 		_, isQueue := s.queue()
 		switch _, shared := mqtttopic.CutShare(s.filter); {
@@ -104,7 +91,6 @@ func (l *liveSubscriptions) remove(s *subscription) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	l.needed.Store(nil)
 	before := l.tree.Len()
 	l.tree.Delete(s.filter, s.key())
 	s.conn.liveFilters -= before - l.tree.Len()
@@ -145,84 +131,58 @@ func messageFromNATS(in *nats.Msg) *message {
 	return m
 }
 
-// deliverFromNATS delivers the copy of a message that the node got for one filter.
-func (l *liveSubscriptions) deliverFromNATS(m *message, filter string) {
-	l.service.keepEscapes(m, filter)
+// deliverFromNATS delivers a message to the subscribers of each topic that has its subject.
+func (l *liveSubscriptions) deliverFromNATS(m *message) {
+	l.deliver(m, 0 /* from */)
 
-	switch inner, shared := mqtttopic.CutShare(filter); {
-	case !shared:
-		if needed := l.needed.Load(); needed == nil || needed.topic != m.Topic || needed.filters[filter] {
-			l.deliver(m, 0 /* from */, filter)
-		}
-	case mqtttopic.Matches(inner, m.Topic):
-		l.deliverToMember(m, filter)
+	if literal := l.service.withEscapes(m); literal != nil {
+		l.deliverExcept(literal, func(s *subscription) bool { return mqtttopic.Matches(s.filter, m.Topic) })
 	}
 }
 
-// overlap is what the matching subscriptions of one client add up to.
-type overlap struct {
-	mqtttable.Options
-	oldest *subscription
-	count  int
+// deliver sends one copy to each subscriber that does not get the message from its backlog. from is the
+// publisher's backlog.
+func (l *liveSubscriptions) deliver(m *message, from uint64) {
+	l.deliverExcept(m, func(s *subscription) bool { return s.NoLocal && s.conn.backlog == from }) // [MQTT-3.8.3-3]
 }
 
-// deliver sends one copy to each subscriber that does not get the message from its backlog. from is the
-// publisher's backlog. NATS sends the node a copy for each filter, so if via is set, only those whose oldest
-// matching filter that is get this one. A filter that is added between two copies then changes nothing.
-func (l *liveSubscriptions) deliver(m *message, from uint64, via string) {
+func (l *liveSubscriptions) deliverExcept(m *message, isSkipped func(*subscription) bool) {
 	f := l.newFanOut(m)
 	defer f.finish()
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 
-	var overlaps map[*connection]*overlap
+	overlaps := map[*connection]*mqtttable.Options{} // what the matching subscriptions of a client add up to
 	l.tree.Match(m.Topic, func(s *subscription) {
 		switch c := s.conn; {
-		case s.NoLocal && c.backlog == from: // [MQTT-3.8.3-3]
+		case isSkipped(s):
 		case c.liveFilters == 1:
 			var options mqtttable.Options
 			options.Add(s.Subscription, m.qos, m.retain)
-			if via == "" || via == s.filter {
-				f.send(c, &options)
-			}
+			f.send(c, &options)
 		default:
-			if overlaps == nil {
-				overlaps = map[*connection]*overlap{}
-			}
 			if overlaps[c] == nil {
-				overlaps[c] = &overlap{oldest: s}
-			} else if s.number < overlaps[c].oldest.number {
-				overlaps[c].oldest = s
+				overlaps[c] = &mqtttable.Options{}
 			}
 			overlaps[c].Add(s.Subscription, m.qos, m.retain)
-			overlaps[c].count++
 		}
 	})
 
-	hasMany := false
-	for c, o := range overlaps {
-		if via == "" || via == o.oldest.filter {
-			f.send(c, &o.Options)
-		}
-		hasMany = hasMany || o.count >= manyOverlaps
-	}
-	if hasMany && via != "" {
-		l.noteNeededCopies(m.Topic, overlaps)
+	for c, options := range overlaps {
+		f.send(c, options)
 	}
 }
 
-// noteNeededCopies needs mu.
-func (l *liveSubscriptions) noteNeededCopies(topic string, overlaps map[*connection]*overlap) {
-	needed := &neededCopies{topic: topic, filters: map[string]bool{}}
-	l.tree.Match(topic, func(s *subscription) {
-		if o := overlaps[s.conn]; o == nil || o.oldest == s {
-			needed.filters[s.filter] = true
-		}
-	})
-	l.needed.Store(needed)
-}
-
+// deliverToMember delivers a message from NATS to one member of a shared subscription.
 func (l *liveSubscriptions) deliverToMember(m *message, filter string) {
+	inner, _ := mqtttopic.CutShare(filter)
+	if !mqtttopic.Matches(inner, m.Topic) {
+		m = l.service.withEscapes(m)
+		if m == nil || !mqtttopic.Matches(inner, m.Topic) {
+			return
+		}
+	}
+
 	f := l.newFanOut(m)
 	defer f.finish()
 	l.mu.RLock()

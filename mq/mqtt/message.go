@@ -282,15 +282,14 @@ func (s *Service) hasLegacySubjects() bool {
 	return err == nil && isLegacy
 }
 
-// keepEscapes gives a NATS client's message the topic "a%20b" instead of "a b", if the two share their subject and
-// only the first matches the subscription.
-func (s *Service) keepEscapes(m *message, subscription string) {
-	if m.hasOrigin || !strings.Contains(m.subject, "%") {
-		return
+// withEscapes returns a copy of a NATS client's message with the topic "a%20b" instead of "a b". It returns nil
+// unless the two can share their subject.
+func (s *Service) withEscapes(m *message) *message {
+	if m.hasOrigin || !strings.Contains(m.subject, "%") || !s.hasLegacySubjects() {
+		return nil
 	}
 
-	filter, _ := mqtttopic.CutShare(subscription)
-	if !mqtttopic.Matches(filter, m.Topic) && s.hasLegacySubjects() {
-		m.Topic = mqtttopic.LiteralNameOf(m.subject)
-	}
+	literal := *m
+	literal.Topic = mqtttopic.LiteralNameOf(m.subject)
+	return &literal
 }

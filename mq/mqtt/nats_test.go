@@ -222,18 +222,25 @@ func TestNodeRegistersItsMQTTPort(t *testing.T) {
 func TestChangingAnOverlappingFilterLosesNothing(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, withNATS(t))
-	d := b.connect(mqtt.Options{}).subscribe("site/+/power", 0)
+	older, newer := "site/+/power", "site/#"
+	d := b.connect(mqtt.Options{}).subscribe(older, 0)
 	conn := b.nats()
 
-	const rounds, perRound = 30, 200
+	const rounds, perRound = 60, 500
 	for round := range rounds {
-		if round%2 == 0 {
-			require.NoError(t, d.Subscribe(1, nil, 0, "site/#"))
-		} else {
-			require.NoError(t, d.Unsubscribe(1, "site/#"))
-		}
 		for i := range perRound {
 			require.NoError(t, conn.Publish("site.a.power", []byte(strconv.Itoa(i))))
+		}
+		require.NoError(t, conn.Flush())
+
+		switch round % 4 {
+		case 0, 2:
+			require.NoError(t, d.Subscribe(1, nil, 0, newer))
+		case 1:
+			require.NoError(t, d.Unsubscribe(1, newer))
+		case 3:
+			require.NoError(t, d.Unsubscribe(1, older))
+			older, newer = newer, older
 		}
 
 		next := 0

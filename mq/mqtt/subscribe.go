@@ -23,7 +23,6 @@ type subscription struct {
 	mqtttable.Subscription
 	conn    *connection
 	filter  string
-	number  uint64 // of the SUBSCRIBE that has added the filter; 0 if it came with the session
 	granted []auth.Demand
 	stop    func() // ends the consumer of a queue, or the interest in NATS
 
@@ -81,7 +80,6 @@ type subscribeRequest struct {
 
 // subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
 func (c *connection) subscribe(p *packet.Subscribe) error {
-	c.subscribeCount++
 	r := &subscribeRequest{conn: c, packetID: p.ID}
 	if err := r.check(p); err != nil {
 		return err
@@ -198,10 +196,6 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	s := &subscription{conn: c, filter: f.Text, Subscription: mqtttable.Subscription{
 		QoS: f.QoS, NoLocal: f.NoLocal || c.isBridge, RetainAsPublished: f.RetainAsPublished || c.isBridge, ID: id,
 	}}
-	s.number = c.subscribeCount
-	if old := c.subscriptions[f.Text]; old != nil {
-		s.number = old.number
-	}
 
 	if err := checkFilter(f.Text); err != nil {
 		return nil, packet.InvalidFilter.Errorf("%s", errs.From(err).Message)

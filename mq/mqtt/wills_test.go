@@ -138,6 +138,33 @@ func TestSocketOutlastsItsDevice(t *testing.T) {
 	}
 }
 
+func TestStatusOutlastsTheSuccessor(t *testing.T) {
+	options := withStatus("status")
+	options.ID = "successor"
+	for name, next := range map[string]func(*broker){
+		"it stays away":        func(*broker) {},
+		"it starts clean":      func(b *broker) { b.connect(options) },
+		"a backend repeats it": func(b *broker) { b.connect(mqtt.Options{}).retain("status", "asleep") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				b := startBroker(t)
+				old := b.connect(withStatus("status"))
+				time.Sleep(time.Second)
+				successor := b.connect(options)
+				successor.retain("status", "asleep")
+				successor.leave()
+				next(b)
+				time.Sleep(3 * time.Second)
+
+				require.NoError(t, old.Close())
+				time.Sleep(time.Second)
+				require.Equal(t, "asleep", b.retainedAt("status"))
+			})
+		})
+	}
+}
+
 func TestDeviceThatIsHeardHasNoSuccessor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

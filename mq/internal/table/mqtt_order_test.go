@@ -103,6 +103,21 @@ func TestMQTTPacketIDFromBeforeTheUpgradeIsJudgedByDUP(t *testing.T) {
 	require.Equal(t, mqtttable.OK, s.do(meter, reading).Outcome)
 }
 
+func TestMQTTWillFromBeforeTheUpgradeLeavesAClearedTopic(t *testing.T) {
+	s := newMQTTState(t, mqtttable.Limits{})
+	will := stateOp("status", "offline", 1)
+	connect := s.connectOp("old", 0, 1)
+	connect.Connect.Will = &mqtttable.Will{Publication: will.Publish.Publication}
+	old := mqttDevice{"old", connect.Connection, s.batch(connect)[0].Backlog}
+	s.upgrade()
+	s.maintain()
+
+	s.do(s.connect("new", 1), stateOp("status", "", 1))
+	s.do(old, mqtttable.Op{Disconnect: &mqtttable.Disconnect{ClientID: old.id, KeepWill: true, LastSeen: &mqtttable.LastSeen{}}})
+	will.Publish.Will = mqtttable.WillKey(old.id, old.backlog+1)
+	require.Equal(t, mqtttable.Outdated, s.batch(will)[0].Outcome)
+}
+
 func TestMQTTUpgradeDeletesImportedCertificates(t *testing.T) {
 	const births = "$sparkplug/certificates/spBv1.0/plant/NBIRTH/"
 	s := newMQTTState(t, mqtttable.Limits{})

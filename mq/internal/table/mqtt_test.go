@@ -229,6 +229,7 @@ func (s *mqttState) requireConsistent() {
 	require.LessOrEqual(s.t, countMeta("fanout/"), int(count(mqtttable.Fanouts)))
 	require.LessOrEqual(s.t, countMeta("will/"), int(count(mqtttable.Wills)))
 	require.LessOrEqual(s.t, countMeta("cleared/"), countMeta("will/"))
+	require.LessOrEqual(s.t, countMeta("successor/"), countMeta("will/"))
 }
 
 // randomStep applies one operation of a random client, whose connection may be stale.

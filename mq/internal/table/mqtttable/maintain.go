@@ -25,6 +25,7 @@ const (
 	timerOldEntries                // set timers for the entries from before clusterversion.MQTTExpiry; key: the next entry
 	timerServe                     // continue to serve the members of a group; key: its backlog
 	timerCertificates              // delete the imported certificates of Sparkplug; key: the next topic
+	timerOldWills                  // index the wills from before clusterversion.MQTTOrder; key: the next will
 )
 
 func timerKey(at uint64, kind byte, key []byte) []byte {
@@ -139,6 +140,8 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 
 	case timerOldEntries:
 		entryTimers{u}.setForOld(key)
+	case timerOldWills:
+		willIndex{u}.addOld(key)
 	case timerCertificates:
 		removeCertificates(u, string(key))
 	case timerCountRetained:

@@ -96,6 +96,7 @@ func Register(reg *state.Registry) {
 	reg.OnClockBack(onClockBack)
 	reg.OnUpgrade(clusterversion.RetainedLimit, onRetainedLimit)
 	reg.OnUpgrade(clusterversion.MQTTExpiry, onExpiryTimers)
+	reg.OnUpgrade(clusterversion.MQTTOrder, onWillIndex)
 	reg.OnUpgrade(clusterversion.MQTTNames, scheduleCertificateRemoval)
 	reg.OnUpgrade(clusterversion.MQTTNames, keepLegacySubjects)
 

@@ -102,12 +102,15 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	switch {
 	case !p.Retain: // the retained message stays [MQTT-3.3.1-8]
 	case len(m.Payload) == 0:
-		tombstones{u}.clearTopic(m.Topic, content.Position, from) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
+		willIndex{u}.clearTopic(m.Topic, content.Position, from) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
 	case exceedsLimit: // the previous message must not pass for the current one; [MQTT-3.3.1-7] of 3.1.1
-		tombstones{u}.clearTopic(m.Topic, content.Position, from)
+		willIndex{u}.clearTopic(m.Topic, content.Position, from)
 		outcome = Unretained
 	default:
 		u.retain(m.Topic, content, p.QoS, from) // [MQTT-3.3.1-5]
+	}
+	if p.Retain {
+		willIndex{u}.noteSuccessor(m.Topic, content.Position, from)
 	}
 
 	// Each session with a matching subscription gets the message [MQTT-4.5.0-1].

@@ -115,7 +115,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 		s.Will = u.nextNumber()
 		key := WillKey(s.id, s.Will)
 		u.tx.Put(Wills, key, record.Encode(p.Will))
-		tombstones{u}.addWill(key, p.Will)
+		willIndex{u}.add(key, p.Will)
 	}
 	s.save()
 	u.tx.Put(Online, pairKey(client.Lease, client.Connection), []byte(s.id))

@@ -1,7 +1,6 @@
 package mqtttable
 
 import (
-	"bytes"
 	"encoding/binary"
 
 	"nekoq/internal/clusterversion"
@@ -48,7 +47,7 @@ func (u *update) deleteWill(key []byte) {
 	if will := stored.Intact(statetable.Get[Will](u.tx, Wills, key)); will != nil {
 		u.tx.DeleteFound(Wills, key)
 		u.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
-		tombstones{u}.removeWill(key, will)
+		willIndex{u}.remove(key, will)
 	}
 }
 
@@ -101,32 +100,21 @@ func (s *session) positionOfLoss(will *Will, seen *LastSeen) uint64 {
 		return 0
 	}
 
-	m, err := record.Decode[Message](will.Message)
-	if err != nil || seen == nil {
+	index := willIndex{s.update}
+	same, isIndexed := index.find(will)
+	if !isIndexed || seen == nil {
 		return s.totals.Number
 	}
 
-	switch latest := latestOn(s.tx, m.Topic); {
+	next := index.successorOf(same)
+	switch latest := latestOn(s.tx, same.topic); {
 	case latest.From == s.Backlog: // it is older than the will, however late the log has got it
 	case seen.isBefore(&latest):
 		return seen.Position
-	case latest.Position > seen.Heard && s.isSucceededBy(latest.From, will):
+	case next.will > s.Will && next.position > seen.Heard:
 		return seen.Heard
 	}
 	return s.totals.Number
-}
-
-// isSucceededBy reports whether a backlog is that of a later connection with the same will. That is taken for the
-// same device, whose old socket can stay open long after it has lost its power.
-func (s *session) isSucceededBy(backlog uint64, will *Will) bool {
-	b := s.backlog(backlog)
-	if b == nil {
-		return false
-	}
-
-	other := s.session(b.Name)
-	otherWill := other.will()
-	return otherWill != nil && other.Will > s.Will && bytes.Equal(otherWill.Message, will.Message)
 }
 
 // isWillOutdated reports whether a will would replace a newer retained message. Another will does not count as

@@ -213,6 +213,21 @@ func (c *connection) authorizeSubscription(s *subscription) error {
 	})
 }
 
+// isPartial reports whether the client's permission covers only a part of a filter. The permission on a topic, or
+// on all other subjects, covers a filter as it does in cluster version 4, whose backlogs take every message.
+func (s *Service) isPartial(c *connection, text string) bool {
+	if !s.isEnforced() || !c.listener.isOrdered.Load() || strings.HasPrefix(text, mqtttopic.QueuePrefix) {
+		return false
+	}
+
+	filter, _ := mqtttopic.CutShare(text)
+	topic := ""
+	if topics := (topicMap{s.topology()}); topics.isWithinOne(filter) {
+		topic = s.topicOf(mqtttopic.Subject(filter))
+	}
+	return c.check(onMessages(auth.Read, filter, topic, c.clientID)) != nil
+}
+
 // isTooWideToShare reports whether a shared subscription reaches beyond one topic while members cannot pass
 // messages on yet. Any but an administrator would be disconnected by each message that it may not read.
 func (s *Service) isTooWideToShare(ctx context.Context, text string) (tooWide bool) {

@@ -61,7 +61,12 @@ const maxLevels = 100_000
 
 var errTooManyLevels = packet.QuotaExceeded.Errorf("the session's filters would have over %d levels in total; use fewer or shorter ones", maxLevels)
 
-var tooManySubscriptions = fmt.Sprintf("the session has %d subscriptions, which is the limit; use wildcards", mqtttable.MaxSubscriptions)
+// refusals explains the outcomes with which the applier refuses a subscription.
+var refusals = map[mqtttable.Outcome]string{
+	mqtttable.Full: fmt.Sprintf("the session has %d subscriptions, which is the limit; use wildcards", mqtttable.MaxSubscriptions),
+	mqtttable.GroupFull: fmt.Sprintf("the shared subscription has %d members that may read only a part of its filter, which is the limit; "+
+		"use a filter that the user may read as a whole", mqtttable.MaxPartialMembers),
+}
 
 // subscribeRequest is a SUBSCRIBE on its way through the log.
 type subscribeRequest struct {
@@ -176,9 +181,9 @@ func (r *subscribeRequest) grant(outcomes []mqtttable.Outcome) (getRetained []*s
 		change := &r.changes[next]
 		outcome := outcomes[next]
 		next++
-		if outcome == mqtttable.Full {
+		if refusal := refusals[outcome]; refusal != "" {
 			r.codes[i] = packet.QuotaExceeded
-			r.problem = cmp.Or(r.problem, tooManySubscriptions)
+			r.problem = cmp.Or(r.problem, refusal)
 			continue
 		}
 
@@ -203,6 +208,7 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	if err := c.authorizeSubscription(s); err != nil {
 		return nil, err
 	}
+	s.Partial = c.listener.service.isPartial(c, f.Text)
 
 	if mqtttopic.IsDivided(f.Text) {
 		s.QoS = min(s.QoS, 1) // another consumer gets the message after a disconnect, so it may arrive twice
@@ -279,7 +285,7 @@ func (c *connection) unsubscribe(p *packet.Subscribe) error {
 // restoreSubscriptions checks the subscriptions of a resumed session again. One that is not permitted now
 // stays, but gets no messages. A shared one is deleted, since it would take those of the other members.
 func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscription, connAck []byte) error {
-	var forbidden []mqtttable.Change
+	var changes []mqtttable.Change
 	kept := stored[:0]
 	isMember := false
 	for _, s := range stored {
@@ -289,16 +295,19 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 		}
 		if err != nil {
 			s.granted = nil
+		} else if partial := c.listener.service.isPartial(c, s.filter); partial != s.Partial {
+			s.Partial = partial
+			changes = append(changes, mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, IsResumed: true})
 		}
 
 		if err != nil && s.Group != 0 {
-			forbidden = append(forbidden, mqtttable.Change{Filter: s.filter})
+			changes = append(changes, mqtttable.Change{Filter: s.filter})
 		} else {
 			kept = append(kept, s)
 			isMember = isMember || s.Group != 0
 		}
 	}
-	if _, err := c.change(ctx, forbidden); err != nil {
+	if _, err := c.change(ctx, changes); err != nil {
 		return err
 	}
 

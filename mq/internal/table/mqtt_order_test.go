@@ -91,6 +91,31 @@ func TestMQTTMessageThatAllMembersDeclineIsDropped(t *testing.T) {
 	require.EqualValues(t, 1, stored.Intact(mqtttable.ReadGroup(view, "$share/g/t")).Dropped)
 }
 
+func partialOp(filter string) mqtttable.Op {
+	op := subscribeOp(filter, 1)
+	op.Changes[0].Subscription.Partial = true
+	return op
+}
+
+func TestMQTTGroupLimitsItsPartialMembers(t *testing.T) {
+	const filter = "$share/g/#"
+	s := newMQTTState(t, mqtttable.Limits{})
+	s.upgrade()
+	var member mqttDevice
+	for i := range mqtttable.MaxPartialMembers {
+		member = s.connect(fmt.Sprint(i), 1)
+		require.Equal(t, mqtttable.OK, s.do(member, partialOp(filter)).Changes[0])
+	}
+
+	late := s.connect("late", 1)
+	require.Equal(t, mqtttable.GroupFull, s.do(late, partialOp(filter)).Changes[0])
+	require.Equal(t, mqtttable.Existed, s.do(member, partialOp(filter)).Changes[0])
+	require.Equal(t, mqtttable.OK, s.do(s.connect("whole", 1), subscribeOp(filter, 1)).Changes[0])
+
+	s.do(member, mqtttable.Op{Changes: []mqtttable.Change{{Filter: filter}}})
+	require.Equal(t, mqtttable.OK, s.do(late, partialOp(filter)).Changes[0])
+}
+
 func TestMQTTPacketIDFromBeforeTheUpgradeIsJudgedByDUP(t *testing.T) {
 	s := newMQTTState(t, mqtttable.Limits{})
 	meter := s.connect("meter", 1)
@@ -163,7 +188,7 @@ func mqttOrderSamples() []formats.Command {
 		batch(viewer, connect("viewer")),
 		batch(member, connect("member"), expiring, stateOp("door/2", "open", 1), stateOp("door/3", "open", 1)),
 		batch(member, subscribeOp("$share/g/jobs", 1), fromNATS),
-		batch(viewer, subscribeOp("door/+", 1), subscribeOp("$share/g/jobs", 1)),
+		batch(viewer, partialOp("door/+"), partialOp("$share/g/jobs")),
 		batch(member, mqtttable.Op{Ack: &mqtttable.Ack{Declined: []uint64{0}}}),
 		batch(viewer, mqtttable.Op{Disconnect: &mqtttable.Disconnect{
 			ClientID: "viewer", KeepWill: true, Expiry: 600, LastSeen: &mqtttable.LastSeen{Position: 8, ClosedAt: 2, Heard: 7},

@@ -1,62 +1,72 @@
 package accesstable
 
 import (
+	"sync"
+
 	"nekoq/services/access/policy"
-	"nekoq/services/record"
 )
 
-// MaxApplierRuleBytes limits the rules that an applier evaluates for one user. It affects their results.
-const MaxApplierRuleBytes = 16 << 10
+// maxApplierTokenBytes limits the text of a token's rules in an applier, since users write those themselves. A larger
+// token is judged as its user. The limit affects the results of appliers.
+const maxApplierTokenBytes = 64 << 10
 
-// ApplierRights checks MQTT's messages in an applier. That can meet every user at once, so the time of a check is
-// bounded, and it keeps no parsed rules of its own.
+// ApplierRights checks MQTT's messages in an applier. That can meet every user at once, so it keeps no parsed rules
+// of its own, but shares those of each role.
 type ApplierRights struct {
-	Bytes int // of the rules; the time of a check grows with them
+	Weight int // of the rules; the time of a check grows with it
 
-	directory        *Directory
-	rights           *Rights
-	roles, tokenText string // keys of the cache
+	directory *Directory
+	roles     []string
+	token     *Token // nil unless its rules apply
 }
 
-// ForApplier returns nil if the rules of the user and the token exceed MaxApplierRuleBytes.
+// ForApplier returns the permissions of a user or a token for an applier.
 func (d *Directory) ForApplier(r *Rights) *ApplierRights {
-	var tokenRules []string
-	if r.Token != nil {
-		tokenRules = r.Token.Rules
-	}
-
-	size := bytesOf(r.allRoles) + bytesOf(tokenRules)
+	a := &ApplierRights{directory: d, roles: r.allRoles}
 	for _, name := range r.allRoles {
-		if size <= MaxApplierRuleBytes {
-			size += ruleBytesOf(d.roles[name])
-		}
+		a.Weight += weightOf(d.roles[name])
 	}
-	if size > MaxApplierRuleBytes {
-		return nil
+	if r.tokenRules != nil && bytesOf(r.Token.Rules) <= maxApplierTokenBytes {
+		a.token = r.Token
+		a.Weight += weightOf(Role{Rules: r.Token.Rules})
 	}
-
-	return &ApplierRights{Bytes: size, directory: d, rights: r, roles: cacheKey("roles", r.allRoles), tokenText: cacheKey("token", tokenRules)}
+	return a
 }
 
-// AllowsMQTT has the result of Rights.AllowsMQTT.
+// AllowsMQTT has the result of Rights.AllowsMQTT for a single MQTT topic, unless the user is root.
 func (a *ApplierRights) AllowsMQTT(q *policy.MQTTQuestion) bool {
 	d := a.directory
-	shared := Rights{Root: a.rights.Root}
-	shared.rules = d.ruleCache.get(a.roles, a.Bytes, func() []policy.Rule { return rulesOf(a.rights.allRoles, d.roles) })
-	if a.rights.tokenRules != nil {
-		shared.tokenRules = d.ruleCache.get(a.tokenText, a.Bytes, a.rights.Token.parseRules)
+
+	var ofRoles []policy.Rule
+	for _, name := range a.roles {
+		rules := d.ruleCache.get(ruleSource{role: name}, a.Weight, func() ([]policy.Rule, int) {
+			return rulesOf([]string{name}, d.roles), weightOf(d.roles[name])
+		})
+		ofRoles = q.AppendRelevant(ofRoles, rules)
 	}
-	return shared.AllowsMQTT(q)
+	if len(ofRoles) == 0 {
+		return false
+	}
+
+	relevant := Rights{rules: newRuleSet(func() []policy.Rule { return ofRoles })}
+	if a.token != nil {
+		rules := d.ruleCache.get(ruleSource{token: a.token}, a.Weight, func() ([]policy.Rule, int) {
+			return a.token.parseRules(), weightOf(Role{Rules: a.token.Rules})
+		})
+		relevant.tokenRules = newRuleSet(func() []policy.Rule { return q.AppendRelevant(nil, rules) })
+	}
+	return relevant.AllowsMQTT(q)
 }
 
-func ruleBytesOf(role Role) int {
-	const wordsOfPermission = len("allow read key/")
+// weightOf returns the bytes of a role's rules, plus an overhead. Parsed, they take up to 30 times as much.
+func weightOf(role Role) int {
+	const roleOverhead, ruleOverhead = 64, 32
 
-	size := bytesOf(role.Rules)
+	weight := roleOverhead + ruleOverhead*(len(role.Rules)+len(role.Permissions)) + bytesOf(role.Rules)
 	for _, p := range role.Permissions {
-		size += wordsOfPermission + len(p.Key) + len(p.End)
+		weight += len(p.Key) + len(p.End)
 	}
-	return size
+	return weight
 }
 
 func bytesOf(texts []string) (size int) {
@@ -66,10 +76,38 @@ func bytesOf(texts []string) (size int) {
 	return size
 }
 
-func cacheKey(kind string, texts []string) string {
-	key := []byte(kind)
-	for _, text := range texts {
-		key = record.AppendBytes(key, text)
+// spareCacheWeight is the room of a ruleCache beside the rules of its largest user.
+const spareCacheWeight = 2 << 20
+
+// ruleCache shares parsed rules between users, and starts over when it is full.
+type ruleCache struct {
+	mu            sync.Mutex
+	rules         map[ruleSource][]policy.Rule
+	weight, limit int
+}
+
+// ruleSource is a role or a token.
+type ruleSource struct {
+	role  string
+	token *Token
+}
+
+// get returns the rules of a source. userWeight is that of all sources of the user who is being checked.
+func (c *ruleCache) get(source ruleSource, userWeight int, parse func() (rules []policy.Rule, weight int)) []policy.Rule {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if rules, isCached := c.rules[source]; isCached {
+		return rules
 	}
-	return string(key)
+
+	rules, weight := parse()
+	c.limit = max(c.limit, userWeight+spareCacheWeight)
+	if c.rules == nil || c.weight+weight > c.limit {
+		c.rules = map[ruleSource][]policy.Rule{}
+		c.weight = 0
+	}
+
+	c.rules[source] = rules
+	c.weight += weight
+	return rules
 }

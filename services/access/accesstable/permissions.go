@@ -288,37 +288,6 @@ func (s *ruleSet) setFor(q *Question) *policy.Set {
 	return set
 }
 
-// maxCachedRuleBytes limits the text of the rules in a ruleCache. Parsed, they take up to 30 times as much.
-const maxCachedRuleBytes = 1 << 20
-
-// ruleCache shares rule sets between users, and starts over when it is full.
-type ruleCache struct {
-	mu    sync.Mutex
-	sets  map[string]*ruleSet
-	bytes int
-}
-
-// get returns the set for a key. size is that of its text.
-func (c *ruleCache) get(key string, size int, parse func() []policy.Rule) *ruleSet {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if set := c.sets[key]; set != nil {
-		return set
-	}
-
-	rules := parse()
-	const setOverhead, ruleOverhead = 64, 32
-	size += setOverhead + ruleOverhead*len(rules)
-	if c.sets == nil || c.bytes+size > maxCachedRuleBytes {
-		c.sets = map[string]*ruleSet{}
-		c.bytes = 0
-	}
-
-	c.sets[key] = newRuleSet(func() []policy.Rule { return rules })
-	c.bytes += size
-	return c.sets[key]
-}
-
 // rulesOf returns the parsed rules and etcd permissions of the named roles.
 func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	for _, name := range names {

@@ -82,6 +82,10 @@ func (o *Op) laterFields(c *record.Codec) {
 		c.String(&o.Publish.Group)
 	case o.Ack != nil:
 		record.List(c, &o.Ack.Declined, (*record.Codec).Uint)
+	default:
+		for i := range o.Changes {
+			o.Changes[i].laterFields(c)
+		}
 	}
 }
 
@@ -101,6 +105,7 @@ const (
 	RetainedFull         // the retained messages are at their limit
 	Unretained           // the subscribers have the message, but it was not retained
 	Outdated             // the will was discarded, because a client has retained a newer message
+	GroupFull            // the subscription was refused, because its group has MaxPartialMembers
 )
 
 // Result is the result of an Op.

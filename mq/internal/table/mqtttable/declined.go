@@ -14,8 +14,12 @@ import (
 // So that no member passes the same entries again and again, its row in Cursors says that it has declined all
 // before a sequence. That holds until a member leaves, and its entries return to their old places.
 
-// MaxDeclines is how many members a message is offered to.
+// MaxDeclines is how many members can pass one message on.
 const MaxDeclines = 1000
+
+// MaxPartialMembers limits the members of a group that may read only a part of its filter, so that each message
+// reaches one that may read it.
+const MaxPartialMembers = MaxDeclines
 
 // decline gives an entry that a member has borrowed back to its group, unless no other member is left.
 func (l lender) decline(member *backlog, e *Entry) {
@@ -61,7 +65,7 @@ func (b *Backlog) hasUntriedMember(r state.Reader, e *Entry, holder uint64) bool
 			untried--
 		}
 	}
-	return untried > 0 && len(tried) < MaxDeclines
+	return untried > 0 && len(tried) <= MaxDeclines
 }
 
 // passToGroup stores a message from NATS that no member on the receiving node can take.
@@ -72,8 +76,10 @@ func (l lender) passToGroup(p *Publish) {
 		return
 	}
 
-	group := recipient{backlog: numberIn(row), isGroup: true}
-	l.deliver(&fanout{content: l.newContent(&p.Publication, 0), topic: m.Topic, recipients: []recipient{group}})
+	group := recipient{backlog: numberIn(row), isGroup: true, admission: unchecked}
+	delivery := fanout{content: l.newContent(&p.Publication, 0), topic: m.Topic, recipients: []recipient{group}}
+	delivery.checkRecipients(l.update) // if that is too much work, the group takes the message and its members decide
+	l.deliver(&delivery)
 }
 
 // serveDeclined is serve for a group in which not every member takes every entry.

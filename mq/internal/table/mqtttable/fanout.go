@@ -10,8 +10,8 @@ import (
 	"nekoq/services/state"
 )
 
-// fanout is a row of Fanouts. A message for more backlogs than one command may write waits there in parts,
-// and later messages wait behind it, to keep their order [MQTT-4.6.0-5].
+// fanout is a row of Fanouts. A message for more backlogs than one command may check or write waits there in
+// parts, and later messages wait behind it, to keep their order [MQTT-4.6.0-5].
 type fanout struct {
 	content    Content
 	topic      string // "" without a position
@@ -35,16 +35,11 @@ func (f *fanout) Fields(c *record.Codec) {
 		c.Uint(&f.content.Position)
 		c.String(&f.topic)
 		record.Optional(c, &f.gap, record.Struct[Gap])
-	}
-}
-
-func (f *fanout) countGroups() (groups int) {
-	for _, r := range f.recipients {
-		if r.isGroup {
-			groups++
+		for i := range f.recipients {
+			record.Uint(c, &f.recipients[i].admission)
+			c.Uint(&f.recipients[i].checkedMember)
 		}
 	}
-	return groups
 }
 
 func (u *update) queueFanout(f *fanout) {
@@ -84,6 +79,11 @@ func isInFanout(tx *state.Tx, topic string) bool {
 func (u *update) continueFanout() {
 	start := u.rows
 	must(statetable.Scan(u.tx, Fanouts, nil, nil, func(key []byte, f fanout) bool {
+		if !f.checkRecipients(u) {
+			u.tx.Put(Fanouts, bytes.Clone(key), record.Encode(&f))
+			return false
+		}
+
 		u.deliver(&f)
 		if f.topic != "" {
 			if last, _ := u.tx.Get(Meta, lastFanoutKey(f.topic)); bytes.Equal(last, key) {
@@ -99,18 +99,16 @@ func (u *update) continueFanout() {
 }
 
 func (u *update) deliver(f *fanout) {
-	readers := audienceOf(u, f.topic)
-	groups := f.countGroups()
 	for _, r := range f.recipients {
 		switch b := u.backlog(r.backlog); {
 		case b == nil:
 		case f.gap != nil:
 			feeder{u, b}.appendGap(f.gap)
 			u.fillWindow(b) // it may have replaced an earlier gap
-		case r.isGroup && !readers.includesGroup(b, groups): // as if all members had declined it
+		case r.admission == excluded && r.isGroup: // as if all members had declined it
 			b.Dropped++
 			b.changed = true
-		case !r.isGroup && !readers.includesSession(b):
+		case r.admission == excluded:
 			u.rows++
 		default:
 			u.push(b, &Entry{Content: f.content, Options: r.Options})

@@ -24,7 +24,8 @@ func (g *Gap) Fields(c *record.Codec) {
 	c.Uint(&g.Position)
 	c.Uint(&g.Next)
 	c.Uint(&g.End)
-	g.subscription.Fields(c)
+	nestedSubscription(c, &g.subscription)
+	c.Bool(&g.subscription.Partial)
 	c.String(&g.scan.Filter)
 	c.String(&g.scan.From)
 }
@@ -136,9 +137,11 @@ func (f feeder) fill(g *Gap, isNext bool) {
 		if b.scanned >= MaxScanned {
 			return false
 		}
-		b.scanned += b.reader.cost()
-		if readers := audienceOf(f.update, topic); !readers.includesSession(b) {
-			return true
+		if g.subscription.Partial {
+			b.scanned += b.reader.cost()
+			if readers := audienceOf(f.update, topic); !readers.includesSession(b) {
+				return true
+			}
 		}
 
 		if !isNext || !b.HasRoom() {

@@ -58,6 +58,31 @@ func (l lender) removeMember(group uint64, member *backlog) {
 	}
 }
 
+// hasNoRoomFor reports whether a change would exceed MaxPartialMembers. old is the subscription that it replaces, or nil.
+func (l lender) hasNoRoomFor(ch *Change, old *Subscription) bool {
+	if !ch.Subscription.Partial || (old != nil && old.Partial) {
+		return false
+	}
+	row, isGroup := l.tx.Get(Groups, []byte(ch.Filter))
+	return isGroup && l.backlog(numberIn(row)).PartialMembers >= MaxPartialMembers
+}
+
+func (l lender) countPartial(s *Subscription) {
+	if s.Partial && s.Group != 0 {
+		g := l.backlog(s.Group)
+		g.PartialMembers++
+		g.changed = true
+	}
+}
+
+func (l lender) uncountPartial(s *Subscription) {
+	if s.Partial && s.Group != 0 {
+		g := l.backlog(s.Group)
+		g.PartialMembers--
+		g.changed = true
+	}
+}
+
 // eachShared calls fn for the shared subscriptions of a session.
 func (l lender) eachShared(b *backlog, fn func(Subscription)) {
 	prefix := namedKey(b.number, mqtttopic.SharePrefix)

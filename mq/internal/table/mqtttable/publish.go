@@ -72,7 +72,12 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	}
 
 	targets, isLive := u.match(from, m.Topic, &p.Publication)
+	deliveries := fanout{topic: m.Topic, recipients: targets}
 	isLarge := len(targets) > maxRows
+	if !isLarge {
+		isLarge = !deliveries.checkRecipients(u)
+	}
+
 	isBehindFanout := len(targets) > 0 && statetable.Any(u.tx, Fanouts, nil, nil)
 	if isLarge && isBehindFanout {
 		return Later
@@ -114,7 +119,7 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	}
 
 	// Each session with a matching subscription gets the message [MQTT-4.5.0-1].
-	deliveries := fanout{content: content, topic: m.Topic, recipients: targets}
+	deliveries.content = content
 	if isLarge || isBehindFanout {
 		u.queueFanout(&deliveries)
 	} else if len(targets) > 0 {
@@ -153,6 +158,9 @@ type recipient struct {
 	backlog uint64
 	isGroup bool
 	Options
+
+	admission     admission
+	checkedMember uint64 // the members of a group up to this backlog may not read the message
 }
 
 // matchCost is what a matching subscription takes from the command's budget.
@@ -177,7 +185,7 @@ func (u *update) match(from uint64, topic string, p *Publication) (all []recipie
 
 	// A group keeps the publisher's options until it lends the entry to a member.
 	work := filters.groups.Match(topic, func(group uint64) {
-		all = append(all, recipient{backlog: group, isGroup: true, Options: Options{QoS: p.QoS, Retain: p.Retain}})
+		all = append(all, recipient{backlog: group, isGroup: true, Options: Options{QoS: p.QoS, Retain: p.Retain}, admission: unchecked})
 	})
 	u.tx.Spend(work)
 	return all, isLive
@@ -199,9 +207,14 @@ func mergeBySession(matched []target, p *Publication) (sessions []recipient) {
 	slices.SortStableFunc(matched, func(a, b target) int { return cmp.Compare(a.backlog, b.backlog) })
 	for i, t := range matched {
 		if i == 0 || t.backlog != matched[i-1].backlog {
-			sessions = append(sessions, recipient{backlog: t.backlog})
+			sessions = append(sessions, recipient{backlog: t.backlog, admission: unchecked})
 		}
-		sessions[len(sessions)-1].Add(t.Subscription, p.QoS, p.Retain)
+
+		session := &sessions[len(sessions)-1]
+		session.Add(t.Subscription, p.QoS, p.Retain)
+		if !t.Partial {
+			session.admission = admitted
+		}
 	}
 	return sessions
 }

@@ -1,6 +1,8 @@
 package mqtttable
 
 import (
+	"slices"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
@@ -10,8 +12,17 @@ import (
 	"nekoq/services/state"
 )
 
-// A filter can match far more than its user may read. Those messages get no entry, since they would push the
-// readable ones out of a full backlog. This grants nothing: the node checks each entry again when it sends it.
+// A partial subscription can match far more than its user may read. Those messages get no entry, since they would
+// push the readable ones out of a full backlog. This grants nothing: the node checks each entry again when it sends it.
+
+// admission is the result of that check. A recipient takes the message unless it is excluded. Fanouts stores the numbers.
+type admission uint8
+
+const (
+	admitted admission = iota
+	unchecked
+	excluded
+)
 
 // reader has the permissions of the latest connection of a session. Without rights, it gets every message.
 type reader struct {
@@ -37,15 +48,15 @@ func loadReader(r state.Reader, users *accesstable.Directory, clientID string) (
 	return &reader{users.ForApplier(rights), question}, err
 }
 
-// ruleBytesPerRow is the size of the rules whose check takes as long as a row.
-const ruleBytesPerRow = 256
+// ruleWeightPerRow is the weight of the rules whose check takes as long as a row.
+const ruleWeightPerRow = 4 << 10
 
 // cost returns the work of a check, in rows. The reader may be nil.
 func (r *reader) cost() int {
 	if r == nil || r.rights == nil {
 		return 0
 	}
-	return r.rights.Bytes / ruleBytesPerRow
+	return r.rights.Weight / ruleWeightPerRow
 }
 
 // mayRead checks the messages of an MQTT topic. owner is NekoQ's topic that has them, or "".
@@ -78,10 +89,9 @@ type audience struct {
 	topic, owner string
 }
 
-// audienceOf returns the audience of a topic. That of "" includes all backlogs.
 func audienceOf(u *update, topic string) audience {
 	users := enforcedUsers(u.tx, u.tx.ClusterVersion())
-	if users == nil || topic == "" {
+	if users == nil {
 		return audience{}
 	}
 	return audience{update: u, users: users, topic: topic, owner: u.topicOf(topic)}
@@ -95,23 +105,69 @@ func (a *audience) includesSession(b *backlog) bool {
 	if b.reader == nil {
 		b.reader = stored.Intact(loadReader(a.tx, a.users, b.Name))
 	}
-	a.rows += b.reader.cost()
+	a.rows += 1 + b.reader.cost()
 	return b.reader.mayRead(a.topic, a.owner)
 }
 
-// includesGroup reports whether a member may read the message. The groups of a message have equal parts of maxRows
-// checks. One with more members takes it, and they decline it.
-func (a *audience) includesGroup(g *backlog, groups int) bool {
-	if a.users == nil || g.Subscriptions > uint64(maxRows/groups) {
+// maxCheckRows limits the work of one command on the permissions for one message.
+const maxCheckRows = 2 * maxRows
+
+// checkRecipients admits or excludes the unchecked recipients. If it returns false, a later command must continue.
+func (f *fanout) checkRecipients(u *update) (done bool) {
+	if !slices.ContainsFunc(f.recipients, func(r recipient) bool { return r.admission == unchecked }) {
 		return true
 	}
 
-	filters := a.tx.Index(IndexFilters).(*Filters)
-	for member := range filters.members.Subscribers(g.Name) {
-		if a.includesSession(a.backlog(member)) {
-			return true
-		}
-		a.rows++
+	a := audienceOf(u, f.topic)
+	if a.users == nil { // even loading a backlog would change the order in which older releases serve the groups
+		return true
 	}
-	return false
+
+	end := u.rows + maxCheckRows
+	for i := range f.recipients {
+		r := &f.recipients[i]
+		if r.admission == unchecked {
+			r.admission = a.check(r, end)
+		}
+		if r.admission == unchecked {
+			return false
+		}
+	}
+	return true
+}
+
+// check returns unchecked if the command's rows reach end first.
+func (a *audience) check(r *recipient, end int) admission {
+	switch b := a.backlog(r.backlog); {
+	case b == nil:
+		return excluded
+	case r.isGroup:
+		return a.checkMembers(b, r, end)
+	case a.rows >= end:
+		return unchecked
+	case a.includesSession(b):
+		return admitted
+	}
+	return excluded
+}
+
+// checkMembers admits a group if one of its members may read the message.
+func (a *audience) checkMembers(g *backlog, r *recipient, end int) admission {
+	if g.PartialMembers < g.Subscriptions {
+		return admitted
+	}
+
+	filters := a.tx.Index(IndexFilters).(*Filters)
+	for member := range filters.members.Subscribers(g.Name) { // in ascending order
+		switch {
+		case member <= r.checkedMember:
+			continue
+		case a.rows >= end:
+			return unchecked
+		case a.includesSession(a.backlog(member)):
+			return admitted
+		}
+		r.checkedMember = member
+	}
+	return excluded
 }

@@ -90,6 +90,8 @@ type Backlog struct {
 	Declined  uint64 // its entries that a member of their group has declined
 	Returns   uint64 // for a group, how often the cursors of its members have become outdated
 	Reoffered uint64 // for a group, the entries before this sequence are offered to all members again
+
+	PartialMembers uint64 // for a group, those whose subscription is Partial
 }
 
 // Fields defines the stored encoding.
@@ -103,12 +105,13 @@ func (b *Backlog) Fields(c *record.Codec) {
 	}
 	record.List(c, &b.Borrowed, (*record.Codec).Uint)
 	c.Bool(&b.Unready)
-	if c.More(b.Gaps != 0 || b.Oldest != 0 || b.Declined != 0 || b.Returns != 0) {
+	if c.More(b.Gaps != 0 || b.Oldest != 0 || b.Declined != 0 || b.Returns != 0 || b.PartialMembers != 0) {
 		c.Uint(&b.Gaps)
 		c.Uint(&b.Oldest)
 		c.Uint(&b.Declined)
 		c.Uint(&b.Returns)
 		c.Uint(&b.Reoffered)
+		c.Uint(&b.PartialMembers)
 	}
 }
 
@@ -226,10 +229,21 @@ type Subscription struct {
 	NoLocal, RetainAsPublished bool
 	ID                         uint32 // 0 for none
 	Group                      uint64 // the backlog of a shared subscription
+
+	// Partial means that the user could read only a part of the filter when the client last subscribed or connected.
+	Partial bool
 }
 
 // Fields defines the stored encoding.
 func (s *Subscription) Fields(c *record.Codec) {
+	nestedSubscription(c, s)
+	if c.More(s.Partial) {
+		c.Bool(&s.Partial)
+	}
+}
+
+// nestedSubscription defines the encoding where other fields follow.
+func nestedSubscription(c *record.Codec, s *Subscription) {
 	record.Uint(c, &s.QoS)
 	c.Bool(&s.NoLocal)
 	c.Bool(&s.RetainAsPublished)

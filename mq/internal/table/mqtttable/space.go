@@ -113,23 +113,21 @@ func (p *Publish) spaceUse(v *state.View, from uint64) state.SpaceUse {
 func (p *Publish) findBacklog(v *state.View, topic string, from uint64) (name string, found bool) {
 	filters := v.Frozen(IndexFilters).(*Filters)
 
-	var recipients []uint64
-	filters.groups.Match(topic, func(group uint64) { recipients = append(recipients, group) })
-	groups := len(recipients)
+	var recipients []recipient
+	filters.groups.Match(topic, func(group uint64) { recipients = append(recipients, recipient{backlog: group, isGroup: true}) })
 
 	matched, _ := filters.matchSessions(topic, from)
 	for _, r := range mergeBySession(matched, &p.Publication) {
 		if r.QoS > 0 {
-			recipients = append(recipients, r.backlog)
+			recipients = append(recipients, r)
 		}
 	}
 
-	for i, number := range recipients {
-		b, _ := ReadBacklog(v, number) // the applier reports a damaged row
-		isGroup := i < groups
-		isOffline := !isGroup && b.Name != "" && b.Window == 0
+	for _, r := range recipients {
+		b, _ := ReadBacklog(v, r.backlog) // the applier reports a damaged row
+		isOffline := !r.isGroup && b.Name != "" && b.Window == 0
 		isBehind := isOffline || b.Bytes > queuetable.BacklogBytes
-		if isBehind && (isGroup || p.isReadableBy(v, topic, b.Name)) {
+		if isBehind && (r.admission == admitted || p.isReadableBy(v, topic, b.Name)) {
 			return b.Name, true
 		}
 	}

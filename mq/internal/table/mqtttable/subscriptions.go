@@ -13,14 +13,24 @@ type Change struct {
 	Subscription *Subscription // nil deletes it; its Group is ignored
 	// FeedNew and FeedExisting ask for the retained messages, if the subscription is new or not.
 	FeedNew, FeedExisting bool
+	// IsResumed means that no SUBSCRIBE awaits the change: a new connection only updates Subscription.Partial.
+	IsResumed bool
 }
 
 // Fields defines the stored encoding.
 func (ch *Change) Fields(c *record.Codec) {
 	c.String(&ch.Filter)
-	record.Optional(c, &ch.Subscription, record.Struct[Subscription])
+	record.Optional(c, &ch.Subscription, nestedSubscription)
 	c.Bool(&ch.FeedNew)
 	c.Bool(&ch.FeedExisting)
+}
+
+// laterFields is the change's part of Op.laterFields.
+func (ch *Change) laterFields(c *record.Codec) {
+	if ch.Subscription != nil {
+		c.Bool(&ch.Subscription.Partial)
+		c.Bool(&ch.IsResumed)
+	}
 }
 
 // changeSubscriptions applies a SUBSCRIBE or an UNSUBSCRIBE.
@@ -30,26 +40,29 @@ func (u *update) changeSubscriptions(b *backlog, changes []Change) (outcomes []O
 		outcomes = append(outcomes, u.changeSubscription(b, &changes[i], position))
 	}
 
-	subscribes := len(changes) > 0 && changes[0].Subscription != nil
+	subscribes := len(changes) > 0 && changes[0].Subscription != nil && !changes[0].IsResumed
 	if subscribes && position != 0 {
 		u.changes.Steps = append(u.changes.Steps, Step{Position: position, Subscribed: &Subscribed{b.Client, outcomes}})
 	}
 	return outcomes
 }
 
-// changeSubscription returns Existed, OK if there was no such subscription, or Full.
+// changeSubscription returns Existed, OK if there was no such subscription, Full or GroupFull.
 func (u *update) changeSubscription(b *backlog, ch *Change, position uint64) Outcome {
 	key := namedKey(b.number, ch.Filter)
 	old := stored.Intact(statetable.Get[Subscription](u.tx, Subscriptions, key))
 	u.rows++
 
 	switch {
-	case ch.Subscription == nil && old == nil:
+	case old == nil && (ch.Subscription == nil || ch.IsResumed):
 		return OK
 	case ch.Subscription == nil: // [MQTT-3.10.4-1]
 		u.unsubscribe(b, key, old)
 		return Existed
+	case lender{u}.hasNoRoomFor(ch, old):
+		return GroupFull
 	case old != nil: // [MQTT-3.8.4-3]
+		lender{u}.uncountPartial(old)
 		u.putSubscription(b, key, *ch.Subscription, old.Group)
 		if ch.FeedExisting {
 			feeder{u, b}.start(ch, position)
@@ -74,6 +87,7 @@ func (u *update) changeSubscription(b *backlog, ch *Change, position uint64) Out
 
 func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group uint64) {
 	s.Group = group
+	lender{u}.countPartial(&s)
 	u.tx.Put(Subscriptions, key, record.Encode(&s))
 	b.Unready = b.Unready || group != 0
 	b.changed = true
@@ -84,6 +98,7 @@ func (u *update) unsubscribe(b *backlog, key []byte, s *Subscription) {
 	u.tx.DeleteFound(Subscriptions, key)
 	feeder{u, b}.endUnordered(key)
 	if s.Group != 0 {
+		lender{u}.uncountPartial(s)
 		lender{u}.removeMember(s.Group, b)
 	} else {
 		feeder{u, b}.cancel(key)

@@ -225,6 +225,9 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) erro
 		for _, w := range item.Warnings {
 			p.report.notef("config %s: %s", address.Path(), w.Message)
 		}
+		if was.Content == nil || *was.Content != *c.Content {
+			noteOlderContent(p, item)
+		}
 		return nil
 	case keepSecret:
 		return auth.Require(p.context(), p.deps.Auth, config.Publish.Needs(publish))

@@ -44,3 +44,22 @@ func TestEveryDryRunShowsThePathOfAField(t *testing.T) {
 		require.Contains(t, s.run(c.file+"b", command, "apply", "-f", "-", "--dry-run").out, c.path+`: "a" -> "b"`)
 	}
 }
+
+func TestApplyWarnsWhenItUndoesAHotfix(t *testing.T) {
+	s := newTerminal(t)
+	apply := func(content string, flags ...string) string {
+		t.Helper()
+		r := s.run("config: [{name: default/shop/k, content: "+content+"}]", append([]string{"apply", "-f", "-"}, flags...)...)
+		require.Equal(t, exit.OK, r.code, r.errOut)
+		return r.out + r.errOut
+	}
+
+	apply("one")
+	s.ok(t, "", "config publish default/shop/k hotfix")
+	for _, out := range []string{apply("one", "--dry-run"), apply("one")} {
+		require.Contains(t, out, "that of release 1, so applying it undoes the changes up to release 2")
+		require.Contains(t, out, "hotfix")
+	}
+	require.NotContains(t, apply("one"), "undoes")
+	require.NotContains(t, apply("two"), "undoes")
+}

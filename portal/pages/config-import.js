@@ -4,6 +4,7 @@ import {Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t, translate} from '../ui/text.js';
 import {api, nameOf} from './config-data.js';
+import {Undone} from './config-stale.js';
 
 export default function Import({close}) {
 	const [file, choose] = useState(null), [exists, set] = useState('overwrite'), [plan, show] = useState(null), {busy, error, run} = useAction();
@@ -31,5 +32,7 @@ export default function Import({close}) {
 // server says: create, change, skip
 const Plan = ({steps}) => html`
 	<p>${steps.length ? many(steps.length, '1 item to import:', '{} items to import:') : t`No changes: all items already match the archive.`}</p>
+	<div class="plan">${steps.filter((s) => s.warning).map((s) => html`<div class="note warn">
+		<span class="mono">${nameOf(s)}</span>: ${s.warning}<${Undone} diff=${s.diff} /></div>`)}</div>
 	<ul class="lines plan">${steps.map((s) => html`<li>
-		<span class="mono">${nameOf(s)}</span><span class="soft">${translate(s.did)}${s.warning && '; ' + s.warning}</span></li>`)}</ul>`;
+		<span class="mono">${nameOf(s)}</span><span class="soft">${translate(s.did)}</span></li>`)}</ul>`;

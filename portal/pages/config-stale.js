@@ -34,5 +34,14 @@ export function Stale({at, which}) {
 
 	return html`<div class="note warn">
 		${t`This was prepared before release ${warning.latest}. Publishing it undoes the changes that were published since.`}
-		${warning.diff && html`<details><summary>${t`Changes that it undoes`}</summary><pre class="mono">${warning.diff}</pre></details>`}</div>`;
+		<${Undone} diff=${warning.diff} /></div>`;
+}
+
+/**
+ * Undone shows the diff of a warning, if it has one.
+ * @param {{diff?: string}} props
+ */
+export function Undone({diff}) {
+	if (!diff) return null;
+	return html`<details><summary>${t`Changes that it undoes`}</summary><pre class="mono">${diff}</pre></details>`;
 }

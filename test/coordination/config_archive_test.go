@@ -140,6 +140,7 @@ func TestFullArchiveRoundTrip(t *testing.T) {
 		for _, x := range []*client.ConfManifest{&m, &n} {
 			x.Revision = 0
 			for i := range x.Items {
+				x.Items[i].AsOf = 0 // it identifies the item in its cluster
 				for j := range x.Items[i].Parts {
 					if p := &x.Items[i].Parts[j]; p.Kind != api.PartHistory { // those are the importer's
 						p.Time, p.Actor = time.Time{}, ""

@@ -84,7 +84,8 @@ func exportItem(v *state.View, row *table.Row, req *api.ExportRequest, emit func
 	if len(req.With) > 0 {
 		item.ReadOnly = row.ReadOnly
 	}
-	if row.Release != nil && req.Has(api.WithHistory) {
+	item.Created = creationOf(row)
+	if row.Release != nil {
 		item.Number = row.Release.Number
 	}
 	if err := emit(item); err != nil {
@@ -372,9 +373,18 @@ func assembleItems(req *api.ImportRequest, m *api.Manifest, files map[string][]b
 			continue
 		}
 		item.Bytes = files[name]
-		if item.Address, err = addressOfFile(req, name); err != nil {
+		address, err := addressOfFile(req, name)
+		if err != nil {
 			return nil, err
 		}
+		if address == item.Address {
+			item.Created = item.AsOf // the reverse of Manifest.Add
+			item.AsOf = m.Revision
+		} else { // the export says nothing about the item at this address
+			item.Created = 0
+			item.AsOf = 0
+		}
+		item.Address = address
 		list = append(list, item)
 	}
 

@@ -84,6 +84,9 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 	}
 	out := &api.Outcome{Steps: []api.Step{}}
 	ops, err := s.planImport(ctx, v, &batch, out)
+	if err == nil {
+		err = staleReporter{ctx, s}.warnOfImport(v, &batch, ops, out.Steps)
+	}
 	if err == nil && batch.dryRun {
 		out.Problems, err = s.dependants.checkOps(ctx, v, ops...)
 	}

@@ -61,7 +61,7 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 	return &api.Outcome{Revision: w.revision, Steps: steps, Problems: w.problems}, nil
 }
 
-// maxStepDiffs limits the diffs in the response to PublishDrafts.
+// maxStepDiffs limits the diffs in an Outcome.
 const maxStepDiffs = 64
 
 // warnOfDrafts adds to the steps which releases the drafts undo, and which other contents become stale.

@@ -41,16 +41,20 @@ func staleWarning(v state.Reader, row *table.Row, which string) (api.StaleWarnin
 	if p.Base != 0 {
 		from = "release " + strconv.FormatUint(p.Base, 10)
 	}
-	message := fmt.Sprintf("%s is stale: it was prepared from %s, so publishing it undoes the changes up to release %d",
-		titleOf(which), from, latest.Number)
-	switch {
-	case latest.Actor == "": // the release of a preview
-	case latest.Comment == "":
-		message += fmt.Sprintf(" (by %s)", latest.Actor)
-	default:
-		message += fmt.Sprintf(" (by %s, %q)", latest.Actor, latest.Comment)
-	}
+	message := fmt.Sprintf("%s is stale: it was prepared from %s, so publishing it undoes the changes up to release %d%s",
+		titleOf(which), from, latest.Number, authorOf(latest))
 	return api.StaleWarning{Which: which, Base: p.Base, Latest: latest.Number, Message: message}, true
+}
+
+// authorOf returns the end of a warning: who made a release, and why.
+func authorOf(rel *api.Release) string {
+	switch {
+	case rel.Actor == "": // the release of a preview
+		return ""
+	case rel.Comment == "":
+		return fmt.Sprintf(" (by %s)", rel.Actor)
+	}
+	return fmt.Sprintf(" (by %s, %q)", rel.Actor, rel.Comment)
 }
 
 // staleWarnings returns the warnings about all stale contents of an item, without diffs.
@@ -210,21 +214,26 @@ const (
 
 // diffSince returns the changes from the release base to the current one, or "" if they cannot be shown.
 func (r staleReporter) diffSince(v *state.View, row *table.Row, base uint64) string {
-	to, toBytes, err := releaseOf(v, row, "to", row.Release.Number)
+	if base == 0 {
+		return r.diffFrom(v, row, "0", api.Content{}, nil)
+	}
+	from, fromBytes, err := releaseOf(v, row, "from", base)
 	if err != nil {
 		return ""
 	}
-	var from api.Content
-	var fromBytes []byte
-	if base != 0 {
-		from, fromBytes, err = releaseOf(v, row, "from", base)
-	}
+	return r.diffFrom(v, row, strconv.FormatUint(base, 10), from, fromBytes)
+}
+
+// diffFrom is diffSince for any content. label names it in the head of the diff.
+func (r staleReporter) diffFrom(v *state.View, row *table.Row, label string, from api.Content, fromBytes []byte) string {
+	to, toBytes, err := releaseOf(v, row, "to", row.Release.Number)
 	if err != nil || from.Secret || to.Secret || len(fromBytes)+len(toBytes) > maxWarningSourceBytes {
 		return ""
 	}
 
-	nameAt := func(number uint64) string { return row.Path() + "@" + strconv.FormatUint(number, 10) }
-	diff, err := unifiedDiff(r.ctx, nameAt(base), nameAt(row.Release.Number), from.Type, to.Type, fromBytes, toBytes)
+	fromName := row.Path() + "@" + label
+	toName := row.Path() + "@" + strconv.FormatUint(row.Release.Number, 10)
+	diff, err := unifiedDiff(r.ctx, fromName, toName, from.Type, to.Type, fromBytes, toBytes)
 	if err != nil || len(diff) > maxWarningDiffBytes {
 		return ""
 	}

@@ -8015,7 +8015,7 @@ export interface WarehouseStep {
   area: string;
   /** Action for the item: create, change, skip (it already exists) or same (it already has this content). */
   did: "create" | "change" | "skip" | "same";
-  /** For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one. */
+  /** For a stale draft, import or clone: the changes that it undoes, as in an item's warnings. Only the first 64 have one. */
   diff?: string;
   /** Configuration group, such as an application name. */
   group: string;

@@ -475,7 +475,7 @@ type Step struct {
 	Address
 	Did     string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
 	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, or which releases a stale content undoes."`
-	Diff    string `json:"diff,omitempty" doc:"For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one."`
+	Diff    string `json:"diff,omitempty" doc:"For a stale draft, import or clone: the changes that it undoes, as in an item's warnings. Only the first 64 have one."`
 }
 
 // Outcome is the result of an atomic change to several items: [Clone], [Import] or [PublishDrafts].

@@ -57,8 +57,12 @@ type Archived struct {
 	Bytes       []byte `json:"content,omitempty"`
 
 	Parts []ArchivedPart `json:"parts,omitempty"`
-	// AsOf is the store revision at which the whole export was read.
+	// AsOf is the store revision at which the whole export was read. In a Manifest it holds the value of
+	// Created instead, because older releases reject a manifest with a field that they do not know.
 	AsOf uint64 `json:"as_of,omitempty"`
+	// Created is the time of the item's creation, in Unix microseconds. By it, an import tells the exported item
+	// from one with the same address in another cluster.
+	Created uint64 `json:"created,omitempty"`
 }
 
 // Values of ArchivedPart.Kind.
@@ -191,7 +195,9 @@ func (m *Manifest) Add(x Archived) {
 		m.Secrets = append(m.Secrets, x.Path())
 		return
 	}
-	x.AsOf, x.Bytes = 0, nil
+	x.AsOf = x.Created
+	x.Created = 0
+	x.Bytes = nil
 	x.Parts = slices.Clone(x.Parts)
 	for i := range x.Parts {
 		x.Parts[i].Bytes = nil

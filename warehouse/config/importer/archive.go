@@ -191,6 +191,7 @@ type itemFiles struct {
 func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 	items := map[string]*itemFiles{}
 	var order []*itemFiles
+	var revision uint64
 	itemFor := func(path string) *itemFiles {
 		if items[path] == nil {
 			items[path] = &itemFiles{}
@@ -208,6 +209,7 @@ func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 		if err := decodeManifest(f.Bytes, &m); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
+		revision = m.Revision
 		for _, metadata := range m.Items {
 			entry := itemFor(metadata.Path())
 			entry.metadata = append(entry.metadata, metadata)
@@ -217,7 +219,7 @@ func Split(files []api.File, maxItems, maxBytes int) (out [][]byte, err error) {
 	for len(order) > 0 {
 		n, size := 0, 0
 		var part []api.File
-		m := api.Manifest{Items: []api.Archived{}}
+		m := api.Manifest{Revision: revision, Items: []api.Archived{}}
 		for ; n < len(order) && n < maxItems && (n == 0 || size+order[n].size <= maxBytes); n++ {
 			part, m.Items, size = append(part, order[n].files...), append(m.Items, order[n].metadata...), size+order[n].size
 		}

@@ -7794,7 +7794,7 @@ class WarehouseStep(TypedDict):
     did: Literal["create", "change", "skip", "same"]
     """Action for the item: create, change, skip (it already exists) or same (it already has this content)."""
     diff: NotRequired[str]
-    """For a stale draft that was published or scheduled: the changes that it undoes, as in an item's warnings. Only the first 64 have one."""
+    """For a stale draft, import or clone: the changes that it undoes, as in an item's warnings. Only the first 64 have one."""
     group: str
     """Configuration group, such as an application name."""
     key: str

@@ -67,6 +67,22 @@ func PreparedOf(r state.Reader, row *Row, which string) (p Prepared, ok bool, er
 	return p, false, nil
 }
 
+// PreparedHash returns the hash of the content that which names, or "". Unlike PreparedOf, it reads no history.
+func (r *Row) PreparedHash(which string) string {
+	if which == WhichDraft && r.Draft != nil {
+		return r.Draft.Hash
+	}
+	if which == WhichScheduled && r.Scheduled != nil {
+		return r.Scheduled.Hash
+	}
+	for i := range r.Gray {
+		if which == WhichCanary(r.Gray[i].Name) {
+			return r.Gray[i].Hash
+		}
+	}
+	return ""
+}
+
 // PreparedNames returns the names of the contents that wait for their publication.
 func (r *Row) PreparedNames() (names []string) {
 	if r.Draft != nil {
@@ -79,6 +95,23 @@ func (r *Row) PreparedNames() (names []string) {
 		names = append(names, WhichCanary(r.Gray[i].Name))
 	}
 	return names
+}
+
+// partBase is the kind of the last part of an op that has a base. The encoding of a Batch has no room for another field.
+const partBase = "base"
+
+// SetBase records the older release that an imported draft, or the op's parts, were prepared from.
+// It needs clusterversion.StaleDrafts.
+func (o *Op) SetBase(number uint64) {
+	o.Parts = append(o.Parts, Part{Kind: partBase, Release: &api.Release{Number: number}})
+}
+
+// Base returns the number from SetBase, or nil.
+func (o *Op) Base() *uint64 {
+	if n := len(o.Parts); n > 0 && o.Parts[n-1].Kind == partBase {
+		return &o.Parts[n-1].Release.Number
+	}
+	return nil
 }
 
 // which returns the name of a part that is no history entry.
@@ -102,7 +135,7 @@ func (w *writer) importedBases(o *Op, row *Row, restored bool) ([]*uint64, error
 
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		if p.Kind == api.PartHistory {
+		if p.Kind == api.PartHistory || p.Kind == partBase {
 			continue
 		}
 		stored, exists, err := PreparedOf(w.tx, row, p.which())
@@ -117,6 +150,8 @@ func (w *writer) importedBases(o *Op, row *Row, restored bool) ([]*uint64, error
 			bases[i] = &p.Release.Number
 		case p.Release != nil:
 			bases[i] = new(uint64)
+		default:
+			bases[i] = o.Base()
 		}
 	}
 	return bases, nil
@@ -198,6 +233,9 @@ func (w *writer) draftBase(o *Op, row *Row) (uint64, error) {
 	base, err := w.baseFor(row, o.Content)
 	if row.Draft != nil {
 		base = min(base, row.Draft.Base)
+	}
+	if imported := o.Base(); imported != nil {
+		base = min(base, *imported)
 	}
 	return base, err
 }

@@ -13,7 +13,7 @@ import (
 // Part is an additional content of an imported item: a history entry, a draft, a scheduled release or a
 // canary release.
 type Part struct {
-	Kind     string       // as in api.ArchivedPart
+	Kind     string       // as in api.ArchivedPart, or partBase
 	Content  *api.Content // nil for a history entry that records a deletion
 	Release  *api.Release // a history entry; for a stale part, only the Number of its base in the archive
 	Name     string       // canary releases only
@@ -50,7 +50,7 @@ func (w *writer) importItem(o *Op, row *Row) error {
 		}
 		w.stamp.Comment = p.Comment
 		switch p.Kind {
-		case api.PartHistory:
+		case api.PartHistory, partBase:
 		case api.PartDraft:
 			err = w.saveDraft(&partOp, row)
 		case api.PartScheduled:
@@ -152,7 +152,7 @@ func checkImportParts(o *Op) error {
 		p := &o.Parts[i]
 		var incomplete bool
 		switch p.Kind {
-		case api.PartHistory:
+		case api.PartHistory, partBase:
 			incomplete = p.Release == nil
 		case api.PartScheduled:
 			incomplete = p.Content == nil || p.At == nil

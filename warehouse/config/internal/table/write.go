@@ -310,7 +310,7 @@ func errMissing(o *Op, what string) error {
 }
 
 func (w *writer) saveDraft(o *Op, row *Row) error {
-	if d := row.Draft; d != nil && d.Content == *o.Content && d.Comment == o.Comment {
+	if d := row.Draft; d != nil && d.Content == *o.Content && d.Comment == o.Comment && o.Base() == nil {
 		return nil
 	}
 	base, err := w.draftBase(o, row)

@@ -413,6 +413,15 @@ func TestConfigImport(t *testing.T) {
 	page.Click("Publish all")
 	page.WaitText("3 items.")
 	require.Equal(t, "Welcome!", published(to, "default/shop/greeting"))
+
+	// The same archive then undoes a later release.
+	to.Do("POST", configAPI+"/items/default/shop/greeting/publish", `{"content":"Hotfix"}`)
+	page.Click("Import …")
+	page.WaitText("Import configuration")
+	page.Upload("Archive", file)
+	page.Click("Preview")
+	page.WaitText("undoes the changes up to release 2")
+	page.WaitText("Changes that it undoes")
 }
 
 func TestConfigCompare(t *testing.T) {

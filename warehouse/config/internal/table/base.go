@@ -108,7 +108,7 @@ func (o *Op) SetBase(number uint64) {
 
 // Base returns the number from SetBase, or nil.
 func (o *Op) Base() *uint64 {
-	if n := len(o.Parts); n > 0 && o.Parts[n-1].Kind == partBase {
+	if n := len(o.Parts); n > 0 && o.Parts[n-1].Kind == partBase && o.Parts[n-1].Release != nil {
 		return &o.Parts[n-1].Release.Number
 	}
 	return nil

@@ -78,8 +78,11 @@ func (b *reservedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.read += int64(n)
 	isComplete := err == io.EOF || b.read == b.length
-	if isComplete {
+	if isComplete || err != nil { // net/http replaces the error of an eviction during the trailer
 		b.holder.EndWait()
+		if b.reserveErr = checkReceived(b.ctx); b.reserveErr != nil {
+			return 0, b.reserveErr
+		}
 	}
 
 	if isComplete && !b.skipReserve {

@@ -44,7 +44,7 @@ func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, reject Refuse) error
 	if d.guard.tls.Mode(d.name) == tlsdoor.Required {
 		srv.Handler = rejectPlaintext(srv.Handler, reject)
 	}
-	srv.Handler = boundUnreadBodies(srv.Handler)
+	srv.Handler = boundUnreadBodies(rejectEvicted(srv.Handler))
 	srv.DisableGeneralOptionsHandler = true // that handler would wait forever for the body of OPTIONS *
 
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
@@ -77,6 +77,29 @@ func boundUnreadBodies(next http.Handler) http.Handler {
 			c.limitNextReads()
 		}
 	})
+}
+
+// rejectEvicted rejects a request that was evicted just as its header ended, with the response of httpConn.reject.
+func rejectEvicted(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := checkReceived(r.Context()); err != nil {
+			w.Header().Set("Retry-After", "1")
+			w.Header().Set("Connection", "close")
+			http.Error(w, link.ErrMemoryLimit.Message, http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// checkReceived returns an error if a request whose header or body has just ended was rejected or evicted. Such
+// a request must not run although it is complete: net/http goes on reading an HTTP/1 connection, and when that
+// fails, it cancels the request as if the client had left.
+func checkReceived(ctx context.Context) error {
+	if c, ok := ctx.Value(connKey{}).(interface{ endWaitInTime() bool }); ok && !c.endWaitInTime() {
+		return link.ErrMemoryLimit
+	}
+	return nil
 }
 
 // rejectPlaintext rejects requests without TLS on a port that requires it. A browser's page request is
@@ -294,6 +317,18 @@ func (c *httpConn) Evict(error) {
 		c.readDeadline = time.Now()
 		_ = c.armReadDeadline() // fails only on a closed connection
 	}
+}
+
+// endWaitInTime reports whether the request may go on, now that the client has done its part.
+func (c *httpConn) endWaitInTime() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	hasMemory := c.received > link.UnreservedBytes // small requests stay clear of the budget's lock
+	if hasMemory && !c.memory.EndWaitInTime() {
+		c.rejected = true
+	}
+	return !c.rejected
 }
 
 func (c *httpConn) holder() *link.Holder { return &c.memory.Holder }

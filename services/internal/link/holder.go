@@ -213,6 +213,21 @@ func (h *Holder) EndWait() {
 	}
 }
 
+// EndWaitInTime is like EndWait, but returns false if the holder has been evicted, even if its Owner has yet to be
+// told. Otherwise it is safe from eviction until it waits again.
+func (h *Holder) EndWaitInTime() bool {
+	h.EndWait()
+	if h.Share == nil {
+		return true
+	}
+
+	// A search for stalled holders may have seen the wait. It holds the lock until it has evicted them.
+	b := h.Share.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !h.IsEvicted()
+}
+
 func (h *Holder) restartWait() {
 	h.moved.Store(0)
 	h.waitingSince.Store(Nano() | 1)

@@ -379,7 +379,10 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 		return n, nil
 	}
 
-	b.r.srv.sweeper.setBodyDeadline(b.r, 0)
+	// A timeout counts even if the body is complete, because it cancels the context of the whole connection.
+	if timedOut := b.r.srv.sweeper.endBody(b.r); timedOut && !tooLarge {
+		n, err = 0, os.ErrDeadlineExceeded
+	}
 	if errors.Is(err, io.EOF) {
 		b.err = err
 		return n, err

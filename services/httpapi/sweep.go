@@ -32,6 +32,7 @@ const (
 type sweepState struct {
 	finished     bool  // the handler has returned
 	bodyDeadline int64 // on the link.Nano clock; 0 while the body is not being read
+	bodyTimedOut bool  // the sweeper has interrupted the reading of the connection
 }
 
 // watch registers r, or reschedules the timer after one of its deadlines has changed.
@@ -72,6 +73,14 @@ func (s *sweeper) setBodyDeadline(r *request, deadline int64) {
 	}
 }
 
+// endBody clears the deadline for reading the body of r, and reports whether the sweeper has already acted on it.
+func (s *sweeper) endBody(r *request) (timedOut bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.bodyDeadline = 0
+	return r.bodyTimedOut
+}
+
 // nextDeadline returns when the sweeper must next act on r, on the link.Nano clock: 0 for never, and a
 // time in the past if the client has disconnected. The caller holds sweeper.mu.
 func (r *request) nextDeadline() int64 {
@@ -94,6 +103,7 @@ func (s *sweeper) sweep() {
 	link.Expire(&s.timer, s.requests, (*request).nextDeadline, func(r, _ *request) {
 		if r.bodyDeadline != 0 && r.bodyDeadline <= link.Nano() {
 			r.bodyDeadline = 0
+			r.bodyTimedOut = true
 			_ = http.NewResponseController(r.body.w).SetReadDeadline(time.Now()) // interrupts the blocked Read
 		}
 		expired = append(expired, r)

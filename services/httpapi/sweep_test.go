@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"context"
+	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gin-gonic/gin"
+	"github.com/stretchr/testify/require"
 
 	"nekoq/services/internal/link"
 )
@@ -59,6 +62,28 @@ func TestSweep(t *testing.T) {
 		if len(s.sweeper.requests) != 0 || s.sweeper.timer.Armed() {
 			t.Error("the timer goes on without requests")
 		}
+	})
+}
+
+// slowEnd is a body whose last read takes a while, as when it waits for memory.
+type slowEnd time.Duration
+
+func (d slowEnd) Read(p []byte) (int, error) {
+	time.Sleep(time.Duration(d))
+	return copy(p, "x"), io.EOF
+}
+
+// A read deadline after the end of the body makes net/http cancel this request and all later ones on the connection.
+func TestBodyTimeoutDuringTheLastReadClosesTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := newServer(t, cfg, Deps{})
+		raw(s, "PUT", "/echo", echo)
+
+		rec := httptest.NewRecorder()
+		s.Handler().ServeHTTP(rec, httptest.NewRequest("PUT", "/echo", slowEnd(cfg.BodyReadTimeout+time.Second)))
+		require.Equal(t, http.StatusGatewayTimeout, rec.Code)
+		require.Equal(t, "close", rec.Header().Get("Connection"))
 	})
 }
 

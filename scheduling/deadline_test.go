@@ -96,3 +96,41 @@ func TestNodeBeginsNoRunAfterStartWithin(t *testing.T) {
 	b.pass(6)
 	require.Equal(t, []bool{true}, b.confirmAll(b.running[1:], 0), "the run has begun in time")
 }
+
+func TestOnLostFailSparesShardsThatTheirNodeNeverBegan(t *testing.T) {
+	for name, c := range map[string]struct {
+		finished, begun int // shards, when the node dies
+		outage          int // seconds until it is back
+		reassigned      int
+		want            string
+	}{
+		"back in time":           {outage: 5, reassigned: 2, want: api.Succeeded},
+		"back too late":          {outage: 30, want: api.Skipped},
+		"one shard has finished": {finished: 1, outage: 30, reassigned: 1, want: api.Succeeded},
+		"one shard has begun":    {begun: 1, outage: 5, reassigned: 1, want: api.Lost},
+		"both shards have begun": {begun: 2, outage: 5, want: api.Lost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newDeadlineBench(t).upgrade()
+			node := b.join(laneNode, 2)
+			b.setMinutely(api.JobSpec{StartWithin: seconds(20), OnLost: "fail", Routing: api.Routing{Mode: "shard", Shards: 2}})
+			b.pass(60)
+			b.confirmAll(b.running[:c.finished+c.begun], 0)
+			for range c.finished {
+				b.finishOldest()
+			}
+
+			b.join(laneNode, 0) // ends the first registration
+			b.apply(t, table.KindLose, &table.Lose{Holder: node})
+			b.running = nil
+			b.pass(c.outage)
+
+			b.join(laneNode, 2)
+			b.settle()
+			require.Len(t, b.running, c.reassigned)
+			require.NotContains(t, b.confirmAll(b.running, 0), false)
+			b.finishAll()
+			require.Equal(t, []int{60}, b.dueIn(c.want))
+		})
+	}
+}

@@ -294,7 +294,7 @@ func TestARunThatNoWorkerHasConfirmedIsJudgedAgain(t *testing.T) {
 		"shards":               {api.JobSpec{Misfire: skip, Routing: api.Routing{Mode: "shard", Shards: 2}}, true, false, api.Lost},
 		"all":                  {api.JobSpec{Misfire: api.Misfire{Policy: "all"}}, true, false, api.Succeeded},
 		"the worker has begun": {api.JobSpec{Misfire: skip}, true, true, api.Succeeded},
-		"a node":               {api.JobSpec{StartWithin: seconds(20)}, false, false, api.Lost},
+		"a node":               {api.JobSpec{StartWithin: seconds(20)}, false, false, api.Skipped},
 		"the node has begun":   {api.JobSpec{StartWithin: seconds(20)}, false, true, api.Succeeded},
 		"an older worker":      {api.JobSpec{Misfire: skip}, false, false, api.Succeeded},
 	} {

@@ -90,9 +90,9 @@ type missedRun struct {
 	reason string
 }
 
-// result is Lost after an unconfirmed attempt, because its worker may have died just after beginning it.
+// result is Lost after a worker's unconfirmed attempt, because the worker may have died just after beginning it.
 func (m *missedRun) result(now uint64) Result {
-	if m.Run.Unconfirmed {
+	if m.Run.Unconfirmed && !m.Run.NeverBegun {
 		return Result{Outcome: Lost, Reason: m.reason + "; " + m.Run.Worker + " never confirmed the run", Ended: now}
 	}
 	return Result{Outcome: Skipped, Reason: m.reason, Ended: now}

@@ -100,6 +100,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 	}
 
 	run.Unconfirmed = awaitsNode && e.Outcome == Lost // the node has given it up unstarted
+	run.NeverBegun = run.NeverBegun && run.Unconfirmed
 	if e.Outcome == Running {
 		run.Percent = e.Percent
 		rt.tx.Put(Runs, e.Key.bytes(), record.Encode(&run))
@@ -178,7 +179,8 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || killed {
+		mustNotRepeat := rules.FailLost && !run.NeverBegun
+		if mustNotRepeat || run.Pin != 0 || run.Losses >= MaxLost || killed {
 			return false
 		}
 	case Failed, TimedOut:

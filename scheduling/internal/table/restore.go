@@ -147,6 +147,7 @@ func endRunsOfNodes(tx *state.Tx) error {
 
 		once := *head
 		once.Rules.FailLost = true
+		run.NeverBegun = false // only the old site can tell
 		if err := rt.endAttempt(&once, plan, k, &run, Result{Outcome: Lost, Reason: restoredReason}, false /* unresponsive */); err != nil {
 			return err
 		}

@@ -329,6 +329,9 @@ type Run struct {
 	// Unconfirmed is set while no holder has reported on any attempt. The holder may have been dead already, so
 	// the run counts as unstarted if it has to wait again.
 	Unconfirmed bool
+	// NeverBegun is set on an unconfirmed run whose attempts all went to nodes. They confirm before they begin, so
+	// the run has certainly had no effect.
+	NeverBegun bool
 }
 
 // hasStarted reports whether a run is exempt from start_within and the misfire policy.
@@ -372,6 +375,9 @@ func (r *Run) Fields(c *record.Codec) {
 	}
 	if c.More(r.Unconfirmed) {
 		c.Bool(&r.Unconfirmed)
+	}
+	if c.More(r.NeverBegun) {
+		c.Bool(&r.NeverBegun)
 	}
 }
 

@@ -144,6 +144,8 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 	}
 
 	run.Unconfirmed = h.mustConfirm(&head.Rules, run)
+	confirmsFirst := run.Unconfirmed && !h.Confirms // a worker confirms after it has begun
+	run.NeverBegun = confirmsFirst && (run.Attempt == 0 || run.NeverBegun)
 
 	run.State = Running
 	run.Token = rt.tx.Next()

@@ -240,21 +240,26 @@ type Plan struct {
 func (p *Plan) Fields(c *record.Codec) {
 	c.Uint(&p.Cursor)
 	c.Uint(&p.Next)
+
 	flags := packBits(p.Moved, p.Replan, p.Paused)
 	record.Uint(c, &flags)
 	p.Moved = flags&1 != 0
 	p.Replan = flags&2 != 0
 	p.Paused = flags&4 != 0
+
 	c.Uint(&p.Generation)
 	record.List(c, &p.Past, record.Struct)
+
 	for _, n := range []*uint64{&p.Seq, &p.Active, &p.Blocked, &p.Failures} {
 		c.Uint(n)
 	}
 	record.Uint(c, &p.Trouble)
+
 	c.Uint(&p.LastRun)
 	record.Uint(c, &p.LastOutcome)
 	c.Uint(&p.LastEnded)
 	c.Uint(&p.LastSuccess)
+
 	record.List(c, &p.Met, record.Uint)
 	if c.More(len(p.Ran) > 0 || p.LastMissed > 0) {
 		record.List(c, &p.Ran, record.Struct)

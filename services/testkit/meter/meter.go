@@ -4,6 +4,7 @@ package meter
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,7 +28,9 @@ func Open(tb testing.TB, register func(*state.Registry), tables ...state.TableID
 	register(reg)
 	reg.AddIndex("meter", tables, func() state.Index { return c })
 
-	m, err := state.Open(state.Options{Path: filepath.Join(tb.TempDir(), "state.db"), Registry: reg, Mode: state.Volatile})
+	// Reading a row costs more once it is in the file, so a flush by the clock would distort measurements.
+	cfg := state.Config{FlushInterval: time.Hour}
+	m, err := state.Open(state.Options{Path: filepath.Join(tb.TempDir(), "state.db"), Registry: reg, Mode: state.Volatile, Config: cfg})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, m.Close()) })
 	return &Machine{Machine: m, Now: 1_800_000_000_000, tb: tb, counter: c}

@@ -112,6 +112,7 @@ func (c *connection) storeAck(more mqtttable.Ack) {
 	ack.Received = append(ack.Received, more.Received...)
 	ack.Done = append(ack.Done, more.Done...)
 	ack.Declined = append(ack.Declined, more.Declined...)
+	ack.Heard = max(ack.Heard, more.Heard)
 }
 
 func (c *connection) newAckRequest() *request {

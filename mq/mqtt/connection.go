@@ -55,10 +55,10 @@ type connection struct {
 	isBridge    bool
 	session     *session.Session
 	backlog     uint64
-	connected   uint64 // the position of its CONNECT
-	willTopic   string // if its will is retained
-	freePlace   func() // among mq.mqtt.max_connections; nil if it has none
-	leaveHost   func() // gives up its place in the default virtual host; nil until it has one
+	connected   uint64     // the position of its CONNECT
+	willTopic   *willTopic // nil unless its will is retained
+	freePlace   func()     // among mq.mqtt.max_connections; nil if it has none
+	leaveHost   func()     // gives up its place in the default virtual host; nil until it has one
 
 	// Only the reader uses these fields.
 	accepted      bool // CONNACK was sent
@@ -134,7 +134,7 @@ func (c *connection) fail(reason error) {
 // read handles packets until the connection ends. A malformed packet or a protocol error ends it [MQTT-4.13.1-1].
 func (c *connection) read() error {
 	for c.ctx.Err() == nil {
-		c.heard = c.listener.progress.Position()
+		c.listener.witness.notePacket(c)
 		h, body, err := c.in.next()
 		if err != nil {
 			return err
@@ -200,7 +200,7 @@ func (c *connection) pace() error {
 func (c *connection) close(cause error) {
 	c.in.releasePacket()
 	c.unfollow()
-	c.listener.witness.count(c.willTopic, -1)
+	c.listener.witness.remove(c.willTopic)
 	if c.session != nil {
 		defer c.session.Leave()
 		c.leaveSession(cause)

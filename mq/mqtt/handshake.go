@@ -68,8 +68,7 @@ func (c *connection) handshake() error {
 	}
 
 	if op.Will != nil && op.Will.Retain {
-		c.willTopic = p.Will.Topic
-		c.listener.witness.count(c.willTopic, 1)
+		c.willTopic = c.listener.witness.add(p.Will.Topic)
 	}
 	result, err := c.takeSession(ctx, op, old)
 	if err != nil {

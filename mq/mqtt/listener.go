@@ -105,7 +105,7 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.live = newLiveSubscriptions(l)
 	l.bypass = newBypass(l)
-	l.witness = witness{listener: l, willTopics: map[string]int{}}
+	l.witness = witness{listener: l, willTopics: map[string]*willTopic{}}
 	l.transit.memory.Init(d.Door, nil /* owner */)
 	l.batcher = startBatcher(l)
 	s.bus.receiver = l.bypass

@@ -166,17 +166,33 @@ func TestStatusOutlastsTheSuccessor(t *testing.T) {
 }
 
 func TestDeviceThatIsHeardHasNoSuccessor(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		b := startBroker(t)
-		first := b.connect(withStatus("fleet"))
-		b.connect(withStatus("fleet")).retain("fleet", "complete")
-		time.Sleep(time.Second)
-		first.publish("reading", "")
+	for name, end := range map[string]func(*broker, *device){
+		"it closes":  func(b *broker, d *device) { require.NoError(b.t, d.Close()) },
+		"a takeover": func(b *broker, _ *device) { b.connect(mqtt.Options{ID: "first"}) },
+		"a crash": func(b *broker, _ *device) {
+			b.Kill()
+			b.Start().WaitReady()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				b := startBroker(t)
+				options := withStatus("fleet")
+				options.ID = "first"
+				first := b.connect(options)
+				visitor := b.connect(withStatus("fleet"))
+				visitor.retain("fleet", "complete")
+				visitor.leave()
+				time.Sleep(2 * time.Second)
+				first.send(mqtt.Message{Topic: "reading"})
+				time.Sleep(time.Second)
 
-		require.NoError(t, first.Close())
-		time.Sleep(time.Second)
-		require.Equal(t, "offline", b.retainedAt("fleet"))
-	})
+				end(b, first)
+				time.Sleep(time.Minute)
+				require.Equal(t, "offline", b.retainedAt("fleet"))
+			})
+		})
+	}
 }
 
 func TestWillAfterATCPReset(t *testing.T) {

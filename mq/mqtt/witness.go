@@ -3,6 +3,7 @@ package mqtt
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
@@ -14,7 +15,7 @@ type witness struct {
 	listener *Listener
 
 	mu         sync.Mutex
-	willTopics map[string]int // how many connections have a retained will on each
+	willTopics map[string]*willTopic
 
 	// A node that was frozen or cut off learns late which of its connections have closed. Until absentUntil,
 	// it vouches only for the position before that.
@@ -23,18 +24,61 @@ type witness struct {
 
 func (w *witness) now() uint64 { return uint64(w.listener.service.deps.Clock.Now().UnixMilli()) }
 
-// count adds or removes a connection, given the topic of its retained will or "".
-func (w *witness) count(topic string, delta int) {
-	if topic == "" {
+// willTopic is a topic on which connections of this node have a retained will.
+type willTopic struct {
+	name        string
+	connections int
+	succeeded   atomic.Uint64 // the position after a successor's latest message
+}
+
+// add records a connection that has a retained will on a topic.
+func (w *witness) add(name string) *willTopic {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.willTopics[name] == nil {
+		w.willTopics[name] = &willTopic{name: name}
+	}
+	w.willTopics[name].connections++
+	return w.willTopics[name]
+}
+
+// remove undoes add. The topic may be nil.
+func (w *witness) remove(topic *willTopic) {
+	if topic == nil {
 		return
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.willTopics[topic] += delta
-	if w.willTopics[topic] == 0 {
-		delete(w.willTopics, topic)
+	topic.connections--
+	if topic.connections == 0 {
+		delete(w.willTopics, topic.name)
 	}
+}
+
+// notePacket records that a client was heard. The first packet after the message of a successor goes into the log,
+// since that learns nothing else of a connection that ends by a takeover or with its node.
+func (w *witness) notePacket(c *connection) {
+	before := max(c.heard, c.connected)
+	c.heard = w.listener.progress.Position()
+	if c.willTopic == nil {
+		return
+	}
+
+	if succeeded := c.willTopic.succeeded.Load(); before < succeeded && succeeded <= c.heard {
+		if w.isAbsent() { // the packet may be old, so the next one must tell
+			c.heard = before
+		} else {
+			c.storeAck(mqtttable.Ack{Heard: c.heard})
+		}
+	}
+}
+
+func (w *witness) isAbsent() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.now() <= w.absentUntil
 }
 
 // observe looks at a command before the node's position moves past it.
@@ -42,6 +86,8 @@ func (w *witness) observe(changes *mqtttable.Changes) {
 	if w.now() > changes.Time+mqtttable.UsualLag {
 		w.noteAbsence()
 	}
+
+	w.noteSuccessors(changes)
 
 	// If this node dies, its last batch shows that it has outlived the message.
 	l := w.listener
@@ -52,10 +98,20 @@ func (w *witness) observe(changes *mqtttable.Changes) {
 	}
 }
 
+func (w *witness) noteSuccessors(changes *mqtttable.Changes) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, name := range changes.Succeeded {
+		if topic := w.willTopics[name]; topic != nil {
+			topic.succeeded.Store(changes.Position)
+		}
+	}
+}
+
 func (w *witness) hasWillOn(topics []string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(topics, func(topic string) bool { return w.willTopics[topic] > 0 })
+	return slices.ContainsFunc(topics, func(topic string) bool { return w.willTopics[topic] != nil })
 }
 
 func (w *witness) noteAbsence() {
@@ -71,7 +127,7 @@ func (w *witness) noteAbsence() {
 
 // lastSeen returns how long a connection has lasted that ends now, or nil if no retained will depends on that.
 func (w *witness) lastSeen(c *connection, cause error) *mqtttable.LastSeen {
-	if !c.keepWill || c.willTopic == "" {
+	if !c.keepWill || c.willTopic == nil {
 		return nil
 	}
 

@@ -189,7 +189,7 @@ func mqttOrderSamples() []formats.Command {
 		batch(member, connect("member"), expiring, stateOp("door/2", "open", 1), stateOp("door/3", "open", 1)),
 		batch(member, subscribeOp("$share/g/jobs", 1), fromNATS),
 		batch(viewer, partialOp("door/+"), partialOp("$share/g/jobs")),
-		batch(member, mqtttable.Op{Ack: &mqtttable.Ack{Declined: []uint64{0}}}),
+		batch(member, mqtttable.Op{Ack: &mqtttable.Ack{Declined: []uint64{0}, Heard: 12}}),
 		batch(viewer, mqtttable.Op{Disconnect: &mqtttable.Disconnect{
 			ClientID: "viewer", KeepWill: true, Expiry: 600, LastSeen: &mqtttable.LastSeen{Position: 8, ClosedAt: 2, Heard: 7},
 		}}),

@@ -230,6 +230,7 @@ func (s *mqttState) requireConsistent() {
 	require.LessOrEqual(s.t, countMeta("will/"), int(count(mqtttable.Wills)))
 	require.LessOrEqual(s.t, countMeta("cleared/"), countMeta("will/"))
 	require.LessOrEqual(s.t, countMeta("successor/"), countMeta("will/"))
+	require.Equal(s.t, countMeta("will-hash/"), countMeta("will/"))
 }
 
 // randomStep applies one operation of a random client, whose connection may be stale.

@@ -182,6 +182,10 @@ type Ack struct {
 	Received []uint64 // the sequences that have their PUBREC
 	Done     []uint64 // those that are acknowledged, or that the node has skipped
 	Declined []uint64 // the borrowed ones that another member must take
+
+	// Heard is a position after which the client has sent a packet, or 0. It shows that what looks like the client's
+	// successor is another device.
+	Heard uint64
 }
 
 // Fields defines the stored encoding.
@@ -191,6 +195,11 @@ func (a *Ack) Fields(c *record.Codec) {
 }
 
 func (u *update) acknowledge(b *backlog, a *Ack) {
+	if a.Heard > b.Heard {
+		b.Heard = a.Heard
+		b.changed = true
+	}
+
 	for _, sequence := range a.Received { // only the PUBREL is ever repeated, so the content can go [MQTT-4.3.3-6]
 		if e := u.entry(b, sequence); e != nil && sequence < b.Opened {
 			received := Entry{Options: Options{QoS: e.QoS}, Received: true, ID: e.ID}

@@ -82,6 +82,7 @@ func (o *Op) laterFields(c *record.Codec) {
 		c.String(&o.Publish.Group)
 	case o.Ack != nil:
 		record.List(c, &o.Ack.Declined, (*record.Codec).Uint)
+		c.Uint(&o.Ack.Heard)
 	default:
 		for i := range o.Changes {
 			o.Changes[i].laterFields(c)

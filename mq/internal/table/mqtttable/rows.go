@@ -92,6 +92,7 @@ type Backlog struct {
 	Reoffered uint64 // for a group, the entries before this sequence are offered to all members again
 
 	PartialMembers uint64 // for a group, those whose subscription is Partial
+	Heard          uint64 // the latest Ack.Heard
 }
 
 // Fields defines the stored encoding.
@@ -105,13 +106,14 @@ func (b *Backlog) Fields(c *record.Codec) {
 	}
 	record.List(c, &b.Borrowed, (*record.Codec).Uint)
 	c.Bool(&b.Unready)
-	if c.More(b.Gaps != 0 || b.Oldest != 0 || b.Declined != 0 || b.Returns != 0 || b.PartialMembers != 0) {
+	if c.More(max(b.Gaps, b.Oldest, b.Declined, b.Returns, b.PartialMembers, b.Heard) != 0) {
 		c.Uint(&b.Gaps)
 		c.Uint(&b.Oldest)
 		c.Uint(&b.Declined)
 		c.Uint(&b.Returns)
 		c.Uint(&b.Reoffered)
 		c.Uint(&b.PartialMembers)
+		c.Uint(&b.Heard)
 	}
 }
 

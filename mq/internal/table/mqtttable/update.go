@@ -11,10 +11,11 @@ import (
 
 // Changes is what one command asks of the nodes that have connections.
 type Changes struct {
-	Sendable []topology.Client // those that have new open entries, or a feed to continue
-	Closed   []Closed
-	Steps    []Step
-	Retained []string // the topics on which clients have retained a message
+	Sendable  []topology.Client // those that have new open entries, or a feed to continue
+	Closed    []Closed
+	Steps     []Step
+	Retained  []string // the topics on which clients have retained a message
+	Succeeded []string // those of them on which the client was a successor; see willIndex
 
 	Mark     Mark
 	Position uint64 // the latest one after the command

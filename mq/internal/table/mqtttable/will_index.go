@@ -16,6 +16,7 @@ import (
 // that a client has cleared the topic, or that a successor has published there. All are rows of Meta:
 //
 //	"will/", topic, 0, hash of the will's message, its number → nothing
+//	"will-hash/", number of the will                          → hash of its message, which can be large
 //	"cleared/", topic                                         → a tombstone: RetainedMessage without a content
 //	"successor/", hash of the will's message                  → successor
 type willIndex struct{ *update }
@@ -33,6 +34,7 @@ func (s *successor) Fields(c *record.Codec) {
 }
 
 func willsOnKey(topic string) []byte   { return []byte("will/" + topic + "\x00") }
+func willHashKey(number uint64) []byte { return append([]byte("will-hash/"), numberKey(number)...) }
 func tombstoneKey(topic string) []byte { return []byte("cleared/" + topic) }
 
 // sameWills stands for the wills that have the same message.
@@ -50,7 +52,7 @@ func (w sameWills) key(number uint64) []byte {
 
 // find returns the place of a will in the index.
 func (x willIndex) find(will *Will) (_ sameWills, isIndexed bool) {
-	if will == nil || !will.Retain || !x.tx.AtLeastVersion(clusterversion.MQTTOrder) {
+	if !will.Retain || !x.tx.AtLeastVersion(clusterversion.MQTTOrder) {
 		return sameWills{}, false
 	}
 
@@ -65,6 +67,7 @@ func numberOfWill(key []byte) uint64 { return numberIn(key[len(key)-8:]) }
 func (x willIndex) add(willKey []byte, will *Will) {
 	if same, isIndexed := x.find(will); isIndexed {
 		x.tx.Put(Meta, same.key(numberOfWill(willKey)), nil)
+		x.tx.Put(Meta, willHashKey(numberOfWill(willKey)), same.hash)
 	}
 }
 
@@ -75,6 +78,7 @@ func (x willIndex) remove(willKey []byte, will *Will) {
 	}
 
 	x.tx.Delete(Meta, same.key(numberOfWill(willKey)))
+	x.tx.Delete(Meta, willHashKey(numberOfWill(willKey)))
 	if x.has(Meta, tombstoneKey(same.topic)) && !x.hasWill(willsOnKey(same.topic)) {
 		x.tx.DeleteFound(Meta, tombstoneKey(same.topic))
 	}
@@ -120,14 +124,16 @@ func (x willIndex) noteSuccessor(topic string, position, from uint64) {
 	}
 
 	publisher := x.session(b.Name)
-	same, isIndexed := x.find(publisher.will())
-	if !isIndexed || same.topic != topic {
+	hash, isIndexed := x.tx.Get(Meta, willHashKey(publisher.Will))
+	if !isIndexed {
 		return
 	}
 
+	same := sameWills{topic: topic, hash: hash} // there are none if the will has another topic
 	hasPredecessor := statetable.Any(x.tx, Meta, same.key(0), same.key(publisher.Will))
 	if hasPredecessor && publisher.Will >= x.successorOf(same).will {
 		x.tx.Put(Meta, same.successorKey(), record.Encode(&successor{will: publisher.Will, position: position}))
+		x.changes.Succeeded = append(x.changes.Succeeded, topic)
 	}
 }
 

@@ -107,12 +107,13 @@ func (s *session) positionOfLoss(will *Will, seen *LastSeen) uint64 {
 	}
 
 	next := index.successorOf(same)
+	heard := max(seen.Heard, s.backlog(s.Backlog).Heard)
 	switch latest := latestOn(s.tx, same.topic); {
 	case latest.From == s.Backlog: // it is older than the will, however late the log has got it
 	case seen.isBefore(&latest):
 		return seen.Position
-	case next.will > s.Will && next.position > seen.Heard:
-		return seen.Heard
+	case next.will > s.Will && next.position > heard:
+		return heard
 	}
 	return s.totals.Number
 }

@@ -260,23 +260,20 @@ func isUpToDate(row *table.Row, item *api.Archived, op *table.Op) bool {
 		return false
 	}
 
-	for i := range op.Parts {
-		p := &op.Parts[i]
-		switch p.Kind {
-		case api.PartDraft:
-			if row.Draft == nil || row.Draft.Content != *p.Content {
-				return false
-			}
-		case api.PartScheduled:
-			if row.Scheduled == nil || row.Scheduled.Content != *p.Content || !row.Scheduled.At.Equal(*p.At) {
-				return false
-			}
-		case api.PartGray:
-			j := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == p.Name })
-			if j < 0 || row.Gray[j].Content != *p.Content || row.Gray[j].Priority != p.Priority || !reflect.DeepEqual(row.Gray[j].Rule, *p.Rule) {
-				return false
-			}
-		}
+	return !slices.ContainsFunc(op.Parts, func(p table.Part) bool { return !hasPart(row, &p) })
+}
+
+// hasPart reports whether importing a part would leave row as it is.
+func hasPart(row *table.Row, p *table.Part) bool {
+	switch p.Kind {
+	case api.PartDraft:
+		return row.Draft != nil && row.Draft.Content == *p.Content
+	case api.PartScheduled:
+		return row.Scheduled != nil && row.Scheduled.Content == *p.Content && row.Scheduled.At.Equal(*p.At)
+	case api.PartGray:
+		return slices.ContainsFunc(row.Gray, func(g api.Gray) bool {
+			return g.Name == p.Name && g.Content == *p.Content && g.Priority == p.Priority && reflect.DeepEqual(g.Rule, *p.Rule)
+		})
 	}
 	return true
 }

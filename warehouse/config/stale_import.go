@@ -2,7 +2,9 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"strings"
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
@@ -32,7 +34,7 @@ type importReview struct {
 	row     *table.Row
 	item    *api.Archived
 	op      *table.Op
-	history []api.Release // the latest entries, newest first; never empty
+	history []api.Release // the latest entries, newest first
 
 	// mayCompare is false if the caller may not read the item, since a warning would then confirm a guess.
 	mayCompare bool
@@ -53,12 +55,16 @@ func (r staleReporter) warnOfImport(v *state.View, batch *importBatch, ops []tab
 		if err != nil {
 			return err
 		}
+
+		index := indexes[op.Address]
+		review := importReview{view: v, row: &row, item: &batch.items[index], op: op, history: history, mayCompare: r.mayRead(op.Address)}
+		if replaced := review.replacedSinceExport(); len(replaced) > 0 {
+			addWarning(&steps[index], "the item has changed since the export, and the import "+strings.Join(replaced, ", "))
+		}
 		if len(history) == 0 {
 			continue
 		}
 
-		index := indexes[op.Address]
-		review := importReview{view: v, row: &row, item: &batch.items[index], op: op, history: history, mayCompare: r.mayRead(op.Address)}
 		from, found := review.findOrigin()
 		if !found || review.isCurrent(from.base) {
 			continue
@@ -97,19 +103,55 @@ func recentHistory(v *state.View, a api.Address, limit int) (row table.Row, hist
 	return row, history, err
 }
 
+// replacedSinceExport says what the import of an outdated export does to the contents that have no history.
+func (r *importReview) replacedSinceExport() (effects []string) {
+	isOutdated := r.item.Created == creationOf(r.row) && r.item.AsOf < r.row.Revision
+	if !isOutdated || r.row.Deleted {
+		return nil
+	}
+
+	compare := func(title, storedHash string, isSame bool) {
+		switch {
+		case !r.mayCompare:
+			effects = append(effects, "writes "+title)
+		case storedHash == "":
+			effects = append(effects, "brings back "+title)
+		case !isSame:
+			effects = append(effects, "replaces "+title)
+		}
+	}
+
+	if r.op.Schema != nil {
+		stored := cmp.Or(r.row.Schema, &api.Content{})
+		compare("the schema", stored.Hash, *stored == *r.op.Schema)
+	}
+	for i := range r.op.Parts {
+		if p := &r.op.Parts[i]; p.Kind != api.PartHistory {
+			compare(titleOf(p.Which()), r.row.PreparedHash(p.Which()), hasPart(r.row, p))
+		}
+	}
+	return effects
+}
+
 // findOrigin tries the kinds of evidence, the strongest first.
 func (r *importReview) findOrigin() (origin, bool) {
 	if from, found := r.equalStaleContent(); found {
 		return from, true
 	}
 
-	// A current export is not compared with the history: an edit that returns to an older value is deliberate.
 	exported, isExport := r.exportedRelease()
-	if isExport && (!exported.uncertain || r.isCurrent(exported.base)) {
+	isCurrent := isExport && r.isCurrent(exported.base)
+	if isExport && !exported.uncertain && !isCurrent {
 		return exported, true
 	}
 	for i := range r.history {
-		if rel := &r.history[i]; r.hasContent(rel.Hash) {
+		rel := &r.history[i]
+
+		// An edit that returns to a value from before a current export is deliberate. The later releases were rolled back.
+		if isCurrent && rel.Number <= exported.base {
+			break
+		}
+		if r.hasContent(rel.Hash) {
 			return origin{base: rel.Number, evidence: fmt.Sprintf("the content is that of release %d", rel.Number)}, true
 		}
 	}

@@ -77,6 +77,20 @@ func TestImportAfterAHotfix(t *testing.T) {
 		"a fresh export may return to an older value": func(t *testing.T, c *centre, _ api.ImportRequest) {
 			require.Empty(t, c.overwrite(api.ImportRequest{Archive: c.archive(editedTo("one\n"))}).Warning)
 		},
+		"rolled back": func(t *testing.T, c *centre, _ api.ImportRequest) {
+			bad := api.ImportRequest{Archive: c.archive(editedTo("bad\n"))}
+			require.Empty(t, c.overwrite(bad).Warning)
+			c.publish(password, "hotfix\n")
+			require.Contains(t, c.overwrite(bad).Warning, "that of release 3, so publishing it undoes the changes up to release 4")
+		},
+		"a withdrawn or changed canary": func(t *testing.T, c *centre, _ api.ImportRequest) {
+			require.NoError(t, c.tryCanary(password, "beta", "bad\n"))
+			old := api.ImportRequest{Archive: c.archive(asExported, api.WithGray)}
+			require.NoError(t, errorOf(c.GrayDrop(c.ctx, api.GrayEndRequest{Address: password, Name: "beta"})))
+			require.Contains(t, c.overwrite(old).Warning, "brings back the canary release beta")
+			require.NoError(t, c.tryCanary(password, "beta", "fixed\n"))
+			require.Contains(t, c.overwrite(old).Warning, "replaces the canary release beta")
+		},
 		"deleted": func(t *testing.T, c *centre, old api.ImportRequest) {
 			require.NoError(t, errorOf(c.Delete(c.ctx, api.ChangeRequest{Address: password})))
 			require.Contains(t, c.overwrite(old).Warning, "undoes the deletion")

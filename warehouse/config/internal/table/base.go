@@ -114,8 +114,8 @@ func (o *Op) Base() *uint64 {
 	return nil
 }
 
-// which returns the name of a part that is no history entry.
-func (p *Part) which() string {
+// Which returns the name of a part that is no history entry.
+func (p *Part) Which() string {
 	switch p.Kind {
 	case api.PartGray:
 		return WhichCanary(p.Name)
@@ -138,7 +138,7 @@ func (w *writer) importedBases(o *Op, row *Row, restored bool) ([]*uint64, error
 		if p.Kind == api.PartHistory || p.Kind == partBase {
 			continue
 		}
-		stored, exists, err := PreparedOf(w.tx, row, p.which())
+		stored, exists, err := PreparedOf(w.tx, row, p.Which())
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +164,7 @@ func (w *writer) setImportedBase(row *Row, p *Part, base *uint64) {
 	case p.Kind == api.PartDraft:
 		row.Draft.Base = *base
 	default:
-		w.setBase(row, p.which(), *base)
+		w.setBase(row, p.Which(), *base)
 	}
 }
 

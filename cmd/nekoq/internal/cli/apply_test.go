@@ -58,7 +58,7 @@ func TestApplyWarnsWhenItUndoesAHotfix(t *testing.T) {
 	s.ok(t, "", "config publish default/shop/k hotfix")
 	for _, out := range []string{apply("one", "--dry-run"), apply("one")} {
 		require.Contains(t, out, "that of release 1, so applying it undoes the changes up to release 2")
-		require.Contains(t, out, "hotfix")
+		require.Contains(t, out, "\n+hotfix\n")
 	}
 	require.NotContains(t, apply("one"), "undoes")
 	require.NotContains(t, apply("two"), "undoes")

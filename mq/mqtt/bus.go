@@ -80,9 +80,17 @@ func (b *bus) connect() {
 	b.ownGroup = "$MQTT." + rand.Text()
 	conn, _ := nats.Connect("", nats.InProcessServer(b), b.link().Login(), nats.Name("nekoq-mqtt"), nats.NoEcho(), // it retries instead of failing
 		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(busReconnectDelay),
-		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busWriteTimeout), nats.Timeout(busTimeout),
+		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busWriteTimeout), nats.Timeout(busTimeout), nats.DisconnectErrHandler(b.onDisconnect),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // instead of printing
 	b.conn.Store(conn)
+}
+
+// onDisconnect counts one loss, because nobody knows how many messages were on their way. cause is nil after close.
+func (b *bus) onDisconnect(_ *nats.Conn, cause error) {
+	if cause != nil && b.hasInterests() {
+		b.metrics.drop(droppedForNATS, "#", errs.New(errs.Unavailable,
+			"the node's connection to its NATS listener broke, so subscribers may have missed messages of QoS 0: %v", cause))
+	}
 }
 
 // InProcessConn implements nats.InProcessConnProvider.

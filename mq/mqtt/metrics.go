@@ -17,7 +17,7 @@ const (
 	droppedRejected   = "rejected"       // by NekoQ's topic, or for lack of disk space
 	droppedSlow       = "slow"           // QoS 0 for a subscriber that does not read
 	droppedTooLarge   = "too_large"      // for the subscriber
-	droppedForNATS    = "nats"           // the copy for NATS
+	droppedForNATS    = "nats"           // the copy for NATS, or those from it
 	droppedUnretained = "retained_limit" // subscribers have the message, but it is not retained
 	droppedLate       = "late"           // QoS 0 that cannot be delivered in order
 	droppedWill       = "outdated_will"  // its topic has a newer retained message

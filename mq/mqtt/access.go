@@ -213,19 +213,33 @@ func (c *connection) authorizeSubscription(s *subscription) error {
 	})
 }
 
-// isPartial reports whether the client's permission covers only a part of a filter. The permission on a topic, or
-// on all other subjects, covers a filter as it does in cluster version 4, whose backlogs take every message.
-func (s *Service) isPartial(c *connection, text string) bool {
-	if !s.isEnforced() || !c.listener.isOrdered.Load() || strings.HasPrefix(text, mqtttopic.QueuePrefix) {
-		return false
+// coverageOf returns how much of a subscription its client may read. previous is the coverage so far, or Whole.
+func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqtttable.Coverage {
+	c := sub.conn
+	if !c.listener.isOrdered.Load() {
+		return mqtttable.Legacy
+	}
+	if _, isQueue := sub.queue(); isQueue || !s.isEnforced() {
+		return previous
 	}
 
-	filter, _ := mqtttopic.CutShare(text)
-	topic := ""
-	if topics := (topicMap{s.topology()}); topics.isWithinOne(filter) {
-		topic = s.topicOf(mqtttopic.Subject(filter))
+	filter, _ := mqtttopic.CutShare(sub.filter)
+	topics := topicMap{s.topology()}
+	mayReadIn := func(topic string) bool { return c.check(onMessages(auth.Read, filter, topic, c.clientID)) == nil }
+	owner := ""
+	if topics.isWithinOne(filter) {
+		owner = s.topicOf(mqtttopic.Subject(filter))
 	}
-	return c.check(onMessages(auth.Read, filter, topic, c.clientID)) != nil
+
+	isCovered := mayReadIn(owner)
+	isForbidden := sub.granted == nil
+	switch {
+	case previous == mqtttable.Legacy && (isCovered || isForbidden): // cluster version 4 has both cases, and filters neither
+		return mqtttable.Legacy
+	case !isCovered, topics.Reach(filter).AnyTopic && !mayReadIn(auth.EveryTopic):
+		return mqtttable.Partial
+	}
+	return mqtttable.Whole
 }
 
 // isTooWideToShare reports whether a shared subscription reaches beyond one topic while members cannot pass

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/testkit/virtual"
@@ -20,15 +21,17 @@ func TestUnreadableMessagesTakeNoRoomInABacklog(t *testing.T) {
 		filter       string
 		rules, token []string
 	}{
-		"topic":      {"#", []string{"allow read topic/ann"}, nil},
-		"user":       {"#", []string{"allow read mqtt/%u/#"}, nil},
-		"client ID":  {"+/+", []string{"allow read mqtt/+/%c"}, nil},
-		"deny":       {"#", []string{"allow read mqtt", "deny read mqtt/bob/#"}, nil},
-		"deny topic": {"#", []string{"allow read mqtt", "deny read topic/bob"}, nil},
-		"many rules": {"#", append(longRules(), "allow read mqtt/ann/#"), nil},
-		"address":    {"#", []string{"allow read mqtt/ann/# via nats", "allow read mqtt from 192.0.2.0/24"}, nil},
-		"token":      {"#", []string{"allow read mqtt"}, []string{"allow read mqtt/ann/#"}},
-		"shared":     {"$share/g/#", []string{"allow read mqtt/%u/#"}, nil},
+		"topic":       {"#", []string{"allow read topic/ann"}, nil},
+		"user":        {"#", []string{"allow read mqtt/%u/#"}, nil},
+		"client ID":   {"+/+", []string{"allow read mqtt/+/%c"}, nil},
+		"deny":        {"#", []string{"allow read mqtt", "deny read mqtt/bob/#"}, nil},
+		"deny topic":  {"#", []string{"allow read mqtt", "deny read topic/bob"}, nil},
+		"all but one": {"#", []string{"allow * *", "deny read topic/bob"}, nil},
+		"admin":       {"+/+", []string{"allow admin system/mq/*", "allow read topic/ann"}, nil},
+		"many rules":  {"#", append(longRules(), "allow read mqtt/ann/#"), nil},
+		"address":     {"#", []string{"allow read mqtt/ann/# via nats", "allow read mqtt from 192.0.2.0/24"}, nil},
+		"token":       {"#", []string{"allow read mqtt"}, []string{"allow read mqtt/ann/#"}},
+		"shared":      {"$share/g/#", []string{"allow read mqtt/%u/#"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
@@ -75,7 +78,7 @@ func TestBacklogOutlastsTheCredentialsOfItsClient(t *testing.T) {
 	})
 }
 
-// longRules take about a twentieth of the work that a command spends on the permissions for a message.
+// longRules take about a tenth of the work that a command spends on the permissions for a message.
 func longRules() (rules []string) {
 	for i := range 999 {
 		rules = append(rules, fmt.Sprint("allow read mqtt/", i, "/", strings.Repeat("x", 400)))
@@ -110,7 +113,8 @@ func TestBacklogOutlastsARevokedPermission(t *testing.T) {
 		"orders/#":          "allow read topic/orders",
 		"$share/g/orders/#": "allow read topic/orders",
 		"orders/+":          "allow read mqtt/orders/#",
-		"#":                 "allow admin system/mq/*",
+		"#":                 "allow * *",
+		"+/+":               "allow read mqtt/#",
 	} {
 		virtual.Test(t, func(t *testing.T) {
 			b := startBroker(t)
@@ -120,14 +124,14 @@ func TestBacklogOutlastsARevokedPermission(t *testing.T) {
 
 			b.setRules("ann", "allow read key/other")
 			b.connect(mqtt.Options{}).publish("orders/1", "meanwhile")
-			b.setRules("ann", rule, "allow read topic/orders")
+			b.setRules("ann", rule)
 			require.Equal(t, "meanwhile", b.connect(ann).receive().Payload, filter)
 		})
 	}
 }
 
 func TestResumedSubscriptionFollowsANarrowerPermission(t *testing.T) {
-	for _, filter := range []string{"cmd/#", "$share/g/cmd/#"} {
+	for filter, readable := range map[string]string{"cmd/#": "cmd/ann", "$share/g/cmd/#": "cmd/ann", "cmd/bob": "other/ann"} {
 		virtual.Test(t, func(t *testing.T) {
 			b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.BacklogMessages = 1 })
 			ann := lasting("m7", b.addUser("ann", "allow read mqtt"))
@@ -136,9 +140,26 @@ func TestResumedSubscriptionFollowsANarrowerPermission(t *testing.T) {
 			b.connect(ann).subscribe("other/ann", 1).leave()
 
 			root := b.connect(mqtt.Options{})
-			root.publish("cmd/ann", "readable")
+			root.publish(readable, "readable")
 			root.publish("cmd/bob", "hidden")
 			require.Equal(t, "readable", b.connect(ann).receive().Payload, filter)
 		})
 	}
+}
+
+func TestSubscriptionFromBeforeTheUpgradeStoresEveryMessage(t *testing.T) {
+	t.Parallel()
+	b := startAtVersion(t, clusterversion.MQTTRules-1)
+	call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
+	b.connect(lasting("m7", mqtt.Options{})).subscribe("#", 1).leave()
+	b.upgrade()
+
+	ann := lasting("m7", b.addUser("ann", "allow admin system/mq/*"))
+	b.connect(ann).subscribe("#", 1).leave()
+	b.setRules("ann", "allow read key/other")
+	b.connect(ann).leave()
+
+	b.connect(mqtt.Options{}).publish("orders/1", "meanwhile")
+	b.setRules("ann", "allow admin system/mq/*", "allow read topic/orders")
+	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
 }

@@ -208,7 +208,12 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	if err := c.authorizeSubscription(s); err != nil {
 		return nil, err
 	}
-	s.Partial = c.listener.service.isPartial(c, f.Text)
+
+	previous := mqtttable.Whole
+	if old := c.subscriptions[f.Text]; old != nil {
+		previous = old.Coverage
+	}
+	s.Coverage = c.listener.service.coverageOf(s, previous)
 
 	if mqtttopic.IsDivided(f.Text) {
 		s.QoS = min(s.QoS, 1) // another consumer gets the message after a disconnect, so it may arrive twice
@@ -295,16 +300,17 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 		}
 		if err != nil {
 			s.granted = nil
-		} else if partial := c.listener.service.isPartial(c, s.filter); partial != s.Partial {
-			s.Partial = partial
-			changes = append(changes, mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, IsResumed: true})
 		}
-
 		if err != nil && s.Group != 0 {
 			changes = append(changes, mqtttable.Change{Filter: s.filter})
-		} else {
-			kept = append(kept, s)
-			isMember = isMember || s.Group != 0
+			continue
+		}
+
+		kept = append(kept, s)
+		isMember = isMember || s.Group != 0
+		if coverage := c.listener.service.coverageOf(s, s.Coverage); coverage != s.Coverage {
+			s.Coverage = coverage
+			changes = append(changes, mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, IsResumed: true})
 		}
 	}
 	if _, err := c.change(ctx, changes); err != nil {

@@ -8,6 +8,9 @@ const (
 	MQTTSubscription = "mqtt_subscription"
 )
 
+// EveryTopic is the Topic of MQTTMessages that stands for all of NekoQ's topics, present and future.
+const EveryTopic = "\x00"
+
 // IsMQTT reports whether r has one of the kinds of MQTT.
 func (r Resource) IsMQTT() bool {
 	return r.Service == "mq" && (r.Kind == MQTTMessages || r.Kind == MQTTSubscription)

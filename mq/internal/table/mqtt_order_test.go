@@ -93,7 +93,7 @@ func TestMQTTMessageThatAllMembersDeclineIsDropped(t *testing.T) {
 
 func partialOp(filter string) mqtttable.Op {
 	op := subscribeOp(filter, 1)
-	op.Changes[0].Subscription.Partial = true
+	op.Changes[0].Subscription.Coverage = mqtttable.Partial
 	return op
 }
 

@@ -37,7 +37,7 @@ type Directory struct {
 	tokenCache      *accesstoken.Cache        // shared between snapshots
 	formerHashes    *credentials.FormerHashes // shared between snapshots; no applier reads it
 	guard           *command.Guard
-	ruleCache       *ruleCache // for ApplierRights
+	digests         *digestCache // for ApplierRights
 }
 
 // DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
@@ -262,6 +262,7 @@ type index struct {
 	meta            AuthMeta
 
 	rights       map[string]*Rights // cache for users unchanged since the last Freeze
+	digests      *digestCache
 	tokenCache   *accesstoken.Cache
 	formerHashes *credentials.FormerHashes
 	frozen       *Directory // nil if it must be rebuilt
@@ -274,7 +275,7 @@ func (x *index) Rebuild(r state.Reader) {
 		users: map[string]User{}, roles: map[string]Role{},
 		keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
 		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
-		formerHashes: &credentials.FormerHashes{},
+		formerHashes: &credentials.FormerHashes{}, digests: &digestCache{},
 	}
 	state.FeedIndex(x, r, indexedTables...)
 }
@@ -293,6 +294,7 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		x.changeUser(key, value)
 	case Roles:
 		updateRow(x.roles, key, value)
+		x.digests = &digestCache{}
 		x.rights = map[string]*Rights{}
 	case Groups:
 		updateRow(x.groups, key, value)
@@ -411,7 +413,7 @@ func (x *index) Freeze() any {
 		roles: maps.Clone(x.roles), tokens: &btree.Map[string, *Rights]{}, importedTokens: map[string]*Token{},
 		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
 		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, formerHashes: x.formerHashes, guard: Guard(x.meta.Revision),
-		ruleCache: &ruleCache{},
+		digests: x.digests,
 	}
 
 	groupsOf := map[string][]*Group{}

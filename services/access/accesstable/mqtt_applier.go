@@ -6,108 +6,75 @@ import (
 	"nekoq/services/access/policy"
 )
 
-// maxApplierTokenBytes limits the text of a token's rules in an applier, since users write those themselves. A larger
-// token is judged as its user. The limit affects the results of appliers.
-const maxApplierTokenBytes = 64 << 10
-
-// ApplierRights checks MQTT's messages in an applier. That can meet every user at once, so it keeps no parsed rules
-// of its own, but shares those of each role.
+// ApplierRights checks MQTT's messages in an applier. That can meet every user at once, so it keeps no parsed rules,
+// but shares a digest of each role.
 type ApplierRights struct {
-	Weight int // of the rules; the time of a check grows with it
-
-	directory *Directory
-	roles     []string
-	token     *Token // nil unless its rules apply
+	roles    []*policy.MQTTDigest
+	token    *policy.MQTTDigest // nil without token rules
+	scanWork int
 }
+
+// A unit of work takes a few microseconds. These are the bytes of rules that it scans or parses.
+const (
+	scannedBytesPerUnit = 2 << 10
+	parsedBytesPerUnit  = 64
+)
 
 // ForApplier returns the permissions of a user or a token for an applier.
 func (d *Directory) ForApplier(r *Rights) *ApplierRights {
-	a := &ApplierRights{directory: d, roles: r.allRoles}
+	a := &ApplierRights{}
+	bytes := 0
 	for _, name := range r.allRoles {
-		a.Weight += weightOf(d.roles[name])
+		role := d.digests.get(name, d.roles)
+		a.roles = append(a.roles, role)
+		bytes += len(name) + role.Bytes
 	}
-	if r.tokenRules != nil && bytesOf(r.Token.Rules) <= maxApplierTokenBytes {
-		a.token = r.Token
-		a.Weight += weightOf(Role{Rules: r.Token.Rules})
+	if r.tokenRules != nil {
+		a.token = r.tokenDigest()
+		bytes += a.token.Bytes
 	}
+
+	a.scanWork = bytes / scannedBytesPerUnit
 	return a
 }
 
-// AllowsMQTT has the result of Rights.AllowsMQTT for a single MQTT topic, unless the user is root.
-func (a *ApplierRights) AllowsMQTT(q *policy.MQTTQuestion) bool {
-	d := a.directory
-
-	var ofRoles []policy.Rule
-	for _, name := range a.roles {
-		rules := d.ruleCache.get(ruleSource{role: name}, a.Weight, func() ([]policy.Rule, int) {
-			return rulesOf([]string{name}, d.roles), weightOf(d.roles[name])
-		})
-		ofRoles = q.AppendRelevant(ofRoles, rules)
+// AllowsMQTT has the result of Rights.AllowsMQTT for a single MQTT topic, unless the user is root. The units of work
+// depend only on the rules and on q.
+func (a *ApplierRights) AllowsMQTT(q *policy.MQTTQuestion) (allowed bool, work int) {
+	var ofRoles, ofToken []policy.Rule
+	for _, role := range a.roles {
+		ofRoles = role.AppendRelevant(ofRoles, q)
 	}
 	if len(ofRoles) == 0 {
-		return false
+		return false, a.scanWork
 	}
 
 	relevant := Rights{rules: newRuleSet(func() []policy.Rule { return ofRoles })}
 	if a.token != nil {
-		rules := d.ruleCache.get(ruleSource{token: a.token}, a.Weight, func() ([]policy.Rule, int) {
-			return a.token.parseRules(), weightOf(Role{Rules: a.token.Rules})
-		})
-		relevant.tokenRules = newRuleSet(func() []policy.Rule { return q.AppendRelevant(nil, rules) })
+		ofToken = a.token.AppendRelevant(nil, q)
+		relevant.tokenRules = newRuleSet(func() []policy.Rule { return ofToken })
 	}
-	return relevant.AllowsMQTT(q)
+	return relevant.AllowsMQTT(q), a.scanWork + (bytesOf(ofRoles)+bytesOf(ofToken))/parsedBytesPerUnit
 }
 
-// weightOf returns the bytes of a role's rules, plus an overhead. Parsed, they take up to 30 times as much.
-func weightOf(role Role) int {
-	const roleOverhead, ruleOverhead = 64, 32
-
-	weight := roleOverhead + ruleOverhead*(len(role.Rules)+len(role.Permissions)) + bytesOf(role.Rules)
-	for _, p := range role.Permissions {
-		weight += len(p.Key) + len(p.End)
-	}
-	return weight
-}
-
-func bytesOf(texts []string) (size int) {
-	for _, text := range texts {
-		size += len(text)
+func bytesOf(rules []policy.Rule) (size int) {
+	for i := range rules {
+		size += len(rules[i].Text)
 	}
 	return size
 }
 
-// spareCacheWeight is the room of a ruleCache beside the rules of its largest user.
-const spareCacheWeight = 2 << 20
-
-// ruleCache shares parsed rules between users, and starts over when it is full.
-type ruleCache struct {
-	mu            sync.Mutex
-	rules         map[ruleSource][]policy.Rule
-	weight, limit int
+// digestCache has the digests of one version of the roles. It needs no limit, since it grows only with their text.
+type digestCache struct {
+	byRole sync.Map // name → *policy.MQTTDigest
 }
 
-// ruleSource is a role or a token.
-type ruleSource struct {
-	role  string
-	token *Token
-}
-
-// get returns the rules of a source. userWeight is that of all sources of the user who is being checked.
-func (c *ruleCache) get(source ruleSource, userWeight int, parse func() (rules []policy.Rule, weight int)) []policy.Rule {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if rules, isCached := c.rules[source]; isCached {
-		return rules
+func (c *digestCache) get(name string, roles map[string]Role) *policy.MQTTDigest {
+	if cached, ok := c.byRole.Load(name); ok {
+		return cached.(*policy.MQTTDigest)
 	}
 
-	rules, weight := parse()
-	c.limit = max(c.limit, userWeight+spareCacheWeight)
-	if c.rules == nil || c.weight+weight > c.limit {
-		c.rules = map[ruleSource][]policy.Rule{}
-		c.weight = 0
-	}
-
-	c.rules[source] = rules
-	c.weight += weight
-	return rules
+	digest := policy.NewMQTTDigest(rulesOf([]string{name}, roles))
+	c.byRole.Store(name, digest)
+	return digest
 }

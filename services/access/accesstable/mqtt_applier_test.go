@@ -3,7 +3,6 @@ package accesstable
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,28 +11,19 @@ import (
 	"nekoq/services/auth"
 )
 
-func TestApplierKeepsNoRulesForEachUser(t *testing.T) {
-	rule := []string{"allow read mqtt/devices/%u"}
-	large := Role{Rules: slices.Repeat(rule, 1000)}
-	d := &Directory{ruleCache: &ruleCache{}, roles: map[string]Role{"fleet": large}}
-	check := func(user string, roles ...string) {
-		rights := newRights(User{Name: user, Roles: roles}, nil, d.roles)
-		rights.rules = nil // the user's own set would keep what it has parsed
-		for topic, want := range map[string]bool{"devices/" + user: true, "devices/other": false} {
-			require.Equal(t, want, d.ForApplier(rights).AllowsMQTT(&policy.MQTTQuestion{Action: auth.Read, Filter: topic, User: user}))
-		}
+func TestApplierParsesOnlyTheRelevantRules(t *testing.T) {
+	var fleet Role
+	for i := range policy.MaxRules {
+		fleet.Rules = append(fleet.Rules, fmt.Sprint("allow read mqtt/devices/%u/", i))
 	}
+	d := &Directory{digests: &digestCache{}, roles: map[string]Role{"fleet": fleet}}
 
-	check("a", "fleet")
-	check("b", "fleet")
-	require.Len(t, d.ruleCache.rules, 1)
-
-	for i := range 100 {
-		own := fmt.Sprint("own", i)
-		d.roles[own] = large
-		check("c", "fleet", own)
-		require.Less(t, len(d.ruleCache.rules), 50)
-	}
+	allocations := testing.AllocsPerRun(10, func() { // after a first run that makes the digest
+		rights := newRights(User{Roles: []string{"fleet"}}, nil, d.roles)
+		allowed, _ := d.ForApplier(rights).AllowsMQTT(&policy.MQTTQuestion{Action: auth.Read, Filter: "devices/ann/7", User: "ann"})
+		require.True(t, allowed)
+	})
+	require.Less(t, int(allocations), policy.MaxRules/5)
 }
 
 func TestApplierAgreesWithTheListener(t *testing.T) {
@@ -42,7 +32,8 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 	randomRules := func() (rules []string) {
 		for range r.IntN(4) {
 			permission := pick("read mqtt", "read mqtt/#", "read mqtt/%u/#", "read mqtt/+/%c", "write mqtt/ann/+", "read topic/ann",
-				"read topic/*", "admin system/mq/*", "admin system/members", "read *", "* *", "read key/*", "* vhost/*")
+				"read topic/*", "admin system/mq/*", "admin system/members", "read *", "* *", "read key/*", "* vhost/*",
+				`read mqtt/"a  b/#"`, "read mqtt/50%%/+", "read mqtt//+", "read mqtt/ann/m7/%c")
 			rules = append(rules, pick("allow ", "allow ", "deny ")+permission+pick("", "", " via nats", " via etcd"))
 		}
 		_, err := policy.ParseAll("rules", rules)
@@ -52,15 +43,16 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 
 	results := map[bool]int{}
 	for range 5000 {
-		d := &Directory{ruleCache: &ruleCache{}, roles: map[string]Role{"a": {Rules: randomRules()}, "b": {Rules: randomRules()}}}
+		d := &Directory{digests: &digestCache{}, roles: map[string]Role{"a": {Rules: randomRules()}, "b": {Rules: randomRules()}}}
 		rights := newRights(User{Roles: []string{"a", "b"}}, nil, d.roles).NarrowedBy(randomRules())
 		q := policy.MQTTQuestion{
-			Action: auth.Read, Filter: pick("ann/m7", "bob/m7", "$SYS/x"), Topic: pick("", "ann", "bob"),
+			Action: auth.Read, Filter: pick("ann/m7", "bob/m7", "$SYS/x", "ann", "a  b", "50%/x", "/"), Topic: pick("", "ann", "bob"),
 			User: "ann", ClientID: pick("m7", "m/8"), Door: policy.MQTTListener,
 		}
 
 		want := rights.AllowsMQTT(&q)
-		require.Equal(t, want, d.ForApplier(rights).AllowsMQTT(&q), "%+v with %v and the token %v", q, d.roles, rights.Token.Rules)
+		got, _ := d.ForApplier(rights).AllowsMQTT(&q)
+		require.Equal(t, want, got, "%+v with %v and the token %v", q, d.roles, rights.Token.Rules)
 		results[want]++
 	}
 	require.Greater(t, min(results[true], results[false]), 200)

@@ -24,6 +24,8 @@ type Rights struct {
 	rules      *ruleSet
 	tokenRules *ruleSet // further restricts rules; nil if there are no token rules
 	networks   func() policy.Networks
+
+	tokenDigest func() *policy.MQTTDigest // tokenRules for ApplierRights
 }
 
 // Question is a permission check in the terms of rules: an action on a span of names, requested on the
@@ -92,6 +94,7 @@ func (r *Rights) withToken(t *Token) *Rights {
 	if len(t.Rules) > 0 {
 		out.Root = false
 		out.tokenRules = newRuleSet(t.parseRules)
+		out.tokenDigest = sync.OnceValue(func() *policy.MQTTDigest { return policy.NewMQTTDigest(t.parseRules()) })
 	}
 	return &out
 }

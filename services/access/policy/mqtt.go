@@ -65,6 +65,9 @@ type MQTTQuestion struct {
 
 // allowsBroadly reports whether q has the broad permission, which needs no rule on a filter.
 func (s *spanTable) allowsBroadly(q *MQTTQuestion) bool {
+	if q.Topic == auth.EveryTopic {
+		return s.allow(q.Action, "topic", Span{})
+	}
 	if q.Topic != "" {
 		return s.allowsName(q.Action, "topic", q.Topic)
 	}
@@ -118,9 +121,8 @@ func (t *filterTable) find(q *MQTTQuestion) *Rule {
 
 // findOverriding returns a rule that denies q although a rule on a filter allows it, or nil.
 func (t *filterTable) findOverriding(q *MQTTQuestion) *Rule {
-	needsEveryTopic := !q.Partly && (strings.HasPrefix(q.Filter, "+") || q.Filter == "#")
 	for _, r := range t.overriding {
-		coversTopic := needsEveryTopic || (q.Topic != "" && r.Names.overlaps(NameSpan(q.Topic)))
+		coversTopic := q.Topic == auth.EveryTopic || (q.Topic != "" && r.Names.overlaps(NameSpan(q.Topic)))
 		if r.Actions&actionBit(q.Action) != 0 && (r.Kind == "*" || coversTopic) {
 			return r
 		}
@@ -146,31 +148,6 @@ func (s *Set) AllowsMQTT(q *MQTTQuestion) (bool, *Rule) {
 		return true, nil
 	}
 	return false, overriding
-}
-
-// AppendRelevant appends those of rules that can affect the answer to q, whose Filter has no wildcard.
-func (q *MQTTQuestion) AppendRelevant(relevant, rules []Rule) []Rule {
-	v := valuesOf(q.User, q.ClientID)
-	topic := NameSpan(q.Topic)
-	for i := range rules {
-		r := &rules[i]
-		isRelevant := false
-		switch r.Kind {
-		case MQTT:
-			isRelevant = r.match(q.Filter, v) != noTopics
-		case "topic":
-			isRelevant = r.Names.overlaps(topic)
-		case "system":
-			isRelevant = r.Names.overlaps(otherSubjects)
-		case "*":
-			isRelevant = true
-		}
-
-		if isRelevant {
-			relevant = append(relevant, *r)
-		}
-	}
-	return relevant
 }
 
 // DecidingMQTT is like Deciding.

@@ -25,7 +25,7 @@ func (g *Gap) Fields(c *record.Codec) {
 	c.Uint(&g.Next)
 	c.Uint(&g.End)
 	nestedSubscription(c, &g.subscription)
-	c.Bool(&g.subscription.Partial)
+	record.Uint(c, &g.subscription.Coverage)
 	c.String(&g.scan.Filter)
 	c.String(&g.scan.From)
 }
@@ -137,11 +137,8 @@ func (f feeder) fill(g *Gap, isNext bool) {
 		if b.scanned >= MaxScanned {
 			return false
 		}
-		if g.subscription.Partial {
-			b.scanned += b.reader.cost()
-			if readers := audienceOf(f.update, topic); !readers.includesSession(b) {
-				return true
-			}
+		if g.subscription.isPartial() && !f.mayRead(topic) {
+			return true
 		}
 
 		if !isNext || !b.HasRoom() {
@@ -158,6 +155,15 @@ func (f feeder) fill(g *Gap, isNext bool) {
 
 	b.scanned += 1 + rows
 	f.rows += rows / 4
+}
+
+// mayRead checks a retained message. That counts towards the rows that are scanned.
+func (f feeder) mayRead(topic string) bool {
+	start := f.rows
+	readers := audienceOf(f.update, topic)
+	allowed := readers.includesSession(f.backlog)
+	f.backlog.scanned += f.rows - start
+	return allowed
 }
 
 // cancel deletes the gap of a subscription, if it has one. Its entries stay.

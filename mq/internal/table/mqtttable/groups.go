@@ -60,7 +60,7 @@ func (l lender) removeMember(group uint64, member *backlog) {
 
 // hasNoRoomFor reports whether a change would exceed MaxPartialMembers. old is the subscription that it replaces, or nil.
 func (l lender) hasNoRoomFor(ch *Change, old *Subscription) bool {
-	if !ch.Subscription.Partial || (old != nil && old.Partial) {
+	if !ch.Subscription.isPartial() || (old != nil && old.isPartial()) {
 		return false
 	}
 	row, isGroup := l.tx.Get(Groups, []byte(ch.Filter))
@@ -68,7 +68,7 @@ func (l lender) hasNoRoomFor(ch *Change, old *Subscription) bool {
 }
 
 func (l lender) countPartial(s *Subscription) {
-	if s.Partial && s.Group != 0 {
+	if s.isPartial() && s.Group != 0 {
 		g := l.backlog(s.Group)
 		g.PartialMembers++
 		g.changed = true
@@ -76,7 +76,7 @@ func (l lender) countPartial(s *Subscription) {
 }
 
 func (l lender) uncountPartial(s *Subscription) {
-	if s.Partial && s.Group != 0 {
+	if s.isPartial() && s.Group != 0 {
 		g := l.backlog(s.Group)
 		g.PartialMembers--
 		g.changed = true

@@ -212,7 +212,7 @@ func mergeBySession(matched []target, p *Publication) (sessions []recipient) {
 
 		session := &sessions[len(sessions)-1]
 		session.Add(t.Subscription, p.QoS, p.Retain)
-		if !t.Partial {
+		if !t.isPartial() {
 			session.admission = admitted
 		}
 	}

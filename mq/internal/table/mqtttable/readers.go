@@ -48,21 +48,11 @@ func loadReader(r state.Reader, users *accesstable.Directory, clientID string) (
 	return &reader{users.ForApplier(rights), question}, err
 }
 
-// ruleWeightPerRow is the weight of the rules whose check takes as long as a row.
-const ruleWeightPerRow = 4 << 10
-
-// cost returns the work of a check, in rows. The reader may be nil.
-func (r *reader) cost() int {
-	if r == nil || r.rights == nil {
-		return 0
-	}
-	return r.rights.Weight / ruleWeightPerRow
-}
-
-// mayRead checks the messages of an MQTT topic. owner is NekoQ's topic that has them, or "".
-func (r *reader) mayRead(topic, owner string) bool {
+// mayRead checks the messages of an MQTT topic. owner is NekoQ's topic that has them, or "". It also returns
+// the work, in rows.
+func (r *reader) mayRead(topic, owner string) (allowed bool, work int) {
 	if r.rights == nil {
-		return true
+		return true, 0
 	}
 
 	question := r.question
@@ -105,8 +95,9 @@ func (a *audience) includesSession(b *backlog) bool {
 	if b.reader == nil {
 		b.reader = stored.Intact(loadReader(a.tx, a.users, b.Name))
 	}
-	a.rows += 1 + b.reader.cost()
-	return b.reader.mayRead(a.topic, a.owner)
+	allowed, work := b.reader.mayRead(a.topic, a.owner)
+	a.rows += 1 + work
+	return allowed
 }
 
 // maxCheckRows limits the work of one command on the permissions for one message.

@@ -231,16 +231,26 @@ type Subscription struct {
 	NoLocal, RetainAsPublished bool
 	ID                         uint32 // 0 for none
 	Group                      uint64 // the backlog of a shared subscription
-
-	// Partial means that the user could read only a part of the filter when the client last subscribed or connected.
-	Partial bool
+	Coverage                   Coverage
 }
+
+// Coverage says how much of a filter its user could read when the client last subscribed or connected.
+type Coverage uint8
+
+// The coverages. Rows store their numbers.
+const (
+	Legacy  Coverage = iota // like Whole, for a subscription from before clusterversion.MQTTRules
+	Whole                   // the backlog takes every message, also while the permission is revoked
+	Partial                 // it takes only readable messages; see readers.go
+)
+
+func (s *Subscription) isPartial() bool { return s.Coverage == Partial }
 
 // Fields defines the stored encoding.
 func (s *Subscription) Fields(c *record.Codec) {
 	nestedSubscription(c, s)
-	if c.More(s.Partial) {
-		c.Bool(&s.Partial)
+	if c.More(s.Coverage != Legacy) {
+		record.Uint(c, &s.Coverage)
 	}
 }
 

@@ -141,5 +141,6 @@ func (p *Publish) isReadableBy(v *state.View, topic, clientID string) bool {
 	}
 
 	session, _ := loadReader(v, users, clientID) // the applier reports a damaged row
-	return session.mayRead(topic, p.Topic)
+	allowed, _ := session.mayRead(topic, p.Topic)
+	return allowed
 }

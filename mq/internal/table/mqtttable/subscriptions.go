@@ -13,7 +13,7 @@ type Change struct {
 	Subscription *Subscription // nil deletes it; its Group is ignored
 	// FeedNew and FeedExisting ask for the retained messages, if the subscription is new or not.
 	FeedNew, FeedExisting bool
-	// IsResumed means that no SUBSCRIBE awaits the change: a new connection only updates Subscription.Partial.
+	// IsResumed means that no SUBSCRIBE awaits the change: a new connection only updates Subscription.Coverage.
 	IsResumed bool
 }
 
@@ -28,7 +28,7 @@ func (ch *Change) Fields(c *record.Codec) {
 // laterFields is the change's part of Op.laterFields.
 func (ch *Change) laterFields(c *record.Codec) {
 	if ch.Subscription != nil {
-		c.Bool(&ch.Subscription.Partial)
+		record.Uint(c, &ch.Subscription.Coverage)
 		c.Bool(&ch.IsResumed)
 	}
 }

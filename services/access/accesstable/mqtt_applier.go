@@ -1,10 +1,6 @@
 package accesstable
 
-import (
-	"sync"
-
-	"nekoq/services/access/policy"
-)
+import "nekoq/services/access/policy"
 
 // ApplierRights checks MQTT's messages in an applier. That can meet every user at once, so it keeps no parsed rules,
 // but shares a digest of each role.
@@ -62,19 +58,4 @@ func bytesOf(rules []policy.Rule) (size int) {
 		size += len(rules[i].Text)
 	}
 	return size
-}
-
-// digestCache has the digests of one version of the roles. It needs no limit, since it grows only with their text.
-type digestCache struct {
-	byRole sync.Map // name → *policy.MQTTDigest
-}
-
-func (c *digestCache) get(name string, roles map[string]Role) *policy.MQTTDigest {
-	if cached, ok := c.byRole.Load(name); ok {
-		return cached.(*policy.MQTTDigest)
-	}
-
-	digest := policy.NewMQTTDigest(rulesOf([]string{name}, roles))
-	c.byRole.Store(name, digest)
-	return digest
 }

@@ -291,6 +291,21 @@ func (s *ruleSet) setFor(q *Question) *policy.Set {
 	return set
 }
 
+// digestCache has the digests of one version of the roles. It needs no limit, since it grows only with their text.
+type digestCache struct {
+	byRole sync.Map // name → *policy.MQTTDigest
+}
+
+func (c *digestCache) get(name string, roles map[string]Role) *policy.MQTTDigest {
+	if cached, ok := c.byRole.Load(name); ok {
+		return cached.(*policy.MQTTDigest)
+	}
+
+	digest := policy.NewMQTTDigest(rulesOf([]string{name}, roles))
+	c.byRole.Store(name, digest)
+	return digest
+}
+
 // rulesOf returns the parsed rules and etcd permissions of the named roles.
 func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	for _, name := range names {

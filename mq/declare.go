@@ -63,6 +63,11 @@ func (s *Service) ensureDeclared(ctx context.Context, c *declaration.Command) (c
 	if created, err = checkDeclaration(c, s.topology()); err != nil || (!created && !claims) {
 		return false, err
 	}
+	if created && len(c.ToCreate) > 0 {
+		if err := auth.Require(ctx, s.auth, c.ToCreate); err != nil {
+			return false, err
+		}
+	}
 	if err := memory.CheckHeap(); err != nil {
 		return false, err
 	}

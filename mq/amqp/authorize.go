@@ -47,7 +47,7 @@ func (c *connection) denial(r auth.Resource, err error) error {
 		return err
 	}
 	kind := "queue"
-	if r.Kind == "topic" || r.Kind == "default_exchange" {
+	if r.Kind == "topic" || r.Kind == "default_exchange" || r.Kind == "topic_alternate" {
 		kind = "exchange"
 	}
 	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", topology.Describe(kind, r.Name), c.user, errs.From(err).Message)

@@ -1,6 +1,8 @@
 package amqp
 
 import (
+	"slices"
+
 	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
@@ -62,10 +64,11 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 	}
 
 	demands := permission.ToDeclareExchange(name, &d.Exchange)
-	err = c.ensure(amqptable.KindDeclareExchange, d, demands...)
+	toCreate := permission.ToCreateExchange(name, &d.Exchange)
+	err = c.ensure(amqptable.KindDeclareExchange, d, demands, toCreate...)
 	if errs.Has(err, errs.VersionTooOld) && !d.Delayed { // during an upgrade; the table is only for reading back
 		d.Arguments = nil
-		return c.ensure(amqptable.KindDeclareExchange, d, demands...)
+		return c.ensure(amqptable.KindDeclareExchange, d, demands, toCreate...)
 	}
 	return err
 }
@@ -142,7 +145,7 @@ func (c *connection) changeBinding(b *amqptable.ChangeBinding) error {
 		_, err := c.submit(amqptable.KindChangeBinding, b, demands...)
 		return err
 	}
-	return c.ensure(amqptable.KindChangeBinding, b, demands...)
+	return c.ensure(amqptable.KindChangeBinding, b, demands)
 }
 
 // addition is the payload of a command that adds an object to the topology unless it exists.
@@ -153,8 +156,8 @@ type addition interface {
 }
 
 // ensure submits a command only if it would change the topology or claim a migrated object, because clients
-// repeat their declarations on every connection, and some before every publish.
-func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Demand) error {
+// repeat their declarations on every connection, and some before every publish. Only a change needs toCreate.
+func (c *connection) ensure(kind command.Kind, a addition, demands []auth.Demand, toCreate ...auth.Demand) error {
 	if err := c.authorize(demands...); err != nil {
 		return err
 	}
@@ -168,8 +171,13 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 		topo := topology.Read(view)
 		claims := a.Claim(topo).IsOpen(view)
 		view.Release()
-		if changes, err := a.Check(topo); !changes && !claims {
+
+		changes, err := a.Check(topo)
+		if !changes && !claims {
 			return err
+		}
+		if !changes {
+			toCreate = nil
 		}
 	}
 
@@ -177,7 +185,7 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 		return err
 	}
 	return declaration.WithPolicy(c.listener.localTopology, a, func() error {
-		_, err := c.submit(kind, a, demands...)
+		_, err := c.submit(kind, a, slices.Concat(demands, toCreate)...)
 		return err
 	})
 }

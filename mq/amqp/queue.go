@@ -197,8 +197,8 @@ func (ch *channel) queuePurge(m *frame.QueuePurge) error {
 
 // purgeQueue deletes the ready messages in batches. It spares later ones, so that producers cannot prolong it.
 func (c *connection) purgeQueue(name string) (purged uint64, err error) {
-	demand := onQueue(auth.Delete, name)
-	if err := c.authorize(demand); err != nil {
+	demands := permission.ToPurge(name)
+	if err := c.authorize(demands...); err != nil {
 		return 0, err
 	}
 	view, err := c.view()
@@ -210,7 +210,7 @@ func (c *connection) purgeQueue(name string) (purged uint64, err error) {
 	view.Release()
 
 	for result := (queuetable.BatchResult{More: true}); result.More && err == nil; purged += result.Count {
-		result, err = submitFor[queuetable.BatchResult](c, queuetable.KindPurge, purge, demand)
+		result, err = submitFor[queuetable.BatchResult](c, queuetable.KindPurge, purge, demands...)
 	}
 	return purged, err
 }

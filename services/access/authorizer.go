@@ -90,6 +90,9 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 		return nil
 	}
 	q := az.buildQuestion(perms, p, a, r)
+	if r.Service == "mq" && (r.Kind == "queue_contents" || r.Kind == "topic_alternate") {
+		return requireRabbitRead(perms, p, &q)
+	}
 	if perms.Allows(&q) {
 		return nil
 	}
@@ -120,6 +123,15 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 		reason += "; log in, or send a token"
 	}
 	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
+}
+
+// requireRabbitRead checks a demand that comes with the same one on the queue or topic itself, and adds only
+// RabbitMQ's condition to it.
+func requireRabbitRead(perms *accesstable.Rights, p *auth.Principal, q *accesstable.Question) error {
+	if perms.LacksRabbitRead(q) {
+		return errs.New(errs.Forbidden, "%s may not read %s/%s, which RabbitMQ's permissions need for this; extend the pattern read", p.Name, q.Kind, q.Names)
+	}
+	return nil
 }
 
 const foreignQueueHint = "another user owns it, so that needs admin on all queues"

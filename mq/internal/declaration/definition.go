@@ -21,6 +21,8 @@ type Command struct {
 	Kind    command.Kind
 	Payload record.Fields
 	Demands []auth.Demand
+	// ToCreate is needed besides Demands if the command changes the topology.
+	ToCreate []auth.Demand
 	// Check reports whether the command would change a topology, or why it conflicts with it.
 	Check func(*topology.Topology) (changes bool, err error)
 	Claim amqptable.Claim
@@ -46,10 +48,13 @@ func ParseDefinition(t *topology.Topology, d *api.Definition) (*Command, error) 
 	switch p := parsed.(type) {
 	case *exchangeImport:
 		e := &p.DeclareExchange
-		return &Command{amqptable.KindDeclareExchange, e, permission.ToDeclareExchange(e.Name, &e.Exchange), e.Check, e.Claim(t)}, nil
+		return &Command{
+			Kind: amqptable.KindDeclareExchange, Payload: e, Check: e.Check, Claim: e.Claim(t),
+			Demands: permission.ToDeclareExchange(e.Name, &e.Exchange), ToCreate: permission.ToCreateExchange(e.Name, &e.Exchange),
+		}, nil
 	case *bindingImport:
 		b := &p.ChangeBinding
-		return &Command{amqptable.KindChangeBinding, b, permission.ToChangeBinding(b), b.Check, b.Claim(t)}, nil
+		return &Command{Kind: amqptable.KindChangeBinding, Payload: b, Check: b.Check, Claim: b.Claim(t), Demands: permission.ToChangeBinding(b)}, nil
 	}
 	return queueCommand(t, d, parsed.(*queueImport).Definition.Arguments)
 }
@@ -74,5 +79,8 @@ func queueCommand(t *topology.Topology, d *api.Definition, arguments content.Tab
 		}
 		return false, CheckEquivalent(d.Name, received, current.AMQP)
 	}
-	return &Command{amqptable.KindDeclareQueue, q, permission.ToDeclareQueue(q.Name, q.Definition), check, amqptable.ClaimOnQueue(q.Name)}, nil
+	return &Command{
+		Kind: amqptable.KindDeclareQueue, Payload: q, Check: check, Claim: amqptable.ClaimOnQueue(q.Name),
+		Demands: permission.ToDeclareQueue(q.Name, q.Definition),
+	}, nil
 }

@@ -22,6 +22,12 @@ func ToEnqueue(name string) auth.Demand {
 	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}
 }
 
+// ToPurge is delete on a queue. A user who has that only from RabbitMQ's permissions also needs read, as there.
+func ToPurge(queue string) []auth.Demand {
+	contents := auth.Demand{Action: auth.Delete, Resource: auth.Resource{Service: "mq", Kind: "queue_contents", Name: queue}}
+	return []auth.Demand{OnQueue(auth.Delete, queue), contents}
+}
+
 // OnExchange returns a permission on an exchange.
 func OnExchange(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}
@@ -70,6 +76,15 @@ func ToDeclareExchange(name string, e *topology.Exchange) []auth.Demand {
 		demands = append(demands, OnExchange(auth.Write, e.Alternate))
 	}
 	return demands
+}
+
+// ToCreateExchange returns what a new exchange needs besides ToDeclareExchange. Its alternate gets its messages, so
+// a user who has admin only from RabbitMQ's permissions also needs read, as there.
+func ToCreateExchange(name string, e *topology.Exchange) []auth.Demand {
+	if e.Alternate == "" {
+		return nil
+	}
+	return []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "topic_alternate", Name: name}}}
 }
 
 // ToChangeBinding includes write on a destination exchange, because the binding publishes to it.

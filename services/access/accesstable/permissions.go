@@ -22,6 +22,7 @@ type Rights struct {
 	groups     []*Group // the user's groups
 	allRoles   []string
 	rules      *ruleSet
+	ownRules   *ruleSet // see LacksRabbitRead
 	tokenRules *ruleSet // further restricts rules; nil if there are no token rules
 	networks   func() policy.Networks
 
@@ -54,7 +55,8 @@ func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
 
 	return &Rights{
 		User: u, Root: slices.Contains(all, Root), groups: groups, allRoles: all,
-		rules: newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
+		rules:    newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
+		ownRules: newRuleSet(func() []policy.Rule { return ownRulesOf(all, roles) }),
 		networks: sync.OnceValue(func() policy.Networks {
 			n, _ := policy.ParseNetworks("", u.Networks) // validated when they were stored
 			return n

@@ -100,9 +100,9 @@ func isSingle(r auth.Resource) bool {
 func kindAndPrefix(r auth.Resource) (kind, prefix string) {
 	switch {
 	case r.Service != "mq":
-	case r.Kind == "default_exchange":
+	case r.Kind == "default_exchange", r.Kind == "topic_alternate":
 		return "topic", ""
-	case r.Kind == "queue_input", r.Kind == "private_queue":
+	case r.Kind == "queue_input", r.Kind == "private_queue", r.Kind == "queue_contents":
 		return "queue", ""
 	case r.Kind == auth.MQTTSubscription:
 		return MQTT, ""

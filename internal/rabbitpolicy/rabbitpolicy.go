@@ -113,3 +113,6 @@ func Integer(value any) (int64, bool) {
 	n, err := number.Int64()
 	return n, err == nil
 }
+
+// IsUndefinedType reports whether a value of x-queue-type leaves the type to the virtual host.
+func IsUndefinedType(queueType string) bool { return queueType == "undefined" || queueType == "" }

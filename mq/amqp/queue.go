@@ -122,6 +122,7 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 		m.Queue = queueowner.Prefix(o.User, o.Created) + rand.Text()
 	}
 
+	m.Arguments = declaration.WithoutUndefinedType(m.Arguments)
 	queue := declaration.Queue{Name: c.stored(m.Queue), Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments}
 	defaultType := queue.UseDefaultType(c.listener.localTopology())
 	d, err := queue.Parse(c.session.Client())

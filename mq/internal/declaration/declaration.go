@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
@@ -124,6 +125,15 @@ func checkBool(v content.Value) error {
 
 func unsupported(reason string) func(content.Value) error {
 	return func(content.Value) error { return errors.New("not supported, because " + reason + "; remove it") }
+}
+
+// WithoutUndefinedType removes an x-queue-type that names no type. RabbitMQ takes "undefined" and "" for the default.
+func WithoutUndefinedType(args content.Table) content.Table {
+	value, _ := args.Get("x-queue-type")
+	if name, isString := value.AsString(); isString && rabbitpolicy.IsUndefinedType(name) {
+		return args.Without("x-queue-type")
+	}
+	return args
 }
 
 // UseDefaultType gives the queue the default type of its virtual host, unless it names a type or is temporary.

@@ -88,6 +88,7 @@ func (e *exchangeImport) Compare(t *topology.Topology) (string, error) {
 type queueImport struct{ amqptable.QueueImport }
 
 func parseQueueImport(d *api.Definition, arguments, policy content.Table) (Import, error) {
+	arguments = WithoutUndefinedType(arguments)
 	effective := Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: slices.Concat(policy, arguments)}
 	parsed, err := effective.Parse(topology.Client{})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/internal/share"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
@@ -239,7 +240,7 @@ func (p *Plan) addQueue(q queue) error {
 	return p.addObject(q, &api.Definition{Kind: api.QueueDefinition})
 }
 
-// withQueueType adds x-queue-type to a queue's arguments, unless they have it.
+// withQueueType adds x-queue-type to a queue's arguments, unless they name a type.
 func withQueueType(arguments object, queueType string) object {
 	fields := map[string]json.RawMessage{}
 	if arguments != nil {
@@ -247,8 +248,11 @@ func withQueueType(arguments object, queueType string) object {
 			return arguments // addObject reports it
 		}
 	}
-	if fields["x-queue-type"] != nil {
-		return arguments
+	if given := fields["x-queue-type"]; given != nil {
+		var name string
+		if json.Unmarshal(given, &name) != nil || !rabbitpolicy.IsUndefinedType(name) {
+			return arguments
+		}
 	}
 
 	// Strings and parsed JSON always encode.

@@ -162,3 +162,8 @@ func TestWhatIsLeftIsNamedWithoutSecrets(t *testing.T) {
 	}
 	require.Equal(t, []string{"shovel out", "policy federated", "policy recursive"}, names)
 }
+
+func TestQuorumQueueByDefaultKeepsItsType(t *testing.T) {
+	q := decodeText[queue](t, `{"name":"q","type":"quorum","arguments":{"x-queue-type":"undefined"}}`)
+	require.JSONEq(t, `{"x-queue-type":"quorum"}`, string(q.definition().Arguments))
+}

@@ -91,8 +91,20 @@ func (q *queue) effective(name string) any {
 
 func (q *queue) definition() api.Definition {
 	return api.Definition{
-		Kind: api.QueueDefinition, Name: q.stored, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments.encode(), Policy: q.overrides.encode(),
+		Kind: api.QueueDefinition, Name: q.stored, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.typedArguments().encode(), Policy: q.overrides.encode(),
 	}
+}
+
+// typedArguments names the type of a quorum queue that has it only from a default, which NekoQ may not share.
+func (q *queue) typedArguments() arguments {
+	if q.Type != quorum {
+		return q.Arguments
+	}
+
+	typed := arguments{}
+	maps.Copy(typed, q.Arguments)
+	typed["x-queue-type"] = quorum
+	return typed
 }
 
 // snapshot is what can move of the broker.

@@ -36,7 +36,7 @@ func (w mqWiring) clusterName() string {
 func (w mqWiring) managementNode() management.Node {
 	return management.Node{
 		Uptime: func() time.Duration { return w.clock.Now().Sub(w.started) }, Ports: w.rabbitPorts,
-		AMQP: func() *amqp.Listener { return instance[*amqp.Listener](w.node) },
+		AMQP: func() *amqp.Listener { return instance[*amqp.Listener](w.node) }, Sockets: w.inbound.Descriptors,
 	}
 }
 

@@ -32,12 +32,12 @@ const maxConsumersPerConnection = 10_000
 // and the mutex of the connection's output.
 type channelConsuming struct {
 	// Only the worker uses these fields.
-	prefetch   uint16 // for new consumers
 	settling   []settlement
 	handedOver []<-chan struct{} // see handOverAcks
 
 	mu             sync.Mutex
 	consumers      map[string]*consumer // by tag; only the worker changes it
+	prefetch       uint16               // for new consumers; only the worker changes it
 	window         window               // shared by the consumers
 	lastTag        uint64
 	unacked        btree.Map[uint64, delivery] // by delivery tag
@@ -79,7 +79,7 @@ func (l *Listener) localTopology() *topology.Topology {
 // basicConsume ignores no-local, as RabbitMQ does.
 func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	s := &ch.consuming
-	c := &consumer{ch: ch, tag: m.ConsumerTag, noAck: m.NoAck, window: window{limit: s.prefetch}}
+	c := &consumer{ch: ch, tag: m.ConsumerTag, noAck: m.NoAck, exclusive: m.Exclusive, window: window{limit: s.prefetch}}
 	if c.tag == "" {
 		c.tag = "amq.ctag-" + rand.Text()
 	}
@@ -99,7 +99,7 @@ func (ch *channel) basicConsume(m *frame.BasicConsume) (err error) {
 	if c.charged, err = ch.conn.objects.chargeFor("consumer", int(ch.conn.consumers.Load())); err != nil {
 		return err
 	}
-	group, err := c.register(m.Exclusive)
+	group, err := c.register()
 	if err != nil {
 		ch.conn.objects.refund(c.charged)
 		return err
@@ -152,7 +152,7 @@ func (c *consumer) setArguments(arguments content.Table) error {
 }
 
 // register adds the consumer to the replicated state, and returns the number of its queue's group.
-func (c *consumer) register(exclusive bool) (_ uint64, err error) {
+func (c *consumer) register() (_ uint64, err error) {
 	conn := c.ch.conn
 	defer func() {
 		if err != nil {
@@ -164,7 +164,7 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 	}
 
 	c.id = queuetable.ConsumerID{Client: conn.session.Client(), Number: conn.lastConsumer.Add(1)}
-	row := amqptable.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: exclusive, Priority: c.priority}
+	row := amqptable.AMQPConsumer{ConsumerID: c.id, Tag: c.tag, Exclusive: c.exclusive, Priority: c.priority}
 	if !c.noAck {
 		row.Prefetch = uint64(cmp.Or(c.window.limit, c.ch.consuming.window.limit))
 	}

@@ -19,6 +19,7 @@ type consumer struct {
 	id         queuetable.ConsumerID
 	tag, queue string
 	noAck      bool
+	exclusive  bool
 	priority   int64
 	ackTimeout time.Duration
 	charged    int64 // see chargeFor

@@ -118,7 +118,7 @@ func (ch *channel) confirmSelect(m *frame.ConfirmSelect) error {
 	if ch.transactional() {
 		return frame.PreconditionFailed.Errorf("cannot switch from tx to confirm mode")
 	}
-	ch.publishing.mode = modeConfirm
+	ch.publishing.setMode(modeConfirm)
 	return ch.reply(m.NoWait, &frame.ConfirmSelectOk{})
 }
 

@@ -28,6 +28,7 @@ const (
 type input struct {
 	conn       *connection
 	frames     frame.Reader
+	traffic    trafficMeter
 	heartbeat  time.Duration
 	waited     time.Duration // for the current frame
 	incomplete int           // bytes reserved for messages that are still arriving
@@ -62,6 +63,7 @@ func (in *input) Read(b []byte) (int, error) {
 
 	n, err := in.conn.socket.Read(b)
 	in.memory.Advance(n)
+	in.traffic.add(n)
 	if inFrame {
 		in.waited += time.Since(start)
 	}

@@ -28,9 +28,10 @@ var outputBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // output queues a connection's frames. Sending never blocks; senders bound the queue with room and
 // awaitReader. A goroutine and buffers exist only while there is something to write.
 type output struct {
-	conn   *connection
-	writer sync.WaitGroup
-	stall  buffers.Stall
+	conn    *connection
+	writer  sync.WaitGroup
+	stall   buffers.Stall
+	traffic trafficMeter
 
 	mu        sync.Mutex
 	frameSize int
@@ -197,8 +198,9 @@ func (o *output) writeChunks(b []byte) error {
 
 	for chunk := range slices.Chunk(b, writeChunk) {
 		o.stall.Begin()
-		_, err := o.conn.socket.Write(chunk)
+		written, err := o.conn.socket.Write(chunk)
 		o.stall.End()
+		o.traffic.add(written)
 		o.memory.Advance(len(chunk))
 		if err != nil {
 			o.conn.failAfterInput()

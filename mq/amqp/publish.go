@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"slices"
+	"sync"
 
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
@@ -14,7 +15,9 @@ import (
 
 // channelPublishing belongs to the channel's worker.
 type channelPublishing struct {
-	mode         publishMode
+	modeMu sync.Mutex // for changes of mode, and for other goroutines that read it
+	mode   publishMode
+
 	pending      []publication // until the next flush or commit
 	pendingBytes int
 	reserved     int    // the channel's part of txMemory
@@ -31,6 +34,19 @@ const (
 	modeConfirm
 	modeTx
 )
+
+func (p *channelPublishing) setMode(mode publishMode) {
+	p.modeMu.Lock()
+	defer p.modeMu.Unlock()
+	p.mode = mode
+}
+
+// currentMode may be called by any goroutine.
+func (p *channelPublishing) currentMode() publishMode {
+	p.modeMu.Lock()
+	defer p.modeMu.Unlock()
+	return p.mode
+}
 
 // publication is a validated basic.publish.
 type publication struct {

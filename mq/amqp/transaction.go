@@ -25,7 +25,7 @@ func (ch *channel) txSelect() error {
 	if ch.publishing.mode == modeConfirm {
 		return frame.PreconditionFailed.Errorf("cannot switch from confirm to tx mode")
 	}
-	ch.publishing.mode = modeTx
+	ch.publishing.setMode(modeTx)
 	ch.send(&frame.TxSelectOk{})
 	return nil
 }

@@ -50,9 +50,18 @@ func describeConnection(node string, c amqp.ConnectionInfo) object {
 	if c.Blocked {
 		item["state"] = "blocked"
 	}
+	addTraffic(item, "recv_oct", c.Received)
+	addTraffic(item, "send_oct", c.Sent)
 	item["host"], item["port"] = splitAddress(c.Local)
 	item["peer_host"], item["peer_port"] = splitAddress(c.Peer)
 	return item
+}
+
+func addTraffic(connection object, field string, t amqp.Traffic) {
+	if t.Bytes > 0 { // a node of an older release does not measure it
+		connection[field] = t.Bytes
+		connection[field+"_details"] = object{"rate": t.Rate}
+	}
 }
 
 func splitAddress(address string) (host string, port int) {

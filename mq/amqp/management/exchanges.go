@@ -6,7 +6,10 @@ import (
 	"nekoq/internal/vhost"
 	"nekoq/mq/amqp"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 var exchangeRoutes = []route{
@@ -48,10 +51,18 @@ func (r *request) describeExchange(name string) (object, error) {
 	} else if !exists {
 		return nil, topology.NoExchange(name)
 	}
-	return object{
+
+	item := object{
 		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": e.DeclaredType(), "policy": orNull(topic.Policy.Name),
 		"durable": e.Durable, "auto_delete": e.AutoDelete, "internal": e.Internal, "arguments": tableJSON(e.DeclaredArguments()),
-	}, nil
+	}
+	if !topic.IsDelayed() {
+		return item, nil
+	}
+
+	count, err := replica.Read(r.ctx, r.Replica, replica.Stale, func(v *state.View) queuetable.Count { return queuetable.StoredCount(v, topic.Number) })
+	item["messages_delayed"] = count.Delayed
+	return item, err
 }
 
 func putExchange(r *request) (any, error) {

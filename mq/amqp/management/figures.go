@@ -9,6 +9,7 @@ import (
 // figures are sums over queues. They come from the replicated state, so every node has those of the whole cluster.
 type figures struct {
 	queues, consumers, ready, unacked uint64
+	bytes                             uint64 // the stored size of the messages
 	published, delivered, acked       counter
 	ratesUnknown                      bool
 }
@@ -36,6 +37,7 @@ func (f *figures) addQueue(r *request, name string) error {
 		f.consumers += queuetable.ConsumerCount(view, group.Number)
 		f.ready += count.Messages - count.Held
 		f.unacked += count.Held
+		f.bytes += count.Bytes
 		f.published.total += count.Published
 		f.delivered.total += count.Taken
 		f.acked.total += count.Acked

@@ -35,7 +35,7 @@ func check(path string, run func(*request) error) route {
 }
 
 func checkAlarms(r *request, name string) error {
-	nodes, err := r.nodes(name)
+	nodes, err := r.nodes(name, selection{})
 	for _, node := range nodes {
 		if node["mem_alarm"] == true {
 			return errs.New(errs.Unavailable, "node %s is low on memory", node["name"])

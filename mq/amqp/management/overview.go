@@ -3,12 +3,14 @@ package management
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"nekoq/services/errs"
 )
 
-// apiVersion is the release of RabbitMQ whose API this one follows. Tools choose their requests by it.
-const apiVersion = "3.13.0"
+// apiVersion is the release of RabbitMQ whose API this one follows. Tools choose their requests by it: NServiceBus
+// lifts the default delivery limit of a quorum queue only from 4.0 on, and otherwise refuses to start with it.
+const apiVersion = "4.0.0"
 
 var overviewRoutes = []route{
 	{pattern: "GET overview", tag: management, handle: overview},
@@ -46,6 +48,7 @@ func overview(r *request) (any, error) {
 		"rabbitmq_version":   apiVersion,
 		"management_version": apiVersion,
 		"cluster_name":       r.ClusterID(),
+		"disable_stats":      false,
 		"queue_totals":       f.withLengths(object{}),
 		"message_stats":      f.messageStats(),
 		"object_totals": object{
@@ -79,16 +82,25 @@ func describeListeners(reports []report) []object {
 	return listeners
 }
 
-func listNodes(r *request) (any, error) { return r.nodes(r.PathValue("name")) }
+// nodeName returns the ID in the path. Tools such as the Nagios plug-ins put RabbitMQ's prefix before it.
+func (r *request) nodeName() string {
+	name := r.PathValue("name")
+	if id, found := strings.CutPrefix(name, "rabbit@"); found && id != "" {
+		return id
+	}
+	return name
+}
+
+func listNodes(r *request) (any, error) { return r.nodes(r.nodeName(), selection{Resources: true}) }
 
 // nodes describes the named node, or all for "".
-func (r *request) nodes(name string) (items []object, err error) {
+func (r *request) nodes(name string, s selection) (items []object, err error) {
 	cluster, err := r.Status(r.ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	reports := r.reports(selection{})
+	reports := r.reports(s)
 	for _, node := range cluster.Nodes {
 		if name != "" && name != node.ID {
 			continue
@@ -110,6 +122,8 @@ func (r *request) nodes(name string) (items []object, err error) {
 			item["mem_limit"] = n.MemoryLimit
 			item["mem_alarm"] = n.MemoryAlarm
 			item["uptime"] = n.Uptime.Milliseconds()
+			item["partitions"] = []string{} // it has answered a node with a quorum, and Raft lets no other side act
+			n.Resources.addTo(item)
 		}
 		items = append(items, item)
 	}
@@ -117,7 +131,7 @@ func (r *request) nodes(name string) (items []object, err error) {
 }
 
 func nodeMemory(r *request) (any, error) {
-	name := r.PathValue("name")
+	name := r.nodeName()
 	n, ok := findRunning(r.reports(selection{}), name)
 	if !ok {
 		return nil, errs.New(errs.NotFound, "no running node is named %q", name)

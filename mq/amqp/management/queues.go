@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"encoding/json"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/amqp"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 var queueRoutes = []route{
@@ -48,11 +52,29 @@ func (r *request) describeQueue(name string) (object, error) {
 	item := object{
 		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": cmp.Or(queueType, "classic"), "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": queue.Exclusive(), "arguments": tableJSON(q.Arguments),
-		"consumers": f.consumers, "message_stats": f.messageStats(),
+		"consumers": f.consumers, "message_bytes": f.bytes, "message_stats": f.messageStats(),
 		"policy": orNull(queue.Applied.Name), "operator_policy": orNull(queue.Applied.Operator),
 		"effective_policy_definition": json.RawMessage(cmp.Or(queue.Applied.Definition, "{}")),
 	}
+
+	deliveries, err := replica.Read(r.ctx, r.Replica, replica.Stale, func(v *state.View) uint64 { return maxDeliveries(v, &queue) })
+	if err != nil {
+		return nil, err
+	}
+	if deliveries < topology.UnlimitedDeliveries {
+		item["delivery_limit"] = deliveries - 1 // RabbitMQ does not count the first delivery
+	} else if queueType == "quorum" {
+		item["delivery_limit"] = "unlimited"
+	}
 	return f.withLengths(item), nil
+}
+
+// maxDeliveries returns how often a queue delivers a message.
+func maxDeliveries(view *state.View, queue *topology.Queue) uint64 {
+	if queue.HasDefaultLimit() && view.ClusterVersion() >= clusterversion.AMQPManagement {
+		return topology.QuorumDeliveries
+	}
+	return cmp.Or(queue.MaxDeliveries, queuetable.MaxDeliveries)
 }
 
 func putQueue(r *request) (any, error) {

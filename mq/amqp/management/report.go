@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/share"
 	"nekoq/mq/amqp"
+	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
@@ -18,14 +20,17 @@ const methodReport wire.Method = 0x0f93
 
 const (
 	reportTimeout        = 2 * time.Second
-	maxListedConnections = 20_000 // of one node
+	maxListedConnections = 20_000   // of one node
+	maxListedDetails     = 20_000   // channels or consumers of one node
+	maxReportBytes       = 16 << 20 // below the limit of a call between nodes
 )
 
 // Node is the source of what only one node knows. A node without the listener also reports to the others.
 type Node struct {
-	Uptime func() time.Duration
-	Ports  func() map[string]string // the addresses of its listeners, by RabbitMQ's name of the protocol
-	AMQP   func() *amqp.Listener    // returns nil if that listener is off
+	Uptime  func() time.Duration
+	Ports   func() map[string]string // the addresses of its listeners, by RabbitMQ's name of the protocol
+	AMQP    func() *amqp.Listener    // returns nil if that listener is off
+	Sockets func() share.Usage       // the file descriptors of all listeners
 }
 
 // selection says which connections a report covers, and what to do with them.
@@ -37,7 +42,17 @@ type selection struct {
 
 	List        bool   // describe the connections, besides counting them
 	CloseReason string // close them, unless this is ""
+	Detail      detail // describe these parts of them, unless this is ""
+	Resources   bool   // also measure the node's resources
 }
+
+// detail is a kind of the parts of a connection.
+type detail string
+
+const (
+	channelDetail  detail = "channels"
+	consumerDetail detail = "consumers"
+)
 
 func (s selection) matches(c amqp.ConnectionInfo) bool {
 	if s.User != "" && s.User != c.User {
@@ -59,10 +74,57 @@ type report struct {
 	MemoryUsed  int64
 	MemoryLimit int64
 	MemoryAlarm bool
+	Resources   resources
 
 	Connections int
 	Channels    int
 	Listed      []amqp.ConnectionInfo
+
+	Detail   detail // as selected; a node of an older release leaves it empty
+	Detailed []detailedConnection
+	TooMany  bool // Detailed is incomplete
+	details  int  // the channels or consumers in Detailed
+}
+
+// detailedConnection is a connection with its channels, or with those that have consumers.
+type detailedConnection struct {
+	Connection amqp.ConnectionInfo
+	Channels   []amqp.ChannelInfo
+}
+
+func (n *report) addDetails(c amqp.ConnectionInfo) {
+	channels := c.ListChannels(n.Detail == consumerDetail)
+	if n.Detail == consumerDetail {
+		channels = slices.DeleteFunc(channels, func(ch amqp.ChannelInfo) bool { return ch.ConsumerCount == 0 })
+		for _, ch := range channels {
+			n.details += ch.ConsumerCount
+		}
+	} else {
+		n.details += len(channels)
+	}
+
+	if n.details > maxListedDetails {
+		n.dropDetails()
+	} else if len(channels) > 0 {
+		n.Detailed = append(n.Detailed, detailedConnection{c, channels})
+	}
+}
+
+func (n *report) dropDetails() {
+	n.Detailed = nil
+	n.TooMany = true
+}
+
+// checkDetail fails if the node has responded without all the selected details.
+func (n *report) checkDetail(wanted detail) error {
+	switch {
+	case n.TooMany:
+		return errs.New(errs.TooLarge, "node %s lists at most %d %s in %d bytes, and has more; ask for those of one virtual host",
+			n.node, maxListedDetails, wanted, maxReportBytes)
+	case n.Channels > 0 && n.Detail != wanted:
+		return errs.New(errs.Unavailable, "node %s runs a release that cannot list its %s; upgrade it", n.node, wanted)
+	}
+	return nil
 }
 
 // ServePeers registers the node's call between nodes.
@@ -72,7 +134,17 @@ func (n Node) ServePeers(mux *wire.Mux) {
 		if err := operation.Decode(req, &s); err != nil {
 			return nil, err
 		}
-		return operation.Encode(dst, new(n.report(s)))
+
+		out := n.report(s)
+		encoded, err := operation.Encode(dst, &out)
+		if len(encoded) <= maxReportBytes {
+			return encoded, err
+		}
+
+		// A call that fails would look like a node that is down, and the list would be incomplete without an error.
+		out.Listed = nil
+		out.dropDetails()
+		return operation.Encode(dst, &out)
 	})
 }
 
@@ -85,6 +157,10 @@ func (n Node) report(s selection) report {
 		MemoryUsed:  memoryUsed(),
 		MemoryLimit: memory.Detect().Usable(),
 		MemoryAlarm: memory.CheckHeap() != nil,
+		Detail:      s.Detail,
+	}
+	if s.Resources {
+		out.Resources = n.resources()
 	}
 
 	listener := n.AMQP()
@@ -101,6 +177,9 @@ func (n Node) report(s selection) report {
 		out.Channels += c.Channels
 		if s.List && len(out.Listed) < maxListedConnections {
 			out.Listed = append(out.Listed, c)
+		}
+		if s.Detail != "" && !out.TooMany {
+			out.addDetails(c)
 		}
 		if s.CloseReason != "" {
 			disconnect(s.CloseReason)

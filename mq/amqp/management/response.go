@@ -76,7 +76,7 @@ func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
 		code = http.StatusUnauthorized
 		name = "not_authorised"
-		w.Header().Set("WWW-Authenticate", `Basic realm="NekoQ"`)
+		w.Header().Set("WWW-Authenticate", `Basic realm="RabbitMQ Management"`) // some clients answer no other realm
 	case code == http.StatusNotFound:
 		name = "Object Not Found"
 	case code == http.StatusBadRequest, code == http.StatusConflict, code == http.StatusPreconditionFailed, code == http.StatusUnprocessableEntity:

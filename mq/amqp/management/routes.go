@@ -26,7 +26,8 @@ type route struct {
 
 var routes = slices.Concat(
 	virtualHostRoutes, limitRoutes, userRoutes, policyRoutes, definitionRoutes,
-	queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
+	queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes,
+	connectionRoutes, channelRoutes, overviewRoutes, featureRoutes, healthRoutes,
 )
 
 var errMethod = errs.New(errs.InvalidArgument, "this path does not take that method")

@@ -34,6 +34,7 @@ func TestManagementTools(t *testing.T) {
 	t.Run("rabbit-hole", func(t *testing.T) {
 		api := got(rabbithole.NewClient("http://"+address, "root", password))(t)
 		readBackResources(t, api)
+		listConsumers(t, api, conn)
 		monitorNode(t, api)
 	})
 }
@@ -118,6 +119,19 @@ func readBackResources(t *testing.T, api *rabbithole.Client) {
 	require.Equal(t, 204, got(api.DeleteQueue(host, "a/b c"))(t).StatusCode)
 	_, err := api.GetQueue(host, "a/b c")
 	require.ErrorContains(t, err, "404")
+}
+
+func listConsumers(t *testing.T, api *rabbithole.Client, conn *amqp091.Connection) {
+	ch := got(conn.Channel())(t)
+	got(ch.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": -1}))(t)
+	got(ch.Consume("work", "worker", false, false, false, false, nil))(t)
+
+	consumer := got(api.ListConsumersIn("/"))(t)[0]
+	require.Equal(t, []string{"worker", "work"}, []string{consumer.ConsumerTag, consumer.Queue.Name})
+	require.Equal(t, 1, got(api.GetChannel(consumer.ChannelDetails.Name))(t).ConsumerCount)
+	require.Len(t, got(api.ListChannels())(t), 1)
+	require.Equal(t, 1, got(api.GetQueue("/", "work"))(t).Consumers)
+	require.Equal(t, rabbithole.StateEnabled, got(api.ListFeatureFlags())(t)[0].State)
 }
 
 func monitorNode(t *testing.T, api *rabbithole.Client) {

@@ -65,7 +65,9 @@ func TestManagementCountsBytesAndDelayedMessages(t *testing.T) {
 		b := startBroker(t, managementOn(t))
 		b.wantHTTP(201, `PUT exchanges/%2F/later {"type":"x-delayed-message","arguments":{"x-delayed-type":"fanout"}}`)
 		b.wantHTTP(201, `PUT queues/%2F/q`)
+		b.wantHTTP(201, `PUT queues/%2F/limited {"arguments":{"x-max-length-bytes":30000}}`)
 		b.wantHTTP(201, `POST bindings/%2F/e/later/q/q`)
+		b.wantHTTP(201, `POST bindings/%2F/e/later/q/limited`)
 
 		message := `{"payload":"` + strings.Repeat("x", 10_000) + `","payload_encoding":"string","properties":{"headers":{"x-delay":5000}}}`
 		for range 3 {
@@ -77,6 +79,7 @@ func TestManagementCountsBytesAndDelayedMessages(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		b.wantJSON("GET exchanges/%2F/later", "messages_delayed", "0")
 		require.InDelta(t, 30_150, b.wantHTTP(200, "GET queues/%2F/q").Get("message_bytes").Num, 150)
+		b.wantJSON("GET queues/%2F/limited", "message_bytes", "30000")
 
 		b.wantHTTP(204, "DELETE queues/%2F/q/contents")
 		b.wantJSON("GET queues/%2F/q", "message_bytes", "0")

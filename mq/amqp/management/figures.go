@@ -9,7 +9,7 @@ import (
 // figures are sums over queues. They come from the replicated state, so every node has those of the whole cluster.
 type figures struct {
 	queues, consumers, ready, unacked uint64
-	bytes                             uint64 // the stored size of the messages
+	bytes                             uint64
 	published, delivered, acked       counter
 	ratesUnknown                      bool
 }
@@ -28,6 +28,7 @@ func (f *figures) addQueue(r *request, name string) error {
 	defer view.Release()
 
 	f.queues++
+	queue, _ := r.topo.GetQueue(name)
 	_, hasDefault := r.topo.GetGroup(name, topology.DefaultGroup)
 	for group := range r.topo.EachGroup(name) {
 		if hasDefault && group.Name != topology.DefaultGroup {
@@ -37,7 +38,7 @@ func (f *figures) addQueue(r *request, name string) error {
 		f.consumers += queuetable.ConsumerCount(view, group.Number)
 		f.ready += count.Messages - count.Held
 		f.unacked += count.Held
-		f.bytes += count.Bytes
+		f.bytes += messageBytes(&queue, &count)
 		f.published.total += count.Published
 		f.delivered.total += count.Taken
 		f.acked.total += count.Acked
@@ -51,6 +52,14 @@ func (f *figures) addQueue(r *request, name string) error {
 		}
 	}
 	return nil
+}
+
+// messageBytes returns the size of the bodies, which only a queue with a limit on it counts, or else the stored size.
+func messageBytes(queue *topology.Queue, count *queuetable.Count) uint64 {
+	if queue.AMQP != nil && queue.AMQP.MaxLengthBytes != nil {
+		return count.DataBytes
+	}
+	return count.Bytes
 }
 
 func (r *request) figuresOf(hosts ...string) (f figures, err error) {

@@ -214,9 +214,10 @@ func (c *connection) authorizeSubscription(s *subscription) error {
 }
 
 // coverageOf returns how much of a subscription its client may read. previous is the coverage so far, or Whole.
+// A subscription from an earlier cluster version stays as it is, because its client may rely on an unfiltered backlog.
 func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqtttable.Coverage {
 	c := sub.conn
-	if !c.listener.isOrdered.Load() {
+	if !c.listener.isOrdered.Load() || previous == mqtttable.Legacy {
 		return mqtttable.Legacy
 	}
 	if _, isQueue := sub.queue(); isQueue || !s.isEnforced() {
@@ -231,12 +232,10 @@ func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqt
 		owner = s.topicOf(mqtttopic.Subject(filter))
 	}
 
-	isCovered := mayReadIn(owner)
-	isForbidden := sub.granted == nil
-	switch {
-	case previous == mqtttable.Legacy && (isCovered || isForbidden): // cluster version 4 has both cases, and filters neither
-		return mqtttable.Legacy
-	case !isCovered, topics.Reach(filter).AnyTopic && !mayReadIn(auth.EveryTopic):
+	if !mayReadIn(owner) {
+		return mqtttable.Partial
+	}
+	if topics.Reach(filter).AnyTopic && !mayReadIn(auth.EveryTopic) {
 		return mqtttable.Partial
 	}
 	return mqtttable.Whole

@@ -163,3 +163,19 @@ func TestSubscriptionFromBeforeTheUpgradeStoresEveryMessage(t *testing.T) {
 	b.setRules("ann", "allow admin system/mq/*", "allow read topic/orders")
 	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
 }
+
+func TestSubscriptionFromBeforeTheUpgradeOutlastsANarrowerPermission(t *testing.T) {
+	t.Parallel()
+	b := startAtVersion(t, clusterversion.MQTTRules-1)
+	b.connect(lasting("m7", mqtt.Options{})).subscribe("cmd/#", 1).leave()
+	b.upgrade()
+
+	ann := lasting("m7", b.addUser("ann", "allow read mqtt"))
+	b.connect(ann).leave()
+	b.setRules("ann", "allow read mqtt/cmd/ann")
+	b.connect(ann).subscribe("cmd/#", 1).leave()
+
+	b.connect(mqtt.Options{}).publish("cmd/bob", "meanwhile")
+	b.setRules("ann", "allow read mqtt")
+	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
+}

@@ -5,8 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/wake"
+	"nekoq/mq/internal/availability"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -39,8 +41,9 @@ func (l *timerLoop) lead(ctx context.Context, _ uint64) {
 		Subscriptions: []leader.Subscription{{Topic: queuetable.TopicDue}},
 		First:         leader.WaitAtMost(l.cfg.Load().Tick),
 	}
+	available := availability.NewTracker(uint64(l.clock.Now().UnixMilli()))
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		switch more, next := l.leadOnce(ctx); {
+		switch more, next := l.leadOnce(ctx, available, loop.Interval); {
 		case more:
 			return leader.Again()
 		case next > 0 && next <= l.cfg.Load().Tick: // The next tick could be too late.
@@ -66,13 +69,13 @@ func (l *timerLoop) leads() (isLeader bool, changed <-chan struct{}) {
 
 // leadOnce proposes the next command, and reports whether more work may be ready. next is the time
 // until the next known deadline, or 0 if there is none.
-func (l *timerLoop) leadOnce(ctx context.Context) (more bool, next time.Duration) {
+func (l *timerLoop) leadOnce(ctx context.Context, available *availability.Tracker, interval time.Duration) (more bool, next time.Duration) {
 	view, err := l.view(ctx, true /* stale */)
 	if err != nil {
 		return false, 0
 	}
 	now := uint64(l.clock.Now().UnixMilli())
-	kind, payload := nextLeaderCommand(view, now)
+	kind, payload := nextLeaderCommand(view, now, available.Since(view, now, interval))
 	var cleanupKind command.Kind
 	var cleanup record.Fields
 	if queuetable.IsForwarding(view) { // a steady flow of dead letters keeps a timer due, which must not starve the cleanup
@@ -110,14 +113,26 @@ func (l *timerLoop) leadOnce(ctx context.Context) (more bool, next time.Duration
 // nextLeaderCommand returns the command that the leader should propose at now, in Unix milliseconds. The
 // payload is nil if there is none. Every command must make progress, or the loop would spin. Cleanup
 // therefore comes before sweeps, because a sweep of a deleted group does nothing.
-func nextLeaderCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
+func nextLeaderCommand(view *state.View, now, availableSince uint64) (command.Kind, record.Fields) {
 	due, hasDue := queuetable.NextDue(view)
 	if isDue := hasDue && due <= now; isDue || queuetable.IsForwarding(view) {
-		if kind, payload := queuetable.NextDueCommand(view, now); payload != nil {
+		if kind, payload := nextTimerCommand(view, now, availableSince); payload != nil {
 			return kind, payload
 		}
 	}
 	return nextCleanupCommand(view, now)
+}
+
+func nextTimerCommand(view *state.View, now, availableSince uint64) (command.Kind, record.Fields) {
+	timers := queuetable.FireTimers{Now: now, AvailableSince: availableSince}
+	if view.ClusterVersion() >= clusterversion.OutageTimers {
+		return queuetable.KindCome, &timers
+	}
+
+	if renewal := queuetable.NextRenewal(view, timers); renewal != nil {
+		return queuetable.KindTake, renewal
+	}
+	return queuetable.NextDueCommand(view, now)
 }
 
 func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
@@ -133,7 +148,7 @@ func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fiel
 func (l *timerLoop) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_, _, err := replica.SubmitFor[queuetable.BatchResult](replica.AsNode(ctx, "mq"), l.replica, kind, payload)
+	_, err := replica.Submit(replica.AsNode(ctx, "mq"), l.replica, kind, record.Encode(payload))
 	return err
 }
 

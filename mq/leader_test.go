@@ -61,7 +61,7 @@ func TestLeaderLoopBecomesIdle(t *testing.T) {
 
 	for range 20 {
 		view := m.View()
-		kind, payload := nextLeaderCommand(view, uint64(start.UnixMilli()))
+		kind, payload := nextLeaderCommand(view, uint64(start.UnixMilli()), 0 /* availableSince */)
 		view.Release()
 		if payload == nil {
 			view := m.View()

@@ -117,6 +117,7 @@ const (
 	MQTTPacketIDs      = 5 // a packet ID that is still in use neither stalls a session nor hides a new message
 	MQTTPassOn         = 5 // a member of a shared subscription passes on what it cannot take
 	MQTTRules          = 5 // rules on MQTT's topic filters
+	OutageTimers       = 5 // unused queues and MQTT sessions outlast a time in which no client could come
 	PrefetchedMessages = 5 // a message that was lost with its consumer before any handler saw it is not blamed
 	RetainedLimit      = 5 // MQTT's retained messages have a total limit
 	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections

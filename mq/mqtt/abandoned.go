@@ -29,7 +29,7 @@ func (s *Service) expireSessions(ctx context.Context, _ uint64) {
 	pause := min(max(s.cfg.SessionExpiry/sweepsPerLifetime, minSweepPause), maxSweepPause)
 
 	// Clients cannot connect without a leader, so they get a moment for that.
-	loop := leader.Loop{Clock: s.deps.Clock, First: leader.Sleep(min(s.cfg.SessionExpiry, maxSweepPause))}
+	loop := leader.Loop{Clock: s.deps.Clock, First: leader.Sleep(min(s.cfg.SessionExpiry, mqtttable.OutageGrace))}
 	from := ""
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		next, err := s.sweep(ctx, from)

@@ -76,3 +76,28 @@ func TestQoS0ExpiresWhileItWaits(t *testing.T) {
 		d.expectNothing(time.Second)
 	})
 }
+
+func TestSessionOutlastsAnOutage(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const interval = time.Minute
+		expiring := func(id string) mqtt.Options {
+			return mqtt.Options{ID: id, Resume: true, Properties: mqtt.Properties{{ID: mqtt.SessionExpiry, Number: uint32(interval.Seconds())}}}
+		}
+		b := startBroker(t)
+		for _, id := range []string{"first", "later", "abandoned"} {
+			b.connect(expiring(id)).subscribe("cmd", 1).leave()
+		}
+		b.connect(mqtt.Options{}).publish("cmd", "close")
+
+		b.Stop()
+		time.Sleep(2 * interval)
+		b.Start().WaitReady()
+		require.Equal(t, "close", b.connect(expiring("first")).receive().Payload)
+
+		time.Sleep(interval * 3 / 4)
+		require.Equal(t, "close", b.connect(expiring("later")).receive().Payload)
+
+		time.Sleep(interval / 2)
+		require.False(t, b.connect(expiring("abandoned")).connAck.Present)
+	})
+}

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
+	"nekoq/mq/internal/availability"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -25,8 +26,9 @@ var errOutdatedWill = errors.New("a client has retained a message on the topic s
 // lead fires timers, continues large fan-outs and publishes wills while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	loop := leader.Loop{Clock: s.deps.Clock, Events: s.deps.Events, Subscriptions: []leader.Subscription{{Topic: mqtttable.TopicDue}}}
+	available := availability.NewTracker(uint64(s.deps.Clock.Now().UnixMilli()))
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		next, err := s.leadOnce(ctx)
+		next, err := s.leadOnce(ctx, available)
 		if err == nil {
 			return next
 		}
@@ -38,13 +40,16 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	})
 }
 
-func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
-	var now, maintenance, will uint64
+func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker) (leader.Next, error) {
+	var now, maintenance, will, availableSince uint64
 	var wills []mqtttable.DueWill
 	var awaitsUpgrade bool
 	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
 		now = s.now(view)
 		awaitsUpgrade = view.ClusterVersion() < clusterversion.RetainedLimit
+		if view.ClusterVersion() >= clusterversion.OutageTimers {
+			availableSince = available.Since(view, now, maxLeaderWait)
+		}
 		maintenance, will = mqtttable.NextDue(view)
 		wills, err = mqtttable.ReadDueWills(view, now)
 		return err
@@ -62,7 +67,7 @@ func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
 	if err := s.publishWills(ctx, wills); err != nil || maintenance > now {
 		return leader.Again(), err
 	}
-	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
+	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx), AvailableSince: availableSince}
 	_, err = replica.Submit(replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
 	return leader.Again(), err
 }

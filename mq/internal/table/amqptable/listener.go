@@ -118,13 +118,13 @@ func onLeasesEnded(tx *state.Tx, ends []leasetable.End, onEnded []func(*state.Tx
 }
 
 // FireTimer is the TimerHook for the timers of leases, unused queues and deleted virtual hosts.
-func FireTimer(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error) {
+func FireTimer(tx *state.Tx, kind byte, key []byte, p *queuetable.FireTimers) (done bool, err error) {
 	switch kind {
 	case queuetable.DueUpgrade:
 		liftLegacyLimits(tx, string(key))
 		return true, nil
 	case queuetable.DueQueue:
-		return expireQueue(tx, key, now)
+		return expireQueue(tx, key, p)
 	case queuetable.DueVirtualHost:
 		return clearVirtualHost(tx, string(key)), nil
 	}

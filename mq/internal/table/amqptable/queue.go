@@ -192,11 +192,11 @@ func DeleteQueue(tx *state.Tx, name string) {
 const MinPostponement = 60_000
 
 // expireQueue fires a DueQueue timer, unless an earlier timer of the command has removed it.
-func expireQueue(tx *state.Tx, key []byte, now uint64) (done bool, err error) {
+func expireQueue(tx *state.Tx, key []byte, p *queuetable.FireTimers) (done bool, err error) {
 	group := stored.ReadGroup(key)
 	queue := topology.QueueOf(tx, group)
 	at := queuetable.ReadUse(tx, group).ExpiresAt
-	if at == 0 || queuetable.Postpone(tx, stored.KeptUntil(tx, at-queue.Expires(), at, now), now, queuetable.DueQueue, key) {
+	if at == 0 || queuetable.Postpone(tx, p.UnusedAt(tx, &queue, at), p.Now, queuetable.DueQueue, key) {
 		return true, nil
 	}
 

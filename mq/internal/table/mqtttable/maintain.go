@@ -78,6 +78,8 @@ type Maintain struct {
 	Limits    Limits
 	Shares    Shares
 	Abandoned Abandoned
+	// AvailableSince is the end of the last outage (package availability), or 0.
+	AvailableSince uint64
 }
 
 // Fields defines the stored encoding.
@@ -85,15 +87,20 @@ func (p *Maintain) Fields(c *record.Codec) {
 	p.Limits.Fields(c)
 
 	endsSessions := len(p.Abandoned.ClientIDs) > 0
-	p.Shares.trailingFields(c, endsSessions)
-	if c.Since(clusterversion.MQTTExpiry, endsSessions) {
+	knowsOutage := p.AvailableSince != 0
+	p.Shares.trailingFields(c, endsSessions || knowsOutage)
+	if c.Since(clusterversion.MQTTExpiry, endsSessions || knowsOutage) {
 		p.Abandoned.Fields(c)
+	}
+	if c.Since(clusterversion.OutageTimers, knowsOutage) {
+		c.Uint(&p.AvailableSince)
 	}
 }
 
 func applyMaintain(tx *state.Tx, p Maintain) ([]byte, error) {
 	u := begin(tx, p.Limits)
 	u.shares = p.Shares
+	u.availableSince = p.AvailableSince
 	u.continueFanout()
 	p.Abandoned.end(u)
 
@@ -116,11 +123,7 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 		if s.EndsAt == 0 || u.postpone(s.Since, s.EndsAt, kind, key) {
 			break
 		}
-		if s.Backlog != 0 {
-			s.end()
-		} else {
-			s.setEnd(0)
-		}
+		s.expire()
 		s.save()
 	case timerRetained:
 		if m := stored.MustRead[RetainedMessage](u.tx, Retained, key); m.Expires != 0 && !u.postpone(m.Since, m.Expires, kind, key) {

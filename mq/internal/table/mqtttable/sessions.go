@@ -2,7 +2,9 @@ package mqtttable
 
 import (
 	"cmp"
+	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -10,6 +12,10 @@ import (
 
 // ownerGrace is how long a client ID stays with its owner after the session has ended.
 const ownerGrace = 60_000
+
+// OutageGrace is how long clients get at most to resume their sessions after an outage. With the whole expiry
+// interval, regular restarts would keep abandoned sessions for ever.
+const OutageGrace = 10 * time.Minute
 
 // Connect is an operation that gives a session to a connection.
 type Connect struct {
@@ -137,7 +143,25 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 
 // hasExpired reports whether the expiry interval has passed, even if its timer has yet to fire.
 func (s *session) hasExpired() bool {
+	if s.tx.AtLeastVersion(clusterversion.OutageTimers) {
+		return false // only the timer's command knows whether the client could have come earlier
+	}
 	return s.EndsAt != 0 && stored.KeptUntil(s.tx, s.Since, s.EndsAt, s.now) <= s.now
+}
+
+// expire ends a session whose time is over, unless its client has yet to get its chance after an outage.
+func (s *session) expire() {
+	if s.Backlog == 0 { // only its owner was left
+		s.setEnd(0)
+		return
+	}
+
+	grace := min(uint64(s.Expiry)*1000, uint64(OutageGrace.Milliseconds()))
+	if graceEnd := s.availableSince + grace; graceEnd > s.now {
+		s.setEnd(graceEnd)
+		return
+	}
+	s.end()
 }
 
 func (s *session) create() {

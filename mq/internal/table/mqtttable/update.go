@@ -57,6 +57,8 @@ type update struct {
 	shares Shares
 	rows   int // handled so far
 
+	availableSince uint64 // see Maintain
+
 	totals   Totals
 	backlogs map[uint64]*backlog
 	touched  []*backlog // in the order of first use

@@ -84,24 +84,29 @@ type FireTimers struct {
 	// HoldsForwards leaves dead letters where they are. Queues share the body of a message, but each of their
 	// forwarded dead letters is a copy, so forwarding can fill a disk.
 	HoldsForwards bool
+	// AvailableSince is the end of the last outage (package availability), or 0.
+	AvailableSince uint64
 }
 
 // Fields defines the stored encoding.
 func (c *FireTimers) Fields(codec *record.Codec) {
 	codec.Uint(&c.Now)
-	if codec.Since(clusterversion.HeldForwards, c.HoldsForwards) {
+	if codec.Since(clusterversion.HeldForwards, c.HoldsForwards || c.AvailableSince != 0) {
 		codec.Bool(&c.HoldsForwards)
+	}
+	if codec.Since(clusterversion.OutageTimers, c.AvailableSince != 0) {
+		codec.Uint(&c.AvailableSince)
 	}
 }
 
 // TimerHook fires a timer of a kind whose applier is built on this package. If done is false, the timer stays.
-type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
+type TimerHook func(tx *state.Tx, kind byte, key []byte, p *FireTimers) (done bool, err error)
 
 func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerHook) ([]byte, error) {
 	if _, recorded := state.LastClockStep(tx); recorded {
 		p.Now = min(p.Now, stored.WallOf(tx)) // the clock may have gone back since the leader read it
 	}
-	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP, holdsForwards: p.HoldsForwards}
+	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP, payload: p}
 	rows, more := stored.FirstKeys(tx, Due, nil, DueKey(p.Now+1, 0, nil), MaxRowsPerCommand)
 	moved := BatchResult{More: more}
 	for _, row := range rows {
@@ -144,8 +149,7 @@ type dueRunner struct {
 	now      uint64
 	counts   countCache
 	fireAMQP TimerHook
-	// holdsForwards is FireTimers.HoldsForwards.
-	holdsForwards bool
+	payload  *FireTimers
 	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
 	evictGroups []uint64
 	publishes   [][]byte // the fired timers that are left to publishTimers
@@ -175,7 +179,7 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 	case dueDelivery:
 		return true, r.deliverDelayed(at, stored.ReadID(key))
 	case dueRetry:
-		if r.holdsForwards {
+		if r.payload.HoldsForwards {
 			r.tx.Put(Due, DueKey(r.now+heldRetryDelay, kind, key), nil)
 			return true, nil
 		}
@@ -210,7 +214,7 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 		if err := r.flush(); err != nil { // they read and write the counters themselves
 			return false, err
 		}
-		return r.fireAMQP(r.tx, kind, key, r.now)
+		return r.fireAMQP(r.tx, kind, key, r.payload)
 	case dueMeasure:
 		r.measure(key)
 		return true, nil

@@ -2,9 +2,11 @@ package mq
 
 import (
 	"cmp"
+	"slices"
 
 	"nekoq/internal/sealed"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -42,7 +44,7 @@ func ReadPastQueue(view *state.View, name string) (*PastQueue, error) {
 		Queue:     name,
 		QueueSpec: q.QueueSpec,
 		Groups:    map[string]bool{},
-		AMQP:      toAPIDeclaration(&row),
+		AMQP:      toAPIDeclaration(view, &row),
 	}
 
 	for _, g := range topo.GroupsOf(name) {
@@ -65,9 +67,14 @@ func ReadPastQueue(view *state.View, name string) (*PastQueue, error) {
 }
 
 // toAPIDeclaration returns the AMQP declaration of a queue, or nil if it has none.
-func toAPIDeclaration(queue *topology.Queue) *api.AMQPDeclaration {
+func toAPIDeclaration(view *state.View, queue *topology.Queue) *api.AMQPDeclaration {
 	if queue.AMQP == nil {
 		return nil
+	}
+
+	settings := queue.AMQP.Settings
+	if queue.PredatesDefaultLimit(view) {
+		settings = slices.Clone(settings).Append("x-delivery-limit", content.Int(-1))
 	}
 	return &api.AMQPDeclaration{
 		Durable:    queue.AMQP.Durable,
@@ -75,7 +82,7 @@ func toAPIDeclaration(queue *topology.Queue) *api.AMQPDeclaration {
 		Imported:   queue.Imported,
 		Arguments:  queue.AMQP.Arguments,
 		Policy:     queue.Policy,
-		Settings:   queue.AMQP.Settings,
+		Settings:   settings,
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
@@ -369,7 +368,7 @@ func describeQueue(view *state.View, name string, q *topology.Queue) *api.Queue 
 		},
 	}
 
-	if q.HasDefaultLimit() && view.ClusterVersion() >= clusterversion.AMQPManagement {
+	if q.HasDefaultLimit(view) {
 		queue.MaxDeliveries = topology.QuorumDeliveries
 	}
 	if q.DropOldest {

@@ -21,6 +21,8 @@ type Restoration struct {
 	// Revision is the store revision of the restored state. The Restored command skips far enough ahead
 	// of it to exceed every revision of the lost state.
 	Revision uint64
+	// ClusterVersion is that of the backup. A hold may have raised the state's.
+	ClusterVersion uint32
 	// Warnings collects the calls of Warnf, unless it is nil.
 	Warnings *[]string
 
@@ -87,10 +89,11 @@ func Restored(taken time.Time, skip uint64) command.Command {
 }
 
 // FinishRestore applies Restored as the next entry of a state that no replica uses, and returns the new store
-// revision. The hooks get r, whose Revision it fills in.
+// revision. The hooks get r, whose Revision and ClusterVersion it fills in.
 func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, err error) {
 	cmds := []command.Command{Restored(r.Taken, skip)}
-	if r.Held && m.appliedVersion.Load() < clusterversion.Sites { // an older binary would ignore the hold
+	r.ClusterVersion = m.appliedVersion.Load()
+	if r.Held && r.ClusterVersion < clusterversion.Sites { // an older binary would ignore the hold
 		cmds = []command.Command{SetClusterVersion(clusterversion.Sites), cmds[0]}
 	}
 	for i := range cmds {

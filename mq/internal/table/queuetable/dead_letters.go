@@ -111,7 +111,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 	}
 
 	// A limit that nobody has chosen must not delete messages.
-	keep := cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.AMQPManagement) && queue.HasDefaultLimit()
+	keep := cause == reasonDeliveryLimit && queue.HasDefaultLimit(tx)
 	if queue.DropDead && !queue.Forwards() && !keep {
 		count.Dropped++
 	} else {

@@ -396,7 +396,7 @@ func (t *takeOp) flushTimer() {
 // isLastDelivery reports whether an attempt reaches the queue's limit.
 func isLastDelivery(tx *state.Tx, queue *topology.Queue, attempt uint64) bool {
 	return attempt >= cmp.Or(queue.MaxDeliveries, MaxDeliveries) ||
-		(attempt >= topology.QuorumDeliveries && tx.AtLeastVersion(clusterversion.AMQPManagement) && queue.HasDefaultLimit())
+		(attempt >= topology.QuorumDeliveries && queue.HasDefaultLimit(tx))
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"math"
 	"slices"
 
 	"nekoq/mq/internal/content"
@@ -153,23 +152,6 @@ func IsLocked(err error) bool {
 
 // DescribeQueue names a queue as RabbitMQ's reply texts do.
 func DescribeQueue(name string) string { return Describe("queue", name) }
-
-// UnlimitedDeliveries is the MaxDeliveries of a queue without x-delivery-limit.
-const UnlimitedDeliveries = math.MaxInt32
-
-// QuorumDeliveries replaces UnlimitedDeliveries where HasDefaultLimit, so that a message that always fails
-// cannot block the others. It is RabbitMQ's default of 20 redeliveries.
-const QuorumDeliveries = 21
-
-// HasDefaultLimit reports whether q is a quorum queue for which nobody has chosen a delivery limit.
-func (q *Queue) HasDefaultLimit() bool {
-	if q.AMQP == nil || (q.MaxDeliveries != UnlimitedDeliveries && q.MaxDeliveries != QuorumDeliveries) {
-		return false
-	}
-	queueType, _ := q.AMQP.Arguments.Get("x-queue-type")
-	_, chosen := q.EffectiveArguments().Get("x-delivery-limit")
-	return string(queueType.Data) == "quorum" && !chosen
-}
 
 // MaxQueues is the number of queues at which queue.declare stops creating more. Every node holds all
 // definitions in memory.

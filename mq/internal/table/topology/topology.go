@@ -20,7 +20,7 @@ const (
 	Queues   state.TableID = 0x141 // name → Queue
 	Groups   state.TableID = 0x142 // queue, 0, name → Group
 	Bindings state.TableID = 0x143 // topic, 0, queue, 0, pattern, 0, header match → Binding
-	Numbers  state.TableID = 0x144 // "next" → the next number of a topic or group
+	Numbers  state.TableID = 0x144 // "next" → the next number of a topic or group; also keyLastUnlimited
 	Webhooks state.TableID = 0x151 // queue, 0, group → Webhook
 	Leaving  state.TableID = 0x150 // deleted group or topic whose rows await cleanup → nothing
 
@@ -77,6 +77,7 @@ func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletio
 		return x
 	})
 	reg.Current(Index) // requests read it without a view
+	registerDeliveryLimit(reg)
 
 	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {
 		return applySetTopic(tx, cmd, &p, onStreamChange)

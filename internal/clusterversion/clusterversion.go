@@ -122,6 +122,7 @@ const (
 	RetainedLimit      = 5 // MQTT's retained messages have a total limit
 	UnlimitedOldQueues = 5 // quorum queues that come straight from version 3 get no default delivery limit
 	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections
+	WaitingMessages    = 5 // a delayed exchange is not unused while messages wait in it, and its dead letters close no cycle
 
 	// The other services.
 	ConfigDependants     = 5 // a change of a configuration item is checked against the items that refer to it

@@ -27,7 +27,7 @@ import (
 
 // Register declares the tables, the indexes and the appliers of all parts.
 func Register(reg *state.Registry) {
-	topology.Register(reg, queuetable.EnforceStreamLimits, queuetable.ReleaseBytes)
+	topology.Register(reg, queuetable.EnforceStreamLimits, queuetable.ReleaseBytes, queuetable.CountWaiting)
 	queuetable.Register(reg, amqptable.FireTimer)
 	streamtable.Register(reg)
 	amqptable.Register(reg)

@@ -34,6 +34,11 @@ func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command, host string) {
 }
 
 func createExchange(tx *state.Tx, cmd *command.Command, name string, e topology.Exchange) {
+	if topology.CancelAutoDelete(tx, name) {
+		topology.Emit(tx, "topic", name, state.Created)
+		return
+	}
+
 	topic := topology.Topic{Number: topology.NextNumber(tx), TopicSpec: topology.TopicSpec{DedupeWindow: exchangeDedupeWindow, Alternate: e.Alternate}, Exchange: &e}
 	topic.ClaimLevel(tx, name)
 	topic.Touch(tx, cmd)
@@ -68,7 +73,8 @@ func (d *DeclareExchange) Check(t *topology.Topology) (changes bool, err error) 
 	topic, exists := t.GetTopic(d.Name)
 	switch {
 	case exists:
-		return false, d.checkEquivalent(&topic)
+		err := d.checkEquivalent(&topic)
+		return err == nil && topic.AwaitsDeletion, err
 	case strings.HasPrefix(vhost.Local(d.Name), topology.BuiltinPrefix):
 		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", vhost.Local(d.Name))
 	}
@@ -131,7 +137,7 @@ func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p DeclareExchange)
 // DeleteExchange is the payload of KindDeleteExchange. Deleting a missing exchange succeeds.
 type DeleteExchange struct {
 	Name     string
-	IfUnused bool // reject the command if the exchange is the source of a binding
+	IfUnused bool // reject the command if the exchange is the source of a binding, or messages wait in it
 }
 
 // Fields defines the stored encoding.
@@ -146,6 +152,10 @@ func applyDeleteExchange(tx *state.Tx, p DeleteExchange) ([]byte, error) {
 	}
 
 	topic, _ := topology.Of(tx).GetTopic(p.Name)
+	if waiting := topology.WaitingMessages(tx, &topic); p.IfUnused && waiting > 0 {
+		return nil, errs.New(errs.FailedPrecond, "%s in use: %d delayed messages wait in it; wait, or delete it without if-unused",
+			topology.DescribeExchange(p.Name), waiting)
+	}
 	topology.DeleteTopic(tx, p.Name, topic.Number, true /* cascade */)
 	return nil, nil
 }

@@ -61,6 +61,10 @@ func (d *DelayedMessage) release(tx *state.Tx, changed *countCache, id stored.ID
 			groups = append(groups, owner)
 		}
 	}
+
+	if d.Unrouted {
+		d.leaveExchange(tx, changed)
+	}
 	return groups
 }
 

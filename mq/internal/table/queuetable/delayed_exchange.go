@@ -89,6 +89,17 @@ func (t *transferOp) routeDelayed(key []byte) error {
 	return nil
 }
 
+// CountWaiting is the topology.WaitingHook.
+func CountWaiting(tx *state.Tx, topic uint64) uint64 { return StoredCount(tx, topic).Delayed }
+
+// leaveExchange follows the release of a message, and lets an exchange go that has only waited for it.
+func (d *DelayedMessage) leaveExchange(tx *state.Tx, counts *countCache) {
+	topic, _ := topology.Of(tx).TopicByNumber(d.Number)
+	if topic.AwaitsDeletion && counts.get(tx, d.Number).Delayed == 0 {
+		tx.Put(Due, DueKey(0, dueAutoDelete, []byte(d.Topic)), nil)
+	}
+}
+
 // dropUnrouted deletes a batch of the messages that wait in a deleted exchange, and reports whether none is left.
 func dropUnrouted(tx *state.Tx, number uint64) (done bool) {
 	prefix := stored.TopicKey(number)

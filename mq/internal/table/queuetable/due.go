@@ -47,6 +47,7 @@ const (
 	DueVirtualHost                    // continue to delete a virtual host; key: its name
 	dueRetry                          // forward a dead letter again; key: its key in Dead, and its time
 	DueUpgrade                        // continue to lift the limits of older queues; key: the next name
+	dueAutoDelete                     // the last message has left an exchange that awaits its deletion; key: its name
 )
 
 // dueMeasure continues to fill in Entry.DataBytes. Its key is where it starts in Messages.
@@ -215,6 +216,12 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 			return false, err
 		}
 		return r.fireAMQP(r.tx, kind, key, r.payload)
+	case dueAutoDelete:
+		if err := r.flush(); err != nil { // it reads the counters itself
+			return false, err
+		}
+		topology.ResumeAutoDelete(r.tx, string(key))
+		return true, nil
 	case dueMeasure:
 		r.measure(key)
 		return true, nil

@@ -124,10 +124,14 @@ func (t *transferOp) skipTargets(m *routedMessage, owed []uint64) {
 		m.delayedBy = nil
 	}
 
+	// A delay ends once, so the message cannot keep circling. RabbitMQ's plug-in checks for no cycle either.
+	mayReturn := m.wasDelayed && t.tx.AtLeastVersion(clusterversion.WaitingMessages)
+
 	matched := len(m.targets)
 	m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
 		hasIt := isPartlyDelivered && !slices.Contains(owed, to.group)
-		return hasIt || m.diedIn(t.tx, to.group)
+		closesCycle := !mayReturn && m.diedIn(t.tx, to.group)
+		return hasIt || closesCycle
 	})
 
 	isNarrowed := isPartlyDelivered || len(m.targets) < matched

@@ -31,7 +31,7 @@ func newIndexedQueue(tb testing.TB, queue topology.QueueSpec) *indexedQueue {
 	q := &indexedQueue{tb: tb}
 	q.Machine = meter.Open(tb, func(reg *state.Registry) {
 		leasetable.Register(reg)
-		topology.Register(reg, EnforceStreamLimits, ReleaseBytes)
+		topology.Register(reg, EnforceStreamLimits, ReleaseBytes, CountWaiting)
 		Register(reg, nil /* fireAMQP */)
 		reg.Handle(kindRebuild, "rebuild", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {
 			q.work = workIndexOf(tx)

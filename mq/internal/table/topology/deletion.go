@@ -182,17 +182,3 @@ func (d *deletion) unbind(end string, stone tombstone) (queues []string) {
 	}
 	return slices.Compact(queues)
 }
-
-// autoDelete deletes the auto-delete exchanges among the sources that have no binding left. Their own sources
-// lose a binding in turn.
-func (d *deletion) autoDelete() {
-	for ; len(d.sources) > 0; d.sources = d.sources[1:] {
-		topic, _ := Of(d.tx).GetTopic(d.sources[0])
-		if !topic.AsExchange().AutoDelete {
-			continue
-		}
-		if allowed, _ := Of(d.tx).CheckExchangeDeletion(d.sources[0], true /* ifUnused */); allowed {
-			d.deleteTopic(d.sources[0], topic.Number, true /* cascade */)
-		}
-	}
-}

@@ -224,6 +224,7 @@ type topologyIndex struct {
 	unshared *boundTopic // copied since the last Freeze, so its bindings can change in place
 
 	beforeTopicDeletion DeletionHook
+	countWaiting        WaitingHook
 }
 
 func newTopology() state.Index {

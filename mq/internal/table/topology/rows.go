@@ -46,6 +46,8 @@ type Topic struct {
 	Policy   ExchangePolicy
 
 	OwnsLevel bool // its name is not plain, but is a first level for MQTT, and has the subjects of that level
+
+	AwaitsDeletion bool // see auto_delete.go
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
@@ -85,20 +87,25 @@ func (t *Topic) Fields(c *record.Codec) {
 	c.Uint(&t.Number)
 	t.TopicSpec.Fields(c)
 	t.Stamp.fields(c)
-	if c.More(t.Stream != nil || t.Exchange != nil || t.OwnsLevel) {
+
+	hasFlags := t.OwnsLevel || t.AwaitsDeletion
+	if c.More(t.Stream != nil || t.Exchange != nil || hasFlags) {
 		record.Optional(c, &t.Stream, record.Struct[Stream])
 	}
-	if c.More(t.Exchange != nil || t.OwnsLevel) {
+	if c.More(t.Exchange != nil || hasFlags) {
 		record.Optional(c, &t.Exchange, record.Struct[Exchange])
 	}
-	if t.Exchange != nil && c.More(t.Exchange.HasArguments() || t.Policy.Name != "" || t.OwnsLevel) {
+	if t.Exchange != nil && c.More(t.Exchange.HasArguments() || t.Policy.Name != "" || hasFlags) {
 		t.Exchange.ArgumentFields(c)
 	}
-	if c.More(t.Policy.Name != "" || t.OwnsLevel) {
+	if c.More(t.Policy.Name != "" || hasFlags) {
 		t.Policy.Fields(c)
 	}
-	if c.More(t.OwnsLevel) {
+	if c.More(hasFlags) {
 		c.Bool(&t.OwnsLevel)
+	}
+	if c.More(t.AwaitsDeletion) {
+		c.Bool(&t.AwaitsDeletion)
 	}
 }
 

@@ -56,7 +56,7 @@ const TopicTopology = watch.Topic(Topics)
 const DefaultAckTimeout = 5_000
 
 // Register declares the tables, the index and the appliers.
-func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletion DeletionHook) {
+func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletion DeletionHook, countWaiting WaitingHook) {
 	reg.Table(Topics, "mq_topics")
 	reg.Table(Queues, "mq_queues")
 	reg.Table(Groups, "mq_groups")
@@ -72,7 +72,7 @@ func Register(reg *state.Registry, onStreamChange StreamHook, beforeTopicDeletio
 	reg.Table(Policies, "mq_policies")
 	reg.Table(PolicyScans, "mq_policy_scans")
 	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, Tombstones, VirtualHosts, Policies, PolicyScans}, func() state.Index {
-		x := &topologyIndex{beforeTopicDeletion: beforeTopicDeletion}
+		x := &topologyIndex{beforeTopicDeletion: beforeTopicDeletion, countWaiting: countWaiting}
 		x.clear()
 		return x
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/amqp"
 	"nekoq/mq/api"
@@ -71,7 +70,7 @@ func (r *request) describeQueue(name string) (object, error) {
 
 // maxDeliveries returns how often a queue delivers a message.
 func maxDeliveries(view *state.View, queue *topology.Queue) uint64 {
-	if queue.HasDefaultLimit() && view.ClusterVersion() >= clusterversion.AMQPManagement {
+	if queue.HasDefaultLimit(view) {
 		return topology.QuorumDeliveries
 	}
 	return cmp.Or(queue.MaxDeliveries, queuetable.MaxDeliveries)

@@ -1,0 +1,241 @@
+package accesstable
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"nekoq/services/access/accesstoken"
+	"nekoq/services/access/credentials"
+	"nekoq/services/auth"
+	"nekoq/services/command"
+	"nekoq/services/state"
+)
+
+// IndexName is the name under which a state view holds the Directory.
+const IndexName = "access"
+
+// Directory is an immutable in-memory snapshot of users, groups, roles, tokens and keys.
+type Directory struct {
+	AuthMeta
+	users  map[string]*Rights
+	roles  map[string]Role
+	groups []*Group
+	tokens tokenRights
+
+	importedTokens  map[string]*Token // by the hash of the secret
+	keys            map[string]*AccountKey
+	signingKeys     []SigningKey
+	revokedSessions map[string]bool
+	publicKeys      *accesstoken.KeySet
+	tokenCache      *accesstoken.Cache        // shared between snapshots
+	formerHashes    *credentials.FormerHashes // shared between snapshots; no applier reads it
+	guard           *command.Guard
+	digests         *digestCache // for ApplierRights
+}
+
+// DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
+func DirectoryOf(r state.IndexReader) *Directory {
+	switch found := r.PeekIndex(IndexName).(type) {
+	case *index:
+		return found.Freeze().(*Directory)
+	case *Directory:
+		return found
+	}
+	return nil
+}
+
+// tokenRights is a *btree.Map by token ID. As the type of a field, the tree would be compiled again in
+// each package that can reach a Directory.
+type tokenRights interface {
+	Get(id string) (*Rights, bool)
+	Set(id string, rights *Rights) (*Rights, bool)
+	Delete(id string) (*Rights, bool)
+	Keys() []string
+	Len() int
+}
+
+// User returns a user's permissions, even if the user is disabled.
+func (d *Directory) User(name string) (*Rights, bool) {
+	u, ok := d.users[name]
+	return u, ok
+}
+
+// Attempt returns a login attempt with the hashes to check it against. It has none from an address that the user
+// may not use.
+func (d *Directory) Attempt(user, password, addr string) credentials.Attempt {
+	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
+	u, exists := d.users[user]
+	if exists && !u.MayComeFrom(addr) {
+		return attempt
+	}
+
+	attempt.FormerHash = d.formerHashes.Get(user)
+	if exists && !u.NoPassword {
+		attempt.Hash = u.Hash
+		attempt.Disabled = u.Disabled
+	}
+	return attempt
+}
+
+// Role returns a stored role. It does not look up built-in roles.
+func (d *Directory) Role(name string) (Role, bool) {
+	r, ok := d.roles[name]
+	return r, ok
+}
+
+// Groups returns all groups, sorted by name.
+func (d *Directory) Groups() []*Group { return d.groups }
+
+// Token returns the permissions of the API token with the given ID, even if it has expired.
+func (d *Directory) Token(id string) (*Rights, bool) {
+	return d.tokens.Get(id)
+}
+
+// AccountKey returns a service account key, and whether it exists and is unexpired.
+func (d *Directory) AccountKey(id string, now time.Time) (*AccountKey, bool) {
+	k, ok := d.keys[id]
+	return k, ok && (k.Expires == 0 || now.UnixNano() < k.Expires)
+}
+
+// AccountKeys returns the keys of a service account, oldest first.
+func (d *Directory) AccountKeys(account string) (keys []*AccountKey) {
+	for _, k := range d.keys {
+		if k.Account == account {
+			keys = append(keys, k)
+		}
+	}
+	slices.SortFunc(keys, func(a, b *AccountKey) int { return cmp.Compare(a.Created, b.Created) })
+	return keys
+}
+
+// SigningKeys returns the signing keys for access tokens, sorted by activation time.
+func (d *Directory) SigningKeys() []SigningKey { return d.signingKeys }
+
+// PublicKeys returns the keys that verify access tokens.
+func (d *Directory) PublicKeys() *accesstoken.KeySet { return d.publicKeys }
+
+// Guard returns the guard for the directory's auth revision. See the function Guard.
+func (d *Directory) Guard() *command.Guard { return d.guard }
+
+// ByToken returns the permissions of a user, or of the user's API token if token is not empty. It ignores
+// expiry, because appliers must not read the clock. Unlike Who, it also returns disabled users.
+func (d *Directory) ByToken(user, token string) (*Rights, bool) {
+	if token == "" {
+		return d.User(user)
+	}
+	r, ok := d.tokens.Get(token)
+	return r, ok && r.Name == user
+}
+
+// Who returns the permissions of a user, or of the user's API token if token is not empty. ok is false if
+// either does not exist, the token has expired, or the user is disabled.
+func (d *Directory) Who(user, token string, now time.Time) (r *Rights, ok bool) {
+	if token == "" {
+		r, ok = d.users[user]
+	} else if r, ok = d.tokens.Get(token); ok {
+		ok = r.Name == user && (r.Token.Expires == 0 || now.UnixNano() < r.Token.Expires)
+	}
+	return r, ok && !r.Disabled
+}
+
+// Again revalidates a credential that was verified earlier. It returns the current permissions and
+// whether the credential is still valid. The caller must check s.SessionKey, because the directory may
+// hold that key encrypted.
+func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bool) {
+	r, ok := d.Who(user, s.Token, now)
+	if !ok || s.Token != "" {
+		return r, ok
+	}
+	if s.SigningKey != "" && !d.publicKeys.Has(s.SigningKey) {
+		return r, false
+	}
+	if s.Revision < r.TokensFrom {
+		return r, false
+	}
+	hasExpired := s.Until != 0 && (now.UnixNano() >= s.Until || s.Revision < d.TimedFrom)
+	if hasExpired {
+		return r, false
+	}
+	return r, d.isSourceValid(r, s.By, now)
+}
+
+// isSourceValid reports whether the session, user, key or token from which a login derives is still
+// valid. See auth.Shown.By.
+func (d *Directory) isSourceValid(r *Rights, by string, now time.Time) bool {
+	switch kind, id := credentials.SplitBy(by); kind {
+	case credentials.BySession:
+		return !d.revokedSessions[id]
+	case credentials.ByUser:
+		return id == strconv.FormatUint(r.Created, 10)
+	case credentials.ByKey:
+		_, ok := d.AccountKey(id, now)
+		return ok
+	case credentials.ByToken:
+		t, ok := d.tokens.Get(id)
+		return ok && (t.Token.Expires == 0 || now.UnixNano() < t.Token.Expires)
+	}
+	return true
+}
+
+// Identify verifies a session token, API token or access token. It returns the bearer's permissions and a
+// description of the credential for Again. sessionKey is the decrypted d.Secret.
+func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time) (r *Rights, s auth.Shown, ok bool) {
+	if t := d.importedToken(credential); t != nil {
+		r, ok = d.Who(t.User, t.ID, now)
+		return r, auth.Shown{Token: t.ID}, ok
+	}
+
+	if id, secret, isToken := credentials.SplitToken(credential); isToken {
+		t, ok := d.tokens.Get(id)
+		if !ok || !credentials.IsSecret(t.Token.Hash, secret) {
+			return nil, s, false
+		}
+		r, ok = d.Who(t.Name, id, now)
+		return r, auth.Shown{Token: id}, ok
+	}
+
+	user := ""
+	if accesstoken.IsOne(credential) {
+		claims, err := d.tokenCache.Verify(d.publicKeys, credential, accesstoken.Here, now)
+		if err != nil {
+			return nil, s, false
+		}
+		user = claims.User()
+		s = auth.Shown{
+			Revision:   claims.Revision,
+			Until:      claims.Expires().UnixNano(),
+			By:         claims.By,
+			SigningKey: claims.KeyID(),
+		}
+	} else {
+		session, ok := credentials.Open(sessionKey, credentials.ForDoors, credential, now)
+		if !ok {
+			return nil, s, false
+		}
+		user = session.User
+		s = auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
+		s.SessionKey = credentials.SessionKeyID(sessionKey)
+	}
+	r, ok = d.Again(user, s, now)
+	return r, s, ok
+}
+
+// importedToken returns the imported token with the given secret, or nil.
+func (d *Directory) importedToken(secret string) *Token {
+	if len(d.importedTokens) == 0 || secret == "" {
+		return nil
+	}
+	return d.importedTokens[string(credentials.HashSecret(secret))]
+}
+
+// UserNames returns the sorted names of all users.
+func (d *Directory) UserNames() []string { return slices.Sorted(maps.Keys(d.users)) }
+
+// RoleNames returns the sorted names of the stored roles.
+func (d *Directory) RoleNames() []string { return slices.Sorted(maps.Keys(d.roles)) }
+
+// TokenIDs returns the sorted IDs of all API tokens.
+func (d *Directory) TokenIDs() []string { return d.tokens.Keys() }

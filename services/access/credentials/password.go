@@ -40,6 +40,7 @@ const MaxPassword = 1024
 type Passwords struct {
 	queue   *hashQueue
 	Guesses *Guesses // throttles wrong passwords
+	Known   KnownPasswords
 
 	inFlight singleflight.Group // logins in progress
 }
@@ -149,6 +150,9 @@ type Attempt struct {
 	// A retired client fails, but does not count as a guesser if it sends the password of a disabled user, or a former one.
 	Disabled   bool
 	FormerHash []byte // see FormerHashes
+
+	// Epoch, unless it is 0, identifies the present password among all that the user has had. See KnownPasswords.
+	Epoch uint64
 }
 
 // LogIn is Verify with throttling. It fails with unauthenticated for a wrong password, and with
@@ -159,9 +163,14 @@ func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew 
 	for {
 		renewed, err, _ := p.inFlight.Do(key, func() (any, error) { return p.checkAttempt(ctx, a, now) })
 		sharedCheckCanceled := ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded))
-		if !sharedCheckCanceled {
-			return renewed.(bool), err
+		if sharedCheckCanceled {
+			continue
 		}
+
+		if err == nil {
+			p.Known.Remember(a)
+		}
+		return renewed.(bool), err
 	}
 }
 

@@ -107,6 +107,7 @@ const (
 const (
 	// The platform.
 	EventLogBackup = 5 // the segments of the continuous backup have the messages of event logs
+	GroupedGrants  = 5 // a change of RabbitMQ's permissions writes each user once
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 
 	// Messaging.

@@ -148,7 +148,7 @@ func applyUserDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 	if err := removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Members }); err != nil {
 		return 0, err
 	}
-	if err := deleteRolesIf(tx, func(r *Role) bool { return r.Grant.User == p.Name }); err != nil {
+	if err := deleteAndAuditRoles(tx, indexed(tx).grantsByUser.get(p.Name)); err != nil {
 		return 0, err
 	}
 	return OK, deleteSessionsOf(tx, p.Name)
@@ -236,25 +236,21 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 
 // deleteRoles deletes roles, whose names are sorted, and removes them from users and groups.
 func deleteRoles(tx *state.Tx, names ...string) error {
-	isDeleted := func(role string) bool {
-		_, found := slices.BinarySearch(names, role)
-		return found
-	}
-	var holders []User
-	err := statetable.Scan(tx, Users, nil, nil, func(_ []byte, u User) bool {
-		if slices.ContainsFunc(u.Roles, isDeleted) || slices.ContainsFunc(u.Given, isDeleted) {
-			holders = append(holders, u)
-		}
-		return true
-	})
-	if err != nil {
-		return err
+	var holders []string
+	for _, name := range names {
+		holders = append(holders, indexed(tx).holders.get(name)...)
 	}
 
 	for _, name := range names {
 		tx.Delete(Roles, []byte(name))
 	}
-	for _, u := range holders {
+
+	isDeleted := func(role string) bool { return hasName(names, role) }
+	for _, holder := range sortedSet(holders) {
+		u, _, err := getUser(tx, holder)
+		if err != nil {
+			return err
+		}
 		u.Roles = slices.DeleteFunc(u.Roles, isDeleted)
 		u.Given = slices.DeleteFunc(u.Given, isDeleted)
 		putUser(tx, u)
@@ -540,7 +536,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 		return nil, err
 	}
 
-	if !tx.AtLeastVersion(clusterversion.TokenSweepOnDemand) || tx.Index(IndexName).(*index).needsTokenSweep(cmd.Time) {
+	if !tx.AtLeastVersion(clusterversion.TokenSweepOnDemand) || indexed(tx).needsTokenSweep(cmd.Time) {
 		if err := sweepTokens(tx, cmd.Time, &t); err != nil {
 			return nil, err
 		}

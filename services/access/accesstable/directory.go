@@ -2,7 +2,6 @@ package accesstable
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -20,20 +19,46 @@ const IndexName = "access"
 // Directory is an immutable in-memory snapshot of users, groups, roles, tokens and keys.
 type Directory struct {
 	AuthMeta
-	users  map[string]*Rights
-	roles  map[string]Role
-	groups []*Group
-	tokens tokenRights
+	users  tree[*account]
+	roles  *roleSet
+	groups []*Group // sorted by name
 
-	importedTokens  map[string]*Token // by the hash of the secret
-	keys            map[string]*AccountKey
+	holders      multimap // role → the users that have it without a group
+	grantsByUser multimap // HostGrant.User → roles
+	grantsByHost multimap // HostGrant.VirtualHost → roles
+
+	tokens         tree[*Token]
+	importedTokens tree[*Token] // by the hash of the secret
+	tokenExpiries  tree[int64]  // by expiryKey
+
+	keys            tree[*AccountKey]
 	signingKeys     []SigningKey
-	revokedSessions map[string]bool
+	revokedSessions tree[struct{}]
 	publicKeys      *accesstoken.KeySet
 	tokenCache      *accesstoken.Cache        // shared between snapshots
 	formerHashes    *credentials.FormerHashes // shared between snapshots; no applier reads it
 	guard           *command.Guard
-	digests         *digestCache // for ApplierRights
+}
+
+// account is a user with its groups. It is immutable.
+type account struct {
+	User
+	groups   []*Group // sorted by name
+	ownRoles []string // sorted: Roles and Given
+	allRoles []string // sorted: also those of the groups
+}
+
+func newAccount(u User, groups []*Group) *account {
+	a := &account{User: u, groups: groups, ownRoles: u.Roles}
+	if len(u.Roles) == 0 || len(u.Given) > 0 || !isSortedSet(u.Roles) {
+		a.ownRoles = sortedSet(u.Roles, u.Given)
+	}
+
+	a.allRoles = a.ownRoles
+	for _, g := range groups {
+		a.allRoles = sortedSet(a.allRoles, g.Roles)
+	}
+	return a
 }
 
 // DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
@@ -47,27 +72,20 @@ func DirectoryOf(r state.IndexReader) *Directory {
 	return nil
 }
 
-// tokenRights is a *btree.Map by token ID. As the type of a field, the tree would be compiled again in
-// each package that can reach a Directory.
-type tokenRights interface {
-	Get(id string) (*Rights, bool)
-	Set(id string, rights *Rights) (*Rights, bool)
-	Delete(id string) (*Rights, bool)
-	Keys() []string
-	Len() int
-}
-
 // User returns a user's permissions, even if the user is disabled.
 func (d *Directory) User(name string) (*Rights, bool) {
-	u, ok := d.users[name]
-	return u, ok
+	u, ok := d.users.Get(name)
+	if !ok {
+		return nil, false
+	}
+	return d.roles.rightsOfUser(u), true
 }
 
 // Attempt returns a login attempt with the hashes to check it against. It has none from an address that the user
 // may not use.
 func (d *Directory) Attempt(user, password, addr string) credentials.Attempt {
 	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
-	u, exists := d.users[user]
+	u, exists := d.User(user)
 	if exists && !u.MayComeFrom(addr) {
 		return attempt
 	}
@@ -76,14 +94,43 @@ func (d *Directory) Attempt(user, password, addr string) credentials.Attempt {
 	if exists && !u.NoPassword {
 		attempt.Hash = u.Hash
 		attempt.Disabled = u.Disabled
+		attempt.Epoch = u.PasswordEpoch()
 	}
 	return attempt
 }
 
+// HasEpochEnded reports whether a User.PasswordEpoch is over. One that is newer than the directory is not.
+func (d *Directory) HasEpochEnded(user string, epoch uint64) bool {
+	u, exists := d.users.Get(user)
+	return epoch <= d.Revision && (!exists || u.PasswordEpoch() != epoch)
+}
+
 // Role returns a stored role. It does not look up built-in roles.
 func (d *Directory) Role(name string) (Role, bool) {
-	r, ok := d.roles[name]
-	return r, ok
+	r, ok := d.roles.rows.Get(name)
+	if !ok {
+		return Role{}, false
+	}
+	return *r, true
+}
+
+// GeneralRoles returns the sorted names without those of the roles that only hold RabbitMQ's permissions in one
+// virtual host other than the default one. Its cost does not grow with the number of those.
+func (d *Directory) GeneralRoles(names []string) []string { return d.roles.general(names) }
+
+// RolesForHost is GeneralRoles, but keeps the roles for one virtual host.
+func (d *Directory) RolesForHost(names []string, host string) []string {
+	return sortedSet(d.roles.general(names), withPrefix(names, HostRolePrefix(host)))
+}
+
+// UsersOfHost returns the sorted names of the users for which a role has a HostGrant in a virtual host.
+func (d *Directory) UsersOfHost(host string) []string {
+	var users []string
+	for _, name := range d.grantsByHost.get(host) {
+		role, _ := d.roles.rows.Get(name)
+		users = append(users, role.Grant.User)
+	}
+	return sortedSet(users)
 }
 
 // Groups returns all groups, sorted by name.
@@ -91,18 +138,26 @@ func (d *Directory) Groups() []*Group { return d.groups }
 
 // Token returns the permissions of the API token with the given ID, even if it has expired.
 func (d *Directory) Token(id string) (*Rights, bool) {
-	return d.tokens.Get(id)
+	t, ok := d.tokens.Get(id)
+	if !ok {
+		return nil, false
+	}
+	user, ok := d.users.Get(t.User)
+	if !ok { // the token is being deleted with its user
+		return nil, false
+	}
+	return d.roles.rightsOfToken(t, user), true
 }
 
 // AccountKey returns a service account key, and whether it exists and is unexpired.
 func (d *Directory) AccountKey(id string, now time.Time) (*AccountKey, bool) {
-	k, ok := d.keys[id]
+	k, ok := d.keys.Get(id)
 	return k, ok && (k.Expires == 0 || now.UnixNano() < k.Expires)
 }
 
 // AccountKeys returns the keys of a service account, oldest first.
 func (d *Directory) AccountKeys(account string) (keys []*AccountKey) {
-	for _, k := range d.keys {
+	for _, k := range d.keys.Values() {
 		if k.Account == account {
 			keys = append(keys, k)
 		}
@@ -126,7 +181,7 @@ func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 	if token == "" {
 		return d.User(user)
 	}
-	r, ok := d.tokens.Get(token)
+	r, ok := d.Token(token)
 	return r, ok && r.Name == user
 }
 
@@ -134,8 +189,8 @@ func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 // either does not exist, the token has expired, or the user is disabled.
 func (d *Directory) Who(user, token string, now time.Time) (r *Rights, ok bool) {
 	if token == "" {
-		r, ok = d.users[user]
-	} else if r, ok = d.tokens.Get(token); ok {
+		r, ok = d.User(user)
+	} else if r, ok = d.Token(token); ok {
 		ok = r.Name == user && (r.Token.Expires == 0 || now.UnixNano() < r.Token.Expires)
 	}
 	return r, ok && !r.Disabled
@@ -167,14 +222,15 @@ func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bo
 func (d *Directory) isSourceValid(r *Rights, by string, now time.Time) bool {
 	switch kind, id := credentials.SplitBy(by); kind {
 	case credentials.BySession:
-		return !d.revokedSessions[id]
+		_, isRevoked := d.revokedSessions.Get(id)
+		return !isRevoked
 	case credentials.ByUser:
 		return id == strconv.FormatUint(r.Created, 10)
 	case credentials.ByKey:
 		_, ok := d.AccountKey(id, now)
 		return ok
 	case credentials.ByToken:
-		t, ok := d.tokens.Get(id)
+		t, ok := d.Token(id)
 		return ok && (t.Token.Expires == 0 || now.UnixNano() < t.Token.Expires)
 	}
 	return true
@@ -189,7 +245,7 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 	}
 
 	if id, secret, isToken := credentials.SplitToken(credential); isToken {
-		t, ok := d.tokens.Get(id)
+		t, ok := d.Token(id)
 		if !ok || !credentials.IsSecret(t.Token.Hash, secret) {
 			return nil, s, false
 		}
@@ -225,17 +281,18 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 
 // importedToken returns the imported token with the given secret, or nil.
 func (d *Directory) importedToken(secret string) *Token {
-	if len(d.importedTokens) == 0 || secret == "" {
+	if d.importedTokens.Len() == 0 || secret == "" {
 		return nil
 	}
-	return d.importedTokens[string(credentials.HashSecret(secret))]
+	t, _ := d.importedTokens.Get(string(credentials.HashSecret(secret)))
+	return t
 }
 
 // UserNames returns the sorted names of all users.
-func (d *Directory) UserNames() []string { return slices.Sorted(maps.Keys(d.users)) }
+func (d *Directory) UserNames() []string { return d.users.Keys() }
 
 // RoleNames returns the sorted names of the stored roles.
-func (d *Directory) RoleNames() []string { return slices.Sorted(maps.Keys(d.roles)) }
+func (d *Directory) RoleNames() []string { return d.roles.rows.Keys() }
 
 // TokenIDs returns the sorted IDs of all API tokens.
 func (d *Directory) TokenIDs() []string { return d.tokens.Keys() }

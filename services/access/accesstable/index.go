@@ -2,10 +2,9 @@ package accesstable
 
 import (
 	"bytes"
-	"maps"
+	"encoding/binary"
 	"slices"
-
-	"github.com/tidwall/btree"
+	"strings"
 
 	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/credentials"
@@ -17,207 +16,266 @@ import (
 // changes no permissions.
 var indexedTables = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
 
-// index implements state.Index. It holds the decoded rows and builds a whole new Directory after a
-// change, except that of a token or the metadata.
+// index implements state.Index. It changes a Directory in place, or a copy once a view or a savepoint has the
+// original. Copies share their trees' nodes, so a change costs as much as its row, however many others there are.
 type index struct {
-	users           map[string]User
-	roles           map[string]Role
-	groups          map[string]Group
-	tokens          btree.Map[string, Token]
-	expiries        btree.Map[int64, int] // how many tokens expire at each time
-	keys            map[string]AccountKey
-	signingKeys     map[string]SigningKey
-	revokedSessions map[string]bool
-	meta            AuthMeta
-
-	rights       map[string]*Rights // cache for users unchanged since the last Freeze
-	digests      *digestCache
-	tokenCache   *accesstoken.Cache
-	formerHashes *credentials.FormerHashes
-	frozen       *Directory // nil if it must be rebuilt
-	shared       bool       // a savepoint shares the maps; clone them before writing
+	current       *Directory
+	isShared      bool // current must not change
+	areRolesInUse bool // nor must current.roles
 }
+
+func newIndex() *index {
+	d := &Directory{
+		users:           newTree[*account](),
+		roles:           newRoleSet(),
+		holders:         newMultimap(),
+		grantsByUser:    newMultimap(),
+		grantsByHost:    newMultimap(),
+		tokens:          newTree[*Token](),
+		importedTokens:  newTree[*Token](),
+		tokenExpiries:   newTree[int64](),
+		keys:            newTree[*AccountKey](),
+		revokedSessions: newTree[struct{}](),
+		publicKeys:      accesstoken.NewKeySet(map[string][]byte{}),
+		tokenCache:      accesstoken.NewCache(),
+		formerHashes:    &credentials.FormerHashes{},
+	}
+	d.changeMeta(nil)
+	return &index{current: d}
+}
+
+// indexed returns the directory with the command's writes so far. It is valid until the next write.
+func indexed(tx *state.Tx) *Directory { return tx.Index(IndexName).(*index).current }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
-	*x = index{
-		users: map[string]User{}, roles: map[string]Role{},
-		keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
-		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
-		formerHashes: &credentials.FormerHashes{}, digests: &digestCache{},
-	}
+	*x = *newIndex()
 	state.FeedIndex(x, r, indexedTables...)
 }
 
-// Change updates the index for one written or deleted row. Decoding errors are ignored, because appliers
-// store only valid rows.
-func (x *index) Change(t state.TableID, key, value []byte) {
-	if x.shared {
-		x.cloneMaps()
-	}
-	previous := x.frozen
-	x.frozen = nil
-
-	switch t {
-	case Users:
-		x.changeUser(key, value)
-	case Roles:
-		updateRow(x.roles, key, value)
-		x.digests = &digestCache{}
-		x.rights = map[string]*Rights{}
-	case Groups:
-		updateRow(x.groups, key, value)
-		x.rights = map[string]*Rights{}
-	case Tokens:
-		x.changeToken(previous, string(key), value)
-	case AccountKeys:
-		updateRow(x.keys, key, value)
-	case SigningKeys:
-		updateRow(x.signingKeys, key, value)
-	case Ended:
-		delete(x.revokedSessions, string(key))
-		if value != nil {
-			x.revokedSessions[string(key)] = true
-		}
-	case Meta:
-		x.meta = AuthMeta{Revision: FirstRevision}
-		if m, err := record.Decode[AuthMeta](value); err == nil {
-			x.meta = m
-		}
-		if previous != nil {
-			x.frozen = new(*previous)
-			x.frozen.AuthMeta = x.meta
-			x.frozen.guard = Guard(x.meta.Revision)
-		}
-	}
+// Freeze returns the current *Directory.
+func (x *index) Freeze() any {
+	x.isShared = true
+	x.areRolesInUse = true
+	return x.current
 }
 
-// changeUser writes or deletes a user, and remembers the password hash that it loses.
-func (x *index) changeUser(key, row []byte) {
-	name := string(key)
-	oldHash := x.users[name].Hash
-	updateRow(x.users, key, row)
-	delete(x.rights, name)
-
-	if len(oldHash) > 0 && !bytes.Equal(oldHash, x.users[name].Hash) {
-		x.formerHashes.Put(name, oldHash)
-	}
-}
-
-// changeToken writes or deletes a token, and derives the next directory from the previous one if it can.
-func (x *index) changeToken(previous *Directory, id string, row []byte) {
-	old, _ := x.tokens.Delete(id)
-	x.countExpiry(old.Expires, -1)
-	t, err := record.Decode[Token](row)
-	if err == nil {
-		x.tokens.Set(id, t)
-		x.countExpiry(t.Expires, 1)
-	}
-	if previous == nil || old.Imported || t.Imported {
-		return
-	}
-
-	x.frozen = new(*previous)
-	x.frozen.tokens = previous.tokens.(*btree.Map[string, *Rights]).Copy()
-	x.frozen.tokens.Delete(id)
-	if err == nil {
-		x.frozen.addToken(&t)
-	}
-}
-
-func (x *index) countExpiry(at int64, delta int) {
-	if n, _ := x.expiries.Delete(at); n+delta > 0 && at != 0 {
-		x.expiries.Set(at, n+delta)
-	}
-}
-
-// needsTokenSweep reports whether a token has expired, or the limit is reached.
-func (x *index) needsTokenSweep(now int64) bool {
-	earliest, _, ok := x.expiries.Min()
-	return (ok && earliest <= now) || x.tokens.Len() >= MaxTokens
-}
-
-func (d *Directory) addToken(t *Token) {
-	if user, ok := d.users[t.User]; ok { // otherwise the token is being deleted with its user
-		d.tokens.Set(t.ID, user.withToken(t))
-	}
-}
-
-func updateRow[V any, F record.Pointer[V]](m map[string]V, key, value []byte) {
-	delete(m, string(key))
-	if v, err := record.Decode[V, F](value); err == nil { // the nil value of a deletion does not decode
-		m[string(key)] = v
-	}
-}
-
-// Save creates a savepoint for a multi-step command, and returns the function that rolls back to it. The
-// maps are copied on write, because most transactions do not change them.
+// Save creates a savepoint for a multi-step command, and returns the function that rolls back to it.
 func (x *index) Save() func() {
+	x.Freeze()
 	before := *x
-	x.shared = true
 	return func() { *x = before }
 }
 
-func (x *index) cloneMaps() {
-	x.users = maps.Clone(x.users)
-	x.roles = maps.Clone(x.roles)
-	x.groups = maps.Clone(x.groups)
-	x.tokens = *x.tokens.Copy()
-	x.expiries = *x.expiries.Copy()
-	x.keys = maps.Clone(x.keys)
-	x.signingKeys = maps.Clone(x.signingKeys)
-	x.revokedSessions = maps.Clone(x.revokedSessions)
-	x.rights = maps.Clone(x.rights)
-	x.shared = false
+// Change updates the index for one written or deleted row.
+func (x *index) Change(t state.TableID, key, value []byte) {
+	if x.isShared {
+		x.current = x.current.clone()
+		x.isShared = false
+	}
+	d := x.current
+	if t == Roles && x.areRolesInUse {
+		d.roles = d.roles.clone()
+		x.areRolesInUse = false
+	}
+
+	name := string(key)
+	switch t {
+	case Users:
+		d.changeUser(name, decodeRow[User](value))
+	case Roles:
+		d.changeRole(name, decodeRow[Role](value))
+	case Groups:
+		d.changeGroup(name, decodeRow[Group](value))
+	case Tokens:
+		d.changeToken(name, decodeRow[Token](value))
+	case SigningKeys:
+		d.changeSigningKey(name, decodeRow[SigningKey](value))
+	case Meta:
+		d.changeMeta(decodeRow[AuthMeta](value))
+	case AccountKeys:
+		d.keys.Delete(name)
+		if k := decodeRow[AccountKey](value); k != nil {
+			d.keys.Set(name, k)
+		}
+	case Ended:
+		d.revokedSessions.Delete(name)
+		if value != nil {
+			d.revokedSessions.Set(name, struct{}{})
+		}
+	}
 }
 
-// Freeze returns the current *Directory. Unchanged users keep their compiled rules.
-func (x *index) Freeze() any {
-	if x.frozen != nil {
-		return x.frozen
+// decodeRow returns nil for a deletion, whose value does not decode. Appliers store only valid rows.
+func decodeRow[V any, F record.Pointer[V]](value []byte) *V {
+	row, err := record.Decode[V, F](value)
+	if err != nil {
+		return nil
+	}
+	return &row
+}
+
+// clone returns a directory whose trees can be changed. It still shares the roles, with their caches.
+func (d *Directory) clone() *Directory {
+	out := *d
+	out.users = copyTree(d.users)
+	out.holders = d.holders.clone()
+	out.grantsByUser = d.grantsByUser.clone()
+	out.grantsByHost = d.grantsByHost.clone()
+	out.tokens = copyTree(d.tokens)
+	out.importedTokens = copyTree(d.importedTokens)
+	out.tokenExpiries = copyTree(d.tokenExpiries)
+	out.keys = copyTree(d.keys)
+	out.revokedSessions = copyTree(d.revokedSessions)
+	return &out
+}
+
+func (d *Directory) changeMeta(m *AuthMeta) {
+	d.AuthMeta = AuthMeta{Revision: FirstRevision}
+	if m != nil {
+		d.AuthMeta = *m
+	}
+	d.guard = Guard(d.Revision)
+}
+
+// changeUser writes or deletes a user, and remembers the password hash that it loses.
+func (d *Directory) changeUser(name string, u *User) {
+	old, existed := d.users.Delete(name)
+	if existed {
+		d.roles.rights.Delete(old)
+	} else {
+		old = &account{groups: d.groupsWith(name)}
 	}
 
-	d := &Directory{
-		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)),
-		roles: maps.Clone(x.roles), tokens: &btree.Map[string, *Rights]{}, importedTokens: map[string]*Token{},
-		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
-		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, formerHashes: x.formerHashes, guard: Guard(x.meta.Revision),
-		digests: x.digests,
+	next := &account{}
+	if u != nil {
+		next = newAccount(*u, old.groups)
+		d.users.Set(name, next)
 	}
 
-	groupsOf := map[string][]*Group{}
-	for _, name := range slices.Sorted(maps.Keys(x.groups)) {
-		g := x.groups[name]
-		d.groups = append(d.groups, &g)
-		for _, member := range g.Members {
-			groupsOf[member] = append(groupsOf[member], &g)
+	for _, role := range difference(old.ownRoles, next.ownRoles) {
+		d.holders.remove(role, name)
+	}
+	for _, role := range difference(next.ownRoles, old.ownRoles) {
+		d.holders.add(role, name)
+	}
+	if len(old.Hash) > 0 && !bytes.Equal(old.Hash, next.Hash) {
+		d.formerHashes.Put(name, old.Hash)
+	}
+}
+
+func (d *Directory) groupsWith(member string) (groups []*Group) {
+	for _, g := range d.groups {
+		if hasName(g.Members, member) {
+			groups = append(groups, g)
 		}
 	}
+	return groups
+}
 
-	for name, u := range x.users {
-		r := x.rights[name]
-		if r == nil {
-			r = newRights(u, groupsOf[name], d.roles)
-			x.rights[name] = r
-		}
-		d.users[name] = r
+func (d *Directory) changeRole(name string, r *Role) {
+	if old := d.roles.remove(name); old != nil {
+		d.grantsByUser.remove(old.Grant.User, name)
+		d.grantsByHost.remove(old.Grant.VirtualHost, name)
 	}
-	for _, t := range x.tokens.Values() {
-		d.addToken(&t)
-		if t.Imported {
-			d.importedTokens[string(t.Hash)] = &t
-		}
-	}
-	for id, k := range x.keys {
-		d.keys[id] = &k
+	if r == nil {
+		return
 	}
 
-	sortSigningKeys(d.signingKeys)
-	publicKeys := make(map[string][]byte, len(d.signingKeys))
-	for i := range d.signingKeys {
-		publicKeys[d.signingKeys[i].ID] = d.signingKeys[i].Public
+	d.roles.put(r)
+	if r.Grant != (HostGrant{}) {
+		d.grantsByUser.add(r.Grant.User, name)
+		d.grantsByHost.add(r.Grant.VirtualHost, name)
+	}
+}
+
+// changeGroup writes or deletes a group, and updates its former and present members.
+func (d *Directory) changeGroup(name string, g *Group) {
+	var before, after []string
+	if at, found := findGroup(d.groups, name); found {
+		before = d.groups[at].Members
+	}
+	if g != nil {
+		after = g.Members
+	}
+	d.groups = replaceGroup(d.groups, name, g)
+
+	update := func(members []string, g *Group) {
+		for _, member := range members {
+			if old, exists := d.users.Get(member); exists {
+				d.roles.rights.Delete(old)
+				d.users.Set(member, newAccount(old.User, replaceGroup(old.groups, name, g)))
+			}
+		}
+	}
+	update(difference(before, after), nil)
+	update(after, g)
+}
+
+func findGroup(sorted []*Group, name string) (at int, found bool) {
+	return slices.BinarySearchFunc(sorted, name, func(g *Group, name string) int { return strings.Compare(g.Name, name) })
+}
+
+// replaceGroup returns a copy of the list with g in place of the named group, or without that if g is nil.
+func replaceGroup(sorted []*Group, name string, g *Group) []*Group {
+	groups := slices.Clone(sorted)
+	at, found := findGroup(groups, name)
+	if found {
+		groups = slices.Delete(groups, at, at+1)
+	}
+	if g != nil {
+		groups = slices.Insert(groups, at, g)
+	}
+	return groups
+}
+
+func (d *Directory) changeToken(id string, t *Token) {
+	if old, existed := d.tokens.Delete(id); existed {
+		d.roles.rights.Delete(old)
+		d.tokenExpiries.Delete(expiryKey(old))
+		if imported, _ := d.importedTokens.Get(string(old.Hash)); imported == old {
+			d.importedTokens.Delete(string(old.Hash))
+		}
+	}
+	if t == nil {
+		return
+	}
+
+	d.tokens.Set(id, t)
+	if t.Expires != 0 {
+		d.tokenExpiries.Set(expiryKey(t), t.Expires)
+	}
+	if t.Imported {
+		d.importedTokens.Set(string(t.Hash), t)
+	}
+}
+
+// expiryKey sorts tokens by their expiry. The flipped sign bit puts negative times first.
+func expiryKey(t *Token) string {
+	return string(binary.BigEndian.AppendUint64(nil, uint64(t.Expires)^(1<<63))) + t.ID
+}
+
+// needsTokenSweep reports whether a token has expired, or the limit is reached.
+func (d *Directory) needsTokenSweep(now int64) bool {
+	hasExpired := false
+	d.tokenExpiries.Ascend("", func(_ string, earliest int64) bool {
+		hasExpired = earliest <= now
+		return false
+	})
+	return hasExpired || d.tokens.Len() >= MaxTokens
+}
+
+func (d *Directory) changeSigningKey(id string, k *SigningKey) {
+	keys := slices.DeleteFunc(slices.Clone(d.signingKeys), func(k SigningKey) bool { return k.ID == id })
+	if k != nil {
+		keys = append(keys, *k)
+	}
+	sortSigningKeys(keys)
+	d.signingKeys = keys
+
+	publicKeys := make(map[string][]byte, len(keys))
+	for i := range keys {
+		publicKeys[keys[i].ID] = keys[i].Public
 	}
 	d.publicKeys = accesstoken.NewKeySet(publicKeys)
-	x.frozen = d
-	return d
 }

@@ -20,8 +20,8 @@ const (
 func (d *Directory) ForApplier(r *Rights) *ApplierRights {
 	a := &ApplierRights{}
 	bytes := 0
-	for _, name := range r.allRoles {
-		role := d.digests.get(name, d.roles)
+	for _, name := range r.account.allRoles {
+		role := d.roles.digest(name)
 		a.roles = append(a.roles, role)
 		bytes += len(name) + role.Bytes
 	}

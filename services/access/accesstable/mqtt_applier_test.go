@@ -12,14 +12,14 @@ import (
 )
 
 func TestApplierParsesOnlyTheRelevantRules(t *testing.T) {
-	var fleet Role
+	fleet := Role{Name: "fleet"}
 	for i := range policy.MaxRules {
 		fleet.Rules = append(fleet.Rules, fmt.Sprint("allow read mqtt/devices/%u/", i))
 	}
-	d := &Directory{digests: &digestCache{}, roles: map[string]Role{"fleet": fleet}}
+	d := directoryWith(fleet)
 
 	allocations := testing.AllocsPerRun(10, func() { // after a first run that makes the digest
-		rights := newRights(User{Roles: []string{"fleet"}}, nil, d.roles)
+		rights := rightsOfHolder(d)
 		allowed, _ := d.ForApplier(rights).AllowsMQTT(&policy.MQTTQuestion{Action: auth.Read, Filter: "devices/ann/7", User: "ann"})
 		require.True(t, allowed)
 	})
@@ -43,8 +43,8 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 
 	results := map[bool]int{}
 	for range 5000 {
-		d := &Directory{digests: &digestCache{}, roles: map[string]Role{"a": {Rules: randomRules()}, "b": {Rules: randomRules()}}}
-		rights := newRights(User{Roles: []string{"a", "b"}}, nil, d.roles).NarrowedBy(randomRules())
+		d := directoryWith(Role{Name: "a", Rules: randomRules()}, Role{Name: "b", Rules: randomRules()})
+		rights := rightsOfHolder(d).NarrowedBy(randomRules())
 		q := policy.MQTTQuestion{
 			Action: auth.Read, Filter: pick("ann/m7", "bob/m7", "$SYS/x", "ann", "a  b", "50%/x", "/"), Topic: pick("", "ann", "bob"),
 			User: "ann", ClientID: pick("m7", "m/8"), Door: policy.MQTTListener,
@@ -52,7 +52,7 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 
 		want := rights.AllowsMQTT(&q)
 		got, _ := d.ForApplier(rights).AllowsMQTT(&q)
-		require.Equal(t, want, got, "%+v with %v and the token %v", q, d.roles, rights.Token.Rules)
+		require.Equal(t, want, got, "%+v with %v and the token %v", q, rights.rules.parsed(), rights.Token.Rules)
 		results[want]++
 	}
 	require.Greater(t, min(results[true], results[false]), 200)

@@ -18,7 +18,7 @@ import (
 
 // rightsWith takes rules that are separated by semicolons.
 func rightsWith(userRules, tokenRules string) *Rights {
-	r := newRights(User{Name: "ann", Roles: []string{"r"}}, nil, map[string]Role{"r": {Rules: strings.Split(userRules, ";")}})
+	r := rightsOfHolder(directoryWith(Role{Name: "r", Rules: strings.Split(userRules, ";")}))
 	if tokenRules == "" {
 		return r
 	}

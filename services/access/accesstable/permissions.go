@@ -17,10 +17,9 @@ import (
 // Rights holds the effective permissions of a user, or of one of the user's API tokens.
 type Rights struct {
 	User
-	Root       bool     // has the role root and is not restricted by token rules
-	Token      *Token   // nil for the user itself
-	groups     []*Group // the user's groups
-	allRoles   []string
+	Root       bool   // has the role root and is not restricted by token rules
+	Token      *Token // nil for the user itself
+	account    *account
 	rules      *ruleSet
 	ownRules   *ruleSet // see LacksRabbitRead
 	tokenRules *ruleSet // further restricts rules; nil if there are no token rules
@@ -45,18 +44,13 @@ type Question struct {
 	Publishes bool
 }
 
-// newRights returns a user's permissions. roles holds all stored roles and must not change afterwards,
-// because rules are parsed lazily.
-func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
-	all := sortedSet(u.Roles, u.Given)
-	for _, g := range groups {
-		all = sortedSet(all, g.Roles)
-	}
-
+// newRights returns a user's permissions. roles must not change afterwards, because rules are parsed lazily.
+func newRights(u *account, roles *roleSet) *Rights {
+	rules := roles.rulesOfUser(u.allRoles)
 	return &Rights{
-		User: u, Root: slices.Contains(all, Root), groups: groups, allRoles: all,
-		rules:    newRuleSet(func() []policy.Rule { return rulesOf(all, roles) }),
-		ownRules: newRuleSet(func() []policy.Rule { return ownRulesOf(all, roles) }),
+		User: u.User, Root: hasName(u.allRoles, Root), account: u,
+		rules:    rules,
+		ownRules: rules.derive(roles.withoutTranslated),
 		networks: sync.OnceValue(func() policy.Networks {
 			n, _ := policy.ParseNetworks("", u.Networks) // validated when they were stored
 			return n
@@ -65,11 +59,11 @@ func newRights(u User, groups []*Group, roles map[string]Role) *Rights {
 }
 
 // AllRoles returns the sorted roles that the user has directly, from single sign-on and from groups.
-func (r *Rights) AllRoles() []string { return r.allRoles }
+func (r *Rights) AllRoles() []string { return r.account.allRoles }
 
 // GroupNames returns the sorted names of the user's groups.
 func (r *Rights) GroupNames() (names []string) {
-	for _, g := range r.groups {
+	for _, g := range r.account.groups {
 		names = append(names, g.Name)
 	}
 	return names
@@ -81,7 +75,7 @@ func (r *Rights) GroupGiving(role string) string {
 	if slices.Contains(r.Roles, role) || slices.Contains(r.Given, role) {
 		return ""
 	}
-	for _, g := range r.groups {
+	for _, g := range r.account.groups {
 		if slices.Contains(g.Roles, role) {
 			return g.Name
 		}
@@ -117,8 +111,8 @@ func (r *Rights) FromUnknownAddress() *Rights {
 	}
 
 	out := *r
-	out.rules = newRuleSet(func() (rules []policy.Rule) {
-		for _, rule := range r.rules.parsed() {
+	out.rules = r.rules.derive(func(all []policy.Rule) (rules []policy.Rule) {
+		for _, rule := range all {
 			if !rule.Deny || len(rule.From) == 0 {
 				rule.From = nil
 				rules = append(rules, rule)
@@ -205,7 +199,7 @@ func (r *Rights) Deciding(q *Question) *policy.Rule {
 	return rule
 }
 
-func rootRule() *policy.Rule { return &rulesOf([]string{Root}, nil)[0] }
+func rootRule() *policy.Rule { return &newRoleSet().parse([]string{Root})[0] }
 
 // MayComeFrom reports whether the user may connect from addr, given as host:port.
 func (r *Rights) MayComeFrom(addr string) bool {
@@ -264,6 +258,10 @@ type ruleSet struct {
 	base       func() *policy.Set
 	expanded   atomic.Pointer[expandedSet]   // cached for the most recent area tree
 	beyondMQTT atomic.Pointer[setBeyondMQTT] // cached for the most recent topics
+
+	// withHostRoles returns the set that also has the user's host roles for some names of the kind vhost. It is nil
+	// unless there are host roles, which the other fields leave out. See roleSet.
+	withHostRoles func(names policy.Span) *ruleSet
 }
 
 // expandedSet is a rule set with the inherited rules for one version of the area tree.
@@ -277,8 +275,20 @@ func newRuleSet(parse func() []policy.Rule) *ruleSet {
 	return &ruleSet{parsed: parsed, base: sync.OnceValue(func() *policy.Set { return policy.NewSet(parsed()) })}
 }
 
+// derive returns the set with the rules that convert makes of these. convert must not change its argument.
+func (s *ruleSet) derive(convert func([]policy.Rule) []policy.Rule) *ruleSet {
+	out := newRuleSet(func() []policy.Rule { return convert(s.parsed()) })
+	if s.withHostRoles != nil {
+		out.withHostRoles = func(names policy.Span) *ruleSet { return s.withHostRoles(names).derive(convert) }
+	}
+	return out
+}
+
 // setFor returns the rules for evaluating q, including those inherited from parent areas if q's kind has areas.
 func (s *ruleSet) setFor(q *Question) *policy.Set {
+	if q.Kind == "vhost" && s.withHostRoles != nil {
+		return s.withHostRoles(q.Names).base()
+	}
 	if q.Topics != nil {
 		return s.setForTopics(q.Topics)
 	}
@@ -291,45 +301,6 @@ func (s *ruleSet) setFor(q *Question) *policy.Set {
 	set := policy.NewSet(policy.InAreas(s.parsed(), q.Areas))
 	s.expanded.Store(&expandedSet{q.Areas, set})
 	return set
-}
-
-// digestCache has the digests of one version of the roles. It needs no limit, since it grows only with their text.
-type digestCache struct {
-	byRole sync.Map // name → *policy.MQTTDigest
-}
-
-func (c *digestCache) get(name string, roles map[string]Role) *policy.MQTTDigest {
-	if cached, ok := c.byRole.Load(name); ok {
-		return cached.(*policy.MQTTDigest)
-	}
-
-	digest := policy.NewMQTTDigest(rulesOf([]string{name}, roles))
-	c.byRole.Store(name, digest)
-	return digest
-}
-
-// rulesOf returns the parsed rules and etcd permissions of the named roles.
-func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
-	for _, name := range names {
-		role, isStored := roles[name]
-		builtIn := builtInRules[name]
-		if isStored && IsTagRole(name) { // it is older than the built-in role
-			builtIn = nil
-		}
-		parsed, err := policy.ParseAll("rules", slices.Concat(builtIn, role.Rules))
-		if err != nil {
-			continue // the applier stores only valid rules
-		}
-		for i := range role.Permissions {
-			parsed = append(parsed, role.Permissions[i].rule())
-		}
-
-		for i := range parsed {
-			parsed[i].Role = name
-		}
-		rules = append(rules, parsed...)
-	}
-	return rules
 }
 
 // OnlyInEtcd ends the text of an etcd permission that no rule can express, and makes it invalid as a rule.
@@ -384,5 +355,10 @@ func (p *Permission) rule() policy.Rule {
 
 // HasConditions reports whether the listener or client address can affect a permission check.
 func (r *Rights) HasConditions() bool {
-	return !r.Root && (r.rules.base().HasConditions() || (r.tokenRules != nil && r.tokenRules.base().HasConditions()))
+	if r.Root {
+		return false
+	}
+	hasHostRoles := r.rules.withHostRoles != nil // their rules name a listener
+	tokenHasConditions := r.tokenRules != nil && r.tokenRules.base().HasConditions()
+	return hasHostRoles || r.rules.base().HasConditions() || tokenHasConditions
 }

@@ -1,6 +1,7 @@
 package accesstable
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -84,12 +85,52 @@ func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
 			return nil, err
 		}
 	}
+	return nil, p.putRoles(tx, m)
+}
+
+// putRoles stores the roles and grants them. A user's row lists all its roles, so it is written only once.
+func (p *RabbitChange) putRoles(tx *state.Tx, m AuthMeta) error {
+	byUser := map[string][]string{}
 	for i := range p.Roles {
-		if err := p.Roles[i].put(tx, m); err != nil {
-			return nil, err
+		role := &p.Roles[i]
+		if err := role.put(tx); err != nil {
+			return err
+		}
+
+		if tx.AtLeastVersion(clusterversion.GroupedGrants) {
+			byUser[role.Grant.User] = append(byUser[role.Grant.User], role.Name)
+		} else if _, err := applyUserGrant(tx, m, &Grant{User: role.Grant.User, Role: role.Name}); err != nil {
+			return err
 		}
 	}
-	return nil, nil
+
+	for _, user := range slices.Sorted(maps.Keys(byUser)) {
+		if err := grantRoles(tx, user, sortedSet(byUser[user])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// grantRoles adds sorted roles to those of a user, if that exists.
+func grantRoles(tx *state.Tx, user string, roles []string) error {
+	known, exists := indexed(tx).users.Get(user)
+	lacks := func(role string) bool { return !hasName(known.Roles, role) }
+	if !exists || !slices.ContainsFunc(roles, lacks) {
+		return nil
+	}
+
+	u, _, err := getUser(tx, user)
+	if err != nil {
+		return err
+	}
+	for _, role := range roles {
+		if at, found := slices.BinarySearch(u.Roles, role); !found {
+			u.Roles = slices.Insert(u.Roles, at, role)
+		}
+	}
+	putUser(tx, u)
+	return nil
 }
 
 func (p *RabbitChange) applyDeletes(tx *state.Tx, m AuthMeta) error {
@@ -99,25 +140,19 @@ func (p *RabbitChange) applyDeletes(tx *state.Tx, m AuthMeta) error {
 		_, err := applyUserDelete(tx, m, &Name{p.DeleteUser})
 		return err
 	case len(p.DeleteRoles) > 0:
-		return deleteRolesIf(tx, func(r *Role) bool { return slices.Contains(p.DeleteRoles, r.Name) })
+		isMissing := func(name string) bool {
+			_, exists := indexed(tx).Role(name)
+			return !exists
+		}
+		return deleteAndAuditRoles(tx, slices.DeleteFunc(sortedSet(p.DeleteRoles), isMissing))
 	case p.DeleteHost != "":
-		return deleteRolesIf(tx, func(r *Role) bool { return r.Grant.VirtualHost == p.DeleteHost })
+		return deleteAndAuditRoles(tx, indexed(tx).grantsByHost.get(p.DeleteHost))
 	}
 	return nil
 }
 
-func deleteRolesIf(tx *state.Tx, match func(*Role) bool) error {
-	var names []string
-	err := EachRole(tx, func(r *Role) error {
-		if match(r) {
-			names = append(names, r.Name)
-		}
-		return nil
-	})
-	if err != nil || len(names) == 0 {
-		return err
-	}
-
+// deleteAndAuditRoles deletes stored roles, whose names are sorted.
+func deleteAndAuditRoles(tx *state.Tx, names []string) error {
 	for _, name := range names {
 		auditNamedChange(tx, KindRoleDelete, name)
 	}
@@ -147,6 +182,17 @@ func (in *RabbitUser) put(tx *state.Tx, revision uint64) error {
 	return nil
 }
 
+// PasswordEpoch returns a number that rises with each new password, and stays when a login upgrades the hash. It is
+// 0 unless the user has a password, and it or its hash came from RabbitMQ or its API. See credentials.KnownPasswords.
+func (u *User) PasswordEpoch() uint64 {
+	gotRabbitHash := u.Origin == "" && len(u.Fingerprint) > 0
+	isRabbit := gotRabbitHash || strings.HasPrefix(u.Origin, RabbitOrigin)
+	if !isRabbit || len(u.Hash) == 0 {
+		return 0
+	}
+	return u.TokensFrom
+}
+
 // setTags replaces the user's tags, and the roles that stand for them.
 func (u *User) setTags(tx *state.Tx, tags []string) {
 	isTag := func(role string) bool { return IsTagRole(role) && isBuiltIn(tx, role) }
@@ -162,9 +208,9 @@ func (u *User) setTags(tx *state.Tx, tags []string) {
 // CurrentTags returns the tags as they were set, corrected for the roles that were granted or revoked since.
 func (u *User) CurrentTags() []string {
 	tags := slices.DeleteFunc(append([]string{}, u.Tags...), func(tag string) bool {
-		return IsTagRole(TagRolePrefix+tag) && !slices.Contains(u.Roles, TagRolePrefix+tag)
+		return IsTagRole(TagRolePrefix+tag) && !hasName(u.Roles, TagRolePrefix+tag)
 	})
-	for _, role := range u.Roles {
+	for _, role := range withPrefix(u.Roles, TagRolePrefix) {
 		if tag := strings.TrimPrefix(role, TagRolePrefix); IsTagRole(role) && !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
@@ -172,7 +218,7 @@ func (u *User) CurrentTags() []string {
 	return tags
 }
 
-func (in *RabbitRole) put(tx *state.Tx, m AuthMeta) error {
+func (in *RabbitRole) put(tx *state.Tx) error {
 	r, existed, err := getRole(tx, in.Name)
 	if err != nil {
 		return err
@@ -185,6 +231,5 @@ func (in *RabbitRole) put(tx *state.Tx, m AuthMeta) error {
 	r.Grant = in.Grant
 	putRole(tx, r)
 	audit(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
-	_, err = applyUserGrant(tx, m, &Grant{User: in.Grant.User, Role: r.Name})
-	return err
+	return nil
 }

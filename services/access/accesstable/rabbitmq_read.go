@@ -28,10 +28,13 @@ func (r *Rights) LacksRabbitRead(q *Question) bool {
 	return !r.ownRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From)
 }
 
-// ownRulesOf is rulesOf without the rules that stand for RabbitMQ's configure and write.
-func ownRulesOf(names []string, roles map[string]Role) []policy.Rule {
-	return slices.DeleteFunc(rulesOf(names, roles), func(rule policy.Rule) bool {
-		role := roles[rule.Role]
+// withoutTranslated returns the rules without those that stand for RabbitMQ's configure and write.
+func (s *roleSet) withoutTranslated(rules []policy.Rule) []policy.Rule {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule policy.Rule) bool {
+		role, isStored := s.rows.Get(rule.Role)
+		if !isStored {
+			return false
+		}
 		isFromRabbitMQ := role.Grant.User != "" || strings.HasPrefix(role.Origin, RabbitOrigin)
 		return isFromRabbitMQ && looksTranslated(rule.Text)
 	})

@@ -317,7 +317,7 @@ func Register(reg *state.Registry) {
 	declareEssential(reg)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	registerClockBack(reg)
-	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
+	reg.AddIndex(IndexName, indexedTables, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 }
 
@@ -360,7 +360,7 @@ func CheckUnchanged(tx *state.Tx, condition []byte) error {
 		return err
 	}
 
-	m := &tx.Index(IndexName).(*index).meta // runs for every write, so avoid decoding the row
+	m := &indexed(tx).AuthMeta // runs for every write, so avoid decoding the row
 	if holds := (m.Enabled && m.Revision == want) || (!m.Enabled && want == disabledRevision); !holds {
 		return errChanged(want, m.Revision)
 	}

@@ -3,7 +3,6 @@ package accesstable
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"path/filepath"
@@ -182,9 +181,10 @@ func TestIndexRebuiltEqualsIncremental(t *testing.T) {
 }
 
 func describe(a *Directory) string {
-	s := fmt.Sprintf("%+v %v %v %v %v %v %v", a.AuthMeta, a.UserNames(), a.RoleNames(), a.TokenIDs(), a.SigningKeys(), a.revokedSessions, a.PublicKeys().List())
-	for _, k := range slices.Sorted(maps.Keys(a.keys)) {
-		s += fmt.Sprintf(" %+v", *a.keys[k])
+	s := fmt.Sprintf("%+v %v %v %v %v %v %v", a.AuthMeta, a.UserNames(), a.RoleNames(), a.TokenIDs(), a.SigningKeys(), a.revokedSessions.Keys(), a.PublicKeys().List())
+	s += fmt.Sprint(a.holders.pairs.Keys(), a.grantsByUser.pairs.Keys(), a.grantsByHost.pairs.Keys(), a.tokenExpiries.Keys())
+	for _, k := range a.keys.Values() {
+		s += fmt.Sprintf(" %+v", *k)
 	}
 	for _, n := range a.UserNames() {
 		u, _ := a.User(n)
@@ -216,9 +216,7 @@ func TestRangePermissionsMatchSingleKeys(t *testing.T) {
 			}
 			perms = append(perms, p)
 		}
-		x := &index{users: map[string]User{"u": {Name: "u", Roles: []string{"r"}}}, roles: map[string]Role{"r": {Name: "r", Permissions: perms}}}
-		x.rights = map[string]*Rights{}
-		u, _ := x.Freeze().(*Directory).User("u")
+		u := rightsOfHolder(directoryWith(Role{Name: "r", Permissions: perms}))
 		one := func(k []byte) bool {
 			for _, p := range perms {
 				if bytes.Equal(p.Key, k) || (len(p.End) > 0 && bytes.Compare(p.Key, k) <= 0 && (p.End[0] == 0 || bytes.Compare(k, p.End) < 0)) {

@@ -53,10 +53,14 @@ func Merge(in []Span) (out []Span) {
 // Subtract returns the names that are in allowed but not in denied. Both lists must be merged.
 func Subtract(allowed, denied []Span) (out []Span) {
 	for _, s := range allowed {
+		for len(denied) > 0 && denied[0].To != "" && denied[0].To <= s.From {
+			denied = denied[1:] // it also ends before the later spans
+		}
+
 		hasRemainder := true
 		for _, d := range denied {
 			if !d.overlaps(s) {
-				continue
+				break
 			}
 			if s.From < d.From {
 				out = append(out, Span{s.From, d.From})

@@ -36,6 +36,18 @@ func HostOf(kind string, names Span) (host, objectKind string) {
 	return vhost.Unescape(host), objectKind
 }
 
+// OnlyHostOf returns the virtual host of some names of the kind vhost. isOne is false if they reach beyond it.
+func OnlyHostOf(names Span) (host string, isOne bool) {
+	escaped, _, _ := strings.Cut(names.From, "/")
+	isOne = names == NameSpan(escaped) || PrefixSpan(escaped+"/").contains(names)
+	return vhost.Unescape(escaped), isOne
+}
+
+// StaysInside reports whether a rule names only what lies in a virtual host, and so decides nothing about others.
+func (r *Rule) StaysInside(host string) bool {
+	return r.Kind == "vhost" && PrefixSpan(vhost.Escape(host)+"/").contains(r.Names)
+}
+
 // OfDemand is like Of, but tells opening a virtual host from administering it.
 func OfDemand(d auth.Demand) (kind string, names Span) {
 	r := d.Resource

@@ -22,6 +22,9 @@ type consumerCounts struct {
 // ServePeers registers the service's calls between nodes.
 func (s *Service) ServePeers(mux *wire.Mux) {
 	s.hosts.servePeers(mux)
+	if s.accounts != nil {
+		s.accounts.ServePeers(mux)
+	}
 	mux.Unary(methodCountConsumers, "mq.count_consumers", func(ctx context.Context, req, dst []byte) ([]byte, error) {
 		var queues []string
 		if err := operation.Decode(req, &queues); err != nil {

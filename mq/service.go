@@ -143,7 +143,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
 	if d.Passwords != nil {
 		checkHost := func(host string) error { return s.topology().CheckVirtualHost(host) }
-		s.accounts = &rabbitmq.Accounts{Replica: d.Replica, Auth: s.auth, Passwords: d.Passwords, CheckHost: checkHost}
+		s.accounts = &rabbitmq.Accounts{Replica: d.Replica, Auth: s.auth, Passwords: d.Passwords, Peers: d.Peers, CheckHost: checkHost}
 	}
 	s.cfg.Store(&cfg)
 	s.limiter = publishLimiter{node: n, cfg: &s.cfg}

@@ -97,9 +97,11 @@ func (a *authenticator) identifyByPassword(ctx context.Context, user, password, 
 	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
 	if known {
 		attempt.Hash = u.Hash
+		attempt.Epoch = u.PasswordEpoch()
 
 		// A paused client must not go on guessing against the cache.
 		if a.recent.confirms(attempt, now) && u.MayComeFrom(addr) && a.passwords.Guesses.Admit(attempt, now) == nil {
+			a.passwords.Known.Remember(attempt)
 			p.Name = user
 			p.Shown = auth.Shown{Revision: d.Revision}
 			return p, nil

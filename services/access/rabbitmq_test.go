@@ -2,6 +2,8 @@ package access
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"testing"
@@ -9,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/credentials"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -145,4 +148,57 @@ func TestRabbitPermissionsEndWithTheirHostOrUser(t *testing.T) {
 
 	require.NoError(t, f.accounts.DeleteUser(f.by("root"), "boss"))
 	require.Equal(t, []string{"team"}, f.service.store.directory().RoleNames())
+}
+
+func saltedHash(salt, password string) string {
+	digest := sha256.Sum256([]byte(salt + password))
+	return base64.StdEncoding.EncodeToString(append([]byte(salt), digest[:]...))
+}
+
+func TestOnlyANewPasswordEndsLogins(t *testing.T) {
+	f := newRabbitFixture(t)
+	setHash := func(salt, password string) rabbitmq.Result {
+		return f.mustSet("boss", `"users": [{"name": "app", "password_hash": "`+saltedHash(salt, password)+`"}]`)
+	}
+	logIn := func(password string) auth.Principal {
+		ctx, err := f.basic("app", password, "10.0.0.1:1")
+		require.NoError(t, err)
+		return auth.FromContext(ctx)
+	}
+	lasts := func(p auth.Principal) bool {
+		_, valid := f.service.store.directory().Again(p.Name, p.Shown, f.now)
+		return valid
+	}
+
+	setHash("salt", "first")
+	login := logIn("first") // this upgrades the hash
+	require.Zero(t, setHash("abcd", "first").Changed)
+	require.Zero(t, setHash("efgh", "first").Changed)
+	require.True(t, lasts(login))
+
+	logIn("first")
+	f.do(accesstable.KindUserSessionsEnd, &accesstable.Name{Name: "app"})
+	again := logIn("first") // from the cache of recent logins
+	setHash("ijkl", "first")
+	require.False(t, lasts(login))
+	require.True(t, lasts(again))
+
+	require.Equal(t, 1, setHash("ijkl", "second").Changed)
+	require.False(t, lasts(again))
+	require.Equal(t, 1, setHash("mnop", "first").Changed, "the node's knowledge is of an earlier password")
+	login = logIn("first")
+
+	app, _ := f.service.store.directory().User("app")
+	isKnown := func() bool {
+		f.service.passwords.Known.Forget(f.service.store.directory().HasEpochEnded)
+		return f.service.passwords.Known.Matches("app", app.PasswordEpoch(), credentials.RabbitHash("sha256", saltedHash("qrst", "first")))
+	}
+	require.True(t, isKnown())
+	require.NoError(t, f.accounts.DeleteUser(f.by("boss"), "app"))
+	require.False(t, isKnown())
+	setHash("uvwx", "first")
+	require.False(t, lasts(login))
+
+	f.do(accesstable.KindUserSet, &accesstable.UserSettings{Name: "ann", Changes: accesstable.SetPassword, Hash: app.Hash})
+	require.Zero(t, f.service.store.directory().Attempt("ann", "first", "").Epoch, "the password of NekoQ's own user is not kept")
 }

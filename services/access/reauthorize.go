@@ -108,6 +108,9 @@ func (s *Service) Run(ctx context.Context) {
 
 		d := s.store.directory()
 		s.announceOwnerChanges(ctx, d)
+		if d != nil && d != prevDirectory {
+			s.passwords.Known.Forget(d.HasEpochEnded)
+		}
 		if d == nil || !d.Enabled {
 			prevDirectory = d
 			return

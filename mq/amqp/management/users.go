@@ -1,7 +1,6 @@
 package management
 
 import (
-	"slices"
 	"strconv"
 
 	"nekoq/services/access/rabbitmq"
@@ -36,36 +35,28 @@ func whoAmI(r *request) (any, error) {
 	return object{"name": auth.FromContext(r.ctx).Name, "tags": r.Service.Accounts().CallerTags(r.ctx)}, nil
 }
 
-// selects reports whether a user and a virtual host match those that the path names.
-func (r *request) selects(user, host string) bool {
-	return (r.PathValue("user") == "" || r.PathValue("user") == user) && (r.host == "" || r.host == host)
+func usersOf(selected *rabbitmq.Definitions) []rabbitmq.User { return selected.Users }
+
+func permissionsOf(selected *rabbitmq.Definitions) []rabbitmq.Permission { return selected.Permissions }
+
+func topicPermissionsOf(selected *rabbitmq.Definitions) []rabbitmq.TopicPermission {
+	return selected.TopicPermissions
 }
 
-func usersOf(r *request, all *rabbitmq.Definitions) []rabbitmq.User {
-	return slices.DeleteFunc(all.Users, func(u rabbitmq.User) bool { return !r.selects(u.Name, r.host) })
-}
-
-func permissionsOf(r *request, all *rabbitmq.Definitions) []rabbitmq.Permission {
-	return slices.DeleteFunc(all.Permissions, func(p rabbitmq.Permission) bool { return !r.selects(p.User, p.VHost) })
-}
-
-func topicPermissionsOf(r *request, all *rabbitmq.Definitions) []rabbitmq.TopicPermission {
-	return slices.DeleteFunc(all.TopicPermissions, func(p rabbitmq.TopicPermission) bool { return !r.selects(p.User, p.VHost) })
-}
-
-// listAccounts returns the handler for a list of users or permissions.
-func listAccounts[T any](pick func(*request, *rabbitmq.Definitions) []T) func(*request) (any, error) {
+// listAccounts returns the handler for a list of the users or permissions that the path selects.
+func listAccounts[T any](pick func(*rabbitmq.Definitions) []T) func(*request) (any, error) {
+	_, onlyUsers := any(new(T)).(*rabbitmq.User)
 	return func(r *request) (any, error) {
-		all, err := r.Service.Accounts().List(r.ctx)
+		user := r.PathValue("user")
+		selected, err := r.Service.Accounts().Select(r.ctx, rabbitmq.Selection{User: user, Host: r.host, OnlyUsers: onlyUsers})
 		if err != nil {
 			return nil, err
 		}
-		user := r.PathValue("user")
-		if user != "" && !slices.ContainsFunc(all.Users, func(u rabbitmq.User) bool { return u.Name == user }) {
+		if user != "" && len(selected.Users) == 0 {
 			return nil, errs.New(errs.NotFound, "user %.200q not found", user)
 		}
 
-		items := pick(r, all)
+		items := pick(selected)
 		if user != "" && r.host != "" && len(items) == 0 {
 			return nil, errs.New(errs.NotFound, "user %.200q has no such permission in the virtual host %q", user, r.host)
 		}
@@ -74,21 +65,13 @@ func listAccounts[T any](pick func(*request, *rabbitmq.Definitions) []T) func(*r
 }
 
 func putUser(r *request) (any, error) {
-	var user rabbitmq.User
-	var given struct {
-		Password *string
-		Hash     *string `json:"password_hash"`
-	}
-	if err := r.decode(&user); err != nil {
-		return nil, err
-	}
+	var given rabbitmq.GivenUser
 	if err := r.decode(&given); err != nil {
 		return nil, err
 	}
 
-	user.Name = r.PathValue("user")
-	user.ClearPassword = (given.Password != nil || given.Hash != nil) && user.Password+user.PasswordHash == ""
-	return r.setAccounts(&rabbitmq.Definitions{Users: []rabbitmq.User{user}})
+	given.Name = r.PathValue("user")
+	return r.setAccounts(&rabbitmq.Definitions{Users: []rabbitmq.User{given.Resolve()}})
 }
 
 func putPermission(r *request) (any, error) {

@@ -13,15 +13,11 @@ import (
 // objectCost is the memory that the export of an exchange, a queue or a binding takes.
 const objectCost = 1 << 10
 
-// hiddenHash stands for each exported password. RabbitMQ erases the password of a user who has no hash, but rejects
-// the file for this one, which is not base64.
-const hiddenHash = "(hidden)"
-
 // NewFile returns an empty file for the whole broker or, without accounts, for one virtual host.
 func NewFile(accounts *rabbitmq.Definitions) *File {
 	if accounts != nil {
 		for i := range accounts.Users {
-			accounts.Users[i].PasswordHash = hiddenHash
+			accounts.Users[i].PasswordHash = rabbitmq.HiddenHash
 		}
 	}
 	return &File{Definitions: accounts, Policies: []policy{}, Parameters: []parameter{}, Exchanges: []exchange{}, Queues: []queue{}, Bindings: []binding{}}

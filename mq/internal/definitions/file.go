@@ -168,12 +168,14 @@ type parser struct {
 	*json.Decoder
 	text []byte
 	file *File
+
+	users []rabbitmq.GivenUser
 }
 
 func (p *parser) parse() error {
 	f := p.file
 	lists := map[string]func() any{
-		"vhosts": next(&f.VirtualHosts), "users": next(&f.Users), "permissions": next(&f.Permissions), "topic_permissions": next(&f.TopicPermissions),
+		"vhosts": next(&f.VirtualHosts), "users": next(&p.users), "permissions": next(&f.Permissions), "topic_permissions": next(&f.TopicPermissions),
 		"policies": next(&f.Policies), "parameters": next(&f.Parameters), "exchanges": next(&f.Exchanges), "queues": next(&f.Queues), "bindings": next(&f.Bindings),
 	}
 
@@ -191,6 +193,10 @@ func (p *parser) parse() error {
 		if !slices.Contains(aboutTheExport, field) {
 			f.warnings.Addf("ignored the unknown field %.100q", field)
 		}
+	}
+
+	for i := range p.users {
+		f.Users = append(f.Users, p.users[i].Resolve())
 	}
 	return result
 }
@@ -216,6 +222,8 @@ func (p *parser) parseList(field string, newItem func() any) error {
 	for p.More() {
 		var raw json.RawMessage
 		_ = p.Decode(&raw)
+		p.warnOfMissing(field, raw)
+
 		item := newItem()
 		strict := json.NewDecoder(bytes.NewReader(raw))
 		strict.DisallowUnknownFields()
@@ -230,6 +238,24 @@ func (p *parser) parseList(field string, newItem func() any) error {
 	}
 	_, err := p.Token()
 	return err
+}
+
+// patternFields lists the fields that a PUT requires of an item. A file may omit them, and so allows nothing.
+var patternFields = map[string][]string{
+	"permissions":       {"configure", "write", "read"},
+	"topic_permissions": {"write", "read"},
+}
+
+func (p *parser) warnOfMissing(list string, item json.RawMessage) {
+	var fields map[string]any
+	if patternFields[list] == nil || json.Unmarshal(item, &fields) != nil {
+		return
+	}
+	for _, name := range patternFields[list] {
+		if fields[name] == nil {
+			p.file.warnings.Addf("%s: an item of the user %.200q has no pattern %s, which counts as empty", list, fields["user"], name)
+		}
+	}
 }
 
 func describeMismatch(err error) string {

@@ -62,7 +62,7 @@ func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 	}
 
 	if into == "" {
-		p.addAccounts(f.Definitions)
+		p.Accounts = *f.Definitions
 		if err := each("vhosts", f.VirtualHosts, p.addHost); err != nil {
 			return nil, err
 		}
@@ -81,16 +81,6 @@ func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 
 func (f *File) hasHostsOrAccounts() bool {
 	return len(f.VirtualHosts) > 0 || len(f.Users) > 0 || len(f.Permissions) > 0 || len(f.TopicPermissions) > 0
-}
-
-// addAccounts adds the users and their permissions. A hash that an export has hidden counts as omitted.
-func (p *Plan) addAccounts(accounts *rabbitmq.Definitions) {
-	p.Accounts = *accounts
-	for i, user := range p.Accounts.Users {
-		if user.PasswordHash == hiddenHash {
-			p.Accounts.Users[i].PasswordHash = ""
-		}
-	}
 }
 
 // addContents adds what lies inside the virtual hosts. The bindings come last, because they need both their ends.

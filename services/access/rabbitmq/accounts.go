@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -22,6 +23,7 @@ type Accounts struct {
 	Replica   replica.Replica
 	Auth      auth.Authorizer
 	Passwords *credentials.Passwords
+	Peers     Peers // nil for a single node
 	// CheckHost returns an error unless a virtual host exists and is not being deleted. It may read local state.
 	CheckHost func(host string) error
 }
@@ -53,20 +55,35 @@ func (a *Accounts) authorizedDirectory(ctx context.Context, action auth.Action) 
 
 // List returns RabbitMQ's users without their passwords, and NekoQ's own users that have tags or permissions.
 func (a *Accounts) List(ctx context.Context) (*Definitions, error) {
+	return a.Select(ctx, Selection{})
+}
+
+// Selection narrows a list of accounts. Its zero value selects all.
+type Selection struct {
+	User      string
+	Host      string // selects the permissions in this virtual host, and without User only the users who have some
+	OnlyUsers bool   // omits the permissions
+}
+
+// Select is like List, but reads only the selected accounts.
+func (a *Accounts) Select(ctx context.Context, s Selection) (*Definitions, error) {
 	d, err := a.authorizedDirectory(ctx, auth.Read)
 	if err != nil {
 		return nil, err
 	}
 
 	out := &Definitions{Users: []User{}, Permissions: []Permission{}, TopicPermissions: []TopicPermission{}}
-	for _, name := range d.UserNames() {
-		u, _ := d.User(name)
-		tags := u.CurrentTags()
-		roles := hostRoles(d, u)
-		if isFromRabbitMQ(u.Origin) || len(tags)+len(roles) > 0 {
-			out.Users = append(out.Users, User{Name: name, Tags: tags})
+	for _, name := range s.userNames(d) {
+		u, exists := d.User(name)
+		if !exists || !isListed(d, u) {
+			continue
 		}
-		for _, role := range roles {
+		out.Users = append(out.Users, User{Name: name, Tags: u.CurrentTags()})
+		if s.OnlyUsers {
+			continue
+		}
+
+		for _, role := range hostRoles(d, u, s.Host) {
 			g := decodeGrant(role.Grant)
 			if g.Permission != nil {
 				out.Permissions = append(out.Permissions, *g.Permission)
@@ -75,6 +92,28 @@ func (a *Accounts) List(ctx context.Context) (*Definitions, error) {
 		}
 	}
 	return out, nil
+}
+
+func (s Selection) userNames(d *accesstable.Directory) []string {
+	switch {
+	case s.User != "":
+		return []string{s.User}
+	case s.Host != "" && s.Host != vhost.Default: // in that, a role may have no Grant
+		return d.UsersOfHost(s.Host)
+	}
+	return d.UserNames()
+}
+
+// isListed reports whether a user comes from RabbitMQ, or has its tags or permissions.
+func isListed(d *accesstable.Directory, u *accesstable.Rights) bool {
+	if isFromRabbitMQ(u.Origin) || len(u.CurrentTags()) > 0 {
+		return true
+	}
+	isPermission := func(name string) bool {
+		role, _ := d.Role(name)
+		return role.Grant.User == u.Name
+	}
+	return slices.ContainsFunc(u.Roles, isPermission) || len(hostRoles(d, u, vhost.Default)) > 0
 }
 
 // CallerTags returns the caller's own tags, or else the highest that its permissions amount to.
@@ -104,7 +143,12 @@ func (a *Accounts) Check(ctx context.Context, defs *Definitions, newHosts []stri
 	if err != nil {
 		return err
 	}
-	return (&plan{Accounts: a, stored: d, newHosts: newHosts}).set(ctx, defs)
+
+	p := &plan{Accounts: a, stored: d, newHosts: map[string]bool{}}
+	for _, host := range newHosts {
+		p.newHosts[host] = true
+	}
+	return p.set(ctx, defs)
 }
 
 // Set creates or updates accounts. It validates all of them first, and writes only those that differ, in batches.
@@ -112,9 +156,9 @@ func (a *Accounts) Set(ctx context.Context, defs *Definitions) (Result, error) {
 	if defs.isEmpty() {
 		return Result{}, nil
 	}
-	hashes := map[passwordChange][]byte{}
+	work := &passwordWork{hashes: map[passwordChange][]byte{}, isSame: map[newHash]bool{}}
 	return a.change(ctx, func(p *plan) error {
-		p.hashes = hashes
+		p.work = work
 		return p.set(ctx, defs)
 	})
 }
@@ -189,21 +233,39 @@ func (a *Accounts) change(ctx context.Context, fill func(*plan) error) (Result, 
 // GrantToCreator is a step of the command that sets a virtual host. If the host is new, the caller gets all
 // permissions there. The step always submits, so that a retry has the same steps as its first attempt.
 func (a *Accounts) GrantToCreator(ctx context.Context, host string) error {
+	return a.GrantAllToCreator(ctx, []string{host})
+}
+
+// GrantAllToCreator is GrantToCreator for a command that sets several virtual hosts.
+func (a *Accounts) GrantAllToCreator(ctx context.Context, hosts []string) error {
 	d, err := a.directory(ctx)
 	if err != nil {
 		return err
 	}
 
-	p := &plan{Accounts: a, stored: d}
 	caller := auth.FromContext(ctx)
-	if u, exists := d.User(caller.Name); exists && d.Enabled && !u.Root && caller.Door != "internal" && a.CheckHost(host) != nil {
+	u, exists := d.User(caller.Name)
+	needsPermissions := exists && d.Enabled && !u.Root && caller.Door != "internal"
+
+	p := &plan{Accounts: a, stored: d}
+	for _, host := range hosts {
+		if !needsPermissions || a.CheckHost(host) == nil {
+			continue
+		}
 		roles, g := p.grantOf(u.Name, host)
 		g.Permission = &Permission{User: u.Name, VHost: host, Configure: ".*", Write: ".*", Read: ".*"}
 		if _, err := p.putRole(roles, g); err != nil {
 			return err
 		}
 	}
-	_, err = replica.Submit(ctx, a.Replica, accesstable.KindRabbitChange, record.Encode(p.batch(0)))
+
+	// A step has only one command.
+	var change accesstable.RabbitChange
+	for _, batch := range p.batches {
+		change.Roles = append(change.Roles, batch.Roles...)
+		change.DeleteRoles = append(change.DeleteRoles, batch.DeleteRoles...)
+	}
+	_, err = replica.Submit(ctx, a.Replica, accesstable.KindRabbitChange, record.Encode(&change))
 	return err
 }
 

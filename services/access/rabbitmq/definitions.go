@@ -42,6 +42,35 @@ type User struct {
 	Limits           any    `json:"limits,omitempty"` // an object, or an empty list
 }
 
+// HiddenHash stands for each exported password. RabbitMQ erases the password of a user who has no hash, but rejects
+// the file for this one, which is not base64.
+const HiddenHash = "(hidden)"
+
+// GivenUser is the JSON of a user in a PUT or in a definitions file. It tells an empty password from an omitted one.
+type GivenUser struct {
+	User
+	Password     *string `json:"password"`
+	PasswordHash *string `json:"password_hash"`
+}
+
+// Resolve returns the user to set. An empty password or hash removes the password, and HiddenHash keeps it.
+func (g *GivenUser) Resolve() User {
+	u := g.User
+	if g.Password != nil {
+		u.Password = *g.Password
+	}
+	if g.PasswordHash != nil {
+		u.PasswordHash = *g.PasswordHash
+	}
+
+	isGiven := g.Password != nil || g.PasswordHash != nil
+	u.ClearPassword = isGiven && u.Password == "" && u.PasswordHash == ""
+	if u.PasswordHash == HiddenHash {
+		u.PasswordHash = ""
+	}
+	return u
+}
+
 // Permission holds regular expressions for the names of exchanges and queues.
 type Permission struct {
 	User      string `json:"user"`
@@ -72,6 +101,10 @@ func (u *User) Hash() []byte {
 
 func (u *User) setsPassword() bool {
 	return u.Password != "" || u.PasswordHash != "" || u.ClearPassword
+}
+
+func (u *User) removesPassword() bool {
+	return u.ClearPassword && u.Password == "" && u.PasswordHash == ""
 }
 
 // Check validates the user's password and tags, and reports what has no effect.
@@ -160,7 +193,7 @@ func roleName(user, host string) string {
 	if host == vhost.Default {
 		return "rabbitmq:" + user
 	}
-	return "rabbitmq/" + vhost.Escape(host) + "/" + user
+	return accesstable.HostRolePrefix(host) + user
 }
 
 // IsRoleName reports whether name is that of a user's role for a virtual host, with or without the prefixes that

@@ -1,7 +1,6 @@
 package rabbitmq
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/services/access/accesstable"
-	"nekoq/services/access/api"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -32,16 +30,14 @@ type plan struct {
 	*Accounts
 	Result
 	stored   *accesstable.Directory
-	newHosts []string
-	hashes   map[passwordChange][]byte // kept across attempts; nil if the plan is only checked
+	newHosts map[string]bool
+	work     *passwordWork // nil if the plan is only checked
 
-	batches   []*accesstable.RabbitChange
-	bytes     int // the size of all batches
-	passwords int // how many were given in plain text
+	batches      []*accesstable.RabbitChange
+	bytes        int      // the size of all batches
+	passwords    int      // how many were given in plain text
+	passwordless []string // the users that will have no password
 }
-
-// passwordChange holds all that the hash of a plain-text password depends on.
-type passwordChange struct{ user, oldHash, password string }
 
 // batch returns the command for a row of the given size. A new command starts at each multiple of batchBytes.
 func (p *plan) batch(size int) *accesstable.RabbitChange {
@@ -81,17 +77,15 @@ func (p *plan) set(ctx context.Context, defs *Definitions) error {
 		p.Warnings = append(p.Warnings, "authentication is disabled, so passwords and permissions confine nobody; run `nekoq auth enable`")
 	}
 
-	users := map[string]bool{}
-	for _, u := range slices.Backward(defs.Users) { // the last of a name wins
-		if users[u.Name] {
-			continue
-		}
-		users[u.Name] = true
-		if err := p.setUser(ctx, &u); err != nil {
-			return p.aboutUser(u.Name).wrap(err)
-		}
+	if err := p.setUsers(ctx, defs.Users); err != nil {
+		return err
 	}
+	p.warnOfPasswordless()
 
+	users := map[string]bool{}
+	for _, u := range defs.Users {
+		users[u.Name] = true
+	}
 	for _, g := range defs.Grants() {
 		if _, exists := p.stored.User(g.User); !exists && !users[g.User] {
 			return p.aboutGrant(g).wrap(errs.New(errs.InvalidArgument, "the user does not exist; create it first"))
@@ -104,101 +98,6 @@ func (p *plan) set(ctx context.Context, defs *Definitions) error {
 		}
 	}
 	return nil
-}
-
-// setUser plans a new user, or a change of its tags or password.
-func (p *plan) setUser(ctx context.Context, u *User) error {
-	if err := u.Check(p.aboutUser(u.Name)); err != nil {
-		return err
-	}
-	old, exists := p.stored.User(u.Name)
-	if !isOrdinaryName(u.Name) && (!exists || u.setsPassword()) {
-		return errs.New(errs.InvalidArgument,
-			"a name has 1 to %d bytes of UTF-8, and NekoQ reserves root, anonymous, service/…, oidc/… and nqs_…; rename it", accesstable.MaxName)
-	}
-
-	row := accesstable.RabbitUser{Name: u.Name, Tags: u.Tags}
-	if !exists {
-		old = &accesstable.Rights{}
-		row.Networks = u.Networks(p.aboutUser(u.Name))
-	} else if u.Tags == nil {
-		row.Tags = old.CurrentTags()
-	}
-	sameTags := exists && slices.Equal(row.Tags, old.CurrentTags())
-	if sameTags && !u.setsPassword() {
-		return nil
-	}
-
-	// The comparison of passwords comes second, because it would confirm a guess.
-	if err := p.authorize(ctx, u.Name); err != nil {
-		return err
-	}
-	if err := p.setPassword(ctx, &row, u, &old.User); err != nil {
-		return err
-	}
-	if sameTags && !row.SetPassword {
-		return nil
-	}
-
-	batch := p.batch(len(record.Encode(&row)))
-	batch.Users = append(batch.Users, row)
-	p.count(!exists)
-	return nil
-}
-
-// setPassword leaves an unchanged password alone, because a new one ends the user's connections.
-func (p *plan) setPassword(ctx context.Context, row *accesstable.RabbitUser, u *User, old *accesstable.User) error {
-	switch {
-	case u.PasswordHash != "":
-		row.Hash = u.Hash()
-		row.Fingerprint = api.HashFingerprint(row.Hash)
-		row.SetPassword = !bytes.Equal(row.Fingerprint, old.Fingerprint)
-	case u.Password != "":
-		hash, err := p.cachedHash(ctx, passwordChange{user: u.Name, oldHash: string(old.Hash), password: u.Password})
-		if err != nil {
-			return err
-		}
-		row.Hash = hash
-		row.SetPassword = !bytes.Equal(row.Hash, old.Hash)
-	default:
-		row.SetPassword = u.ClearPassword && len(old.Hash) > 0
-	}
-	return nil
-}
-
-// cachedHash is hash, but reuses the result of an earlier attempt. It returns nil if the plan is only checked.
-func (p *plan) cachedHash(ctx context.Context, c passwordChange) ([]byte, error) {
-	p.passwords++
-	if p.passwords > maxPasswords {
-		return nil, errs.New(errs.TooLarge, "more than %d users have a password in plain text; use password_hash", maxPasswords)
-	}
-	if p.hashes == nil {
-		return nil, nil
-	}
-	if hash := p.hashes[c]; hash != nil {
-		return hash, nil
-	}
-
-	hash, err := p.hash(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	p.hashes[c] = hash
-	return hash, nil
-}
-
-// hash returns the old hash if it matches the password, and otherwise a new one.
-func (p *plan) hash(ctx context.Context, c passwordChange) ([]byte, error) {
-	if old := []byte(c.oldHash); len(old) > 0 {
-		matches, _, err := p.Passwords.Verify(ctx, old, c.password)
-		if err != nil {
-			return nil, err
-		}
-		if matches {
-			return old, nil
-		}
-	}
-	return p.Passwords.Hash(ctx, c.password)
 }
 
 // setGrant adds permissions to those that the user has in the host.
@@ -244,7 +143,7 @@ func (p *plan) hasHost(host string) bool {
 	if host == "" {
 		return false
 	}
-	return p.CheckHost(host) == nil || slices.Contains(p.newHosts, host)
+	return p.newHosts[host] || p.CheckHost(host) == nil
 }
 
 // count adds a user or a permission to the result.
@@ -306,8 +205,8 @@ func deleteRoles(batch *accesstable.RabbitChange, roles []accesstable.Role) {
 
 // grantOf returns a user's roles for a virtual host, with their first permission and all their topic permissions.
 func (p *plan) grantOf(user, host string) (roles []accesstable.Role, g *Grant) {
-	if u, exists := p.stored.User(user); exists {
-		roles = slices.DeleteFunc(hostRoles(p.stored, u), func(r accesstable.Role) bool { return r.Grant.VirtualHost != host })
+	if u, exists := p.stored.User(user); exists && host != "" {
+		roles = hostRoles(p.stored, u, host)
 	}
 
 	g = &Grant{User: user, VHost: host}
@@ -324,15 +223,22 @@ func (p *plan) grantOf(user, host string) (roles []accesstable.Role, g *Grant) {
 // lacksPatterns reports whether one of hostRoles comes from an earlier release's migration.
 func lacksPatterns(role accesstable.Role) bool { return role.Grant.Patterns == "" }
 
-// hostRoles returns the roles that hold a user's permissions. Migrations of earlier releases stored no Grant.
-func hostRoles(d *accesstable.Directory, u *accesstable.Rights) (roles []accesstable.Role) {
-	for _, name := range u.Roles {
+// hostRoles returns the roles that hold a user's permissions in a virtual host, or in all for "".
+// Migrations of earlier releases stored no Grant.
+func hostRoles(d *accesstable.Directory, u *accesstable.Rights, host string) (roles []accesstable.Role) {
+	names := u.Roles
+	if host != "" {
+		names = d.RolesForHost(names, host)
+	}
+
+	for _, name := range names {
 		role, _ := d.Role(name)
 		isFromEarlierRelease := role.Grant.User == "" && isFromRabbitMQ(role.Origin) && IsRoleName(name, u.Name, vhost.Default)
 		if isFromEarlierRelease {
 			role.Grant = accesstable.HostGrant{User: u.Name, VirtualHost: vhost.Default}
 		}
-		if role.Grant.User == u.Name {
+		isInHost := host == "" || role.Grant.VirtualHost == host
+		if role.Grant.User == u.Name && isInHost {
 			roles = append(roles, role)
 		}
 	}
@@ -367,7 +273,7 @@ func (p *plan) isRabbitMQOnly(u *accesstable.Rights) bool {
 		return false
 	}
 
-	for _, name := range u.AllRoles() {
+	for _, name := range p.stored.GeneralRoles(u.AllRoles()) {
 		role, isStored := p.stored.Role(name)
 		isBuiltInTag := !isStored && accesstable.IsTagRole(name)
 		if !isTranslated(&role) && !isBuiltInTag {

@@ -1,0 +1,128 @@
+package rabbitmq
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"nekoq/services/operation"
+	"nekoq/services/wire"
+)
+
+// A hash with a new salt looks like a new password. A node on which the user has logged in can tell the two apart,
+// and each connection is on such a node. So the node that plans a change asks all nodes, and leaves the stored hash
+// alone if one confirms that the password is the same. Only hashes travel, and without a confirmation the password
+// counts as changed.
+
+// methodMatchHashes is a call between nodes. It takes a list of newHash, and returns those that match.
+const methodMatchHashes wire.Method = 0x0f9e
+
+const (
+	// matchTimeout keeps a node that is down from holding up the change of a password.
+	matchTimeout     = 2 * time.Second
+	maxHashesPerCall = 1000
+)
+
+// Peers reaches the other nodes of a cluster.
+type Peers interface {
+	Others() []string
+	Call(ctx context.Context, node string, m wire.Method, payload []byte) ([]byte, error)
+}
+
+// newHash is a hash that may be of the password that a user has in an epoch.
+type newHash struct {
+	User  string
+	Epoch uint64
+	Hash  string
+}
+
+// ServePeers registers the call between nodes.
+func (a *Accounts) ServePeers(mux *wire.Mux) {
+	mux.Unary(methodMatchHashes, "auth.match_hashes", func(_ context.Context, req, dst []byte) ([]byte, error) {
+		var hashes []newHash
+		if err := operation.Decode(req, &hashes); err != nil {
+			return nil, err
+		}
+		matching, _ := a.matchHere(hashes)
+		return operation.Encode(dst, matching)
+	})
+}
+
+// matchHere separates the hashes that match a password that this node knows from the others.
+func (a *Accounts) matchHere(hashes []newHash) (matching, others []newHash) {
+	for _, h := range hashes {
+		if a.Passwords.Known.Matches(h.User, h.Epoch, []byte(h.Hash)) {
+			matching = append(matching, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return matching, others
+}
+
+// matchAnywhere adds to isSame, for each hash, whether some node has confirmed it.
+func (a *Accounts) matchAnywhere(ctx context.Context, hashes []newHash, isSame map[newHash]bool) {
+	matching, others := a.matchHere(hashes)
+	if len(others) > 0 && a.Peers != nil {
+		matching = append(matching, a.matchOnPeers(ctx, others)...)
+	}
+
+	for _, h := range others {
+		isSame[h] = false
+	}
+	for _, h := range matching {
+		isSame[h] = true
+	}
+}
+
+// matchOnPeers asks all other nodes at once, and stops waiting as soon as all hashes have matched.
+func (a *Accounts) matchOnPeers(ctx context.Context, hashes []newHash) (matching []newHash) {
+	ctx, cancel := context.WithTimeout(ctx, matchTimeout)
+	defer cancel()
+
+	var mu sync.Mutex
+	open := map[newHash]bool{}
+	for _, h := range hashes {
+		open[h] = true
+	}
+	confirm := func(confirmed []newHash) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, h := range confirmed {
+			if open[h] {
+				delete(open, h)
+				matching = append(matching, h)
+			}
+		}
+		if len(open) == 0 {
+			cancel()
+		}
+	}
+
+	var asking sync.WaitGroup
+	for _, node := range a.Peers.Others() {
+		asking.Go(func() {
+			for part := range slices.Chunk(hashes, maxHashesPerCall) {
+				confirm(a.matchOn(ctx, node, part))
+			}
+		})
+	}
+	asking.Wait()
+	return matching
+}
+
+// matchOn asks one node. One that fails, or runs an older release, confirms nothing.
+func (a *Accounts) matchOn(ctx context.Context, node string, hashes []newHash) []newHash {
+	req, _ := operation.Encode(nil, hashes) // strings and integers always encode
+	resp, err := a.Peers.Call(ctx, node, methodMatchHashes, req)
+	if err != nil {
+		return nil
+	}
+
+	var matching []newHash
+	if err := operation.Decode(resp, &matching); err != nil {
+		return nil
+	}
+	return matching
+}

@@ -91,11 +91,15 @@ type definitionsImport struct {
 // apply sets the accounts last, because they may take the caller's own permissions away. In a host with queues, the
 // policies also wait for the bindings, because a new limit dead-letters messages at once.
 func (im *definitionsImport) apply(ctx context.Context) error {
-	var empty, inUse []string
-	for _, host := range slices.Sorted(maps.Keys(im.plan.Hosts)) { // one by one, since each changes the caller's roles
-		if err := im.setHost(ctx, im.plan.Hosts[host]); err != nil {
+	hosts := slices.Sorted(maps.Keys(im.plan.Hosts))
+	for batch := range slices.Chunk(hosts, importBatch) { // one by one, since each changes the caller's roles
+		if err := im.setHosts(ctx, batch); err != nil {
 			return err
 		}
+	}
+
+	var empty, inUse []string
+	for _, host := range hosts {
 		if hasQueues(im.topology(), host) {
 			inUse = append(inUse, host)
 		} else {
@@ -167,12 +171,34 @@ func (im *definitionsImport) step(ctx context.Context, host string, change func(
 	})
 }
 
-func (im *definitionsImport) setHost(ctx context.Context, req *api.SetVirtualHostRequest) error {
-	return im.step(ctx, req.VirtualHost, func(ctx context.Context) (int, error) {
-		if host, err := im.SetVirtualHost(ctx, req); err != nil || host.Revision == *req.IfRevision {
-			return 0, err
+// setHosts sets virtual hosts of the plan in one command, which also gives their creator its permissions.
+func (im *definitionsImport) setHosts(ctx context.Context, hosts []string) error {
+	return im.step(ctx, hosts[0], func(ctx context.Context) (int, error) {
+		changed := 0
+		var steps []func(context.Context) error
+		for _, name := range hosts {
+			if err := im.requireAdministrator(ctx, name); err != nil {
+				return 0, err
+			}
+			set, err := parseVirtualHost(im.plan.Hosts[name])
+			if err != nil {
+				return 0, err
+			}
+
+			steps = append(steps, func(ctx context.Context) error {
+				host, _, err := replica.SubmitFor[topology.VirtualHost](ctx, im.replica, amqptable.KindSetVirtualHost, set)
+				if err == nil && host.Revision != *set.IfRevision {
+					changed++
+				}
+				return err
+			})
 		}
-		return 1, nil
+		if im.accounts != nil {
+			steps = append(steps, func(ctx context.Context) error { return im.accounts.GrantAllToCreator(ctx, hosts) })
+		}
+
+		err := replica.Atomically(ctx, im.replica, steps...)
+		return changed, err
 	})
 }
 
@@ -181,7 +207,8 @@ func (im *definitionsImport) setLateQueueLimits(ctx context.Context) error {
 		row, _ := im.topology().GetVirtualHost(host)
 		set := &api.SetVirtualHostRequest{VirtualHost: host, VirtualHostSpec: definitions.SpecOf(&row), IfRevision: &row.Revision}
 		set.MaxQueues = &limit
-		if err := im.setHost(ctx, set); err != nil {
+		im.plan.Hosts[host] = set
+		if err := im.setHosts(ctx, []string{host}); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,20 @@ import (
 
 // SetVirtualHost creates a virtual host, or updates it if req.IfRevision matches.
 func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostRequest) (*api.VirtualHost, error) {
+	set, err := parseVirtualHost(req)
+	if err != nil {
+		return nil, err
+	}
+
+	host, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.GrantToCreator, amqptable.KindSetVirtualHost, set)
+	if err != nil {
+		return nil, err
+	}
+	return toAPIVirtualHost(req.VirtualHost, &host), nil
+}
+
+// parseVirtualHost validates a request, and returns its command.
+func parseVirtualHost(req *api.SetVirtualHostRequest) (*amqptable.SetVirtualHost, error) {
 	if err := req.Check(); err != nil {
 		return nil, err
 	}
@@ -39,12 +53,7 @@ func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostReq
 	if req.MaxBytes != nil && *req.MaxBytes == 0 {
 		set.Limits.MaxBytes = new(int64(api.NoLimit))
 	}
-
-	host, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.GrantToCreator, amqptable.KindSetVirtualHost, set)
-	if err != nil {
-		return nil, err
-	}
-	return toAPIVirtualHost(req.VirtualHost, &host), nil
+	return set, nil
 }
 
 // Accounts returns RabbitMQ's users and their permissions in the virtual hosts.

@@ -310,6 +310,14 @@ func (c *Call[Q, A]) AppendTo(op *Operation, appendTo func(ctx context.Context, 
 	return op.bindAppend(untypedAppend(appendTo), func(req any) { *req.(*Q) = *new(Q) })
 }
 
+// Needing returns a copy of the operation that requires other permissions, for a listener whose protocol has its
+// own rule for who may call it.
+func (op *Operation) Needing(demands []auth.Demand) *Operation {
+	out := *op
+	out.needs = func(any) []auth.Demand { return demands }
+	return &out
+}
+
 // NewRequest returns a pointer to an empty request.
 func (op *Operation) NewRequest() any { return op.newRequest() }
 

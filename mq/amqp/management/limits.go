@@ -13,7 +13,7 @@ const maxLimitAttempts = 10
 
 var limitRoutes = []route{
 	{pattern: "GET vhost-limits", tag: management, handle: listLimits},
-	{pattern: "GET vhost-limits/{vhost}", tag: management, handle: listLimits},
+	{pattern: "GET vhost-limits/{vhost}", tag: management, handle: listLimits, monitored: true},
 	{pattern: "PUT vhost-limits/{vhost}/{name}", tag: administrator, handle: putLimit},
 	{pattern: "DELETE vhost-limits/{vhost}/{name}", tag: administrator, handle: deleteLimit},
 }

@@ -1,12 +1,12 @@
 package management
 
 import (
-	"cmp"
 	"encoding/json"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
 
@@ -22,7 +22,7 @@ func (k policyKind) routes(path string, toChange tag) []route {
 	return []route{
 		{pattern: "GET " + path, tag: management, handle: k.list},
 		{pattern: "GET " + path + "/{vhost}", tag: management, handle: k.list},
-		{pattern: "GET " + path + "/{vhost}/{name}", tag: policymaker, handle: only(k.list)},
+		{pattern: "GET " + path + "/{vhost}/{name}", tag: policymaker, handle: k.get},
 		{pattern: "PUT " + path + "/{vhost}/{name}", tag: toChange, handle: k.put},
 		{pattern: "DELETE " + path + "/{vhost}/{name}", tag: toChange, handle: k.delete},
 	}
@@ -42,12 +42,30 @@ func (k policyKind) list(r *request) (any, error) {
 	var items []object
 	for _, host := range r.hosts() {
 		for p := range r.topo.PoliciesIn(host) {
-			if p.Operator == k.operator && p.Name == cmp.Or(r.PathValue("name"), p.Name) {
+			if p.Operator == k.operator {
 				items = append(items, describePolicy(p))
 			}
 		}
 	}
 	return items, nil
+}
+
+func (k policyKind) get(r *request) (any, error) {
+	p, exists := r.topo.GetPolicy(declaration.PolicyID(k.id(r)))
+	if !exists {
+		return nil, errs.New(errs.NotFound, "%.300s does not exist", r.URL.Path)
+	}
+	return describePolicy(p), nil
+}
+
+// asAdministrator returns the permissions with which an administrator changes the policies of the path's virtual
+// host, which are those of an import. It returns nil for other callers, who need control of the host's objects.
+func (r *request) asAdministrator() []auth.Demand {
+	demands := []auth.Demand{administrator.demand(), api.OnVirtualHost(auth.Admin, r.host)}
+	if !r.may(demands...) {
+		return nil
+	}
+	return demands
 }
 
 func (k policyKind) put(r *request) (any, error) {
@@ -66,11 +84,11 @@ func (k policyKind) put(r *request) (any, error) {
 
 	_, exists := r.topo.GetPolicy(declaration.PolicyID(k.id(r)))
 	spec := api.PolicySpec{Pattern: *body.Pattern, ApplyTo: body.ApplyTo, Priority: int64(body.Priority), Definition: body.Definition}
-	_, err := call(r, &api.SetPolicy, &api.SetPolicyRequest{PolicyID: k.id(r), PolicySpec: spec})
+	_, err := callNeeding(r, &api.SetPolicy, &api.SetPolicyRequest{PolicyID: k.id(r), PolicySpec: spec}, r.asAdministrator())
 	return putStatus(!exists), err
 }
 
 func (k policyKind) delete(r *request) (any, error) {
-	_, err := call(r, &api.DeletePolicy, &api.DeletePolicyRequest{PolicyID: k.id(r)})
+	_, err := callNeeding(r, &api.DeletePolicy, &api.DeletePolicyRequest{PolicyID: k.id(r)}, r.asAdministrator())
 	return noContent, err
 }

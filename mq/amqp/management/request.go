@@ -86,11 +86,21 @@ func (r *request) hosts() (names []string) {
 
 // call runs an operation through the gate, which checks its limits and the caller's permissions.
 func call[Q, A any](r *request, c *operation.Call[Q, A], req *Q) (*A, error) {
+	return callNeeding(r, c, req, nil)
+}
+
+// callNeeding is like call, but demands take the place of the operation's own permissions, if there are any.
+func callNeeding[Q, A any](r *request, c *operation.Call[Q, A], req *Q, demands []auth.Demand) (*A, error) {
 	i := slices.IndexFunc(r.Operations, func(op *operation.Operation) bool { return op.Name == c.Name })
 	if i < 0 {
 		return nil, errs.New(errs.ServiceOff, "operation %s is not available on this node: its service is disabled", c.Name)
 	}
-	return operation.Typed(r.Gate, c, r.Operations[i])(r.ctx, req)
+
+	op := r.Operations[i]
+	if len(demands) > 0 {
+		op = op.Needing(demands)
+	}
+	return operation.Typed(r.Gate, c, op)(r.ctx, req)
 }
 
 // readBody returns the body, also to a handler that runs again.

@@ -20,6 +20,8 @@ type route struct {
 	// command is applied.
 	handle func(*request) (any, error)
 
+	monitored bool // the tag monitoring opens every virtual host to this route
+
 	maxBody int64         // 0 selects defaultMaxBody
 	timeout time.Duration // 0 selects requestTimeout
 }

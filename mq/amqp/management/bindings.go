@@ -41,6 +41,7 @@ type bindingFilter struct {
 	source     *string
 	toQueue    *string
 	toExchange *string
+	routingKey *string // only with both ends
 }
 
 func newBindingFilter(r *request) (f bindingFilter) {
@@ -69,25 +70,63 @@ func (f bindingFilter) matches(b *topology.Binding) bool {
 	return true
 }
 
-// bindings returns those with the ends that the path names.
-func (r *request) bindings() (all []*topology.Binding) {
-	filter := newBindingFilter(r)
+// bindings returns those of the path's virtual host, or of all that the caller sees, that match the filter.
+func (r *request) bindings(f bindingFilter) (all []*topology.Binding) {
 	for _, host := range r.hosts() {
-		// As in RabbitMQ, the default exchange has a binding for each queue.
-		defaultExchange := vhost.Prefix(host)
-		for queue := range r.topo.QueuesIn(host) {
-			b := topology.Binding{Topic: defaultExchange, Queue: queue, Pattern: vhost.Local(queue)}
-			if filter.matches(&b) {
-				all = append(all, new(b))
+		for _, b := range slices.Concat(f.implicit(r.topo, host), f.declared(r.topo, host)) {
+			if f.matches(b) {
+				all = append(all, b)
 			}
 		}
+	}
+	return all
+}
 
-		for topic := range r.topo.TopicsIn(host) {
-			for _, b := range r.topo.Bindings(topic) {
-				if filter.matches(&b) {
-					all = append(all, new(b))
-				}
-			}
+// implicit returns the bindings of the default exchange that may match. As in RabbitMQ, it has one for each queue.
+func (f bindingFilter) implicit(topo *topology.Topology, host string) (all []*topology.Binding) {
+	defaultExchange := vhost.Prefix(host)
+	add := func(queue string) {
+		all = append(all, &topology.Binding{Topic: defaultExchange, Queue: queue, Pattern: vhost.Local(queue)})
+	}
+
+	hasOtherSource := f.source != nil && *f.source != defaultExchange
+	switch {
+	case hasOtherSource, f.toExchange != nil:
+	case f.toQueue != nil:
+		if _, exists := topo.GetQueue(*f.toQueue); exists {
+			add(*f.toQueue)
+		}
+	default:
+		for queue := range topo.QueuesIn(host) {
+			add(queue)
+		}
+	}
+	return all
+}
+
+// declared returns the stored bindings that may match, from the index that has the fewest others.
+func (f bindingFilter) declared(topo *topology.Topology, host string) (all []*topology.Binding) {
+	addFrom := func(topic string) {
+		for _, b := range topo.Bindings(topic) {
+			all = append(all, &b)
+		}
+	}
+
+	switch {
+	case f.source != nil && topology.IsDefaultExchange(*f.source):
+	case f.source != nil && f.toQueue != nil:
+		return slices.Collect(topo.BindingsBetween(&topology.Binding{Topic: *f.source, Queue: *f.toQueue}, f.routingKey))
+	case f.source != nil && f.toExchange != nil:
+		return slices.Collect(topo.BindingsBetween(&topology.Binding{Topic: *f.source, ToTopic: *f.toExchange}, f.routingKey))
+	case f.source != nil:
+		addFrom(*f.source)
+	case f.toQueue != nil:
+		return slices.Collect(topo.BindingsOfQueue(*f.toQueue))
+	case f.toExchange != nil:
+		return slices.Collect(topo.BindingsToTopic(*f.toExchange))
+	default:
+		for topic := range topo.TopicsIn(host) {
+			addFrom(topic)
 		}
 	}
 	return all
@@ -95,7 +134,7 @@ func (r *request) bindings() (all []*topology.Binding) {
 
 func listBindings(r *request) (any, error) {
 	var list []entry
-	for _, b := range r.bindings() {
+	for _, b := range r.bindings(newBindingFilter(r)) {
 		list = append(list, entry{load: func() (object, error) { return describeBinding(b), nil }})
 	}
 	return list, nil
@@ -152,7 +191,9 @@ func propertiesKey(routingKey, digest string) string {
 func (r *request) findBinding() (*topology.Binding, error) {
 	escaped, sum, _ := strings.Cut(r.PathValue("key"), "~")
 	if routingKey, err := url.QueryUnescape(escaped); err == nil {
-		for _, b := range r.bindings() {
+		filter := newBindingFilter(r)
+		filter.routingKey = &routingKey
+		for _, b := range r.bindings(filter) {
 			if b.Pattern == routingKey && digest(argumentsOf(b)) == sum {
 				return b, nil
 			}

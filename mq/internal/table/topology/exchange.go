@@ -148,7 +148,7 @@ func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 	if topic.IsDelayed() && len(next.Producers) > 0 {
 		return errs.New(errs.FailedPrecond, "topic %q cannot both be a delayed exchange and have producers; use permissions to restrict it", name)
 	}
-	for range t.bindingsToTopic(name) {
+	for range t.BindingsToTopic(name) {
 		return next.checkBindsExchanges(name, true /* destination */)
 	}
 	if anyLive(t, topic.toTopics) {
@@ -212,7 +212,7 @@ func (t *Topology) listedAs(b *Binding) *Binding {
 	if t.HasBinding(b) {
 		return nil
 	}
-	for other := range t.bindingsBetween(b) {
+	for other := range t.BindingsBetween(b, &b.Pattern) {
 		if other.AMQP != nil && other.Pattern == b.Pattern && other.AnyHeader == b.AnyHeader && maps.Equal(other.Headers, b.Headers) {
 			return other
 		}

@@ -174,17 +174,22 @@ func (t *Topology) BindingsOfQueue(queue string) iter.Seq[*Binding] {
 	return live(t, treesOf(t).byQueue, queue+"\x00")
 }
 
-// bindingsToTopic returns the bindings whose destination is the named exchange.
-func (t *Topology) bindingsToTopic(name string) iter.Seq[*Binding] {
+// BindingsToTopic returns the bindings whose destination is the named exchange.
+func (t *Topology) BindingsToTopic(name string) iter.Seq[*Binding] {
 	return live(t, treesOf(t).byToTopic, name+"\x00")
 }
 
-// bindingsBetween returns the bindings with the same source and destination as b.
-func (t *Topology) bindingsBetween(b *Binding) iter.Seq[*Binding] {
-	if b.ToTopic != "" {
-		return live(t, treesOf(t).byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
+// BindingsBetween returns the bindings with the same source and destination as b, and with the pattern unless that is nil.
+func (t *Topology) BindingsBetween(b *Binding, pattern *string) iter.Seq[*Binding] {
+	prefix := b.destination() + "\x00" + b.keyPrefix()
+	if pattern != nil {
+		prefix += *pattern + "\x00"
 	}
-	return live(t, treesOf(t).byQueue, b.Queue+"\x00"+b.keyPrefix())
+
+	if b.ToTopic != "" {
+		return live(t, treesOf(t).byToTopic, prefix)
+	}
+	return live(t, treesOf(t).byQueue, prefix)
 }
 
 // HasBinding reports whether a binding that equals b exists.

@@ -188,7 +188,7 @@ func (u *UnbindByID) Fields(c *record.Codec) {
 }
 
 func applyUnbindByID(tx *state.Tx, cmd *command.Command, p UnbindByID) ([]byte, error) {
-	for b := range Of(tx).bindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}) {
+	for b := range Of(tx).BindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}, nil /* pattern */) {
 		if b.ToTopic == p.ToTopic && b.ID() == p.ID {
 			RemoveBinding(tx, cmd, b)
 			return record.Encode(b), nil

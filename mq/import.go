@@ -59,6 +59,10 @@ func (r *rabbitMQMigration) compareDefinitions(ctx context.Context, req *api.Com
 			results[i].FreeBytes = min(room.Bytes, room.DataBytes, maxFree)
 			group, _ := topo.GetGroup(d.Name, topology.DefaultGroup)
 			results[i].Consumers = queuetable.ConsumerCount(view, group.Number)
+
+			queue, _ := topo.GetQueue(d.Name)
+			suspension, _ := queuetable.ReadSuspension(view, &queue, group.Number)
+			results[i].Consumed = suspension.Consumed || results[i].Consumers > 0
 		}
 	}
 	return &api.Comparison{Results: results, MaxMessageBytes: maxBytes, FreeQueues: topo.FreeQueues()}, nil

@@ -121,6 +121,7 @@ const (
 	OutageTimers       = 5 // unused queues and MQTT sessions outlast a time in which no client could come
 	PrefetchedMessages = 5 // a message that was lost with its consumer before any handler saw it is not blamed
 	RetainedLimit      = 5 // MQTT's retained messages have a total limit
+	SuspendedLimits    = 5 // TTLs and length limits do not apply to the queues of a migration until its cut-over
 	UnlimitedOldQueues = 5 // quorum queues that come straight from version 3 get no default delivery limit
 	VirtualHostLimits  = 5 // a virtual host has limits for bytes, queues and connections
 	WaitingMessages    = 5 // a delayed exchange is not unused while messages wait in it, and its dead letters close no cycle

@@ -89,6 +89,7 @@ type DefinitionStatus struct {
 	FreeMessages uint64 `json:"free_messages,omitempty" doc:"Number of messages that a queue's limits still allow."`
 	FreeBytes    uint64 `json:"free_bytes,omitempty" doc:"Size of the bodies that a queue's limits still allow, in bytes."`
 	Consumers    uint64 `json:"consumers,omitempty" doc:"Number of a queue's AMQP consumers."`
+	Consumed     bool   `json:"consumed,omitempty" doc:"Whether a client has consumed from a queue, or polled it, since its import."`
 	InUse        bool   `json:"in_use,omitempty" doc:"Whether a client has declared or used the object, or messages depend on it. Only with usage."`
 }
 

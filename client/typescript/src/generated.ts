@@ -1868,6 +1868,8 @@ export interface Definition {
 }
 
 export interface DefinitionStatus {
+  /** Whether a client has consumed from a queue, or polled it, since its import. */
+  consumed?: boolean;
   /** Number of a queue's AMQP consumers. */
   consumers?: number;
   /** Size of the bodies that a queue's limits still allow, in bytes. */

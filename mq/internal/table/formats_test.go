@@ -102,7 +102,7 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
-	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples()))
+	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.

@@ -34,6 +34,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		c := of(stored.ReadGroup(k))
 		c.Messages++
 		c.Bytes += entry.Bytes
+		c.DataBytes += entry.DataBytes
 		if _, held := view.Get(queuetable.Held, k); held {
 			c.Held++
 		}

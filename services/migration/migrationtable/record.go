@@ -29,6 +29,9 @@ const (
 	Consul = "consul"
 )
 
+// RabbitMQ is the system whose migration imports queues.
+const RabbitMQ = "rabbitmq"
+
 // The phases of a migration. Package api describes them.
 const (
 	Copying  = "copying"

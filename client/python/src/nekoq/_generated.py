@@ -1796,6 +1796,8 @@ class Definition(TypedDict):
 
 
 class DefinitionStatus(TypedDict):
+    consumed: NotRequired[bool]
+    """Whether a client has consumed from a queue, or polled it, since its import."""
     consumers: NotRequired[int]
     """Number of a queue's AMQP consumers."""
     free_bytes: NotRequired[int]

@@ -87,6 +87,7 @@ func applyAddConsumer(tx *state.Tx, p AddConsumer) ([]byte, error) {
 		}
 	}
 	use.Write(tx, group.Number, queue.Expires())
+	queuetable.NoteConsumer(tx, &queue, group.Number)
 	queuetable.EmitReady(tx, group.Number)
 	return record.Encode(&group), nil
 }

@@ -18,11 +18,11 @@ import (
 )
 
 // ImportSystem names the migration that may use these commands.
-const ImportSystem = "rabbitmq"
+const ImportSystem = migrationtable.RabbitMQ
 
 // ImportDefinitions is the payload of KindImportDefinitions. The command skips each object that it cannot
 // change, and stops at its budget, so the caller must compare the topology afterwards. While the migration
-// opens NekoQ, the command also empties Unclaimed.
+// opens NekoQ, the command also empties Unclaimed and ends the suspensions.
 type ImportDefinitions struct {
 	Fence     migrationtable.Fence
 	Remove    bool
@@ -54,6 +54,9 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 	if migration.Phase == migrationtable.Opening && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		stored.DeleteRows(tx, Unclaimed, []byte{0}, []byte{math.MaxUint8}, math.MaxInt)
 	}
+	if migration.Phase == migrationtable.Opening && tx.AtLeastVersion(clusterversion.SuspendedLimits) {
+		openQueues(tx)
+	}
 
 	apply := func(object importedObject) {
 		switch {
@@ -78,6 +81,18 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 	tx.Note(state.Note{}) // the fence alone needs no audit record
 	p.Fence.Commit(tx)
 	return nil, nil
+}
+
+// openQueues starts the timers of the imported queues again, so that none has counted the time of the migration.
+func openQueues(tx *state.Tx) {
+	for name, queue := range topology.Of(tx).Queues() {
+		if !queue.Imported {
+			continue
+		}
+		group, _ := topology.Of(tx).GetGroup(name, topology.DefaultGroup)
+		queuetable.EndSuspension(tx, &queue, group.Number)
+		queuetable.RenewQueue(tx, name, &queue) // also if the migration began below version 5, or this is repeated
+	}
 }
 
 type importedObject interface {
@@ -224,6 +239,7 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 
 	group, _ := topology.Of(tx).GetGroup(q.Name, topology.DefaultGroup)
 	queuetable.ReadUse(tx, group.Number).Write(tx, group.Number, queue.Expires())
+	queuetable.Suspend(tx, &queue, group.Number)
 	topology.ReapplyPolicies(tx, vhost.Of(q.Name))
 	topology.Emit(tx, "queue", q.Name, state.SetAction(exists), q.Name)
 }
@@ -242,12 +258,15 @@ func (q *QueueImport) removeIfUnused(tx *state.Tx, cmd *command.Command) {
 }
 
 // awaitsCutOver reports whether a queue's clients may still use RabbitMQ, so that it only seems unused here.
-// After an abort, that lasts until one of them declares it.
+// After an abort, that lasts until one of them has declared it, and its suspension has ended.
 func awaitsCutOver(tx *state.Tx, name string, queue *topology.Queue) (bool, error) {
 	if !queue.Imported {
 		return false, nil
 	}
 	if tx.AtLeastVersion(clusterversion.AMQPManagement) && ClaimOnQueue(name).IsOpen(tx) {
+		return true, nil
+	}
+	if group, _ := topology.Of(tx).GetGroup(name, topology.DefaultGroup); queuetable.IsSuspended(tx, queue, group.Number) {
 		return true, nil
 	}
 	migration, err := migrationtable.Get(tx, ImportSystem)
@@ -300,6 +319,11 @@ func applyImportMessages(tx *state.Tx, cmd *command.Command, p ImportMessages) (
 
 	if err := queuetable.AppendRouted(tx, p.Queue, p.Messages, uint64(cmd.Time)/1e6); err != nil {
 		return nil, err
+	}
+
+	// The queue may be older than this migration, or than cluster version 5.
+	if group, exists := topology.Of(tx).GetGroup(p.Queue, topology.DefaultGroup); exists {
+		queuetable.Suspend(tx, &queue, group.Number)
 	}
 	p.Fence.Commit(tx)
 	return nil, nil

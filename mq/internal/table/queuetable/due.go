@@ -225,6 +225,9 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 	case dueMeasure:
 		r.measure(key)
 		return true, nil
+	case dueResume:
+		r.resume(key)
+		return true, nil
 	case dueReview:
 		return true, r.review(key)
 	case dueIsolation:

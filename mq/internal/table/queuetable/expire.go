@@ -43,7 +43,8 @@ func timeToLive(tx *state.Tx, to target, m *stored.Message) uint64 {
 // expirePromptly expires a new message with a TTL of 0, and wakes the leader for another short one, because
 // AMQP clients expect exact message counts.
 func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
-	if entry.Expires > p.wall || p.topic.Stream != nil { // a stream has yet to count the message
+	isLater := entry.Expires > p.wall || IsSuspended(p.tx, to.queue, to.group) // its timer decides
+	if isLater || p.topic.Stream != nil {                                      // a stream has yet to count the message
 		p.wakeLeader = p.wakeLeader || entry.Expires < p.wall+dueSoon
 		return
 	}
@@ -59,12 +60,19 @@ func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
 	}
 }
 
-// expiresAt returns when the TTL of a message ends. One that forwards the message is a delay, and deletes nothing.
+// expiresAt returns when the TTL of a message ends, or Forever while it is suspended. One that forwards the
+// message is a delay, and deletes nothing.
 func (e *Entry) expiresAt(tx *state.Tx, group, now uint64) uint64 {
-	if queue := topology.QueueOf(tx, group); queue.Forwards() {
-		return stored.DueAt(tx, e.Time, e.Expires)
+	queue := topology.QueueOf(tx, group)
+	pause := e.suspendedFor(tx, group, &queue)
+	switch {
+	case pause == Forever:
+		return Forever
+	case queue.Forwards():
+		return stored.DueAt(tx, e.Time+pause, e.Expires+pause)
+	default:
+		return stored.KeptUntil(tx, e.Time+pause, e.Expires+pause, now)
 	}
-	return stored.KeptUntil(tx, e.Time, e.Expires, now)
 }
 
 func (e *Entry) isExpired(tx *state.Tx, group, now uint64) bool {
@@ -83,7 +91,11 @@ func (r *dueRunner) expire(key []byte) error {
 	if err != nil || entry.Expires == 0 {
 		return err
 	}
-	if due := entry.expiresAt(r.tx, at.group, r.now); due > r.now { // a redrive has renewed the TTL, or the clock has stepped
+	switch due := entry.expiresAt(r.tx, at.group, r.now); {
+	case due == Forever:
+		r.awaitResume(at.group)
+		return nil
+	case due > r.now: // a redrive or a suspension has renewed the TTL, or the clock has stepped
 		Postpone(r.tx, roundExpiry(due), r.now, dueMessage, key)
 		return nil
 	}

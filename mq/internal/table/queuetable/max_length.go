@@ -127,7 +127,7 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 // lengthOf returns the length of a group including the messages planned so far, or nil unless its queue
 // rejects publishes. Delayed and prepared messages count too, because they cannot be rejected later.
 func (p *publishPlan) lengthOf(to target, count *Count) *queueLength {
-	if !to.queue.RejectsPublishes() {
+	if !to.queue.RejectsPublishes() || IsSuspended(p.tx, to.queue, to.group) {
 		return nil
 	}
 	if p.lengths == nil {
@@ -222,7 +222,7 @@ func (e *eviction) enforce(queue *topology.Queue, group uint64) error {
 // dropHead dead-letters ready messages in delivery order while a drop-head queue is too long. It reads and
 // writes the counters itself.
 func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
-	if !queue.DropsHead() {
+	if !queue.DropsHead() || IsSuspended(e.tx, queue, group) {
 		return nil
 	}
 	tx := e.tx

@@ -141,16 +141,17 @@ type publishPlan struct {
 
 // routedMessage is a message with the groups that receive it.
 type routedMessage struct {
-	bytes      []byte
-	topic      string // the topic whose bindings matched: the published topic or an alternate
-	message    stored.Message
-	id         stored.ID
-	targets    []target
-	rejectedBy []target // the full groups, if the others get the message anyway
-	delayedBy  []string // the delayed exchanges that route it later
-	wasDelayed bool     // a delayed exchange has accepted it earlier
-	needsQueue bool     // it is an at-least-once dead letter, which is kept until a queue takes it
-	narrowed   bool     // targets lacks groups that its bindings match
+	bytes       []byte
+	topic       string // the topic whose bindings matched: the published topic or an alternate
+	message     stored.Message
+	id          stored.ID
+	targets     []target
+	rejectedBy  []target // the full groups, if the others get the message anyway
+	delayedBy   []string // the delayed exchanges that route it later
+	wasDelayed  bool     // a delayed exchange has accepted it earlier
+	needsQueue  bool     // it is an at-least-once dead letter, which is kept until a queue takes it
+	republished bool     // it is a dead letter or was delayed, so no client is publishing it
+	narrowed    bool     // targets lacks groups that its bindings match
 }
 
 func (m *routedMessage) isUnrouted() bool {
@@ -486,6 +487,10 @@ func (p *publishPlan) write(m *routedMessage) {
 		p.deadLetterRejected(to, m, &entry)
 	}
 	for _, to := range m.targets {
+		if !m.republished {
+			endAbortedSuspension(p.tx, to)
+		}
+
 		at := slotOf(to.queue, &m.message, m.id)
 		putEntry(p.tx, to, p.counts.get(p.tx, to.group), at, &entry, &m.message, p.wall)
 		if entry.Expires != 0 && (to.queue.AMQP != nil || m.message.AMQP != nil) {

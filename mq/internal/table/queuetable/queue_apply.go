@@ -99,6 +99,7 @@ func DropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(topology.Groups, topology.GroupKey(queue, name))
 	tx.Delete(topology.Webhooks, topology.GroupKey(queue, name))
 	tx.Delete(Rotations, stored.GroupPrefix(number))
+	tx.Delete(Suspensions, stored.GroupPrefix(number))
 	forgetRestores(tx, number, "")
 	scheduleTrim(tx, number)
 	tx.Delete(Positions, stored.GroupPrefix(number))

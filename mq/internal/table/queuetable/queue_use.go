@@ -87,6 +87,7 @@ func AdmitTake(tx *state.Tx, name string, queue *topology.Queue, group uint64, b
 	}
 
 	RenewQueue(tx, name, queue)
+	NoteConsumer(tx, queue, group)
 	return nil
 }
 

@@ -160,6 +160,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(ForwardTotals, "mq_forward_totals")
 	reg.Table(Restores, "mq_restores")
 	reg.Table(HostBytes, "mq_vhost_bytes")
+	reg.Table(Suspensions, "mq_suspensions")
 	reg.AddIndex(IndexWork, []state.TableID{Messages, Held}, newWorkIndex)
 	reg.OnClockBack(onClockBack)
 

@@ -65,6 +65,7 @@ const (
 // If other queues got it, stillOwed has the groups that did not. A retry passes those as owed, and reaches no others;
 // nil stands for all groups. retries says that the caller will try again after a problem.
 func (t *transferOp) republish(exchange string, m *routedMessage, owed []uint64, retries bool) (stillOwed []uint64, problem string) {
+	m.republished = true
 	m.bytes = stored.EncodeMessage(&m.message)
 	plan, err := t.route(exchange, m)
 	if err != nil {

@@ -40,6 +40,7 @@ func TestRabbitMQ(t *testing.T) {
 			"reconnect": rabbitReconnect, "closing order": rabbitClosingOrder, "risks": rabbitRisks, "unbind": rabbitUnbind,
 			"kill command": rabbitKillCommand, "delivery limit": rabbitDeliveryLimit, "claims": rabbitClaims, "expiry": rabbitExpiry,
 			"preflight": rabbitPreflight, "temporary": rabbitTemporary, "ledger": rabbitLedgerTest(false), "ledger with abort": rabbitLedgerTest(true),
+			"retries": rabbitRetries,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()

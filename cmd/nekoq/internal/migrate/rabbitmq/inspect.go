@@ -57,6 +57,9 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 		for _, name := range slices.Sorted(maps.Keys(obstacles)) {
 			run.Report.Leave("queue", name, "%s", obstacles[name])
 		}
+		if err := s.mover.reportEmptied(ctx, run, snap, safe); err != nil {
+			return err
+		}
 	}
 
 	run.Report.Move("virtual hosts", int64(len(snap.hosts)))

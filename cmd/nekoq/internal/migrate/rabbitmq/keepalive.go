@@ -106,7 +106,7 @@ func readAndRequeue(conn *pull.Conn, q *queue) error {
 	request := pull.Request{
 		Queue:  q.Name,
 		Count:  1,
-		Quorum: q.Arguments["x-single-active-consumer"] == true,
+		Quorum: true, // basic.get would pass for a worker that polls
 		Wait:   time.Millisecond,
 	}
 

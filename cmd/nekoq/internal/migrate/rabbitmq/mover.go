@@ -26,6 +26,13 @@ type mover struct {
 	conns  connections        // an error closes all
 	held   map[string]holding // by stored name; it ends with the connections
 	moved  int64
+
+	taken      map[string]bool // the queues that this command has tracked as takenType
+	emptyReads map[string]emptyReads
+}
+
+func newMover(b *broker) mover {
+	return mover{broker: b, conns: connections{}, held: map[string]holding{}, taken: map[string]bool{}, emptyReads: map[string]emptyReads{}}
 }
 
 // holding is what the mover has taken from a queue, and could not move. Requeuing it would use up the delivery
@@ -37,6 +44,8 @@ type holding struct {
 	consumers int
 	returns   returns // as tracked; zero before the first take
 }
+
+func (h holding) count() int { return len(h.rejected) + len(h.waiting) }
 
 // connected runs a step that uses the connections for some queues, and closes all if the step fails.
 func (m *mover) connected(ctx context.Context, queues []*queue, step func(context.Context) error) (err error) {
@@ -100,8 +109,22 @@ func (m *mover) recount(ctx context.Context, queues []*queue, frozen bool) error
 }
 
 // catchUp moves the messages that are ready now. The queues take turns.
-func (m *mover) catchUp(ctx context.Context, run *migrate.Run, queues []*queue) error {
-	return m.connected(ctx, queues, func(windowCtx context.Context) (err error) {
+func (m *mover) catchUp(ctx context.Context, run *migrate.Run, snap *snapshot, queues []*queue) (err error) {
+	queues = slices.DeleteFunc(slices.Clone(queues), func(q *queue) bool { return q.Ready+m.held[q.stored].count() == 0 })
+	var used []*queue
+	if !isFrozen(run) {
+		if queues, used, err = m.splitByUse(ctx, run, snap, queues); err != nil {
+			return err
+		}
+	}
+
+	return m.connected(ctx, slices.Concat(queues, used), func(windowCtx context.Context) (err error) {
+		for _, q := range used {
+			if err := m.giveBack(q); err != nil {
+				return err
+			}
+		}
+
 		backlog := map[*queue]int{}
 		for _, q := range queues {
 			if backlog[q], err = m.available(q, isFrozen(run)); err != nil {
@@ -125,29 +148,36 @@ func (m *mover) catchUp(ctx context.Context, run *migrate.Run, queues []*queue) 
 	})
 }
 
+// status returns the state of a queue without the mover's own consumers.
+func (m *mover) status(q *queue) (pull.Status, error) {
+	status, err := m.conns[q.VHost].Status(q.Name)
+	if h := m.held[q.stored]; q.Type == quorum {
+		status.Consumers -= h.consumers + min(len(h.waiting), 1)
+	}
+	return status, err
+}
+
 // available returns how many messages of a queue may move. Until the freeze, other clients come first.
 func (m *mover) available(q *queue, frozen bool) (int, error) {
 	h := m.held[q.stored]
-	own := len(h.rejected) + len(h.waiting)
-	if q.Ready+own == 0 {
-		return 0, nil
-	}
-	status, err := m.conns[q.VHost].Status(q.Name)
-	if q.Type == quorum {
-		status.Consumers -= h.consumers + min(len(h.waiting), 1)
-	}
-
+	status, err := m.status(q)
 	switch {
 	case err != nil:
 		return 0, err
 	case frozen:
 	case status.Consumers > 0:
-		delete(m.held, q.stored)
-		return 0, m.conns[q.VHost].Requeue(append(h.rejected, tagsOf(h.waiting)...))
-	case q.Type == classic && q.Messages-q.Ready > own: // those of another client may return to the head
+		return 0, m.giveBack(q)
+	case q.Type == classic && q.Messages-q.Ready > h.count(): // those of another client may return to the head
 		return 0, nil
 	}
 	return status.Ready + len(h.waiting), nil
+}
+
+// giveBack returns what the mover holds of a queue to its clients in RabbitMQ.
+func (m *mover) giveBack(q *queue) error {
+	h := m.held[q.stored]
+	delete(m.held, q.stored)
+	return m.conns[q.VHost].Requeue(append(h.rejected, tagsOf(h.waiting)...))
 }
 
 func tagsOf(deliveries []pull.Delivery) (tags []uint64) {
@@ -164,6 +194,9 @@ func (m *mover) moveWindow(ctx context.Context, run *migrate.Run, q *queue, coun
 		return 0, err
 	}
 	count = min(count, c.Results[0].Room)
+	if err := m.trackTake(ctx, run, q); err != nil {
+		return 0, err
+	}
 
 	before := m.held[q.stored]
 	w := &window{run: run, queue: q, maxBytes: c.MaxMessageBytes, holding: before}
@@ -171,6 +204,7 @@ func (m *mover) moveWindow(ctx context.Context, run *migrate.Run, q *queue, coun
 		err = w.commit(ctx, 1)
 	} else {
 		err = w.take(ctx, m.conns[q.VHost], count)
+		m.emptyReads[q.stored] = m.emptyReads[q.stored].add(count - w.received)
 	}
 	ackErr := m.conns[q.VHost].Ack(w.committed)
 	if err == nil && w.fresh && len(w.rejected)+len(w.waiting) == 0 {
@@ -195,6 +229,7 @@ type window struct {
 	maxBytes int // of a message, and of a batch
 
 	holding
+	received  int
 	committed []uint64
 	full      bool
 	fresh     bool // it has a message that has never returned
@@ -207,6 +242,7 @@ func (w *window) take(ctx context.Context, conn *pull.Conn, count int) error {
 
 	bytes := 0
 	for d, err := range conn.Take(pull.Request{Queue: w.queue.Name, Count: count, MaxBytes: w.maxBytes, Quorum: w.queue.Type == quorum}) {
+		w.received++
 		switch {
 		case err != nil:
 		case d.Problem != nil:

@@ -49,7 +49,7 @@ func New(o migrate.Options) (migrate.Source, error) {
 	b := newBroker(a)
 	return &source{
 		broker: b, merge: o.Merge, stop: func() {}, vanished: map[string]bool{}, deleted: map[string]deletedQueue{},
-		mover: mover{broker: b, conns: connections{}, held: map[string]holding{}}, keepAlive: keepAlive{broker: b},
+		mover: newMover(b), keepAlive: keepAlive{broker: b},
 	}, nil
 }
 
@@ -153,7 +153,7 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 
 	queues, _ := s.mover.splitByRisk(run, snap.queues, p.maxMessageBytes)
 	if err = s.mover.forgetReturns(ctx, run, queues); err == nil {
-		err = s.mover.catchUp(ctx, run, queues)
+		err = s.mover.catchUp(ctx, run, snap, queues)
 	}
 	run.Report.Move("messages", s.mover.moved)
 	return queues, err

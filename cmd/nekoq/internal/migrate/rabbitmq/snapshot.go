@@ -115,6 +115,7 @@ type snapshot struct {
 	limits      map[string]limits              // likewise
 	definitions []api.Definition               // bindings come last
 	queues      []*queue
+	routes      *routes
 	accounts    accounts.RabbitMQ
 }
 
@@ -142,6 +143,8 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 		return nil, err
 	}
 
+	snap.routes = newRoutes(queues)
+
 	var hosts []string
 	for _, host := range all.VHosts {
 		hosts = append(hosts, host.Name)
@@ -168,11 +171,40 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 		}
 	}
 	if !isFrozen(run) {
+		if err := s.addExclusiveRoutes(ctx, snap, queues); err != nil {
+			return nil, err
+		}
 		if _, err := s.reportTemporary(ctx, run, queues); err != nil {
 			return nil, err
 		}
 	}
 	return snap, s.mover.recount(ctx, snap.queues, isFrozen(run))
+}
+
+// addExclusiveRoutes adds the bindings of exclusive queues, which the export omits, if dead letters may take them.
+func (s *source) addExclusiveRoutes(ctx context.Context, snap *snapshot, queues []*queue) error {
+	hasExclusive := slices.ContainsFunc(queues, func(q *queue) bool { return q.Exclusive })
+	hasDeadLetters := slices.ContainsFunc(queues, func(q *queue) bool { return q.effective("x-dead-letter-exchange") != nil })
+	if !hasExclusive || !hasDeadLetters {
+		return nil
+	}
+
+	path := "/bindings"
+	if s.virtualHost != "" {
+		path += pathOf(s.virtualHost)
+	}
+	var bindings []binding
+	if err := s.get(ctx, path, &bindings); err != nil {
+		return err
+	}
+
+	for _, b := range bindings {
+		d := snap.definitionOf(b)
+		if q := snap.routes.queues[d.Destination]; q != nil && q.Exclusive {
+			snap.routes.addBinding(d)
+		}
+	}
+	return nil
 }
 
 // listQueues returns the queues with their counts. The list omits one that does not respond, which must not pass
@@ -268,9 +300,11 @@ func (s *snapshot) addExchanges(report *migrate.Report, host string, exchanges [
 	}
 
 	for _, e := range exchanges {
+		overrides := policies.ofExchange(&e)
+		s.routes.addExchange(s.stored(host, e.Name), &e, overrides)
 		s.add(report, api.Definition{
 			Kind: api.ExchangeDefinition, Name: s.stored(host, e.Name), Type: e.Type, Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
-			Arguments: e.Arguments.encode(), Policy: policies.ofExchange(&e).encode(),
+			Arguments: e.Arguments.encode(), Policy: overrides.encode(),
 		})
 	}
 }
@@ -293,11 +327,17 @@ func (s *snapshot) addQueue(report *migrate.Report, q *queue, policies *policies
 	return nil
 }
 
-func (s *snapshot) addBinding(report *migrate.Report, b binding) {
-	d := api.Definition{
+// definitionOf returns a binding without its arguments.
+func (s *snapshot) definitionOf(b binding) api.Definition {
+	return api.Definition{
 		Kind: api.BindingDefinition, Name: s.stored(b.VHost, b.Source), Destination: s.stored(b.VHost, b.Destination),
 		ToExchange: b.DestinationType == "exchange", Key: b.Key,
 	}
+}
+
+func (s *snapshot) addBinding(report *migrate.Report, b binding) {
+	d := s.definitionOf(b)
+	s.routes.addBinding(d)
 	for name, value := range b.Arguments {
 		switch value.(type) {
 		case []any, map[string]any:

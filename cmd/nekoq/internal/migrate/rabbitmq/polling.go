@@ -25,23 +25,30 @@ type reads struct {
 	WithAck    int64 `json:"get"`
 	WithoutAck int64 `json:"get_no_ack"`
 	Empty      int64 `json:"get_empty"`
-
-	WithAckHistory    history `json:"get_details"`
-	WithoutAckHistory history `json:"get_no_ack_details"`
-	EmptyHistory      history `json:"get_empty_details"`
 }
 
-// history has the earlier values of a counter, from the newest to the oldest.
-type history struct {
+// readHistory has the earlier values of the counters in reads.
+type readHistory struct {
+	WithAck    samples `json:"get_details"`
+	WithoutAck samples `json:"get_no_ack_details"`
+	Empty      samples `json:"get_empty_details"`
+}
+
+// samples go from the newest to the oldest.
+type samples struct {
 	Samples []struct{ Sample int64 }
 }
 
-// increaseTo returns how much the counter has grown to its present value, which the samples lack for some seconds.
-func (h history) increaseTo(present int64) int64 {
-	if len(h.Samples) == 0 {
+func (s samples) oldest() int64 {
+	if len(s.Samples) == 0 {
 		return 0
 	}
-	return present - h.Samples[len(h.Samples)-1].Sample
+	return s.Samples[len(s.Samples)-1].Sample
+}
+
+// since returns the reads that have followed the start of a history.
+func (r reads) since(h readHistory) reads {
+	return reads{WithAck: r.WithAck - h.WithAck.oldest(), WithoutAck: r.WithoutAck - h.WithoutAck.oldest(), Empty: r.Empty - h.Empty.oldest()}
 }
 
 // emptyReads are the mover's own reads that found no message, because it had expired or gone to a client.
@@ -67,23 +74,38 @@ func (e emptyReads) add(count int) emptyReads {
 
 // showWorker reports whether a client other than the migration has read. The mover always acknowledges, so once it
 // has taken messages, such reads prove nothing. A worker then shows when it finds the queue empty.
-func (r *reads) showWorker(hasTaken bool, own emptyReads) bool {
-	if r.WithoutAckHistory.increaseTo(r.WithoutAck) > 0 || r.EmptyHistory.increaseTo(r.Empty) > own.recent() {
+func (r reads) showWorker(hasTaken bool, own emptyReads) bool {
+	if r.WithoutAck > 0 || r.Empty > own.recent() {
 		return true
 	}
-	return !hasTaken && r.WithAckHistory.increaseTo(r.WithAck) > 0
+	return !hasTaken && r.WithAck > 0
+}
+
+// recentReads returns the reads of a queue within the last pollWindow.
+func (b *broker) recentReads(ctx context.Context, q *queue) (reads, error) {
+	// A response with samples has older totals, so those need a request of their own.
+	var present struct {
+		Reads reads `json:"message_stats"`
+	}
+	path := pathOf("queues", q.VHost, q.Name)
+	if err := b.get(ctx, path, &present); err != nil || present.Reads == (reads{}) {
+		return reads{}, migrate.IgnoreNotFound(err)
+	}
+
+	var past struct {
+		History readHistory `json:"message_stats"`
+	}
+	query := fmt.Sprintf("?msg_rates_age=%.0f&msg_rates_incr=%.0f", pollWindow.Seconds(), statisticsInterval.Seconds())
+	if err := b.get(ctx, path+query, &past); err != nil {
+		return reads{}, migrate.IgnoreNotFound(err)
+	}
+	return present.Reads.since(past.History), nil
 }
 
 // isPolled reports whether a worker has read a queue within the last pollWindow.
 func (m *mover) isPolled(ctx context.Context, q *queue, hasTaken bool) (bool, error) {
-	var details struct {
-		Reads reads `json:"message_stats"`
-	}
-	query := fmt.Sprintf("?msg_rates_age=%.0f&msg_rates_incr=%.0f", pollWindow.Seconds(), statisticsInterval.Seconds())
-	if err := m.broker.get(ctx, pathOf("queues", q.VHost, q.Name)+query, &details); err != nil {
-		return false, migrate.IgnoreNotFound(err)
-	}
-	return details.Reads.showWorker(hasTaken, m.emptyReads[q.stored]), nil
+	recent, err := m.broker.recentReads(ctx, q)
+	return recent.showWorker(hasTaken, m.emptyReads[q.stored]), err
 }
 
 // trackTake must precede a take, since a killed command can record nothing.

@@ -78,7 +78,8 @@ func TestOnlyReadsOfOthersShowAWorker(t *testing.T) {
 		{counter: "get_empty", increase: 2, hasTaken: true, ownEmpty: 2},
 		{counter: "get_empty", increase: 3, hasTaken: true, ownEmpty: 2, want: true},
 	} {
-		r := decodeText[reads](t, fmt.Sprintf(`{"%s": %d, "%[1]s_details": {"samples": [{"sample": 7}, {"sample": 7}]}}`, c.counter, 7+c.increase))
+		text := fmt.Sprintf(`{"%s": %d, "%[1]s_details": {"samples": [{"sample": 9}, {"sample": 7}]}}`, c.counter, 7+c.increase)
+		r := decodeText[reads](t, text).since(decodeText[readHistory](t, text))
 		require.Equal(t, c.want, r.showWorker(c.hasTaken, emptyReads{}.add(c.ownEmpty)), c)
 	}
 }

@@ -132,6 +132,20 @@ func TestSuspensionWaitsForItsClusterVersion(t *testing.T) {
 	b.expect("jobs", "a", "b")
 }
 
+func TestMergedQueueKeepsItsLimitsUntilMessagesMove(t *testing.T) {
+	own := newTransferBroker(t)
+	own.queue("jobs", withTTL(copyTTL))
+	own.transfer(plainBodies("", "jobs", "own"))
+
+	b := beginCopy(own, map[string]topology.AMQPQueue{"jobs": withTTL(copyTTL)})
+	b.wait(2 * copyTTL)
+	b.expect("jobs")
+
+	b.move("jobs", plainBodies("", "jobs", "moved"))
+	b.wait(2 * copyTTL)
+	b.expect("jobs", "moved")
+}
+
 func TestLongBacklogExpiresAfterTheCutOver(t *testing.T) {
 	const backlog = 2*queuetable.MaxRowsPerCommand + 500
 	b := newCopyBroker(t, map[string]topology.AMQPQueue{"jobs": withTTL(copyTTL)})

@@ -239,7 +239,11 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 
 	group, _ := topology.Of(tx).GetGroup(q.Name, topology.DefaultGroup)
 	queuetable.ReadUse(tx, group.Number).Write(tx, group.Number, queue.Expires())
-	queuetable.Suspend(tx, &queue, group.Number)
+	if exists {
+		queuetable.WatchConsumers(tx, &queue, group.Number)
+	} else {
+		queuetable.Suspend(tx, &queue, group.Number)
+	}
 	topology.ReapplyPolicies(tx, vhost.Of(q.Name))
 	topology.Emit(tx, "queue", q.Name, state.SetAction(exists), q.Name)
 }

@@ -61,8 +61,19 @@ func IsSuspended(r state.Reader, queue *topology.Queue, group uint64) bool {
 
 // Suspend begins the suspension of an imported queue's group, unless it has begun.
 func Suspend(tx *state.Tx, queue *topology.Queue, group uint64) {
-	if tx.AtLeastVersion(clusterversion.SuspendedLimits) && !IsSuspended(tx, queue, group) {
-		Suspension{Consumed: ConsumerCount(tx, group) > 0}.write(tx, group)
+	if !tx.AtLeastVersion(clusterversion.SuspendedLimits) || IsSuspended(tx, queue, group) {
+		return
+	}
+	earlier, _ := ReadSuspension(tx, queue, group)
+	Suspension{Consumed: earlier.Consumed || ConsumerCount(tx, group) > 0}.write(tx, group)
+}
+
+// WatchConsumers prepares a queue that NekoQ had before the migration. Its limits apply until it gets messages
+// from RabbitMQ, so its row only records whether it has consumers.
+func WatchConsumers(tx *state.Tx, queue *topology.Queue, group uint64) {
+	const beforeAllMessages = 1
+	if _, exists := ReadSuspension(tx, queue, group); !exists && tx.AtLeastVersion(clusterversion.SuspendedLimits) {
+		Suspension{Consumed: ConsumerCount(tx, group) > 0, Ended: beforeAllMessages}.write(tx, group)
 	}
 }
 

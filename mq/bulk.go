@@ -128,7 +128,7 @@ func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Mo
 			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").
 				With(errs.Detail{Field: "message"})
 		}
-		message, err := encodeMessage(req.Message, s.rulesOfQueue(req.Queue))
+		message, err := encodeReplacement(ctx, s, req)
 		if err != nil {
 			return nil, err
 		}

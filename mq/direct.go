@@ -307,7 +307,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 	}
 	trace := tracecontext.FromContext(ctx)
 	message := api.NewMessage{Key: req.Key, Headers: req.Headers.WithTrace(trace.Parent, trace.State), Content: req.Content}
-	if _, err := s.encodePublish(&api.PublishRequest{Topic: req.Topic, Messages: []api.NewMessage{message}}, 0); err != nil {
+	if _, err := s.encodePublish(&api.PublishRequest{Topic: req.Topic, Messages: []api.NewMessage{message}}, nil /* originals */, 0); err != nil {
 		return nil, err // a request is validated like any other message
 	}
 

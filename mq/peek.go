@@ -29,6 +29,9 @@ func toAPIMessage(id stored.ID, entry *queuetable.Entry, encoded []byte) (*api.M
 		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: streams.Headers(m.TextHeaders()),
 	}
 	msg.Data = bytes.Clone(msg.Data) // Text is already a copy
+	if m.AMQP != nil {
+		msg.AMQPProperties = bytes.Clone(m.AMQP.Properties)
+	}
 	if entry.Expires > 0 {
 		msg.Expires = new(fromUnixMillis(entry.Expires))
 	}

@@ -78,20 +78,23 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 		}
 		m.Key = key
 	}
-	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Topic: exchange, Messages: messages})
+	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Topic: exchange, Messages: messages}, nil /* originals */)
 }
 
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	if topology.IsDefaultExchange(req.Topic) { // the default exchange needs a permission on the queue, which Enqueue has
 		return nil, topology.NotFound("topic", req.Topic)
 	}
-	return s.submitPublish(ctx, kind, req)
+	return s.submitPublish(ctx, kind, req, nil /* originals */)
 }
 
-func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
+// submitPublish takes the original of each message, or no originals.
+func (s *Service) submitPublish(
+	ctx context.Context, kind command.Kind, req *api.PublishRequest, originals []*stored.Original,
+) (*api.Published, error) {
 	trace := tracecontext.FromContext(ctx)
 	req = req.WithTrace(trace.Parent, trace.State)
-	payload, err := s.encodePublish(req, s.limiter.allowance(ctx, req.Topic))
+	payload, err := s.encodePublish(req, originals, s.limiter.allowance(ctx, req.Topic))
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +161,7 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 }
 
 // encodePublish validates a publish request and returns its command payload.
-func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte, error) {
+func (s *Service) encodePublish(req *api.PublishRequest, originals []*stored.Original, allowance int) ([]byte, error) {
 	if len(req.Messages) == 0 || len(req.Messages) > queuetable.MaxPublish {
 		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(queuetable.MaxPublish)+" messages")
 	}
@@ -181,21 +184,25 @@ func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte,
 	maxBytes, total := s.MaxMessageBytes(req.Topic), 0
 	topic, _ := s.topology().GetTopic(req.Topic)
 	rules := topicRules
-	if req.Topic == "" || topic.Exchange != nil {
+	if topology.IsDefaultExchange(req.Topic) || topic.Exchange != nil {
 		rules = amqpRules
 	}
 	for i := range req.Messages {
-		message, err := encodeMessage(streams.Resolve(topic.Stream, &req.Messages[i]), rules)
+		var original *stored.Original
+		if originals != nil {
+			original = originals[i]
+		}
+		message, size, err := encodeForPublish(req.Topic, streams.Resolve(topic.Stream, &req.Messages[i]), rules, original)
 		if err != nil {
 			return nil, withMessageNumber(i, errs.From(err))
 		}
-		if len(message) > maxBytes+allowance {
+		if size > maxBytes+allowance {
 			return nil, withMessageNumber(i, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d",
-				i+1, len(message), req.Topic, maxBytes).
-				With(errs.Detail{Field: "messages", Value: itoa(len(message)), Limit: itoa(maxBytes)}))
+				i+1, size, req.Topic, maxBytes).
+				With(errs.Detail{Field: "messages", Value: itoa(size), Limit: itoa(maxBytes)}))
 		}
-		total += len(message)
+		total += size
 		p.Messages[i] = message
 	}
 	if limit := s.cfg.Load().MaxPublishBytes; int64(total-allowance) > limit {
@@ -247,28 +254,34 @@ func (r messageRules) check(m *api.NewMessage) error {
 
 // encodeMessage validates a message and returns its stored encoding.
 func encodeMessage(m *api.NewMessage, rules messageRules) ([]byte, error) {
-	if err := rules.check(m); err != nil {
+	message, err := toStoredMessage(m, rules)
+	if err != nil {
 		return nil, err
 	}
+	return stored.EncodeMessage(&message), nil
+}
+
+// toStoredMessage validates a message and converts it.
+func toStoredMessage(m *api.NewMessage, rules messageRules) (stored.Message, error) {
+	if err := rules.check(m); err != nil {
+		return stored.Message{}, err
+	}
 	if m.TTL < 0 {
-		return nil, errs.Invalid("ttl", m.TTL, "0s or more")
+		return stored.Message{}, errs.Invalid("ttl", m.TTL, "0s or more")
 	}
 	if m.Text != nil && m.Data != nil {
-		return nil, errs.New(errs.InvalidArgument, "text, data: specify only one of them").With(errs.Detail{Field: "data"})
+		return stored.Message{}, errs.New(errs.InvalidArgument, "text, data: specify only one of them").With(errs.Detail{Field: "data"})
 	}
-
-	headers := make([]stored.Header, len(m.Headers))
-	for i, h := range m.Headers {
+	for _, h := range m.Headers {
 		if h.Name == "" || strings.ContainsAny(h.Name, ":\r\n") || strings.ContainsAny(h.Value, "\r\n") {
-			return nil, errs.Invalid("headers", h.Name, "names without colons, and no line breaks")
+			return stored.Message{}, errs.Invalid("headers", h.Name, "names without colons, and no line breaks")
 		}
-		headers[i] = stored.Header(h)
 	}
 
-	return stored.EncodeMessage(&stored.Message{
+	return stored.Message{
 		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority),
-		TTL: millis(time.Duration(m.TTL)), Headers: headers, Data: m.Bytes(),
-	}), nil
+		TTL: millis(time.Duration(m.TTL)), Headers: storedHeaders(m.Headers), Data: m.Bytes(),
+	}, nil
 }
 
 func decodePublishResult(data []byte, messages int) (*api.Published, error) {

@@ -203,7 +203,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.SetGroup.Do(s.SetGroup), api.DeleteGroup.Do(s.DeleteGroup),
 		api.Bind.Do(s.Bind), api.Unbind.Do(s.Unbind), api.ListBindings.Do(s.ListBindings),
 		api.Publish.Do(s.Publish).BodyUpTo(maxBytes * 3 / 2), api.Send.Do(s.send).BodyUpTo(maxBytes),
-		api.Enqueue.Do(s.Enqueue).BodyUpTo(maxBytes * 3 / 2),
+		api.Enqueue.Do(s.Enqueue).BodyUpTo(maxBytes * 3 / 2), api.Forward.Do(s.Forward).BodyUpTo(maxBytes * 3 / 2),
 		api.Take.Do(s.Take), api.Next.Do(s.Take), api.Settle.Do(s.Settle),
 		api.Peek.Do(s.Peek), api.Purge.Do(s.Purge), api.Seek.Do(s.Seek),
 		api.ListDead.Do(s.ListDead), api.Redrive.Do(s.Redrive), api.DropDead.Do(s.DropDead),

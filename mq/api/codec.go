@@ -130,6 +130,14 @@ func (t *Taken) Append(b []byte) []byte {
 		b = appendHeaders(b, m.Headers)
 		b = record.AppendBytes(b, m.Bytes())
 	}
+
+	end := len(t.Messages)
+	for end > 0 && t.Messages[end-1].AMQPProperties == nil {
+		end--
+	}
+	for i := range end {
+		b = record.AppendBytes(b, t.Messages[i].AMQPProperties)
+	}
 	return b
 }
 
@@ -149,6 +157,12 @@ func (t *Taken) Decode(b []byte) error {
 		}
 		m.Headers = readHeaders(&d)
 		m.Data = d.Bytes()
+	}
+
+	for i := 0; i < len(t.Messages) && d.Len() > 0; i++ { // the list ends with the last AMQP message
+		if properties := d.Bytes(); len(properties) > 0 {
+			t.Messages[i].AMQPProperties = properties
+		}
 	}
 	return readError(&d, "receive response")
 }

@@ -201,6 +201,10 @@ type Message struct {
 	Content
 
 	Properties json.RawMessage `json:"properties,omitempty" doc:"In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP."`
+
+	// AMQPProperties has the encoded properties of a received message that was published over AMQP. Pipelines pass
+	// them on. Only the client port carries them.
+	AMQPProperties []byte `json:"-"`
 }
 
 // Holder describes the consumer that has received a message and not yet acknowledged it.

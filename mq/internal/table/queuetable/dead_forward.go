@@ -267,6 +267,9 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 	p[content.Expiration] = nil
 
 	next := stored.Message{Priority: m.Priority, Data: m.Data, AMQP: &stored.Envelope{Exchange: f.exchange, Properties: p.Append(nil)}}
+	if m.AMQP != nil {
+		next.Headers = m.Headers // what a pipeline has added for other protocols
+	}
 	if f.key != nil {
 		next.Key = *f.key
 	} else {

@@ -71,7 +71,7 @@ func NewAMQPMessage(exchange, key string, properties, body []byte) (Message, err
 		err = p.Headers().Validate()
 	}
 	if err != nil {
-		return Message{}, errs.New(errs.InvalidArgument, "invalid message: malformed properties: %v", err)
+		return Message{}, errMalformedProperties(err)
 	}
 
 	e := &Envelope{Exchange: exchange, Properties: properties, Expires: p[content.Expiration] != nil}
@@ -99,6 +99,10 @@ func NewAMQPMessage(exchange, key string, properties, body []byte) (Message, err
 		e.Properties = p.Append(nil)
 	}
 	return m, nil
+}
+
+func errMalformedProperties(cause error) error {
+	return errs.New(errs.InvalidArgument, "invalid message: malformed properties: %v", cause)
 }
 
 // copyKeys returns the routing keys in the header CC or BCC. Like RabbitMQ, it skips items that are not strings.

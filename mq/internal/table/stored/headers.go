@@ -11,6 +11,7 @@ import (
 )
 
 // A message stores either text headers or AMQP properties, and the other form is derived when it is read.
+// Only the result of Inherit has both.
 // Bindings and ordering keys use both forms, so the mapping must not change.
 
 const (
@@ -74,7 +75,7 @@ func (m *Message) TextHeaders() []Header {
 		return m.Headers
 	}
 	if m.AMQP.text == nil {
-		m.AMQP.text = deriveHeaders(m.Properties())
+		m.AMQP.text = overlayHeaders(deriveHeaders(m.Properties()), m.Headers)
 	}
 	return m.AMQP.text
 }
@@ -100,9 +101,7 @@ func deriveHeaders(p content.Properties) []Header {
 
 	for field, value := range p.Headers().All() {
 		name := EscapeHeaderName(field)
-		i, isProperty := propertyOfHeader(name)
-		shadows := (isProperty && (len(p[i]) > 0 || i == content.UserID)) || name == SubjectHeader
-		if shadows || len(value.Data) > MaxDerivedBytes {
+		if isShadowed(&p, name) || len(value.Data) > MaxDerivedBytes {
 			budget.omitted++
 		} else {
 			add(name, value)
@@ -113,6 +112,14 @@ func deriveHeaders(p content.Properties) []Header {
 		headers = append(headers, Header{OmittedHeader, strconv.Itoa(budget.omitted)})
 	}
 	return headers
+}
+
+// isShadowed reports whether a field has no text header, because its name stands for something else there.
+func isShadowed(p *content.Properties, name string) bool {
+	if i, isProperty := propertyOfHeader(name); isProperty {
+		return len(p[i]) > 0 || i == content.UserID
+	}
+	return name == SubjectHeader
 }
 
 // EscapeHeaderName percent-encodes the bytes that HTTP does not allow in a header name.

@@ -16,9 +16,9 @@ type Message struct {
 	Reply    string // address for a reply
 	Priority uint8
 	TTL      uint64   // milliseconds; 0 selects the queue's TTL
-	Headers  []Header // empty in an AMQP message; see TextHeaders
+	Headers  []Header // in an AMQP message, only those that AMQP consumers do not see; see TextHeaders
 	Data     []byte
-	AMQP     *Envelope // nil unless an AMQP client or a dead-letter exchange has published the message
+	AMQP     *Envelope // nil unless the message, or its original, is from an AMQP client or a dead-letter exchange
 }
 
 // MaxPriority is the highest priority outside AMQP.
@@ -149,11 +149,11 @@ func (m *Message) Subject(topic string) string {
 
 // RoutesLike reports whether two messages agree in everything that bindings can match.
 func (m *Message) RoutesLike(other *Message) bool {
-	if m.Key != other.Key {
+	if m.Key != other.Key || !slices.Equal(m.Headers, other.Headers) {
 		return false
 	}
 	if m.AMQP == nil || other.AMQP == nil {
-		return m.AMQP == other.AMQP && slices.Equal(m.Headers, other.Headers)
+		return m.AMQP == other.AMQP
 	}
 	return bytes.Equal(m.AMQP.Properties, other.AMQP.Properties) && slices.Equal(m.AMQP.BCC, other.AMQP.BCC)
 }
@@ -181,7 +181,7 @@ func (m *Message) WireSizes(topic string) (headers, stored uint64) {
 // HeaderBytes returns the size of the headers, which approximates the bytes that DecodeMessage copies.
 func (m *Message) HeaderBytes() (n int) {
 	if m.AMQP != nil {
-		return len(m.AMQP.Properties)
+		n = len(m.AMQP.Properties)
 	}
 	for _, h := range m.Headers {
 		n += len(h.Name) + len(h.Value)

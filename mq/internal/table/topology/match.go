@@ -171,8 +171,14 @@ func (h *messageHeaders) has(name []byte, want content.Value) bool {
 	if h.typed == nil {
 		h.typed = fieldsByName(h.message.TypedHeaders())
 	}
-	value, ok := h.typed[string(name)]
-	return ok && (want.Type == content.TypeNull || equalValues(want, value))
+	if value, ok := h.typed[string(name)]; ok {
+		return want.Type == content.TypeNull || equalValues(want, value)
+	}
+
+	// Bindings also see the attributes that a pipeline has added.
+	return slices.ContainsFunc(h.message.Headers, func(header stored.Header) bool {
+		return header.Name == string(name) && (want.Type == content.TypeNull || header.Value == want.Text())
+	})
 }
 
 // equalValues compares numbers regardless of their width, because each client library chooses its own.

@@ -128,6 +128,9 @@ func referencesOf(item any) (ids []string) {
 		for _, topic := range item.Topics() {
 			ids = append(ids, "topics/"+topic)
 		}
+		if item.Sink.Queue != "" {
+			ids = append(ids, "queues/"+item.Sink.Queue)
+		}
 		return append(ids, "queues/"+pipelines.SourceQueue(item.Name, &item.Source))
 	case *jobs.NamedSpec:
 		return []string{"topics/" + cmp.Or(item.Target.Message, &jobs.MessageTarget{}).Topic}

@@ -203,6 +203,9 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if len(c.spec.Accept) > 0 && view.ClusterVersion() < clusterversion.PipelineAccept {
 		return state.ErrVersionTooOld("accept", clusterversion.PipelineAccept, view.ClusterVersion())
 	}
+	if c.spec.Sink.Queue != "" && view.ClusterVersion() < clusterversion.ForwardedAMQP {
+		return state.ErrVersionTooOld("sink.queue", clusterversion.ForwardedAMQP, view.ClusterVersion())
+	}
 
 	if view.ClusterVersion() >= clusterversion.Owners {
 		caller, err := s.deps.Owners.Caller(ctx)

@@ -104,6 +104,9 @@ func messagingUses(spec *api.Spec) (uses []messagingUse) {
 	for _, name := range spec.Topics() {
 		uses = append(uses, messagingUse{topicField(spec, name), mqapi.Publish.Needs(&mqapi.PublishRequest{Topic: name})})
 	}
+	if queue := spec.Sink.Queue; queue != "" {
+		uses = append(uses, messagingUse{"sink.queue", mqapi.Enqueue.Needs(&mqapi.EnqueueRequest{Queue: queue})})
+	}
 
 	switch source := &spec.Source; {
 	case source.Queue != "":
@@ -190,6 +193,20 @@ func (s *Service) messagingProblems(ctx context.Context, pipeline string, spec *
 				Field:   "source.queue",
 				Message: fmt.Sprintf("queue %q or its default group not found", queue),
 				Fix:     "run nekoq mq queues create " + queue,
+			})
+		}
+	}
+
+	if name := spec.Sink.Queue; name != "" {
+		queue, err := s.queue(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if queue == nil {
+			problems = append(problems, api.Problem{
+				Field:   "sink.queue",
+				Message: fmt.Sprintf("queue %q not found", name),
+				Fix:     "declare it, or run nekoq mq queues create " + name,
 			})
 		}
 	}

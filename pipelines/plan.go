@@ -36,13 +36,15 @@ type needs struct {
 	files   bool
 	feature string // that needs protocol 1
 
-	certificates bool // they need protocol 2
+	// These need protocol 2.
+	certificates bool
+	queueSink    bool
 }
 
 // protocol returns the oldest version of the runtime protocol that will do.
 func (n *needs) protocol() int {
 	switch {
-	case n.certificates:
+	case n.certificates, n.queueSink:
 		return 2
 	case n.feature != "":
 		return 1
@@ -53,7 +55,7 @@ func (n *needs) protocol() int {
 func needsOf(spec *api.Spec) needs {
 	return needs{
 		labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(),
-		feature: newFeature(spec), certificates: usesCertificates(spec),
+		feature: newFeature(spec), certificates: usesCertificates(spec), queueSink: spec.Sink.Queue != "",
 	}
 }
 
@@ -102,6 +104,8 @@ func (n *needs) unmet(builtIn, outdated bool) string {
 	case !outdated || builtIn:
 	case n.certificates:
 		wanted = append(wanted, "a version that supports "+certificatesFeature)
+	case n.queueSink:
+		wanted = append(wanted, "a version that supports sink.queue")
 	case n.feature != "":
 		wanted = append(wanted, "a version that supports "+n.feature)
 	}
@@ -167,6 +171,7 @@ func (c *candidate) usage() share.Usage {
 func (c *candidate) add(p *table.Pipeline, d *definition, index int, token uint64) {
 	t := d.task(p)
 	t.Index, t.Token, t.Stopped = index, token, p.Stopped
+	t.Owner = p.Approval.Owner.User
 	c.tasks = append(c.tasks, t)
 	c.bytes += int64(d.bytes)
 	c.tasksByOwner.Add(p.User(), 1)

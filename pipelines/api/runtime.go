@@ -16,6 +16,8 @@ const (
 	Protocol = 1
 	// ProtocolWithCertificates also has DatabaseTLS, and client certificates in the URLs of databases.
 	ProtocolWithCertificates = 2
+	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue and Task.Owner.
+	ProtocolWithForward = 2
 )
 
 // The operations of runtimes.
@@ -109,6 +111,7 @@ type Task struct {
 
 	Confidential []string `json:"confidential,omitempty" doc:"Fields of the definition that hold a secret item. No part of their values may be reported or logged."`
 
+	Owner         string        `json:"owner,omitempty" doc:"User who applied the definition."`
 	Revision      uint64        `json:"revision,omitempty" doc:"Store revision of the definition."`
 	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables of the source at the start of the epoch, if they have changed since."`
 	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`

@@ -72,6 +72,7 @@ func (s *Source) Database() *DatabaseSource { return cmp.Or(s.Postgres, s.MySQL)
 // Sink has exactly one field set.
 type Sink struct {
 	Topic    string        `json:"topic,omitempty" maxBytes:"521" doc:"Topic to publish to, exactly once."`
+	Queue    string        `json:"queue,omitempty" maxBytes:"521" doc:"Queue to publish to, exactly once. Its name becomes the routing key."`
 	Postgres *DatabaseSink `json:"postgres,omitempty" doc:"PostgreSQL tables, written exactly once."`
 	MySQL    *DatabaseSink `json:"mysql,omitempty" doc:"MySQL or MariaDB tables, written exactly once."`
 	File     *FileSink     `json:"file,omitempty" doc:"A JSON Lines file in the runtime's directory, written at least once."`

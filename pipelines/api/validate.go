@@ -174,7 +174,8 @@ func (s *Source) validate() error {
 }
 
 func (s *Sink) validate() error {
-	err := exactlyOne("sink", choice{"topic", s.Topic != ""}, choice{"postgres", s.Postgres != nil}, choice{"mysql", s.MySQL != nil},
+	err := exactlyOne("sink", choice{"topic", s.Topic != ""}, choice{"queue", s.Queue != ""},
+		choice{"postgres", s.Postgres != nil}, choice{"mysql", s.MySQL != nil},
 		choice{"file", s.File != nil}, choice{"http", s.HTTP != nil}, choice{"kafka", s.Kafka != nil}, choice{"plugin", s.Plugin != nil})
 
 	switch {
@@ -182,6 +183,8 @@ func (s *Sink) validate() error {
 		return err
 	case s.Topic != "":
 		return mqapi.CheckResourceName("sink.topic", s.Topic)
+	case s.Queue != "":
+		return mqapi.CheckResourceName("sink.queue", s.Queue)
 	case s.Postgres != nil:
 		return s.Postgres.validate("sink.postgres", postgresSchemes)
 	case s.MySQL != nil:

@@ -85,6 +85,7 @@ func (a *attempt) open(ctx context.Context) error {
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
 		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
+		a.queue.forwardsAMQP = func() bool { return a.runtime.protocol.Load() >= api.ProtocolWithForward }
 		source.Open = a.queue.open
 	}
 
@@ -99,7 +100,7 @@ func (a *attempt) open(ctx context.Context) error {
 	a.keepReleasedLeniency()
 	position := checkpoint.Position
 
-	if source.Open == nil || (sink.Open == nil && spec.Sink.Topic == "") {
+	if source.Open == nil || (sink.Open == nil && spec.Sink.Topic == "" && spec.Sink.Queue == "") {
 		return errors.New("this runtime does not know the pipeline's source or sink; upgrade it")
 	}
 

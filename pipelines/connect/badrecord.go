@@ -41,7 +41,7 @@ type errorTopicLimit struct {
 // badMessages returns a bad record as messages that a topic accepts, whatever the sink rejected it for.
 // limit is the topic's size limit, or 0 until a message has exceeded it.
 func badMessages(r connector.Record, reason, pipeline string, limit int) []connector.Record {
-	if r.Key != "" {
+	if r.Key != "" && r.Original == nil { // an AMQP message may have any key
 		r.Key = cloudevents.KeyOf(r.Key)
 	}
 	headers := slices.DeleteFunc(slices.Clone(r.Headers), func(h mqapi.Header) bool { return slices.Contains(ownHeaders, h.Name) })
@@ -63,6 +63,10 @@ func badMessages(r connector.Record, reason, pipeline string, limit int) []conne
 	}
 
 	// Every part repeats the key and the headers, so they must leave room for data.
+	if r.Original != nil && r.Key != "" {
+		r.Key = cloudevents.KeyOf(r.Key)
+	}
+	r.Original = nil
 	if len(r.Key) > limit/8 {
 		r.Key = ""
 	}

@@ -56,7 +56,7 @@ func (a *attempt) deliver(ctx context.Context, b *batch) error {
 	return nil
 }
 
-// delivery is the way of one batch to a topic or a transactional sink. Records leave batch.good
+// delivery is the way of one batch to a topic, a queue or a transactional sink. Records leave batch.good
 // when they are written or turn out to be bad.
 type delivery struct {
 	*attempt
@@ -176,7 +176,7 @@ func (d *delivery) reportBad(ctx context.Context) error {
 	var p publication
 	p.addBad(d.spec.OnError, d.attempt.spec.Load(), d.bad[d.reported:], d.errorLimit)
 	p.deduplicate(&d.env.Task)
-	if err := d.commit(ctx, api.CommitRequest{}, p.steps()...); err != nil {
+	if err := d.commit(ctx, api.CommitRequest{}, p.steps(d.lease.Runtime)...); err != nil {
 		return p.explain(err)
 	}
 	d.reported = len(d.bad)
@@ -192,12 +192,12 @@ func (d *delivery) totals() api.Counts {
 // finish commits the position, in one transaction with what is published and acknowledged.
 func (d *delivery) finish(ctx context.Context) error {
 	var p publication
-	p.addGood(d.spec.Sink.Topic, d.good)
+	p.addGood(&d.spec.Sink, d.good)
 	if d.reported < len(d.bad) {
 		p.addBad(d.spec.OnError, d.attempt.spec.Load(), d.bad[d.reported:], d.errorLimit)
 	}
 
-	request, steps := api.CommitRequest{Counts: d.totals()}, p.steps()
+	request, steps := api.CommitRequest{Counts: d.totals()}, p.steps(d.lease.Runtime)
 	if d.queue == nil {
 		request.Position = d.position
 	} else {

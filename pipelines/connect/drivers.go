@@ -11,7 +11,7 @@ import (
 	"nekoq/pipelines/internal/postgres"
 )
 
-// driversOf returns the connectors of a definition. A queue source and a topic sink have none, because
+// driversOf returns the connectors of a definition. Queues and topics have none, because
 // they are part of the commit.
 func driversOf(s *api.Spec) (source connector.SourceDriver, sink connector.SinkDriver) {
 	switch {

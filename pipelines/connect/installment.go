@@ -65,7 +65,7 @@ func (a *attempt) commitInstallment(next *installment) error {
 		}
 		p.addBad(t.Spec.OnError, t, next.bad, next.errorLimit)
 	}
-	steps := p.steps()
+	steps := p.steps(a.lease.Runtime)
 	if len(next.receipts) > 0 {
 		steps = append(steps, a.queue.ackStep(next.receipts))
 	}

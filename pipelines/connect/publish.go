@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"regexp"
@@ -18,24 +17,32 @@ import (
 // publication is the publishes of one commit.
 type publication struct {
 	parts []*part
-	open  map[string]*part // the last part of each topic
+	open  map[destination]*part // the last part of each
 
 	errorLimit int
 }
 
+// destination is a topic or a queue.
+type destination struct{ topic, queue string }
+
 // part is one publish request.
 type part struct {
-	topic    string
-	messages []mqapi.NewMessage
-	bytes    int
-	indexes  []int               // of the messages among the good records; nil for bad records
-	bad      []*connector.Record // by message; nil for good records
+	destination
+	messages  []mqapi.NewMessage
+	originals []mqapi.Original // by message
+	bytes     int
+	indexes   []int               // of the messages among the good records; nil for bad records
+	bad       []*connector.Record // by message; nil for good records
 }
 
-func (p *publication) addGood(topic string, records []connector.Record) {
+func (p *publication) addGood(sink *api.Sink, records []connector.Record) {
 	for i := range records {
 		r := &records[i]
-		to := p.add(cmp.Or(r.Topic, topic), r)
+		target := destination{topic: sink.Topic, queue: sink.Queue}
+		if r.Topic != "" {
+			target = destination{topic: r.Topic}
+		}
+		to := p.add(target, outboundOf(*r))
 		to.indexes = append(to.indexes, i)
 	}
 }
@@ -49,26 +56,47 @@ func (p *publication) addBad(onError *api.OnError, t *api.Task, records []connec
 		if isSkipped(t, &r) {
 			continue
 		}
-		for _, m := range badMessages(r, redact(r.Err.Error()), t.Pipeline, limit) {
-			to := p.add(onError.Topic, &m)
+		whole := outboundOf(r)
+		for _, m := range badMessages(whole.Record, redact(r.Err.Error()), t.Pipeline, limit) {
+			message := outbound{Record: m}
+			if m.Original != nil {
+				message.original = whole.original
+			}
+			to := p.add(destination{topic: onError.Topic}, message)
 			to.bad = append(to.bad, &r)
 		}
 	}
 }
 
-func (p *publication) add(topic string, r *connector.Record) *part {
+func (p *publication) add(target destination, r outbound) *part {
 	size := r.Size()
-	to := p.open[topic]
+	to := p.open[target]
 	if to == nil || len(to.messages) == api.MaxBatchRecords || to.bytes+size > api.MaxBatchBytes {
-		to = (&part{topic: topic})
+		to = &part{destination: target}
 		if p.open == nil {
-			p.open = map[string]*part{}
+			p.open = map[destination]*part{}
 		}
-		p.open[topic], p.parts = to, append(p.parts, to)
+		p.open[target], p.parts = to, append(p.parts, to)
 	}
 	to.bytes += size
 	to.messages = append(to.messages, mqapi.NewMessage{Key: r.Key, Headers: r.Headers, Content: mqapi.Content{Data: r.Data}})
+
+	if slices.Equal(r.original.Headers, r.Headers) {
+		r.original.Headers = nil
+	}
+	to.originals = append(to.originals, r.original)
 	return to
+}
+
+// step returns a plain publish where that will do, because older nodes know no other.
+func (p *part) step(runtime string) client.Step {
+	hasOriginals := slices.ContainsFunc(p.originals, func(o mqapi.Original) bool { return o.Properties != nil })
+	if p.queue == "" && !hasOriginals {
+		return client.PublishStep(p.topic, p.messages...)
+	}
+	return client.NewStep(&mqapi.Forward, &mqapi.ForwardRequest{
+		Runtime: runtime, Topic: p.topic, Queue: p.queue, Messages: p.messages, Originals: p.originals,
+	})
 }
 
 // deduplicate gives each message an ID that is the same when the task reads its record again.
@@ -84,10 +112,10 @@ func (p *publication) deduplicate(t *api.Task) {
 }
 
 // steps returns the first steps of a transaction.
-func (p *publication) steps() []client.Step {
+func (p *publication) steps(runtime string) []client.Step {
 	steps := make([]client.Step, len(p.parts), len(p.parts)+2)
 	for i, part := range p.parts {
-		steps[i] = client.PublishStep(part.topic, part.messages...)
+		steps[i] = part.step(runtime)
 	}
 	return steps
 }

@@ -41,6 +41,8 @@ type queueSource struct {
 	take    client.TakeMessages
 	follows bool
 	ordered bool // the pipeline has one task, so it keeps the queue's order
+	// forwardsAMQP reports whether the cluster can publish a record with its original.
+	forwardsAMQP func() bool
 	// mayHaveOrphans says that the queue may hold messages for this task that the task does not have.
 	mayHaveOrphans bool
 	// lostAt is when a take last ended without a response. The server may carry it out later.
@@ -207,9 +209,13 @@ func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	n := len(messages)
 	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n), start: newHoldStart(q.takenAt)}
 	b := connector.Batch{Records: make([]connector.Record, n), Locate: func(i int) string { return held.ids[i] }}
+	recordOf := connector.RecordOf
+	if q.forwardsAMQP != nil && q.forwardsAMQP() {
+		recordOf = recordWithOriginal
+	}
 	for i := range messages {
 		m := &messages[i]
-		b.Records[i], held.ids[i], held.receipts[i], held.orders[i] = connector.RecordOf(m), m.ID, m.Receipt, m.Order
+		b.Records[i], held.ids[i], held.receipts[i], held.orders[i] = recordOf(m), m.ID, m.Receipt, m.Order
 		b.Position = append(append(b.Position, m.Receipt...), ' ')
 	}
 

@@ -127,6 +127,7 @@ func (a *attempt) forward(ctx context.Context, b *batch, chain *liveChain, in []
 		countHops(in)
 	}
 	spec := a.spec.Load()
+	noteOriginals(in, spec.Owner)
 	if spec.Spec.OnError == nil {
 		in = warnOfNotices(&a.env, in)
 	}

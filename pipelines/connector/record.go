@@ -26,6 +26,20 @@ type Record struct {
 	Origin *Record
 	// Definition grows whenever a database source's table may have been altered. It is valid within the process.
 	Definition uint64
+	// Original is set if the record stems from an AMQP message. A step that builds a new record passes it on.
+	Original *Original
+}
+
+// Original has what a record needs to become the AMQP message again that it was read from.
+type Original struct {
+	Properties []byte // encoded
+	// Headers and Data are those of the record before the steps.
+	Headers mqapi.Headers
+	Data    []byte
+	// Structured has the message's own headers and body, if that is an event in structured mode.
+	Structured *Record
+	// Editor is the user whose steps the record passes.
+	Editor string
 }
 
 // Notice is the error of a bad record that reports routine maintenance, such as a dropped partition.
@@ -106,6 +120,21 @@ func (r *Record) Size() int {
 	n := len(r.Key) + len(r.Data)
 	for _, h := range r.Headers {
 		n += len(h.Name) + len(h.Value)
+	}
+	if r.Original != nil {
+		n += r.Original.size()
+	}
+	return n
+}
+
+// size returns the most that a commit carries for the original.
+func (o *Original) size() int {
+	n := len(o.Properties)
+	for _, h := range o.Headers {
+		n += len(h.Name) + len(h.Value)
+	}
+	if o.Structured != nil && o.Data != nil {
+		n += len(o.Structured.Data) - len(o.Data)
 	}
 	return n
 }

@@ -66,10 +66,11 @@ func (s step) resultOf(from *connector.Record, result stepResult) steps.Result {
 	return steps.Result{Records: records}
 }
 
-// inherit adds what the JSON format does not carry: the route, the key and the other headers.
+// inherit adds what the JSON format does not carry: the route, the original, the key and the other headers.
 // An event that the step has built from scratch stays in the trace too.
 func inherit(r connector.Record, from *connector.Record) connector.Record {
 	r.Topic = from.Topic
+	r.Original = from.Original
 	if r.Attribute("type") == from.Attribute("type") {
 		r.Key = from.Key
 	}

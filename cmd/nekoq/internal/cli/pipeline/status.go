@@ -149,6 +149,8 @@ func describeSource(s *api.Source) string {
 
 func describeSink(s *api.Sink) string {
 	switch {
+	case s.Queue != "":
+		return "queue " + s.Queue
 	case s.Topic != "":
 		return "topic " + s.Topic
 	case s.Postgres != nil:

@@ -212,9 +212,17 @@ func (p *Plan) addParameter(item parameter) error {
 		return p.addPolicy(policy{item.named, value}, true /* operator */)
 	case limitsComponent:
 		return p.addLimitsParameter(item)
+	case "shovel", "federation-upstream", "federation-upstream-set":
+		return fmt.Errorf("the component %q is not supported; remove it from the file. %s", item.Component, shovelAdvice)
 	}
-	return fmt.Errorf("the component %q is not supported; remove it from the file. A pipeline can replace a shovel between two queues", item.Component)
+	return fmt.Errorf("the component %q is not supported; remove it from the file", item.Component)
 }
+
+const shovelAdvice = "A pipeline can replace a shovel between two queues of this cluster: " +
+	"save {name: shovel, source: {queue: amq.vhost/HOST/FROM}, sink: {queue: amq.vhost/HOST/TO}} as shovel.yaml, " +
+	"and run nekoq pipeline apply -f shovel.yaml. For an exchange write topic in place of queue, and in the virtual host / leave out amq.vhost/HOST/. " +
+	"A cluster needs a runtime (nekoq connect) with the role system:runtime and, for each HOST, the rule allow read,write vhost/HOST/*. " +
+	"To exchange messages with a RabbitMQ broker, run a shovel on that broker"
 
 func (p *Plan) addExchange(e exchange) error {
 	if e.Name == topology.DefaultExchange && e.Type == "direct" {

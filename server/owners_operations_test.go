@@ -55,7 +55,7 @@ var withoutScenario = map[string]string{
 
 	"it is one acknowledged write of fixed content, though it may become visible later; producers poll for check-backs": `
 		config: publish publish_drafts import
-		mq: publish send enqueue prepare import_messages restore_messages`,
+		mq: publish send enqueue forward prepare import_messages restore_messages`,
 
 	"it routes messages within the cluster, where each reader is authorised; a blocked route would lose the messages of others": `
 		mq: policy_set policy_delete queue_configure vhost_set vhost_delete definitions_import

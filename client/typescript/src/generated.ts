@@ -7012,6 +7012,8 @@ export interface Sink {
   plugin?: Plugin;
   /** PostgreSQL tables, written exactly once. */
   postgres?: DatabaseSink;
+  /** Queue to publish to, exactly once. Its name becomes the routing key. */
+  queue?: string;
   /** Topic to publish to, exactly once. */
   topic?: string;
 }
@@ -14293,7 +14295,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "DatabaseTLS": { "ca": "Credential", "cert": "Credential", "key": "Credential" },
   "DatabaseSink": { "table": "", "tls": "DatabaseTLS", "url": "Credential" },
   "Plugin": { "config": "", "name": "", "secrets": "*Credential" },
-  "Sink": { "file": "FileSink", "http": "HTTPSink", "kafka": "Kafka", "mysql": "DatabaseSink", "plugin": "Plugin", "postgres": "DatabaseSink", "topic": "" },
+  "Sink": { "file": "FileSink", "http": "HTTPSink", "kafka": "Kafka", "mysql": "DatabaseSink", "plugin": "Plugin", "postgres": "DatabaseSink", "queue": "", "topic": "" },
   "FileMove": { "settle": "", "to": "" },
   "Multiline": { "continuation": "", "end": "", "max_lines": "", "start": "", "timeout": "" },
   "FileSource": { "delimiter": "", "exclude": "", "format": "", "move": "FileMove", "multiline": "Multiline", "path": "" },

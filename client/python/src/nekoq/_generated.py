@@ -6800,6 +6800,8 @@ class Sink(TypedDict):
     """A plug-in of the runtime, called at least once."""
     postgres: NotRequired[DatabaseSink]
     """PostgreSQL tables, written exactly once."""
+    queue: NotRequired[str]
+    """Queue to publish to, exactly once. Its name becomes the routing key."""
     topic: NotRequired[str]
     """Topic to publish to, exactly once."""
 

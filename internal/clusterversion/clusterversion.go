@@ -111,6 +111,7 @@ const (
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 
 	// Messaging.
+	BodySizes          = 5 // every AMQP queue counts the size of its messages' bodies
 	ForwardedAMQP      = 5 // pipelines and edited dead letters keep AMQP properties, and a pipeline's sink can be a queue
 	HeldForwards       = 5 // dead letters wait for their exchange while the disk has no room for messages
 	MQTTExpiry         = 5 // expired messages leave their backlogs, and abandoned sessions of MQTT 3.1.1 can expire

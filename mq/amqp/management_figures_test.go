@@ -78,7 +78,7 @@ func TestManagementCountsBytesAndDelayedMessages(t *testing.T) {
 
 		time.Sleep(6 * time.Second)
 		b.wantJSON("GET exchanges/%2F/later", "messages_delayed", "0")
-		require.InDelta(t, 30_150, b.wantHTTP(200, "GET queues/%2F/q").Get("message_bytes").Num, 150)
+		b.wantJSON("GET queues/%2F/q", "message_bytes", "30000")
 		b.wantJSON("GET queues/%2F/limited", "message_bytes", "30000")
 
 		b.wantHTTP(204, "DELETE queues/%2F/q/contents")

@@ -38,7 +38,7 @@ func (f *figures) addQueue(r *request, name string) error {
 		f.consumers += queuetable.ConsumerCount(view, group.Number)
 		f.ready += count.Messages - count.Held
 		f.unacked += count.Held
-		f.bytes += messageBytes(&queue, &count)
+		f.bytes += queuetable.BodyBytes(view, &queue, group.Number, &count)
 		f.published.total += count.Published
 		f.delivered.total += count.Taken
 		f.acked.total += count.Acked
@@ -52,14 +52,6 @@ func (f *figures) addQueue(r *request, name string) error {
 		}
 	}
 	return nil
-}
-
-// messageBytes returns the size of the bodies, which only a queue with a limit on it counts, or else the stored size.
-func messageBytes(queue *topology.Queue, count *queuetable.Count) uint64 {
-	if queue.AMQP != nil && queue.AMQP.MaxLengthBytes != nil {
-		return count.DataBytes
-	}
-	return count.Bytes
 }
 
 func (r *request) figuresOf(hosts ...string) (f figures, err error) {

@@ -217,3 +217,23 @@ func TestRandomQueueLifecyclesReplayAndLeaveNothing(t *testing.T) {
 	b.drain()
 	b.requireNoQueues()
 }
+
+func TestBodyBytesOfABacklogFromBeforeTheUpgrade(t *testing.T) {
+	b := newBrokerAtVersion3(t)
+	b.queue("orders", topology.AMQPQueue{})
+	bodyBytes := func() uint64 {
+		view := b.View()
+		defer view.Release()
+		queue, _ := topology.Read(view).GetQueue("orders")
+		group, _ := topology.Read(view).GetGroup("orders", topology.DefaultGroup)
+		return queuetable.BodyBytes(view, &queue, group.Number, new(queuetable.StoredCount(view, group.Number)))
+	}
+
+	b.transfer(plainBodies("", "orders", "old"))
+	b.Upgrade()
+	b.transfer(plainBodies("", "orders", "", "new"))
+	require.Equal(t, b.countOf("orders").Bytes, bodyBytes())
+
+	b.do(queuetable.KindSettle, &queuetable.Settle{Queue: "orders", Action: queuetable.Ack, Receipts: b.hold("orders", 1)})
+	require.EqualValues(t, len("new"), bodyBytes())
+}

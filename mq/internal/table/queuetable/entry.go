@@ -63,7 +63,7 @@ type Entry struct {
 	Bytes   uint64    // size of the encoded message
 	Message []byte    // the inline message, encoded by EncodeMessage
 
-	DataBytes uint64 // size of the message's Data if the queue has x-max-length-bytes, otherwise 0
+	DataBytes uint64 // size of the message's Data if countsDataBytes, otherwise 0
 }
 
 const (

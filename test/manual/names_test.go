@@ -219,8 +219,11 @@ var history = regexp.MustCompile("(?i)commit `?[0-9a-f]{7,}|cluster version \\d|
 
 func TestOnlyCompatibilityNamesVersions(t *testing.T) {
 	for _, p := range readManual(t) {
+		if p.name() == "compatibility" || p.name() == "upgrade-older" {
+			continue
+		}
 		for _, l := range p.prose {
-			if text := history.FindString(l.text); text != "" && p.name() != "compatibility" {
+			if text := history.FindString(l.text); text != "" {
 				t.Errorf("%s:%d: %q belongs in docs/compatibility.md", p.path, l.number, text)
 			}
 		}

@@ -56,16 +56,31 @@ func decompress(file []byte) []byte {
 	return append(records, file[end:]...)
 }
 
+// compressLike returns the content of a file with records, which is compressed if the original was.
+func compressLike(original, records []byte) ([]byte, error) {
+	var info server.CompressionInfo
+	start, _ := info.UnmarshalMetadata(original)
+	if start == 0 || lengthOf(original) <= len(original) || len(records) == 0 {
+		return records, nil
+	}
+
+	info.OriginalSize = uint64(len(records))
+	compressed, err := info.Algorithm.Compress(records)
+	return append(info.MarshalMetadata(), compressed...), err
+}
+
 // blockReader reads the files of a stream in order.
 type blockReader struct {
 	known   uint64          // a sequence that the files must reach
 	last    uint64          // the highest sequence so far
 	stored  uint64          // that of a message, also an erased one
+	stamp   int64           // the latest time of a message so far
 	deleted avl.SequenceSet // by true tombstones
 
 	// These describe the current file.
 	hash                 hash.Hash64
-	first                uint64 // its messages before this were removed
+	first                uint64           // its messages before this were removed
+	removed              *avl.SequenceSet // and so were these; may be nil
 	hasMessages, hasLive bool
 }
 
@@ -128,15 +143,20 @@ func (r *blockReader) accept(record []byte) []byte {
 	}
 
 	r.stored = max(r.stored, sequence)
+	r.stamp = max(r.stamp, int64(le.Uint64(record[12:])))
 	r.hasMessages = true
-	if sequence < r.first || r.deleted.Exists(sequence) {
+
+	isIndexedAsRemoved := sequence < r.first || (r.removed != nil && r.removed.Exists(sequence))
+	isRemoved := isIndexedAsRemoved || r.deleted.Exists(sequence)
+	if isRemoved && marked&isErased == 0 {
 		return r.erased(sequence)
 	}
 	r.hasLive = r.hasLive || marked&isErased == 0
 	return record
 }
 
-func (r *blockReader) erased(sequence uint64) []byte { return erasedRecord(r.hash, sequence, 0) }
+// erased returns an erased record with a time. A starting server expires a whole file by the time of its last record.
+func (r *blockReader) erased(sequence uint64) []byte { return erasedRecord(r.hash, sequence, r.stamp) }
 
 // erasedRecord returns a record that only uses up a sequence. h is the hash of its file.
 func erasedRecord(h hash.Hash64, sequence uint64, unixNano int64) []byte {

@@ -14,8 +14,11 @@ import (
 type index struct {
 	first, last uint64 // sequences
 	lastFile    uint64
-	hasLive     map[uint64]bool   // by the number of a file
-	starts      map[uint64]uint64 // the first sequence, by the number of a file
+
+	// These are by the number of a file.
+	hasLive map[uint64]bool
+	starts  map[uint64]uint64           // the first sequence
+	removed map[uint64]*avl.SequenceSet // the removed messages after that
 }
 
 func indexPath(dir string) string { return filepath.Join(dir, "msgs", "index.db") }
@@ -36,13 +39,15 @@ func readIndex(dir string) index {
 	}
 
 	x := index{first: state[2], last: state[4], hasLive: map[uint64]bool{}, starts: map[uint64]uint64{}}
+	x.removed = map[uint64]*avl.SequenceSet{}
 	for range readNumbers(r, 1)[0] {
 		block := readNumbers(r, 9) // number, bytes, first sequence, its time, last sequence, its time, deleted messages, ...
 		x.lastFile = block[0]
 		x.hasLive[block[0]] = block[2] <= block[4]
 		x.starts[block[0]] = block[2]
 		if block[6] > 0 {
-			_, size, _ := avl.Decode(r.Bytes()) // the checksum has matched
+			removed, size, _ := avl.Decode(r.Bytes()) // the checksum has matched
+			x.removed[block[0]] = removed
 			r.Next(size)
 		}
 	}
@@ -54,14 +59,17 @@ func (x *index) firstIn(file uint64) uint64 {
 	if file <= x.lastFile && !x.hasLive[file] {
 		return x.last + 1
 	}
-	return x.first
+	return max(x.first, x.starts[file])
 }
+
+// consumerFormat begins the file with a consumer's state.
+var consumerFormat = []byte{22, 2}
 
 // lastDelivered returns the highest sequence that a consumer of the stream in dir has delivered.
 func lastDelivered(dir string) (last uint64) {
 	for _, path := range glob(dir, "obs/*/o.dat") {
 		file, _ := os.ReadFile(path)
-		rest, isKnown := bytes.CutPrefix(file, []byte{22, 2})
+		rest, isKnown := bytes.CutPrefix(file, consumerFormat)
 		state := readNumbers(bytes.NewBuffer(rest), 4) // the ack floor and the last delivery, each as the consumer's and the stream's sequence
 		if isKnown && state[2] > 0 && state[3] < isTombstone {
 			last = max(last, state[3])

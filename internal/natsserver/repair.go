@@ -114,11 +114,13 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 func (r *repair) open(path string, blocks *blockReader) (content, records []byte, err error) {
 	blocks.hash = r.hashOf(path)
 	blocks.first = r.index.firstIn(numberOf(path))
+	blocks.removed = r.index.removed[numberOf(path)]
 	content, err = os.ReadFile(path)
 	return content, decompress(content), err
 }
 
-// salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
+// salvage removes false tombstones and damaged records, and erases the messages that the index knows to be removed:
+// limits and expiry leave no tombstone. A replica learns of those from its Raft snapshot instead. When the server rebuilds its index, it would silently cut a
 // file off at the damage, and use the sequences again. A damaged replica is only reported, since Raft expects every
 // sequence there. Only the last copy and a file that it would lose whole are salvaged, and without marking a missing
 // end as used, which the Raft log may still have.
@@ -150,7 +152,7 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 		}
 
 		if !bytes.Equal(intact, records) {
-			if err := r.replace(path, intact, isDamaged /* changesIndex */); err != nil {
+			if err := r.replace(path, content, intact, isDamaged /* changesIndex */); err != nil {
 				return err
 			}
 		}
@@ -163,22 +165,27 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	return r.eraseStart(&blocks)
 }
 
-func (r *repair) replace(path string, records []byte, changesIndex bool) (err error) {
+func (r *repair) replace(path string, original, records []byte, changesIndex bool) error {
+	content, err := compressLike(original, records)
+	if err != nil {
+		return err
+	}
+
 	if changesIndex {
 		err = os.RemoveAll(indexPath(r.dir))
 	}
-	return errors.Join(err, datafile.Replace(path, records))
+	return errors.Join(err, datafile.Replace(path, content))
 }
 
 // eraseStart erases the deleted messages at the start of a single copy. The server forgets the tombstones before its
 // first message, so the next crash would bring them back.
 func (r *repair) eraseStart(blocks *blockReader) error {
 	for i := 0; i < len(r.paths) && !r.hasLive && !r.isReplica; i++ {
-		_, records, err := r.open(r.paths[i], blocks)
+		content, records, err := r.open(r.paths[i], blocks)
 		intact, _ := blocks.read(records, false /* isLast */)
 		r.hasLive = blocks.hasLive
 		if err == nil && !bytes.Equal(intact, records) {
-			err = datafile.Replace(r.paths[i], intact)
+			err = r.replace(r.paths[i], content, intact, false /* changesIndex */)
 		}
 		if err != nil {
 			return err

@@ -218,11 +218,55 @@ func TestRepairAcceptsAllThatTheServerWrites(t *testing.T) {
 				srv = start(t, newServer(t, server.Options{StoreDir: copied}))
 				stream, err = jetStreamOf(t, srv).Stream(t.Context(), "ORDERS")
 				require.NoError(t, err)
-				require.Subset(t, messagesOf(t, stream), want)
+				require.Equal(t, want, messagesOf(t, stream))
 				stop(srv)
 			}
 		})
 	}
+}
+
+func TestRepairKeepsRemovedKeysAway(t *testing.T) {
+	t.Parallel()
+	ctx, original := t.Context(), t.TempDir()
+	srv := start(t, newServer(t, server.Options{StoreDir: original}))
+	js := jetStreamOf(t, srv)
+	config := compressedOrders
+	config.Subjects = []string{"key.*"}
+	config.MaxMsgsPerSubject = 1
+	config.MaxAge = time.Hour
+	stream, err := js.CreateStream(ctx, config)
+	require.NoError(t, err)
+
+	const keys = 70
+	for key := range keys {
+		_, err := js.Publish(ctx, fmt.Sprint("key.", key), make([]byte, 1000))
+		require.NoError(t, err)
+	}
+	require.Len(t, awaitCompression(t, original), 2)
+
+	// Only every tenth key stays, so the files begin and end with removed values. A limit removes those.
+	var want []uint64
+	for key := range keys {
+		if key%10 == 5 {
+			want = append(want, uint64(key+1))
+			continue
+		}
+		marker, err := js.Publish(ctx, fmt.Sprint("key.", key), nil)
+		require.NoError(t, err)
+		require.NoError(t, stream.DeleteMsg(ctx, marker.Sequence))
+	}
+	stop(srv)
+
+	store, dir := copyStore(t, original)
+	require.Empty(t, repairOrders(t, store))
+	require.NoError(t, os.Remove(indexPath(dir)))
+	stream, err = jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store}))).Stream(ctx, "ORDERS")
+	require.NoError(t, err)
+	require.Equal(t, want, messagesOf(t, stream))
+
+	content, err := os.ReadFile(blockPaths(dir)[0])
+	require.NoError(t, err)
+	require.NotEqual(t, content, decompress(content), "the file is still compressed")
 }
 
 func TestRepairCompletesAnUpdate(t *testing.T) {

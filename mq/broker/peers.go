@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/state"
 )
@@ -26,8 +27,9 @@ func (s *supervisor) replicaServer() *replicas.Server {
 	return s.running.CurrentInstance().ReplicaServer()
 }
 
-func (s *supervisor) newMonitor() *replicas.Monitor {
+func (s *supervisor) newMonitor(clusterTime clock.Clock) *replicas.Monitor {
 	m := &replicas.Monitor{Server: s.replicaServer, Replica: s.deps.Service.Streams(), Logs: s.eventLogs, Clock: s.deps.Clock}
+	m.ClusterTime = clusterTime
 	if s.inCluster() {
 		m.Cluster = voters{s.deps.Cluster}
 	}

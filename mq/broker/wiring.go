@@ -190,7 +190,7 @@ func (p *parts) newSupervisor(ctx context.Context) *supervisor {
 		failed:   make(chan error, 1),
 		stopMove: func() {},
 	}
-	s.monitor = s.newMonitor()
+	s.monitor = s.newMonitor(p.clusterTime)
 	s.parking = custody.NewParking(p.deps.Folder, &s.health.unmoved, p.deps.Logger)
 	return s
 }

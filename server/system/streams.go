@@ -147,7 +147,7 @@ func checkStreams(c *api.Cluster) (notices []api.Notice) {
 	})
 	add(api.StreamUnderReplicated, c.Streams.UnderReplicated, api.Notice{
 		Code: "streams_under_replicated", Severity: api.Warn, Text: "The cluster lacks a current replica of %s", Link: linkCluster,
-		Remedy: "Replicas are copied automatically; stop no node meanwhile. If a node is down, restart or replace it. Also replace one whose copy stays incomplete",
+		Remedy: "Replicas are copied automatically; stop no node meanwhile. If a node is down, restart or replace it. Correct a wrong clock, and replace a node whose copy stays incomplete",
 	})
 	return notices
 }

@@ -55,6 +55,9 @@ type evidence struct {
 	store   string // see table.Stream.Store
 	small   bool   // the cluster has fewer than fullReplicas nodes, or had at the previous survey
 	now     time.Time
+
+	clusterTime time.Time // at the end of the survey
+	suspicions  map[replicaID]suspicion
 }
 
 // stream is the verdict on one stream.
@@ -95,6 +98,9 @@ func (e *evidence) judgeCopies(name string) stream {
 	}
 
 	s.Wanted = best.Config.Replicas
+	if r, isReplacing := replacementOf(best.Config); isReplacing {
+		s.Wanted = r.count
+	}
 	if s.supervised {
 		s.Wanted = max(s.Wanted, s.row.Keep, fullReplicas)
 	}
@@ -140,8 +146,9 @@ func (e *evidence) currentServers(name string, best streamCopy) (servers []strin
 		if !e.isCurrent(c, best) {
 			continue
 		}
-		isDamaged := hasGaps(e.survey, c.server, name) && hasGaps(e.previous, c.server, name)
-		if !isDamaged {
+		isDamaged := e.hasGaps(e.survey, c.server, name) && e.hasGaps(e.previous, c.server, name)
+		isOutdated := len(e.suspicions[idOf(c)].sources) > 0 || c.server == leavingServer(best.StreamDetail)
+		if !isDamaged && !isOutdated {
 			servers = append(servers, c.server)
 		}
 	}
@@ -171,7 +178,7 @@ func (e *evidence) isCurrent(c, best streamCopy) bool {
 
 // hasGaps reports whether a server's copy has fewer messages than another at the same sequence, as it does
 // after its files were damaged. Copies may differ where consumers or the clock remove messages.
-func hasGaps(s *survey, name, stream string) bool {
+func (e *evidence) hasGaps(s *survey, name, stream string) bool {
 	if s == nil {
 		return false
 	}
@@ -188,7 +195,8 @@ func hasGaps(s *survey, name, stream string) bool {
 	return slices.ContainsFunc(copies, func(other streamCopy) bool {
 		hasMore := other.State.LastSeq == own.State.LastSeq && other.State.Msgs > own.State.Msgs
 		isExpiring := other.Config.MaxAge != 0 && time.Since(other.State.FirstTime) >= other.Config.MaxAge-maxSilence
-		return hasMore && !isExpiring
+		expiresLate := expires(other.Config) && e.offsetOf(other.server) < -maxOffset
+		return hasMore && !isExpiring && !expiresLate
 	})
 }
 

@@ -20,7 +20,7 @@ func threeNodes(responding ...string) *evidence {
 		responded[name] = true
 	}
 	return &evidence{
-		survey: &survey{responded: responded, copies: map[string][]streamCopy{}, meta: &server.MetaClusterInfo{Size: 3}},
+		survey: &survey{responded: responded, copies: map[string][]streamCopy{}, clocks: map[string]time.Time{}, meta: &server.MetaClusterInfo{Size: 3}},
 		roster: roster{
 			members: []api.Member{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}, responded: responded,
 			wasRemoved: func(node string) bool { return node == "gone" },

@@ -87,6 +87,7 @@ func (k *Keeper) round(ctx context.Context, srv *Server) error {
 		k.suspendAffected(ctx, srv, e, streams)
 		return k.removePeer(srv, former[0])
 	}
+	k.dropOutdated(ctx, srv, e, streams)
 	k.replaceStranded(ctx, srv, e, streams)
 	k.resize(ctx, srv, e, streams)
 	return nil
@@ -184,7 +185,7 @@ func (k *Keeper) resize(ctx context.Context, srv *Server, e *evidence, streams [
 	failures := map[string]failure{}
 	for i := range streams {
 		s := &streams[i]
-		if e.targetOf(s) == 0 {
+		if e.targetOf(s) == 0 || e.planDrop(s).changesGroup() {
 			continue
 		}
 		if f := k.failures[s.Name]; f.wait > 0 || len(due) == maxResizes {
@@ -223,6 +224,9 @@ func (e *evidence) targetOf(s *stream) int {
 		return 0
 	}
 	config := s.detail.Config
+	if config.Metadata[replacingKey] != "" && !e.mustShrink(config) {
+		return e.countAfterDrop(s)
+	}
 	if config.Placement != nil && len(config.Placement.Tags) > 0 {
 		return 0 // it is still being moved, and pinned to its node
 	}

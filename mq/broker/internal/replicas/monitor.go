@@ -29,7 +29,9 @@ type Monitor struct {
 	Cluster Cluster        // nil in LocalSwitch
 	Replica replica.Replica
 	Logs    func() []string // returns the event logs that the embedded servers store
-	Clock   clock.Clock
+	Clock   clock.Clock     // the machine's
+
+	ClusterTime clock.Clock
 
 	Stuck   atomic.Bool // set by the owner while a stream of this node stays locked
 	pending sync.Map    // see responds
@@ -101,6 +103,7 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		return errStuck
 	}
 
+	e.clusterTime = m.ClusterTime.Now()
 	e.roster = roster{responded: e.survey.responded, wasRemoved: func(string) bool { return false }}
 	if m.Cluster != nil {
 		view, _, err := m.Replica.View(ctx, consistency)
@@ -127,9 +130,11 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 	if m.last != nil {
 		e.previous = m.last.survey
 		e.earlier = m.last.earlier
+		e.suspicions = m.last.suspicions
 		e.small = e.small || len(m.last.members) < fullReplicas
 	}
 	m.rotateSequences(e)
+	e.compareCopies()
 	m.streams = e.judge()
 	m.last = e
 	return nil

@@ -41,7 +41,7 @@ func ResumeInterest(c *server.StreamConfig) {
 	}
 }
 
-// setReplicas changes the replica count of a stream, and resumes its interest retention.
+// setReplicas changes the replica count of a stream, resumes its interest retention, and ends its replacement.
 func (h *Holds) setReplicas(ctx context.Context, srv *Server, all *survey, stream string, count int) error {
 	release, err := h.beforeRaise(ctx, srv, all, stream, count)
 	var info *server.StreamInfo
@@ -58,6 +58,7 @@ func (h *Holds) setReplicas(ctx context.Context, srv *Server, all *survey, strea
 	}
 	info.Config.Replicas = count
 	ResumeInterest(&info.Config)
+	delete(info.Config.Metadata, replacingKey)
 	err = update(ctx, srv, &info.Config)
 	_, rejected := errors.AsType[*server.ApiError](err)
 	release(rejected)

@@ -75,9 +75,8 @@ func planReplacement(s *stream, stranded []string) (count int, evacuate string) 
 		return len(s.Current), ""
 	}
 
-	desired := s.detail.Cluster.Desired
 	for _, name := range stranded {
-		if desired == nil || slices.ContainsFunc(desired.Replicas, func(p *server.DesiredPeerInfo) bool { return p.Name == name }) {
+		if isDesired(s.detail, name) {
 			return 0, name
 		}
 	}

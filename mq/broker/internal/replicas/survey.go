@@ -41,6 +41,7 @@ const requestTimeout = 2 * time.Second
 type survey struct {
 	responded map[string]bool         // by server name
 	copies    map[string][]streamCopy // by stream
+	clocks    map[string]time.Time    // each server's clock at its response
 	meta      *server.MetaClusterInfo // JetStream's group of all servers, as this one sees it; nil if standalone
 	// names has all streams that JetStream knows, also those whose servers are down. It is nil if JetStream
 	// has no leader or was not asked.
@@ -60,7 +61,7 @@ var surveyOptions = server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, St
 
 // takeSurvey asks all servers. Those that do not respond in time count as down. srv may be nil.
 func takeSurvey(srv *Server) *survey {
-	s := &survey{responded: map[string]bool{}, copies: map[string][]streamCopy{}}
+	s := &survey{responded: map[string]bool{}, copies: map[string][]streamCopy{}, clocks: map[string]time.Time{}}
 	if srv == nil {
 		return s
 	}
@@ -94,6 +95,7 @@ func (s *survey) add(name string, report *server.JSInfo) {
 		return
 	}
 	s.responded[name] = true
+	s.clocks[name] = report.Now
 
 	for _, account := range report.AccountDetails {
 		for i := range account.Streams {

@@ -145,6 +145,7 @@ func (d *Door) Start(context.Context) error {
 	d.wg.Go(d.bridges.Supervise)
 	d.wg.Go(d.legacy.Run)
 	d.wg.Go(func() { d.expiry.Run(d.supervisor.ctx) })
+	d.wg.Go(func() { d.clockWatch.Run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.ExpireOnLeader(d.supervisor.eventLogs) })
 	if d.deps.Cluster != nil {
 		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.clusterTime) })
@@ -168,7 +169,7 @@ func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error
 
 // Rules returns the console rules that report unavailable streams.
 func (d *Door) Rules() []console.Rule {
-	return append(d.supervisor.rules(), d.backup.Rule(), d.expiry.Rule())
+	return append(d.supervisor.rules(), d.backup.Rule(), d.expiry.Rule(), d.clockWatch.Rule())
 }
 
 // Failed returns a channel that receives the broker's fatal error.

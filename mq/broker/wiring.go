@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"crypto/rand"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -43,6 +44,7 @@ type parts struct {
 	supervisor *supervisor
 	logs       *eventlog.Logs
 	expiry     *custody.ExpiryGuard
+	clockWatch *custody.ClockWatch
 	backup     *custody.Backup
 	legacy     *legacymqtt.Hooks
 	encoder    *protocol.TopicEncoder
@@ -65,6 +67,7 @@ func newParts(ctx context.Context, deps Deps, cfg Config, clusterTime clock.Cloc
 	p.bridges = p.newBridgeKeeper(ctx, metrics)
 	p.supervisor = p.newSupervisor(ctx)
 	p.expiry = p.newExpiryGuard()
+	p.clockWatch = p.newClockWatch()
 	p.backup = custody.NewBackup(p.running, p.logs, p.supervisor.monitor)
 	return p
 }
@@ -216,6 +219,18 @@ func (p *parts) newExpiryGuard() *custody.ExpiryGuard {
 		Folder:      p.deps.Folder,
 		Disk:        p.deps.Disk,
 		Clock:       p.deps.Clock,
+		ClusterTime: p.clusterTime,
+		Logger:      p.deps.Logger,
+	})
+}
+
+func (p *parts) newClockWatch() *custody.ClockWatch {
+	return custody.NewClockWatch(custody.ClockDeps{
+		NodeID:      p.deps.NodeID,
+		Folder:      p.deps.Folder,
+		Running:     p.running,
+		Clock:       p.deps.Clock,
+		ServerTime:  time.Now,
 		ClusterTime: p.clusterTime,
 		Logger:      p.deps.Logger,
 	})

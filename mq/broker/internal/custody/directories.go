@@ -1,6 +1,6 @@
 // Package custody keeps JetStream's streams whole whenever they leave a running server: for a backup
 // (backup.go) or a restore (folder.go), for the move into a cluster (move.go), after the loss of a cluster
-// (recover.go), after a crash (repair.go) and after a step of the clock (expiry_guard.go).
+// (recover.go), after a crash (repair.go) and after a step of the clock (expiry_guard.go, clock_watch.go).
 //
 // A Backup and the console rules are safe for concurrent use; the other types are not.
 package custody

@@ -41,11 +41,15 @@ func DeletesTopic(kind command.Kind) bool {
 	return kind == topology.KindDeleteTopic || kind == amqptable.KindDeleteVirtualHost
 }
 
-// KnownStreams returns the sorted streams in the inventory of a state, without those that were already lost.
+// KnownStreams returns the sorted streams in the inventory of a state, without those that were already lost,
+// and those of deleted event logs.
 func KnownStreams(view *state.View) (names []string, _ error) {
 	rows, err := table.Read(view)
+	topics := topology.Read(view)
 	for _, name := range record.SortedKeys(nil, rows) {
-		if rows[name].Lost == 0 {
+		topic, _ := topics.GetTopic(name)
+		isDeletedLog := rows[name].IsLog && !topic.Log
+		if rows[name].Lost == 0 && !isDeletedLog {
 			names = append(names, name)
 		}
 	}

@@ -36,6 +36,13 @@ func (s *supervisor) newMonitor(clusterTime clock.Clock) *replicas.Monitor {
 	return m
 }
 
+// forgetLost ends the notice of a lost stream that a client has deleted.
+func (s *supervisor) forgetLost(stream string) {
+	if err := s.monitor.ForgetLost(s.ctx, stream); err != nil {
+		s.log.Warn("nats: cannot end the notice of a lost stream; delete it again", "stream", stream, "error", err)
+	}
+}
+
 // eventLogs returns the event logs whose streams this node's server can see.
 func (s *supervisor) eventLogs() (names []string) {
 	if s.cfg.URL != "" || (s.deps.Cluster != nil && !s.inCluster()) {

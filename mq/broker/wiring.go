@@ -147,6 +147,7 @@ func (p *parts) newBridgeKeeper(ctx context.Context, metrics *bridge.Metrics) *b
 		Clock:          p.deps.Clock,
 		Log:            p.deps.Logger,
 		Voters:         func() int { return countVoters(p.deps.Cluster) },
+		ForgetLost:     func(stream string) { p.supervisor.forgetLost(stream) },
 		AddressOf:      p.listener.AddressOf,
 		SystemHandlers: p.systemHandlers,
 	})

@@ -138,8 +138,7 @@ func checkStreams(c *api.Cluster) (notices []api.Notice) {
 
 	add(api.StreamLost, c.Streams.Lost, api.Notice{
 		Code: "streams_lost", Severity: api.Bad, Text: "The cluster has lost the messages of %s", Link: linkCluster,
-		Remedy: "Delete each of them, unless it is not found. Then restore it from a backup, or create it again. " +
-			"For one that is not found, only that ends this notice before 24 hours have passed",
+		Remedy: "Delete each of them, even if it is not found. Then restore it from a backup, or create it again",
 	})
 	add(api.StreamNoLeader, c.Streams.NoLeader, api.Notice{
 		Code: "streams_no_leader", Severity: api.Bad, Text: "The cluster cannot write or read %s, for lack of a leader", Link: linkCluster,

@@ -73,6 +73,7 @@ type callServer struct {
 	access     Access
 	auth       auth.Authorizer
 	holds      *replicas.Holds
+	forgetLost func(stream string)
 	addressOf  func(id uint64, fallback string) string
 	log        *slog.Logger
 

@@ -30,13 +30,16 @@ func (s *callServer) auditStreamCall(m *nats.Msg) {
 	rest, ok := strings.CutPrefix(call.Subject, server.JSApiPrefix+".STREAM.")
 	verb, stream, named := strings.Cut(rest, ".")
 	var resp struct {
-		Error *struct{} `json:"error"`
+		Error *server.ApiError `json:"error"`
 	}
 	if !ok || !named || auditVerbs[verb] == "" || json.Unmarshal([]byte(call.Response), &resp) != nil {
 		return
 	}
 	if resp.Error != nil {
 		s.holds.Rejected(stream, call.Request)
+		if verb == "DELETE" && server.IsNatsErr(resp.Error, server.JSStreamNotFoundErr) {
+			s.forgetLost(stream)
+		}
 		return
 	}
 

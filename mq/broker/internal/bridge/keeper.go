@@ -54,6 +54,8 @@ type Deps struct {
 	Clock   clock.Clock
 	Log     *slog.Logger
 
+	// ForgetLost is told of each stream that a client has tried to delete, and that JetStream does not know.
+	ForgetLost func(stream string)
 	// Voters returns the number of nodes that are no read replicas.
 	Voters func() int
 	// AddressOf returns the real address of a client behind a proxy, and fallback for any other client.

@@ -95,6 +95,7 @@ func (b *Bridge) wireAPI() {
 		access:     b.deps.Access,
 		auth:       b.deps.Auth,
 		holds:      b.deps.Holds,
+		forgetLost: b.deps.ForgetLost,
 		addressOf:  b.deps.AddressOf,
 		log:        b.deps.Log,
 		slots:      make(chan struct{}, maxConcurrentCalls),

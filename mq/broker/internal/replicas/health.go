@@ -49,6 +49,7 @@ type evidence struct {
 	roster
 	inventory map[string]table.Stream
 	logs      map[string]bool // the event logs
+	marksLogs bool            // the cluster's version allows table.Stream.IsLog
 	previous  *survey         // nil for the first
 	// earlier has each stream's last sequence of a moment ago. A replica of a busy stream is always a little behind.
 	earlier map[string]uint64
@@ -204,6 +205,7 @@ func (e *evidence) hasGaps(s *survey, name, stream string) bool {
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
 	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: serversOf(c)}
+	row.IsLog = e.marksLogs && e.logs[c.Name]
 
 	isNew := row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost)
 	// A copy gets its metadata only at the end of its move, and a client may overwrite it at any time.
@@ -218,6 +220,7 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 		return row
 	}
 
+	row.IsLog = row.IsLog || prev.IsLog // its stream is deleted after its topic
 	row.Keep = max(row.Keep, prev.Keep)
 	if e.mustShrink(c.Config) {
 		row.Keep = max(row.Keep, c.Config.Replicas)
@@ -274,6 +277,7 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 	allRemoved := !slices.ContainsFunc(row.Servers, func(name string) bool { return !e.isFormer(name) })
 	isGone := e.isGone(name)
 	wasDeleted := sameStore && e.lacks(name) && (anyResponded || row.Lost != 0)
+	wasDeletedLog := row.IsLog && !e.logs[name] && e.lacks(name)
 	lostItsServers := sameStore && allRemoved
 	wasLeftBehind := !sameStore && isGone && !e.hasSilentPeer() // by a restore, a recovery or a move
 
@@ -282,7 +286,7 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 		s.row = table.Stream{} // the topic is the record
 	case e.logs[name] && e.lacks(name):
 		return s, true
-	case wasDeleted, e.isLossExpired(row):
+	case wasDeleted, wasDeletedLog, e.isLossExpired(row):
 		return s, false
 	case row.Lost != 0: // the loss is recorded already
 	case lostItsServers, wasLeftBehind:

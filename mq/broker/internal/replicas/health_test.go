@@ -199,6 +199,21 @@ func TestAnEventLogWithoutAStreamIsLostAtTheSecondLook(t *testing.T) {
 	require.Equal(t, api.StreamLost, e.only(t).State)
 }
 
+func TestTheStreamOfADeletedEventLogIsNotLostInARestore(t *testing.T) {
+	e := threeNodes("n1", "n2", "n3")
+	e.logs["s"] = true
+	e.place(100, "n1", "n2", "n3")
+	require.False(t, e.only(t).row.IsLog, "an earlier release may read the row")
+	e.marksLogs = true
+	e.inventory["s"] = e.only(t).row
+
+	delete(e.logs, "s")
+	e.inventory["s"] = e.only(t).row
+
+	e.store, e.copies, e.names, e.previous = "restored", nil, map[string]bool{}, e.survey
+	require.Empty(t, e.judge())
+}
+
 func TestAMemoryStreamThatAllReplicasForgotIsLost(t *testing.T) {
 	for _, servers := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {
 		e := threeNodes("n1", "n2", "n3")

@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/broker/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/peer/api"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -76,6 +78,28 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 	return out, nil
 }
 
+// ForgetLost removes a stream from the inventory if it is lost. Call it when a client has deleted a stream that
+// JetStream does not know, which leaves no trace for a survey.
+func (m *Monitor) ForgetLost(ctx context.Context, stream string) error {
+	if m.Cluster == nil {
+		return nil
+	}
+	view, _, err := m.Replica.View(ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	isLost := table.IsLost(view, stream)
+	view.Release()
+	if !isLost {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "streams"), requestTimeout)
+	defer cancel()
+	_, err = replica.Submit(ctx, m.Replica, table.KindRecord, record.Encode(&table.Changes{Rows: map[string]*table.Stream{stream: nil}}))
+	return err
+}
+
 // confirmed takes a survey, and judges it by the cluster's current state.
 func (m *Monitor) confirmed(ctx context.Context, srv *Server) (*evidence, []stream, error) {
 	if _, err := m.readInventory(ctx, replica.Linearizable); err != nil {
@@ -110,6 +134,7 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		if err != nil {
 			return err
 		}
+		e.marksLogs = view.ClusterVersion() >= clusterversion.EventLogRows
 		view.Release()
 		e.store = m.Cluster.ID()
 		e.members = m.Cluster.Members()

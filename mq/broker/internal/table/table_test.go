@@ -30,5 +30,7 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(4).Payload},
 		{Kind: KindRecord, Payload: record.Encode(&Changes{map[string]*Stream{"orders": row, "scans": {}}})},
 		{Kind: KindRecord, Payload: record.Encode(&Changes{map[string]*Stream{"scans": nil}})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(5).Payload},
+		{Kind: KindRecord, Payload: record.Encode(&Changes{map[string]*Stream{"events": {IsLog: true}, "scans": {}}})},
 	})
 }

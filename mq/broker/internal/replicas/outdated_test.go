@@ -178,7 +178,7 @@ func TestAnEmptiedReplicaIsCopiedAgain(t *testing.T) {
 
 			k := Keeper{Holds: &Holds{}, Log: slog.New(slog.DiscardHandler)}
 			var suspicions map[replicaID]suspicion
-			wait.Within(t, 3*wait.Timeout, "all replicas have all messages", func() error {
+			wait.NoError(t, "all replicas have all messages", func() error {
 				e, _ := c.survey()
 				e.logs = nil // the count is the user's
 				e.now, e.clusterTime, e.suspicions = time.Now(), time.Now(), suspicions

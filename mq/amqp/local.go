@@ -123,9 +123,14 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 		c.listener.endHolds(c.session, action, receipts)
 	}()
 
+	name := getterName
+	if action == queuetable.Return {
+		name = amqptable.InspectorName
+	}
+
 	get := amqptable.Deliver{Queue: c.stored(queue), Client: c.session.Client()}
 	for more := true; more && len(messages) < count && maxBytes > 0 && c.ctx.Err() == nil; {
-		get.Receivers = []queuetable.Receiver{{Name: getterName, MaxMessages: uint64(count - len(messages)), MaxBytes: uint64(maxBytes)}}
+		get.Receivers = []queuetable.Receiver{{Name: name, MaxMessages: uint64(count - len(messages)), MaxBytes: uint64(maxBytes)}}
 		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, get.Queue)
 		if err != nil {
 			return err

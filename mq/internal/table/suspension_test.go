@@ -271,3 +271,18 @@ func TestUnusedQueueGetsItsWholeTimeAfterTheCutOver(t *testing.T) {
 	b.wait(2000)
 	require.False(t, b.hasQueue("jobs"))
 }
+
+func TestLookingAtACopyIsNoConsumer(t *testing.T) {
+	b := newCopyBroker(t, map[string]topology.AMQPQueue{"jobs": deadLetteringTo("failed", withTTL(copyTTL)), "failed": {}})
+	b.move("jobs", plainBodies("", "jobs", "job"))
+	get := func(receiver string) {
+		b.do(amqptable.KindDeliver, &amqptable.Deliver{Queue: "failed", Client: b.client, Receivers: []queuetable.Receiver{{Name: receiver, MaxMessages: 1}}})
+		b.wait(10 * copyTTL)
+	}
+
+	get(amqptable.InspectorName)
+	b.expect("jobs", "job")
+
+	get("basic.get")
+	b.expect("failed", "job")
+}

@@ -50,6 +50,15 @@ func (d *Deliver) Fields(c *record.Codec) {
 	}
 }
 
+// InspectorName is the name of a receiver that only looks at messages, and returns them.
+const InspectorName = "inspection"
+
+// isPoll reports whether the command is the basic.get of a worker.
+func (d *Deliver) isPoll() bool {
+	isInspection := len(d.Receivers) == 1 && d.Receivers[0].Name == InspectorName
+	return d.Group == 0 && !isInspection
+}
+
 func applyDeliver(tx *state.Tx, cmd *command.Command, p Deliver) ([]byte, error) {
 	if err := CheckLease(tx, p.Client.Lease); err != nil {
 		return nil, err
@@ -65,6 +74,9 @@ func applyDeliver(tx *state.Tx, cmd *command.Command, p Deliver) ([]byte, error)
 		return nil, err
 	}
 
+	if p.isPoll() {
+		queuetable.NoteConsumer(tx, &queue, group.Number)
+	}
 	if _, err := queuetable.SettleReceipts(tx, &queuetable.Settle{Action: queuetable.Ack, Receipts: p.Acks}, uint64(cmd.Time)/1e6); err != nil {
 		return nil, err
 	}

@@ -87,7 +87,6 @@ func AdmitTake(tx *state.Tx, name string, queue *topology.Queue, group uint64, b
 	}
 
 	RenewQueue(tx, name, queue)
-	NoteConsumer(tx, queue, group)
 	return nil
 }
 

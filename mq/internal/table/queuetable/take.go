@@ -94,6 +94,8 @@ func applyTake(tx *state.Tx, cmd *command.Command, p Take) ([]byte, error) {
 	if err := AdmitTake(tx, p.Queue, &queue, group.Number, topology.Client{}); err != nil {
 		return nil, err
 	}
+	NoteConsumer(tx, &queue, group.Number)
+
 	if group.Paused {
 		return record.Encode(&Taken{Group: group.Number, Paused: true}), nil
 	}

@@ -70,6 +70,7 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 	run.Report.Move("messages", int64(totalMessages(safe)))
 	if run.Mode == migrate.Copy || run.Mode == migrate.DryRun {
 		run.Notef("only --follow and --cut-over move messages, and find those above NekoQ's limit of %d bytes", p.maxMessageBytes)
+		run.Notef("the TTLs, length limits and x-expires of the copied queues apply only after --cut-over, so run it even if no message has to move")
 	}
 
 	// All checks run, so that the report is complete. The first failure is returned.

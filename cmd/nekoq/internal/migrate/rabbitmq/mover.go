@@ -151,7 +151,8 @@ func (m *mover) catchUp(ctx context.Context, run *migrate.Run, snap *snapshot, q
 // status returns the state of a queue without the mover's own consumers.
 func (m *mover) status(q *queue) (pull.Status, error) {
 	status, err := m.conns[q.VHost].Status(q.Name)
-	if h := m.held[q.stored]; q.Type == quorum {
+	if q.Type == quorum {
+		h := m.held[q.stored]
 		status.Consumers -= h.consumers + min(len(h.waiting), 1)
 	}
 	return status, err

@@ -265,6 +265,22 @@ func TestLargestMessagePassesAPipeline(t *testing.T) {
 	})
 }
 
+func TestBacklogPassesIntoAQueueThatIsShorterThanABatch(t *testing.T) {
+	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
+		virtual.Test(t, func(t *testing.T) {
+			s := startSite(t)
+			declareQueue(t, s.ch, "short", amqp091.Table{limit: 2, "x-overflow": "reject-publish"})
+			bodies := strings.Split("abcdefgh", "")
+			publishBodies(t, s.ch, "", "in", bodies...)
+
+			s.pipeline("shovel", `"source": {"queue": "in"}, "sink": {"queue": "short"}`)
+			for _, body := range bodies {
+				require.Equal(t, body, string(s.get("short").Body), limit)
+			}
+		})
+	}
+}
+
 func TestForwardingBypassesNoPermission(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startSite(t)

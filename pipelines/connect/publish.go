@@ -162,7 +162,14 @@ func (p *publication) exceedsLimitOf(err error) bool {
 	for _, part := range p.parts {
 		sizes["max_messages"] += len(part.messages)
 		sizes["max_bytes"] += 2 * part.bytes // with room for what a queue counts beside them
+		for i := range part.messages {
+			sizes["x-max-length-bytes"] += len(part.messages[i].Data)
+		}
 	}
+	if count := sizes["max_messages"]; count > 1 { // with a limit of 0, a single message waits for a consumer
+		sizes["x-max-length"] = count
+	}
+
 	return slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool {
 		limit, err := strconv.Atoi(d.Limit)
 		return err == nil && sizes[d.Field] > limit

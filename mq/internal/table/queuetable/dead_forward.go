@@ -268,7 +268,7 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 
 	next := stored.Message{Priority: m.Priority, Data: m.Data, AMQP: &stored.Envelope{Exchange: f.exchange, Properties: p.Append(nil)}}
 	if m.AMQP != nil {
-		next.Headers = m.Headers // what a pipeline has added for other protocols
+		next.Headers = f.keptHeaders(m.Headers)
 	}
 	if f.key != nil {
 		next.Key = *f.key
@@ -281,6 +281,18 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 		next.AMQP.DiedIn = append(slices.Clip(old.DiedIn), f.queue)
 	}
 	return next, history
+}
+
+// hopsHeader is where pipelines count how many of them a message has passed, to end a loop.
+const hopsHeader = "ce-nekoqhops"
+
+// keptHeaders returns what a dead letter keeps of the headers that pipelines have added to an AMQP message. As with
+// DiedIn, a loop in which a consumer rejects the message is a retry, and has no limit.
+func (f *forward) keptHeaders(added []stored.Header) []stored.Header {
+	if f.cause != reasonRejected {
+		return added
+	}
+	return slices.DeleteFunc(slices.Clone(added), func(h stored.Header) bool { return h.Name == hopsHeader })
 }
 
 // describeDeath returns an item of x-death.

@@ -31,3 +31,14 @@ func FuzzRecordDeath(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyARejectionEndsTheCountOfHops(t *testing.T) {
+	m, err := stored.NewAMQPMessage("", "", new(content.Properties).Append(nil), nil)
+	require.NoError(t, err)
+	m.Headers = []stored.Header{{Name: "ce-id", Value: "7"}, {Name: hopsHeader, Value: "15"}}
+
+	for cause, want := range map[string][]stored.Header{reasonExpired: m.Headers, reasonRejected: m.Headers[:1]} {
+		dead, _ := (&forward{queue: "q", cause: cause}).recordDeath(&m)
+		require.Equal(t, want, dead.Headers, cause)
+	}
+}

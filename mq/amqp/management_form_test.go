@@ -33,6 +33,7 @@ func TestDefinitionsAsAForm(t *testing.T) {
 		post(400, "definitions", field("other", file("refused"))+end)
 		post(400, "definitions", refused+refused+end)
 		post(400, "definitions", refused)
+		post(400, "definitions", field(strings.Repeat("n", 5000), "")+refused+end)
 		post(401, "definitions", refused+end, "Sec-Fetch-Site", "cross-site")
 		post(401, "definitions", refused+end, "Origin", "http://other.example")
 

@@ -3,6 +3,7 @@ package management
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"mime/multipart"
@@ -12,8 +13,12 @@ import (
 	"nekoq/services/memory"
 )
 
-// maxFormOverhead is the room in a form for all but its file.
-const maxFormOverhead = 64 << 10
+const (
+	// maxFormOverhead is the room in a form for all but its file.
+	maxFormOverhead = 64 << 10
+	// maxDispositionBytes limits the header that names a field, whose parsed form takes many times its size.
+	maxDispositionBytes = 4 << 10
+)
 
 var definitionRoutes = []route{
 	{pattern: "GET definitions", tag: administrator, handle: exportDefinitions, timeout: longTimeout},
@@ -83,6 +88,8 @@ func readFormFile(form *multipart.Reader) (file []byte, err error) {
 			return nil, errors.New("it has no field file")
 		case err != nil:
 			return nil, err
+		case len(part.Header.Get("Content-Disposition")) > maxDispositionBytes:
+			return nil, fmt.Errorf("a Content-Disposition exceeds the limit of %d bytes", maxDispositionBytes)
 		case part.FormName() != "file":
 			continue
 		case found:

@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"strconv"
 	"sync"
 	"syscall"
 )
@@ -26,27 +27,39 @@ func (r resources) addTo(node object) {
 }
 
 func (n Node) resources() resources {
-	sockets := n.Sockets()
-	return resources{Files: fileUsage(), Sockets: usage{sockets.Used, sockets.Limit.Max}, Threads: threadUsage()}
-}
+	out := resources{Threads: threadUsage()}
 
-func fileUsage() usage {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return usage{}
+		return out
+	}
+	files, sockets, err := countDescriptors()
+	if err != nil {
+		return out
 	}
 
+	out.Files = usage{files, int64(min(limit.Cur, math.MaxInt64))}
+	out.Sockets = usage{sockets, n.Sockets().Limit.Max} // what the listeners count as used includes reservations
+	return out
+}
+
+// countDescriptors returns the number of the process's open files, and of the sockets among them.
+func countDescriptors() (files, sockets int64, _ error) {
 	dir, err := os.Open("/dev/fd")
 	if err != nil {
-		return usage{}
+		return 0, 0, err
 	}
 	defer dir.Close()
 
 	names, err := dir.Readdirnames(0)
-	if err != nil {
-		return usage{}
+	for _, name := range names {
+		var info syscall.Stat_t
+		descriptor, _ := strconv.Atoi(name)
+		if syscall.Fstat(descriptor, &info) == nil && info.Mode&syscall.S_IFMT == syscall.S_IFSOCK {
+			sockets++
+		}
 	}
-	return usage{int64(len(names)), int64(min(limit.Cur, math.MaxInt64))}
+	return int64(len(names)), sockets, err
 }
 
 // maxThreads is the limit of the Go runtime, which only its setter reveals.

@@ -14,6 +14,7 @@ import (
 type index struct {
 	first, last uint64 // sequences
 	lastFile    uint64
+	lastSum     [8]byte // the checksum of the last record in that file
 
 	// These are by the number of a file.
 	hasLive map[uint64]bool
@@ -51,7 +52,34 @@ func readIndex(dir string) index {
 			r.Next(size)
 		}
 	}
+
+	readNumbers(r, 1) // the last file again
+	copy(x.lastSum[:], r.Bytes())
 	return x
+}
+
+// describes reports whether the server will accept the index for these message files, instead of rebuilding it.
+func (x *index) describes(paths []string) bool {
+	if len(paths) == 0 || numberOf(paths[len(paths)-1]) != x.lastFile {
+		return false
+	}
+
+	exists := map[uint64]bool{}
+	for _, path := range paths {
+		exists[numberOf(path)] = true
+	}
+	for file, hasLive := range x.hasLive {
+		if hasLive && !exists[file] {
+			return false
+		}
+	}
+
+	content, err := os.ReadFile(paths[len(paths)-1])
+	var lastSum [8]byte
+	if len(content) >= len(lastSum) {
+		copy(lastSum[:], content[len(content)-len(lastSum):])
+	}
+	return err == nil && lastSum == x.lastSum
 }
 
 // firstIn returns the sequence before which all messages in a file were removed.

@@ -55,11 +55,15 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 
 	isOutdated := !changed.Before(indexed) || indexed.After(time.Now()) // the clock may have been set back
 	r.fatal = r.damagedStarts()
-	if isOutdated || len(r.fatal) > 0 {
+	mayRebuild := isOutdated || len(r.fatal) > 0
+	if mayRebuild {
 		err = errors.Join(err, r.salvage(keep))
 	}
 	if len(r.fatal) > 0 { // also if the disk was too full for the salvage: without an index, the server survives them
 		err = errors.Join(err, os.RemoveAll(indexPath(dir)))
+	}
+	if mayRebuild && mayDisplace(&config) {
+		err = errors.Join(err, r.eraseExcess(config.MaxMsgsPer))
 	}
 	return r.hasLive && changed.After(indexed), err
 }

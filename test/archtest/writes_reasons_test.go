@@ -137,6 +137,7 @@ var writesTwice = map[string]string{
 	"mq/broker/internal/custody.RecoverStreams":           offline,
 	"internal/natsserver.SetSingleReplica":                offline,
 	"internal/natsserver.Repair":                          repair,
+	"internal/natsserver.repair.eraseExcess":              repair,
 	"internal/natsserver.repair.eraseStart":               repair,
 	"internal/natsserver.addPlaceholder":                  repair,
 	"internal/natsserver.protectBacklogs":                 repair,

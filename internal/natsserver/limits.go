@@ -5,6 +5,7 @@ import (
 	"hash"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/avl"
@@ -13,15 +14,19 @@ import (
 // The limit per subject leaves no tombstone, so overwritten messages return when the server rebuilds its index.
 // It then enforces max_msgs and max_bytes first, which drops the oldest messages, although those may be live.
 
+// fileTimeLag is how far the time of a file can be behind the clock.
+const fileTimeLag = time.Second
+
 // mayDisplace reports whether overwritten messages can push live ones over a total limit.
 func mayDisplace(config *server.StreamConfig) bool {
 	hasTotalLimit := config.MaxMsgs > 0 || config.MaxBytes > 0
 	return hasTotalLimit && config.MaxMsgsPer > 0
 }
 
-// eraseExcess erases the messages above the limit per subject, which the starting server would remove too late.
-// It keeps every sequence and removes nothing that the server would keep, so it is also safe in a replica.
-func (r *repair) eraseExcess(limit int64) error {
+// eraseExcess erases the messages above the limit per subject, which the starting server would remove too late,
+// and those before a rollup of their subject. It keeps every sequence, and every replica has removed the same
+// messages or will do so, so it is also safe in a replica.
+func (r *repair) eraseExcess() error {
 	index := readIndex(r.dir)
 	paths := blockPaths(r.dir) // the salvage may have added one
 	if index.describes(paths) {
@@ -29,7 +34,12 @@ func (r *repair) eraseExcess(limit int64) error {
 	}
 	hasUnknownIndex := index.lastFile == 0 // the server might accept it
 
-	excess := excessFinder{limit: limit, newer: map[string]int64{}}
+	excess := excessFinder{
+		limit:        r.config.MaxMsgsPer,
+		allowsRollup: r.config.AllowRollup && !r.config.DenyPurge,
+		configured:   modTime(streamMeta(r.dir).path()).Add(fileTimeLag),
+		newer:        map[string]int64{},
+	}
 	for _, path := range slices.Backward(paths) {
 		content, err := os.ReadFile(path)
 		if err != nil {
@@ -51,9 +61,12 @@ func (r *repair) eraseExcess(limit int64) error {
 // excessFinder reads a stream from its end, so it sees each tombstone before the message. It needs memory for one
 // file, the tombstones and a counter for each subject, as the server does for the same files.
 type excessFinder struct {
-	limit   int64
+	limit        int64
+	allowsRollup bool
+	configured   time.Time // since then, the stream has had this configuration
+
 	deleted avl.SequenceSet
-	newer   map[string]int64 // the number of remaining messages, by subject
+	newer   map[string]int64 // the number of remaining messages by subject, or the limit after a rollup
 	lowest  uint64           // the lowest sequence of a message so far, or zero
 }
 
@@ -80,7 +93,7 @@ func (f *excessFinder) isExcess(record []byte) bool {
 		f.deleted.Insert(sequence &^ isTombstone)
 		return false
 	}
-	if sequence&isErased != 0 || f.deleted.Exists(sequence) {
+	if sequence&isErased != 0 {
 		return false
 	}
 
@@ -89,12 +102,42 @@ func (f *excessFinder) isExcess(record []byte) bool {
 	}
 	f.lowest = sequence
 
-	subject := record[recordHead:][:le.Uint16(record[20:])]
-	if f.newer[string(subject)] >= f.limit {
-		return true
+	subject, header := subjectAndHeader(record)
+	isDeleted := f.deleted.Exists(sequence)
+	isFull := f.newer[subject] >= f.limit
+	switch {
+	case f.hasRolledUp(record, header): // also a deleted one, such as an expired delete marker
+		f.newer[subject] = f.limit
+	case !isDeleted && !isFull:
+		f.newer[subject]++
 	}
-	f.newer[string(subject)]++
-	return false
+	return isFull && !isDeleted
+}
+
+// hasRolledUp reports whether a message has removed all earlier ones of its subject. Under an earlier configuration,
+// a mirror or a source may have stored the header without that effect.
+func (f *excessFinder) hasRolledUp(record, header []byte) bool {
+	stored := time.Unix(0, int64(le.Uint64(record[12:])))
+	if !f.allowsRollup || !stored.After(f.configured) {
+		return false
+	}
+
+	_, rest, _ := bytes.Cut(header, []byte("\r\n"+server.JSMsgRollup+":"))
+	value, _, _ := bytes.Cut(rest, []byte("\r\n"))
+	return string(bytes.ToLower(bytes.TrimLeft(value, " "))) == server.JSMsgRollupSubject
+}
+
+// subjectAndHeader takes an intact record.
+func subjectAndHeader(record []byte) (subject string, header []byte) {
+	subjectEnd := recordHead + int(le.Uint16(record[20:]))
+	subject = string(record[recordHead:subjectEnd])
+	if le.Uint32(record)&hasHeader == 0 {
+		return subject, nil
+	}
+
+	rest := record[subjectEnd+4:]
+	length := int(le.Uint32(record[subjectEnd:])) // no checksum covers it
+	return subject, rest[:min(length, len(rest))]
 }
 
 // splitRecords returns the records of a file up to its first damage. h is the hash of the file.

@@ -51,6 +51,8 @@ func (o *limitedOrders) crash(replicas int) (store string) {
 
 	_, err := updateMeta(dir, map[string]any{"num_replicas": replicas})
 	require.NoError(o.t, err)
+	configured := modTime(streamMeta(StreamDir(o.store, "ORDERS")).path())
+	require.NoError(o.t, os.Chtimes(streamMeta(dir).path(), time.Time{}, configured))
 	require.Empty(o.t, repairOrders(o.t, store))
 	_, err = updateMeta(dir, map[string]any{"num_replicas": 1})
 	require.NoError(o.t, err)
@@ -127,6 +129,59 @@ func TestRemovedMessagesDoNotCountForTheirSubjectAfterACrash(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRolledUpMessagesStayRemovedAfterACrash(t *testing.T) {
+	t.Parallel()
+	config := jetstream.StreamConfig{MaxMsgsPerSubject: 1, MaxMsgs: 10, AllowRollup: true}
+	rollup := nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}
+	for _, replicas := range []int{1, 3} {
+		orders := startLimited(t, t.TempDir(), config)
+		meta := streamMeta(StreamDir(orders.store, "ORDERS"))
+		require.NoError(t, os.Chtimes(meta.path(), time.Time{}, time.Now().Add(-time.Hour)))
+		kept := orders.put("kept", 10, nil)
+		for i := range 20 { // as when a key expires, and then its delete marker
+			orders.put(fmt.Sprint(i), 10, nil)
+			require.NoError(t, orders.stream.DeleteMsg(t.Context(), orders.put(fmt.Sprint(i), 0, rollup)))
+		}
+		again := orders.put("0", 10, nil)
+
+		orders = startLimited(t, orders.crash(replicas), config)
+		require.Equal(t, []uint64{kept, again}, messagesOf(t, orders.stream))
+	}
+}
+
+func TestRollupThatHadNoEffectErasesNothingAfterACrash(t *testing.T) {
+	t.Parallel()
+	config := jetstream.StreamConfig{MaxMsgsPerSubject: 5, MaxMsgs: 10}
+	config.Sources = []*jetstream.StreamSource{{Name: "ORIGIN"}}
+	orders := startLimited(t, t.TempDir(), jetstream.StreamConfig{})
+	orders.put("a", 10, nil)
+
+	origin := jetstream.StreamConfig{Name: "ORIGIN", AllowRollup: true}
+	origin.SubjectTransform = &jetstream.SubjectTransformConfig{Source: "ORIGIN", Destination: "orders.a"}
+	_, err := orders.js.CreateStream(t.Context(), origin)
+	require.NoError(t, err)
+	rollup := nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}
+	_, err = orders.js.PublishMsg(t.Context(), &nats.Msg{Subject: "ORIGIN", Header: rollup})
+	require.NoError(t, err)
+
+	config.Name = "ORDERS"
+	config.Subjects = []string{"orders.*"}
+	_, err = orders.js.UpdateStream(t.Context(), config)
+	require.NoError(t, err)
+	wait.NoError(t, "the rollup arrives", func() error {
+		_, err := orders.stream.GetMsg(t.Context(), 2)
+		return err
+	})
+
+	config.AllowRollup = true
+	config.Sources = nil
+	_, err = orders.js.UpdateStream(t.Context(), config)
+	require.NoError(t, err)
+
+	orders = startLimited(t, orders.crash(1), config)
+	require.Equal(t, []uint64{1, 2}, messagesOf(t, orders.stream))
 }
 
 func TestIndexDescribesOnlyTheFilesOfACleanStop(t *testing.T) {

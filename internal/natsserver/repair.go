@@ -44,7 +44,7 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = fmt.Errorf("%w; %s", err, lastResort(&config))
 	}
 
-	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
+	r := repair{dir: dir, config: config, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(indexPath(dir))
 	changed := modTime(filepath.Join(dir, "msgs")).Add(-time.Second) // by the removal of a file, but not by the index itself
 	for _, path := range r.paths {
@@ -55,15 +55,11 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 
 	isOutdated := !changed.Before(indexed) || indexed.After(time.Now()) // the clock may have been set back
 	r.fatal = r.damagedStarts()
-	mayRebuild := isOutdated || len(r.fatal) > 0
-	if mayRebuild {
+	if isOutdated || len(r.fatal) > 0 {
 		err = errors.Join(err, r.salvage(keep))
 	}
 	if len(r.fatal) > 0 { // also if the disk was too full for the salvage: without an index, the server survives them
 		err = errors.Join(err, os.RemoveAll(indexPath(dir)))
-	}
-	if mayRebuild && mayDisplace(&config) {
-		err = errors.Join(err, r.eraseExcess(config.MaxMsgsPer))
 	}
 	return r.hasLive && changed.After(indexed), err
 }
@@ -102,8 +98,9 @@ func modTime(path string) time.Time {
 
 type repair struct {
 	dir        string
-	paths      []string // of the message files
-	fatal      []string // those whose damage the server would not survive
+	config     server.StreamConfig // empty in Salvage, which leaves the limits to the next start
+	paths      []string            // of the message files
+	fatal      []string            // those whose damage the server would not survive
 	isReplica  bool
 	isLastCopy bool // no other replica has its messages
 	index      index
@@ -163,6 +160,12 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	}
 	if blocks.hasMessages && blocks.known > blocks.last+maxGapInFile {
 		if err := r.addEnd(blocks.known, time.Now()); err != nil {
+			return err
+		}
+	}
+
+	if mayDisplace(&r.config) { // first, since it learns from deleted rollups
+		if err := r.eraseExcess(); err != nil {
 			return err
 		}
 	}

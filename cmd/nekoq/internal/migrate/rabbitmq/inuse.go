@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"nekoq/cmd/nekoq/internal/migrate"
-	"nekoq/mq/api"
 )
 
 // Until the freeze, the messages of an application that still runs on RabbitMQ stay there. Those are the messages of
@@ -47,11 +46,7 @@ func (m *mover) splitByUse(ctx context.Context, run *migrate.Run, snap *snapshot
 }
 
 func consumedInNekoQ(ctx context.Context, run *migrate.Run, queues []*queue) (map[*queue]bool, error) {
-	definitions := make([]api.Definition, len(queues))
-	for i, q := range queues {
-		definitions[i] = q.definition()
-	}
-	c, err := compare(ctx, run, definitions...)
+	c, err := compareQueues(ctx, run, queues)
 	if err != nil {
 		return nil, err
 	}

@@ -54,11 +54,7 @@ func awaitNoObstacles(ctx context.Context, report *migrate.Report, timeout time.
 // findObstacles returns why queues cannot be emptied, by their names.
 func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*queue) (map[string]string, error) {
 	queues = slices.DeleteFunc(slices.Clone(queues), func(q *queue) bool { return s.mover.remaining(q) == 0 })
-	definitions := make([]api.Definition, len(queues))
-	for i, q := range queues {
-		definitions[i] = q.definition()
-	}
-	c, err := compare(ctx, run, definitions...)
+	c, err := compareQueues(ctx, run, queues)
 	if err != nil {
 		return nil, err
 	}

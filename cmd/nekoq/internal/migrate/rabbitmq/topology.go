@@ -65,6 +65,15 @@ func readCreated(run *migrate.Run) (map[string]api.Definition, error) {
 	return created, nil
 }
 
+// compareQueues returns a result for each queue, at its index.
+func compareQueues(ctx context.Context, run *migrate.Run, queues []*queue) (api.Comparison, error) {
+	definitions := make([]api.Definition, len(queues))
+	for i, q := range queues {
+		definitions[i] = q.definition()
+	}
+	return compare(ctx, run, definitions...)
+}
+
 func compare(ctx context.Context, run *migrate.Run, definitions ...api.Definition) (all api.Comparison, _ error) {
 	for chunk := range slices.Chunk(definitions, api.MaxImport) {
 		c, err := migrate.Call(ctx, run, &api.CompareDefinitions, &api.CompareDefinitionsRequest{Definitions: chunk})

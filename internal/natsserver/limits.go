@@ -106,7 +106,7 @@ func (f *excessFinder) isExcess(record []byte) bool {
 	isDeleted := f.deleted.Exists(sequence)
 	isFull := f.newer[subject] >= f.limit
 	switch {
-	case f.hasRolledUp(record, header): // also a deleted one, such as an expired delete marker
+	case f.hasReplacedAll(record, header): // also a deleted one, such as an expired delete marker
 		f.newer[subject] = f.limit
 	case !isDeleted && !isFull:
 		f.newer[subject]++
@@ -114,11 +114,16 @@ func (f *excessFinder) isExcess(record []byte) bool {
 	return isFull && !isDeleted
 }
 
-// hasRolledUp reports whether a message has removed all earlier ones of its subject. Under an earlier configuration,
-// a mirror or a source may have stored the header without that effect.
-func (f *excessFinder) hasRolledUp(record, header []byte) bool {
+// hasReplacedAll reports whether a message has removed all earlier ones of its subject, by a limit of one or by a
+// rollup. An earlier configuration may have had another limit, or have stored a source's rollup without that effect.
+func (f *excessFinder) hasReplacedAll(record, header []byte) bool {
 	stored := time.Unix(0, int64(le.Uint64(record[12:])))
-	if !f.allowsRollup || !stored.After(f.configured) {
+	switch {
+	case !stored.After(f.configured):
+		return false
+	case f.limit == 1:
+		return true
+	case !f.allowsRollup:
 		return false
 	}
 

@@ -133,7 +133,7 @@ func TestRemovedMessagesDoNotCountForTheirSubjectAfterACrash(t *testing.T) {
 
 func TestRolledUpMessagesStayRemovedAfterACrash(t *testing.T) {
 	t.Parallel()
-	config := jetstream.StreamConfig{MaxMsgsPerSubject: 1, MaxMsgs: 10, AllowRollup: true}
+	config := jetstream.StreamConfig{MaxMsgsPerSubject: 2, MaxMsgs: 10, AllowRollup: true}
 	rollup := nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}
 	for _, replicas := range []int{1, 3} {
 		orders := startLimited(t, t.TempDir(), config)
@@ -143,6 +143,25 @@ func TestRolledUpMessagesStayRemovedAfterACrash(t *testing.T) {
 		for i := range 20 { // as when a key expires, and then its delete marker
 			orders.put(fmt.Sprint(i), 10, nil)
 			require.NoError(t, orders.stream.DeleteMsg(t.Context(), orders.put(fmt.Sprint(i), 0, rollup)))
+		}
+		again := orders.put("0", 10, nil)
+
+		orders = startLimited(t, orders.crash(replicas), config)
+		require.Equal(t, []uint64{kept, again}, messagesOf(t, orders.stream))
+	}
+}
+
+func TestOverwrittenAndThenDeletedKeysStayRemovedAfterACrash(t *testing.T) {
+	t.Parallel()
+	config := jetstream.StreamConfig{MaxMsgsPerSubject: 1, MaxMsgs: 10}
+	for _, replicas := range []int{1, 3} {
+		orders := startLimited(t, t.TempDir(), config)
+		meta := streamMeta(StreamDir(orders.store, "ORDERS"))
+		require.NoError(t, os.Chtimes(meta.path(), time.Time{}, time.Now().Add(-time.Hour)))
+		kept := orders.put("kept", 10, nil)
+		for i := range 20 {
+			orders.put(fmt.Sprint(i), 10, nil)
+			require.NoError(t, orders.stream.DeleteMsg(t.Context(), orders.put(fmt.Sprint(i), 10, nil)))
 		}
 		again := orders.put("0", 10, nil)
 

@@ -27,7 +27,7 @@ func splitRoles(d *draft, roles []string) (plain, grants []string) {
 // withGrants returns the roles that a user has after an item has set these.
 func withGrants(d *draft, user string, roles []string) *[]string {
 	if stored, ok := d.accounts.User(user); ok {
-		_, grants := splitRoles(d, stored.Roles)
+		_, grants := splitRoles(d, stored.Roles())
 		roles = slices.Concat(roles, grants)
 	}
 	return &roles

@@ -107,8 +107,8 @@ const (
 const (
 	// The platform.
 	EventLogBackup = 5 // the segments of the continuous backup have the messages of event logs
-	GroupedGrants  = 5 // a change of RabbitMQ's permissions writes each user once
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
+	SeparateRoles  = 5 // a user's roles for virtual hosts have rows of their own
 
 	// Messaging.
 	BodySizes          = 5 // every AMQP queue counts the size of its messages' bodies

@@ -52,7 +52,7 @@ func (s *Service) listAccounts(ctx context.Context, _ *operation.Empty) (*api.Ac
 	for _, name := range d.UserNames() {
 		u, _ := d.User(name)
 		if strings.HasPrefix(name, accesstable.ServicePrefix) && visible.Shows(name) {
-			out.Accounts = append(out.Accounts, *toAPIAccount(d, &u.User))
+			out.Accounts = append(out.Accounts, *toAPIAccount(d, u.WithRoles()))
 		}
 	}
 	return out, nil

@@ -85,7 +85,7 @@ func (s *Service) listDigests(ctx context.Context, req *api.AccountDigestsReques
 	for _, name := range d.UserNames() {
 		out.Users[name] = ""
 		if u, _ := d.User(name); requested(u.Origin) {
-			out.Users[name] = userDigest(&u.User, tokens[name])
+			out.Users[name] = userDigest(u.WithRoles(), tokens[name])
 		}
 	}
 

@@ -32,6 +32,16 @@ func TestCostOfOneAccountAmongMany(t *testing.T) {
 			f.mustSet("boss", permission)
 			require.NoError(f.t, f.accounts.WithdrawHost(f.by("boss"), "shop"))
 		},
+		"the administrator creates and deletes a host": func(f rabbitFixture) {
+			require.NoError(f.t, f.accounts.GrantToCreator(f.by("boss"), "missing"))
+			require.True(f.t, f.mayInMQ("boss", "write queue @missing/q"))
+			require.NoError(f.t, f.accounts.WithdrawHost(f.by("boss"), "missing"))
+			require.False(f.t, f.mayInMQ("boss", "write queue @missing/q"))
+		},
+		"the administrator changes": func(f rabbitFixture) {
+			f.mustSet("boss", `"users": [{"name": "boss", "tags": "administrator, own"}]`)
+			f.mustSet("boss", `"users": [{"name": "boss", "tags": "administrator"}]`)
+		},
 		"the administrator is checked after a role has changed": func(f rabbitFixture) {
 			f.setRules("allow read key")
 			require.True(f.t, f.mayInMQ("boss", "read queue @t7/q"))
@@ -48,7 +58,7 @@ func TestCostOfOneAccountAmongMany(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newRabbitFixture(t)
-			f.apply(state.SetClusterVersion(clusterversion.GroupedGrants))
+			f.apply(state.SetClusterVersion(clusterversion.SeparateRoles))
 			addTenant := func(i int) {
 				tenant := fmt.Sprint("t", i)
 				f.mustSet("root", fmt.Sprintf(`"users": [{"name": %[1]q}], "permissions": [
@@ -59,10 +69,10 @@ func TestCostOfOneAccountAmongMany(t *testing.T) {
 	}
 }
 
-func TestManyPermissionsOfOneUserAreGrantedTogether(t *testing.T) {
+func TestEachOfManyPermissionsOfOneUserCostsTheSame(t *testing.T) {
 	allocations := func(hosts int) float64 {
 		f := newRabbitFixture(t)
-		f.apply(state.SetClusterVersion(clusterversion.GroupedGrants))
+		f.apply(state.SetClusterVersion(clusterversion.SeparateRoles))
 
 		user := 0
 		total := testing.AllocsPerRun(1, func() {
@@ -76,8 +86,8 @@ func TestManyPermissionsOfOneUserAreGrantedTogether(t *testing.T) {
 		})
 
 		u, _ := f.service.store.directory().User("u1")
-		require.Len(t, u.Roles, hosts)
-		require.Contains(t, u.Roles, accesstable.HostRolePrefix("t0")+"u1")
+		require.Len(t, u.Roles(), hosts)
+		require.Contains(t, u.Roles(), accesstable.HostRolePrefix("t0")+"u1")
 		return total / float64(hosts)
 	}
 	require.Less(t, allocations(2000), 1.5*allocations(100))

@@ -197,7 +197,7 @@ func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self
 		if !exists || req.Password != "" {
 			change.Password = &req.Password
 		}
-		if !exists || !slices.Contains(root.Roles, accesstable.Root) {
+		if !exists || !slices.Contains(root.Roles(), accesstable.Root) {
 			change.Roles = &[]string{accesstable.Root}
 		}
 		if change.Password != nil || change.Roles != nil {
@@ -254,7 +254,7 @@ func (s *Service) listUsers(ctx context.Context, _ *operation.Empty) (*api.UserL
 	for _, name := range d.UserNames() {
 		u, _ := d.User(name)
 		if visible.Shows(name) {
-			out.Users = append(out.Users, *toAPIUser(&u.User))
+			out.Users = append(out.Users, *toAPIUser(u.WithRoles()))
 		}
 	}
 	return out, nil

@@ -46,6 +46,11 @@ func (n *NamedRow) Fields(c *record.Codec) {
 // Versioned lets conditions name a version of the rows of t: usually their revision, or else the fields that
 // a request replaces. Versions are compared as fmt.Sprint formats them. That of a missing row is 0.
 func (r *Registry) Versioned(t TableID, versionOf func(row []byte) (any, error)) {
+	r.VersionedWithReader(t, func(_ Reader, row []byte) (any, error) { return versionOf(row) })
+}
+
+// VersionedWithReader is Versioned for a resource that has rows in other tables too.
+func (r *Registry) VersionedWithReader(t TableID, versionOf func(r Reader, row []byte) (any, error)) {
 	r.tables[r.slot(t)].versionOf = versionOf
 }
 
@@ -74,7 +79,7 @@ func (a Absent) check(r Reader, reg *Registry) (err error) {
 
 		var version any = 0
 		if row.Version != "" && exists {
-			if version, err = reg.tables[reg.slot(row.Table)].versionOf(value); err != nil {
+			if version, err = reg.tables[reg.slot(row.Table)].versionOf(r, value); err != nil {
 				return err
 			}
 		}

@@ -54,7 +54,7 @@ type table struct {
 	bucket  []byte
 	indexes []int // positions in Registry.indexes of the indexes over this table
 
-	versionOf func(row []byte) (any, error) // set by Versioned
+	versionOf func(r Reader, row []byte) (any, error) // set by Versioned
 }
 
 // kind is the registration of one command kind.

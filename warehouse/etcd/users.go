@@ -251,7 +251,7 @@ func (s *Door) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthU
 	if !ok {
 		return nil, rpctypes.ErrGRPCUserNotFound
 	}
-	return &pb.AuthUserGetResponse{Header: h, Roles: u.Roles}, nil
+	return &pb.AuthUserGetResponse{Header: h, Roles: u.Roles()}, nil
 }
 
 // UserList implements etcd's Auth.

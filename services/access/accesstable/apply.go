@@ -72,7 +72,6 @@ func getRole(tx state.Reader, name string) (r Role, ok bool, err error) {
 	return statetable.Read[Role](tx, Roles, []byte(name))
 }
 
-func putUser(tx *state.Tx, u User) { tx.Put(Users, []byte(u.Name), record.Encode(&u)) }
 func putRole(tx *state.Tx, r Role) { tx.Put(Roles, []byte(r.Name), record.Encode(&r)) }
 
 // MaxName is the maximum length of a user or role name in bytes. It affects the results of appliers, so
@@ -143,6 +142,9 @@ func applyUserDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 
 	raiseRevision(tx, m)
 	tx.Delete(Users, []byte(p.Name))
+	for _, role := range separateRoles(tx, p.Name) {
+		tx.Delete(UserRoles, userRoleKey(p.Name, role))
+	}
 	deleteTokens(tx, func(t *Token) bool { return t.User == p.Name })
 	deleteAccountKeys(tx, p.Name)
 	if err := removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Members }); err != nil {
@@ -188,6 +190,10 @@ func applyUserGrant(tx *state.Tx, m AuthMeta, p *Grant) (Outcome, error) {
 		if ok, err := roleExists(tx, p.Role); err != nil || !ok {
 			return RoleNotFound, false, err
 		}
+		if hasSeparateRole(tx, u.Name, p.Role) {
+			return OK, false, nil
+		}
+
 		at, found := slices.BinarySearch(u.Roles, p.Role)
 		if !found {
 			u.Roles = slices.Insert(u.Roles, at, p.Role)
@@ -201,6 +207,11 @@ func applyUserRevoke(tx *state.Tx, m AuthMeta, p *Grant) (Outcome, error) {
 		return InvalidManagement, nil
 	}
 	return editUser(tx, m, p.User, func(u *User) (Outcome, bool, error) {
+		if hasSeparateRole(tx, u.Name, p.Role) {
+			tx.Delete(UserRoles, userRoleKey(u.Name, p.Role))
+			return OK, true, nil
+		}
+
 		at, found := slices.BinarySearch(u.Roles, p.Role)
 		if !found {
 			return RoleNotGranted, false, nil
@@ -243,6 +254,9 @@ func deleteRoles(tx *state.Tx, names ...string) error {
 
 	for _, name := range names {
 		tx.Delete(Roles, []byte(name))
+		for _, holder := range indexed(tx).separateHolders.get(name) {
+			tx.Delete(UserRoles, userRoleKey(holder, name))
+		}
 	}
 
 	isDeleted := func(role string) bool { return hasName(names, role) }
@@ -466,7 +480,7 @@ func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 		u.TokensFrom = m.Revision
 	}
 	if p.Changes&SetRoles != 0 {
-		u.Roles = sortedSet(p.Roles)
+		replaceRoles(tx, &u, p.Roles)
 	}
 	if p.Changes&SetDisabled != 0 {
 		u.Disabled = p.Disabled
@@ -481,7 +495,7 @@ func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 		u.Networks = p.Networks
 	}
 	putUser(tx, u)
-	return record.Encode(&u), nil
+	return record.Encode(withSeparateRoles(tx, u)), nil
 }
 
 // applyHashRenew upgrades a password hash. It keeps the auth revision, because the password is unchanged

@@ -23,9 +23,11 @@ type Directory struct {
 	roles  *roleSet
 	groups []*Group // sorted by name
 
-	holders      multimap // role → the users that have it without a group
-	grantsByUser multimap // HostGrant.User → roles
-	grantsByHost multimap // HostGrant.VirtualHost → roles
+	separateRoles   tree[tree[struct{}]] // user → its roles in UserRoles, which never change in place
+	separateHolders multimap             // role → the users that have it in UserRoles
+	holders         multimap             // role → the users whose rows list it
+	grantsByUser    multimap             // HostGrant.User → roles
+	grantsByHost    multimap             // HostGrant.VirtualHost → roles
 
 	tokens         tree[*Token]
 	importedTokens tree[*Token] // by the hash of the secret
@@ -43,22 +45,32 @@ type Directory struct {
 // account is a user with its groups. It is immutable.
 type account struct {
 	User
-	groups   []*Group // sorted by name
-	ownRoles []string // sorted: Roles and Given
-	allRoles []string // sorted: also those of the groups
+	groups   []*Group  // sorted by name
+	rowRoles []string  // sorted: Roles and Given
+	ownRoles roleNames // Roles and the separate ones
+	allRoles roleNames // also Given, and those of the groups
 }
 
-func newAccount(u User, groups []*Group) *account {
-	a := &account{User: u, groups: groups, ownRoles: u.Roles}
+func (d *Directory) newAccount(u User, groups []*Group) *account {
+	a := &account{User: u, groups: groups, rowRoles: u.Roles}
 	if len(u.Roles) == 0 || len(u.Given) > 0 || !isSortedSet(u.Roles) {
-		a.ownRoles = sortedSet(u.Roles, u.Given)
+		a.rowRoles = sortedSet(u.Roles, u.Given)
 	}
 
-	a.allRoles = a.ownRoles
+	a.ownRoles.listed = u.Roles
+	a.allRoles.listed = a.rowRoles
 	for _, g := range groups {
-		a.allRoles = sortedSet(a.allRoles, g.Roles)
+		a.allRoles.listed = sortedSet(a.allRoles.listed, g.Roles)
 	}
+	a.setSeparateRoles(d)
 	return a
+}
+
+// setSeparateRoles completes an account that no directory has yet.
+func (a *account) setSeparateRoles(d *Directory) {
+	separate, _ := d.separateRoles.Get(a.Name)
+	a.ownRoles.separate = separate
+	a.allRoles.separate = separate
 }
 
 // DirectoryOf returns the Directory of a transaction or a view, or nil if the state has no users.
@@ -114,13 +126,15 @@ func (d *Directory) Role(name string) (Role, bool) {
 	return *r, true
 }
 
-// GeneralRoles returns the sorted names without those of the roles that only hold RabbitMQ's permissions in one
-// virtual host other than the default one. Its cost does not grow with the number of those.
-func (d *Directory) GeneralRoles(names []string) []string { return d.roles.general(names) }
+// GeneralRoles is Rights.AllRoles without the roles that only hold RabbitMQ's permissions in one virtual host other
+// than the default one. Its cost does not grow with the number of those.
+func (d *Directory) GeneralRoles(u *Rights) []string { return d.roles.general(u.account.allRoles) }
 
-// RolesForHost is GeneralRoles, but keeps the roles for one virtual host.
-func (d *Directory) RolesForHost(names []string, host string) []string {
-	return sortedSet(d.roles.general(names), withPrefix(names, HostRolePrefix(host)))
+// RolesForHost is Rights.Roles without the roles that only hold RabbitMQ's permissions in another virtual host.
+// Its cost does not grow with the number of those.
+func (d *Directory) RolesForHost(u *Rights, host string) []string {
+	names := u.account.ownRoles
+	return sortedSet(d.roles.general(names), names.withPrefix(HostRolePrefix(host)))
 }
 
 // UsersOfHost returns the sorted names of the users for which a role has a HostGrant in a virtual host.

@@ -124,7 +124,7 @@ func (p *Import) putUser(tx *state.Tx, cmd *command.Command, in *ImportedUser, r
 		u.NoPassword = noPassword
 		u.TokensFrom = revision
 	}
-	u.Roles = sortedSet(in.Roles)
+	replaceRoles(tx, &u, in.Roles)
 	u.Networks = in.Networks
 	u.Description = in.Description
 	u.Confined = in.Confined

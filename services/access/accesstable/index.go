@@ -14,7 +14,7 @@ import (
 
 // indexedTables lists the tables from which the Directory is built. Sessions is excluded, because a login
 // changes no permissions.
-var indexedTables = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
+var indexedTables = []state.TableID{Users, UserRoles, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
 
 // index implements state.Index. It changes a Directory in place, or a copy once a view or a savepoint has the
 // original. Copies share their trees' nodes, so a change costs as much as its row, however many others there are.
@@ -28,7 +28,9 @@ func newIndex() *index {
 	d := &Directory{
 		users:           newTree[*account](),
 		roles:           newRoleSet(),
+		separateRoles:   newTree[tree[struct{}]](),
 		holders:         newMultimap(),
+		separateHolders: newMultimap(),
 		grantsByUser:    newMultimap(),
 		grantsByHost:    newMultimap(),
 		tokens:          newTree[*Token](),
@@ -83,6 +85,9 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	switch t {
 	case Users:
 		d.changeUser(name, decodeRow[User](value))
+	case UserRoles:
+		user, role := splitUserRoleKey(key)
+		d.changeSeparateRole(user, role, value != nil)
 	case Roles:
 		d.changeRole(name, decodeRow[Role](value))
 	case Groups:
@@ -119,7 +124,9 @@ func decodeRow[V any, F record.Pointer[V]](value []byte) *V {
 func (d *Directory) clone() *Directory {
 	out := *d
 	out.users = copyTree(d.users)
+	out.separateRoles = copyTree(d.separateRoles)
 	out.holders = d.holders.clone()
+	out.separateHolders = d.separateHolders.clone()
 	out.grantsByUser = d.grantsByUser.clone()
 	out.grantsByHost = d.grantsByHost.clone()
 	out.tokens = copyTree(d.tokens)
@@ -149,18 +156,44 @@ func (d *Directory) changeUser(name string, u *User) {
 
 	next := &account{}
 	if u != nil {
-		next = newAccount(*u, old.groups)
+		next = d.newAccount(*u, old.groups)
 		d.users.Set(name, next)
 	}
 
-	for _, role := range difference(old.ownRoles, next.ownRoles) {
+	for _, role := range difference(old.rowRoles, next.rowRoles) {
 		d.holders.remove(role, name)
 	}
-	for _, role := range difference(next.ownRoles, old.ownRoles) {
+	for _, role := range difference(next.rowRoles, old.rowRoles) {
 		d.holders.add(role, name)
 	}
 	if len(old.Hash) > 0 && !bytes.Equal(old.Hash, next.Hash) {
 		d.formerHashes.Put(name, old.Hash)
+	}
+}
+
+// changeSeparateRole grants or revokes a role that a user's row does not list.
+func (d *Directory) changeSeparateRole(user, role string, isGranted bool) {
+	roles := newTree[struct{}]()
+	if old, exists := d.separateRoles.Delete(user); exists {
+		roles = copyTree(old) // earlier directories share it
+	}
+
+	if isGranted {
+		roles.Set(role, struct{}{})
+		d.separateHolders.add(role, user)
+	} else {
+		roles.Delete(role)
+		d.separateHolders.remove(role, user)
+	}
+	if roles.Len() > 0 {
+		d.separateRoles.Set(user, roles)
+	}
+
+	if old, exists := d.users.Get(user); exists {
+		next := *old
+		next.setSeparateRoles(d)
+		d.roles.rights.Delete(old)
+		d.users.Set(user, &next)
 	}
 }
 
@@ -204,7 +237,7 @@ func (d *Directory) changeGroup(name string, g *Group) {
 		for _, member := range members {
 			if old, exists := d.users.Get(member); exists {
 				d.roles.rights.Delete(old)
-				d.users.Set(member, newAccount(old.User, replaceGroup(old.groups, name, g)))
+				d.users.Set(member, d.newAccount(old.User, replaceGroup(old.groups, name, g)))
 			}
 		}
 	}

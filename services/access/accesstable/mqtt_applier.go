@@ -20,7 +20,7 @@ const (
 func (d *Directory) ForApplier(r *Rights) *ApplierRights {
 	a := &ApplierRights{}
 	bytes := 0
-	for _, name := range r.account.allRoles {
+	for _, name := range d.GeneralRoles(r) { // the others apply only to AMQP
 		role := d.roles.digest(name)
 		a.roles = append(a.roles, role)
 		bytes += len(name) + role.Bytes

@@ -48,7 +48,7 @@ type Question struct {
 func newRights(u *account, roles *roleSet) *Rights {
 	rules := roles.rulesOfUser(u.allRoles)
 	return &Rights{
-		User: u.User, Root: hasName(u.allRoles, Root), account: u,
+		User: u.User, Root: u.allRoles.has(Root), account: u,
 		rules:    rules,
 		ownRules: rules.derive(roles.withoutTranslated),
 		networks: sync.OnceValue(func() policy.Networks {
@@ -59,7 +59,22 @@ func newRights(u *account, roles *roleSet) *Rights {
 }
 
 // AllRoles returns the sorted roles that the user has directly, from single sign-on and from groups.
-func (r *Rights) AllRoles() []string { return r.account.allRoles }
+func (r *Rights) AllRoles() []string { return r.account.allRoles.all() }
+
+// Roles returns the sorted roles that the user has directly. It hides the field of User, which lacks the separate ones.
+func (r *Rights) Roles() []string { return r.account.ownRoles.all() }
+
+// HasRoleFunc reports whether match accepts one of Roles.
+func (r *Rights) HasRoleFunc(match func(role string) bool) bool {
+	return r.account.ownRoles.hasFunc(match)
+}
+
+// WithRoles returns the user, with a list of all Roles.
+func (r *Rights) WithRoles() *User {
+	u := r.User
+	u.Roles = r.Roles()
+	return &u
+}
 
 // GroupNames returns the sorted names of the user's groups.
 func (r *Rights) GroupNames() (names []string) {
@@ -72,7 +87,7 @@ func (r *Rights) GroupNames() (names []string) {
 // GroupGiving returns the first group from which the user inherits a role, or "" if the user has the role
 // directly or not at all.
 func (r *Rights) GroupGiving(role string) string {
-	if slices.Contains(r.Roles, role) || slices.Contains(r.Given, role) {
+	if r.account.ownRoles.has(role) || slices.Contains(r.Given, role) {
 		return ""
 	}
 	for _, g := range r.account.groups {

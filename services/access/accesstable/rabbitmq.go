@@ -1,7 +1,6 @@
 package accesstable
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -88,48 +87,17 @@ func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
 	return nil, p.putRoles(tx, m)
 }
 
-// putRoles stores the roles and grants them. A user's row lists all its roles, so it is written only once.
+// putRoles stores the roles and grants them.
 func (p *RabbitChange) putRoles(tx *state.Tx, m AuthMeta) error {
-	byUser := map[string][]string{}
 	for i := range p.Roles {
 		role := &p.Roles[i]
 		if err := role.put(tx); err != nil {
 			return err
 		}
-
-		if tx.AtLeastVersion(clusterversion.GroupedGrants) {
-			byUser[role.Grant.User] = append(byUser[role.Grant.User], role.Name)
-		} else if _, err := applyUserGrant(tx, m, &Grant{User: role.Grant.User, Role: role.Name}); err != nil {
+		if _, err := applyUserGrant(tx, m, &Grant{User: role.Grant.User, Role: role.Name}); err != nil {
 			return err
 		}
 	}
-
-	for _, user := range slices.Sorted(maps.Keys(byUser)) {
-		if err := grantRoles(tx, user, sortedSet(byUser[user])); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// grantRoles adds sorted roles to those of a user, if that exists.
-func grantRoles(tx *state.Tx, user string, roles []string) error {
-	known, exists := indexed(tx).users.Get(user)
-	lacks := func(role string) bool { return !hasName(known.Roles, role) }
-	if !exists || !slices.ContainsFunc(roles, lacks) {
-		return nil
-	}
-
-	u, _, err := getUser(tx, user)
-	if err != nil {
-		return err
-	}
-	for _, role := range roles {
-		if at, found := slices.BinarySearch(u.Roles, role); !found {
-			u.Roles = slices.Insert(u.Roles, at, role)
-		}
-	}
-	putUser(tx, u)
 	return nil
 }
 

@@ -74,38 +74,40 @@ func (r *Role) isHostRole() bool {
 }
 
 // general returns the sorted names without those of host roles.
-func (s *roleSet) general(names []string) []string {
-	from, to := prefixRange(names, hostRolesPrefix)
-	if from == to {
-		return names
+func (s *roleSet) general(names roleNames) []string {
+	from, to := prefixRange(names.listed, hostRolesPrefix)
+	if from == to && names.separate == nil {
+		return names.listed
 	}
 
 	// Intersect the two sets by going through the smaller one.
-	candidates := names[from:to]
-	if s.lookalikes.Len() < len(candidates) {
+	var candidates []string
+	if s.lookalikes.Len() < names.count() {
 		candidates = s.lookalikes.Keys()
+	} else {
+		candidates = names.withPrefix(hostRolesPrefix)
 	}
 	var lookalikes []string
 	for _, name := range candidates {
-		if _, isLookalike := s.lookalikes.Get(name); isLookalike && hasName(names, name) {
+		if _, isLookalike := s.lookalikes.Get(name); isLookalike && names.has(name) {
 			lookalikes = append(lookalikes, name)
 		}
 	}
-	return slices.Concat(names[:from], lookalikes, names[to:])
+	return slices.Concat(names.listed[:from], lookalikes, names.listed[to:])
 }
 
-// rulesOfUser returns the rules of a user's sorted roles.
-func (s *roleSet) rulesOfUser(names []string) *ruleSet {
+// rulesOfUser returns the rules of a user's roles.
+func (s *roleSet) rulesOfUser(names roleNames) *ruleSet {
 	lazily := func(names []string) *ruleSet {
 		return newRuleSet(func() []policy.Rule { return s.parse(names) })
 	}
 	generalNames := s.general(names)
 	general := lazily(generalNames)
-	if len(generalNames) == len(names) {
+	if len(generalNames) == names.count() {
 		return general
 	}
 
-	all := lazily(names)
+	all := newRuleSet(func() []policy.Rule { return s.parse(names.all()) })
 	byHost := syncmap.New()
 	general.withHostRoles = func(asked policy.Span) *ruleSet {
 		host, isOne := policy.OnlyHostOf(asked)
@@ -116,7 +118,7 @@ func (s *roleSet) rulesOfUser(names []string) *ruleSet {
 			return cached.(*ruleSet)
 		}
 
-		ofHost := withPrefix(names, HostRolePrefix(host))
+		ofHost := names.withPrefix(HostRolePrefix(host))
 		if len(ofHost) == 0 {
 			return general // not cached, because a client can ask for any name
 		}

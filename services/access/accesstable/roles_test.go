@@ -22,7 +22,7 @@ func directoryWith(roles ...Role) *Directory {
 
 // rightsOfHolder returns the permissions of the user ann, who has all roles.
 func rightsOfHolder(d *Directory) *Rights {
-	return newRights(newAccount(User{Name: "ann", Roles: d.RoleNames()}, nil), d.roles)
+	return newRights(d.newAccount(User{Name: "ann", Roles: d.RoleNames()}, nil), d.roles)
 }
 
 func TestLeavingOutOtherHostsChangesNoDecision(t *testing.T) {

@@ -32,6 +32,7 @@ const (
 	Recoveries  state.TableID = 0x28 // node → Recovery
 	Groups      state.TableID = 0x29 // name → Group
 	Revoked     state.TableID = 0x2a // token/ID or key/ID → its user; kept for the stored work that names it
+	UserRoles   state.TableID = 0x2b // set of users with one of their separate roles; see userroles.go
 )
 
 // The command kinds, each with its payload and, after an arrow, its result. The kinds before KindGuard
@@ -78,7 +79,7 @@ type User struct {
 	// Hash is the password hash: argon2id, bcrypt if it was set through the etcd API, or an imported one.
 	Hash       []byte
 	NoPassword bool
-	Roles      []string // sorted
+	Roles      []string // sorted; a stored row lacks those in UserRoles
 	// TokensFrom is an auth revision. The user's logins from earlier revisions are invalid.
 	TokensFrom  uint64
 	Disabled    bool
@@ -264,10 +265,11 @@ func Register(reg *state.Registry) {
 	reg.Table(Ended, "auth_ended_sessions")
 	reg.Table(Recoveries, "auth_recoveries")
 	reg.Table(Groups, "auth_groups")
-	statetable.Versioned(reg, Users, func(x *User) any { return x.Roles })
+	reg.VersionedWithReader(Users, versionOfUser)
 	statetable.Versioned(reg, Groups, func(x *Group) any { return x.Roles })
 	statetable.Versioned(reg, Roles, func(x *Role) any { return x.Rules })
 	reg.Table(Revoked, "auth_revoked")
+	reg.Table(UserRoles, "auth_user_roles")
 	reg.OnRestored(resumeRevision)
 
 	reg.Handle(KindEnable, "auth_enable", 1, authApplier(applyEnable))
@@ -393,8 +395,10 @@ func ReadMeta(r state.Reader) (AuthMeta, error) {
 	return m, err
 }
 
-// EachUser calls fn for each user in name order, until fn returns an error.
-func EachUser(r state.Reader, fn func(u *User) error) error { return eachRow(r, Users, fn) }
+// EachUser calls fn for each user in name order, until fn returns an error. The users list all their roles.
+func EachUser(r state.Reader, fn func(u *User) error) error {
+	return eachRow(r, Users, func(u *User) error { return fn(withSeparateRoles(r, *u)) })
+}
 
 // EachRole is EachUser for roles.
 func EachRole(r state.Reader, fn func(r *Role) error) error { return eachRow(r, Roles, fn) }

@@ -303,5 +303,8 @@ func TestFormats(t *testing.T) {
 			Roles: []RabbitRole{{Name: "rabbitmq/s/app", Rules: []string{"allow read vhost/s/open"}, Grant: HostGrant{"app", "s", "{}"}}},
 		}),
 		sample(KindRabbitChange, &RabbitChange{DeleteHost: "s"}),
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(5).Payload},
+		sample(KindRabbitChange, &RabbitChange{Roles: []RabbitRole{hostRoleOf("app", "s")}}),
+		sample(KindUserRevoke, &Grant{User: "app", Role: "rabbitmq/s/app"}),
 	})
 }

@@ -113,7 +113,7 @@ func isListed(d *accesstable.Directory, u *accesstable.Rights) bool {
 		role, _ := d.Role(name)
 		return role.Grant.User == u.Name
 	}
-	return slices.ContainsFunc(u.Roles, isPermission) || len(hostRoles(d, u, vhost.Default)) > 0
+	return u.HasRoleFunc(isPermission) || len(hostRoles(d, u, vhost.Default)) > 0
 }
 
 // CallerTags returns the caller's own tags, or else the highest that its permissions amount to.

@@ -226,9 +226,11 @@ func lacksPatterns(role accesstable.Role) bool { return role.Grant.Patterns == "
 // hostRoles returns the roles that hold a user's permissions in a virtual host, or in all for "".
 // Migrations of earlier releases stored no Grant.
 func hostRoles(d *accesstable.Directory, u *accesstable.Rights, host string) (roles []accesstable.Role) {
-	names := u.Roles
-	if host != "" {
-		names = d.RolesForHost(names, host)
+	var names []string
+	if host == "" {
+		names = u.Roles()
+	} else {
+		names = d.RolesForHost(u, host)
 	}
 
 	for _, name := range names {
@@ -266,14 +268,15 @@ func (p *plan) isRabbitMQOnly(u *accesstable.Rights) bool {
 	if !isOrdinaryName(u.Name) {
 		return false
 	}
-	if !isFromRabbitMQ(u.Origin) && len(u.Roles) == 0 {
+	hasRoles := u.HasRoleFunc(func(string) bool { return true })
+	if !isFromRabbitMQ(u.Origin) && !hasRoles {
 		return false // nothing ties it to RabbitMQ
 	}
 	if len(u.GroupNames()) > 0 {
 		return false
 	}
 
-	for _, name := range p.stored.GeneralRoles(u.AllRoles()) {
+	for _, name := range p.stored.GeneralRoles(u) {
 		role, isStored := p.stored.Role(name)
 		isBuiltInTag := !isStored && accesstable.IsTagRole(name)
 		if !isTranslated(&role) && !isBuiltInTag {

@@ -50,14 +50,19 @@ func startCluster(t *testing.T, changes ...func(*configs.Config)) *nodes.Cluster
 	t.Helper()
 	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) { configure(t, changes)(&n.Config) }})
 	for _, n := range c.Nodes {
-		wait.For(t, "the cluster version", func() bool {
-			view, _, err := n.App.Replica().View(t.Context(), replica.Stale)
-			require.NoError(t, err)
-			defer view.Release()
-			return view.ClusterVersion() >= clusterversion.AMQPManagement
-		})
+		awaitVersion(t, n, clusterversion.AMQPManagement)
 	}
 	return c
+}
+
+func awaitVersion(t *testing.T, n *nodes.Node, version uint32) {
+	t.Helper()
+	wait.For(t, "the cluster version", func() bool {
+		view, _, err := n.App.Replica().View(t.Context(), replica.Stale)
+		require.NoError(t, err)
+		defer view.Release()
+		return view.ClusterVersion() >= version
+	})
 }
 
 func brokerOn(t *testing.T, n *nodes.Node) *broker { return &broker{Node: n, t: t} }

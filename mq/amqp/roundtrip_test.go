@@ -3,6 +3,7 @@ package amqp_test
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/pipelines"
 	pipelinesapi "nekoq/pipelines/api"
@@ -30,16 +32,20 @@ type site struct {
 	ch *amqp091.Channel
 }
 
+func withPipelines(cfg *configs.Config) {
+	cfg.Services.Pipelines = true
+	cfg.Pipelines.Runtime = pipelines.RuntimeOn
+}
+
 func startSite(t *testing.T, changes ...func(*configs.Config)) *site {
-	withPipelines := func(cfg *configs.Config) {
-		cfg.Services.Pipelines = true
-		cfg.Pipelines.Runtime = pipelines.RuntimeOn
-	}
-	b := startBroker(t, append(changes, withPipelines)...)
+	return siteOn(startBroker(t, append(changes, withPipelines)...))
+}
+
+func siteOn(b *broker) *site {
 	s := &site{broker: b, ch: b.channel()}
 	for _, name := range []string{"in", "out"} {
 		s.declareExchange(name, "fanout", nil)
-		declareQueue(t, s.ch, name, amqp091.Table{"x-max-priority": 100, "x-dead-letter-exchange": "missing"}) // so it keeps dead letters
+		declareQueue(b.t, s.ch, name, amqp091.Table{"x-max-priority": 100, "x-dead-letter-exchange": "missing"}) // so it keeps dead letters
 		s.bind(name, "", name, nil)
 	}
 	return s
@@ -178,14 +184,18 @@ var paths = map[string]struct {
 	}},
 }
 
-func TestEveryPathKeepsAnAMQPMessage(t *testing.T) {
+func bareMessage(string) amqp091.Publishing { return amqp091.Publishing{Body: []byte("text")} }
+
+func structuredEvent(string) amqp091.Publishing {
 	const event = `{"specversion": "1.0", "id": "1", "source": "/shop", "type": "sold", "data": {"n": 1}}`
+	return amqp091.Publishing{ContentType: "application/cloudevents+json", Body: []byte(event)}
+}
+
+func TestEveryPathKeepsAnAMQPMessage(t *testing.T) {
 	messages := map[string]func(user string) amqp091.Publishing{
-		"full": fullMessage,
-		"bare": func(string) amqp091.Publishing { return amqp091.Publishing{Body: []byte("text")} },
-		"structured event": func(string) amqp091.Publishing {
-			return amqp091.Publishing{ContentType: "application/cloudevents+json", Body: []byte(event)}
-		},
+		"full":             fullMessage,
+		"bare":             bareMessage,
+		"structured event": structuredEvent,
 	}
 
 	for name, path := range paths {
@@ -214,6 +224,51 @@ func TestEveryPathKeepsAnAMQPMessage(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestPipelineFromBeforeAnUpgradeStillShowsAttributes(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+			configure(t, []func(*configs.Config){withPipelines})(&n.Config)
+			n.Deps.ClusterVersion = clusterversion.ForwardedAMQP - 1
+		}}).Leader()
+		awaitVersion(t, node, clusterversion.ForwardedAMQP-1)
+		s := siteOn(brokerOn(t, node))
+		s.pipeline("old", inToOut)
+
+		// The values of these attributes differ between any two messages.
+		passes := func(m amqp091.Publishing) amqp091.Publishing {
+			s.send("in", m)
+			got := publishingOf(s.get("out"))
+			require.NotEmpty(t, got.Headers["ce-id"])
+			delete(got.Headers, "ce-id")
+			delete(got.Headers, "ce-time")
+			return got
+		}
+		bare := passes(bareMessage(""))
+		event := passes(structuredEvent(""))
+		require.JSONEq(t, `{"n": 1}`, string(event.Body))
+
+		node.Stop()
+		node.Deps.ClusterVersion = 0
+		node.Start().WaitReady()
+		awaitVersion(t, node, clusterversion.ForwardedAMQP)
+		s.ch = s.channel()
+		s.pipeline("old", inToOut+`, "steps": [{"filter": {"specversion": ["1.0"]}}]`)
+		time.Sleep(time.Minute) // the runtime learns of the version
+
+		requireSameEvent := func(want, got amqp091.Publishing) {
+			require.Equal(t, []any{want.ContentType, want.Headers, want.Body}, []any{got.ContentType, got.Headers, got.Body})
+		}
+		requireSameEvent(bare, passes(bareMessage("")))
+		requireSameEvent(event, passes(structuredEvent("")))
+
+		user, _ := s.login()
+		full := passes(fullMessage(user))
+		require.Equal(t, "1.0", full.Headers["ce-specversion"])
+		maps.DeleteFunc(full.Headers, func(name string, _ any) bool { return strings.HasPrefix(name, "ce-") })
+		require.Equal(t, fullMessage(user), full)
+	})
 }
 
 func TestForwardedPropertiesTakeEffect(t *testing.T) {

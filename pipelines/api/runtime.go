@@ -16,7 +16,7 @@ const (
 	Protocol = 1
 	// ProtocolWithCertificates also has DatabaseTLS, and client certificates in the URLs of databases.
 	ProtocolWithCertificates = 2
-	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue and Task.Owner.
+	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and HidesAttributes.
 	ProtocolWithForward = 2
 )
 
@@ -116,6 +116,9 @@ type Task struct {
 	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables of the source at the start of the epoch, if they have changed since."`
 	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`
 	Skipped       []string      `json:"skipped,omitempty" doc:"Fingerprints of the records to drop if they are bad."`
+
+	// HidesAttributes is false for a pipeline from an earlier release, whose consumers may rely on the attributes.
+	HidesAttributes bool `json:"hides_attributes,omitempty" doc:"Whether an AMQP message keeps its form, so that AMQP consumers see no generated CloudEvents attributes."`
 
 	Position []byte `json:"position,omitempty" doc:"Committed position of a file source, in a verification. It determines the IDs of the records."`
 }

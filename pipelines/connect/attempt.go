@@ -85,7 +85,7 @@ func (a *attempt) open(ctx context.Context) error {
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
 		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
-		a.queue.forwardsAMQP = func() bool { return a.runtime.protocol.Load() >= api.ProtocolWithForward }
+		a.queue.recordOf = a.recordOf
 		source.Open = a.queue.open
 	}
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/pipelines/connector"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 )
@@ -15,7 +16,7 @@ import (
 func TestWriteEndsBeforeItsMessagesAreRedelivered(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		began := time.Now()
-		q := &queueSource{take: client.TakeMessages{AckWait: operation.Duration(10 * time.Second)}, takenAt: began}
+		q := &queueSource{take: client.TakeMessages{AckWait: operation.Duration(10 * time.Second)}, takenAt: began, recordOf: connector.RecordOf}
 		q.hold([]client.Message{{ID: "1", Receipt: "r"}})
 		time.Sleep(time.Second)
 

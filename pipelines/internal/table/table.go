@@ -101,6 +101,8 @@ type Pipeline struct {
 	Approval     Approval
 	TableChanges TableChanges
 	Skipped      []string // fingerprints of bad records in this epoch, oldest first
+	// HidesAttributes is set at creation. See api.Task.
+	HidesAttributes bool
 }
 
 // Fields is the stored form.
@@ -111,14 +113,19 @@ func (p *Pipeline) Fields(c *record.Codec) {
 	c.Uint(&p.Epoch)
 	c.Bool(&p.Stopped)
 	p.Definition.Fields(c)
-	if c.More(p.Approval.Recorded || p.TableChanges.Any() || len(p.Skipped) > 0) {
+
+	needsSkipped := len(p.Skipped) > 0 || p.HidesAttributes
+	if c.More(p.Approval.Recorded || p.TableChanges.Any() || needsSkipped) {
 		p.Approval.Fields(c)
 	}
-	if c.More(p.TableChanges.Any() || len(p.Skipped) > 0) {
+	if c.More(p.TableChanges.Any() || needsSkipped) {
 		p.TableChanges.Fields(c)
 	}
-	if c.More(len(p.Skipped) > 0) {
+	if c.More(needsSkipped) {
 		record.List(c, &p.Skipped, (*record.Codec).String)
+	}
+	if c.More(p.HidesAttributes) {
+		c.Bool(&p.HidesAttributes)
 	}
 }
 

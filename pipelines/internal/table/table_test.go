@@ -43,6 +43,7 @@ func samples() []formats.Command {
 
 	lease := api.Lease{Runtime: "runtime", Pipeline: "old", Token: 1019}
 	owners := state.SetClusterVersion(clusterversion.Owners)
+	forwarding := state.SetClusterVersion(clusterversion.ForwardedAMQP)
 	approval := func(user, binding string) Approval {
 		return Approval{Recorded: true, Owner: owner.Owner{User: user, Created: 4, Listener: "http"}, Bindings: []string{binding}}
 	}
@@ -87,6 +88,8 @@ func samples() []formats.Command {
 		}),
 		rejected(sample(KindSkip, &Skip{Name: "old", Fingerprint: "f2"})),
 		sample(KindSkip, &Skip{Name: "old", Fingerprint: "f1"}),
+		{Kind: forwarding.Kind, Payload: forwarding.Payload},
+		sample(KindApply, &Apply{Name: "new", ID: "0a1b2c3d4e5f", Definition: definition, Approval: approval("ann", "here")}),
 	}
 }
 

@@ -1,11 +1,14 @@
 package access
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/access/accesstable"
+	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/errs"
@@ -37,4 +40,27 @@ func TestAProofGetsOneTokenThatEndsWithItsKey(t *testing.T) {
 		_, err = issuer.issue(t.Context(), refresh)
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 	})
+}
+
+func TestManyRolesDoNotMakeATokenTooLargeForNekoQ(t *testing.T) {
+	f := newRevokeFixture(t)
+	key, err := f.service.addKey(t.Context(), "service/ci", time.Minute)
+	require.NoError(t, err)
+	rolesInToken := func(audience string) []string {
+		token, err := f.service.accessTokens.issue(t.Context(), &api.AccessTokenRequest{Key: key.ID, Secret: key.Secret, Audience: audience})
+		require.NoError(t, err)
+		claims, err := f.service.store.directory().PublicKeys().Verify(token.Text, audience, time.Now())
+		require.NoError(t, err)
+		return claims.Roles
+	}
+	require.Equal(t, []string{"team"}, rolesInToken(accesstoken.Here))
+
+	var change accesstable.RabbitChange
+	for i := range 300 {
+		grant := accesstable.HostGrant{User: "service/ci", VirtualHost: fmt.Sprint("tenant-", i)}
+		change.Roles = append(change.Roles, accesstable.RabbitRole{Name: accesstable.HostRolePrefix(grant.VirtualHost) + "ci", Grant: grant})
+	}
+	f.do(accesstable.KindRabbitChange, &change)
+	require.Empty(t, rolesInToken(accesstoken.Here))
+	require.Len(t, rolesInToken("payroll"), 301)
 }

@@ -52,7 +52,7 @@ func rabbitDefinitions(t *testing.T, h rabbitHost) {
 	require.NotRegexp(t, "orders|inner", n.MustNekoq("mq", "topics", "list"))
 
 	n.migrate(0, h.args()...)
-	n.migrate(0, h.args("--verify")...)
+	require.Contains(t, n.migrate(0, h.args("--verify")...), "do not stop it before --cut-over")
 	require.Equal(t, 1, source.ready("rest"), "a copy moves no messages")
 	rest := n.queues()["rest"]
 	require.EqualValues(t, 30*time.Minute, rest.AckWait)

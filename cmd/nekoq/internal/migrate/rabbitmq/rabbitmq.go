@@ -210,9 +210,16 @@ func reportDifferences(report *migrate.Report, p *plan) {
 
 // reportBacklog counts RabbitMQ's messages. They are a difference only after the freeze.
 func reportBacklog(run *migrate.Run, queues []*queue) {
-	run.Report.Move("messages", int64(totalMessages(queues)))
+	total := totalMessages(queues)
+	run.Report.Move("messages", int64(total))
+	if !isFrozen(run) {
+		run.Notef("only definitions and users were compared: RabbitMQ still takes writes and holds %d messages, "+
+			"so do not stop it before --cut-over has finished", total)
+		return
+	}
+
 	for _, q := range queues {
-		if q.Messages > 0 && isFrozen(run) {
+		if q.Messages > 0 {
 			run.Report.Differ("queue", q.stored, "%d messages are still in RabbitMQ", q.Messages)
 		}
 	}

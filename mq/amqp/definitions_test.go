@@ -60,6 +60,8 @@ func TestDefinitionsRoundTrip(t *testing.T) {
 }
 
 func TestInvalidDefinitionsChangeNothing(t *testing.T) {
+	const federated = `{"policies": [{"vhost": "/", "name": "p", "pattern": ".*", "definition": {"federation-upstream": "u"}}],
+		"parameters": [{"vhost": "/", "component": "federation-upstream", "name": "u", "value": {}}]}`
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		before := b.exportFile("")
@@ -70,6 +72,7 @@ func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 			{`"x-message-ttl": 60000`, `"x-queue-type": "stream"`, `queues[1] ("billing")`},
 			{`"operator_policy"`, `"shovel"`, `parameters[0] ("cap"): the component "shovel"`},
 			{`"dead-letter-exchange"`, `"federation-upstream"`, "federation-upstream"},
+			{shopDefinitions, federated, "A pipeline can replace"},
 			{`"destination": "billing"`, `"destination": "audit"`, "no queue 'audit' in vhost 'shop'"},
 			{`"x-match": "all"`, `"x-match": "most"`, "x-match"},
 			{`"vhost": "/", "name": "audit"`, `"vhost": "shop", "name": "billing"`, "another one of this name"},

@@ -85,11 +85,12 @@ func (f *File) hasHostsOrAccounts() bool {
 
 // addContents adds what lies inside the virtual hosts. The bindings come last, because they need both their ends.
 func (p *Plan) addContents(f *File) error {
-	addUserPolicy := func(item policy) error { return p.addPolicy(item, false /* operator */) }
-	if err := each("policies", f.Policies, addUserPolicy); err != nil {
+	// The error for a federation's upstream has the way out, and that for its policy does not.
+	if err := each("parameters", f.Parameters, p.addParameter); err != nil {
 		return err
 	}
-	if err := each("parameters", f.Parameters, p.addParameter); err != nil {
+	addUserPolicy := func(item policy) error { return p.addPolicy(item, false /* operator */) }
+	if err := each("policies", f.Policies, addUserPolicy); err != nil {
 		return err
 	}
 	if err := each("exchanges", f.Exchanges, p.addExchange); err != nil {

@@ -58,14 +58,22 @@ func (e *Entry) CanPassOn(r state.Reader, holder uint64) bool {
 }
 
 func (b *Backlog) hasUntriedMember(r state.Reader, e *Entry, holder uint64) bool {
-	tried := append(slices.Clip(e.DeclinedBy), holder)
+	tries := len(e.DeclinedBy) + 1
+	if tries > MaxDeclines {
+		return false
+	}
+	if uint64(tries) < b.Subscriptions { // so that not every decline reads a row for each earlier one
+		return true
+	}
+
+	// Some of those who have declined may have left.
 	untried := b.Subscriptions
-	for _, member := range tried {
+	for _, member := range append(slices.Clip(e.DeclinedBy), holder) {
 		if _, isMember := r.Get(Subscriptions, namedKey(member, b.Name)); isMember {
 			untried--
 		}
 	}
-	return untried > 0 && len(tried) <= MaxDeclines
+	return untried > 0
 }
 
 // passToGroup stores a message from NATS that no member on the receiving node can take.

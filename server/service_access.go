@@ -31,6 +31,7 @@ func startAccess(_ context.Context, n *node) (running, error) {
 	}
 	if n.isCluster() {
 		n.access.UseSecurity(instance[*trust.Keeper](n).IsSecure)
+		n.access.UsePeers(n.cluster)
 	}
 	// Every node has the tables of areas and topics, even if their services are disabled.
 	n.access.UseAreas(func() access.Areas { return areas.Present(n.replica) })

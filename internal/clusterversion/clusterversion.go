@@ -107,6 +107,7 @@ const (
 const (
 	// The platform.
 	EventLogBackup = 5 // the segments of the continuous backup have the messages of event logs
+	ImportedSalts  = 5 // a migration tells a RabbitMQ user's new salt from a new password
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 	SeparateRoles  = 5 // a user's roles for virtual hosts have rows of their own
 

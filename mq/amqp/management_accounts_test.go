@@ -13,6 +13,8 @@ import (
 
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
+	"nekoq/services/access/credentials"
+	migration "nekoq/services/migration/api"
 	"nekoq/services/testkit/growth"
 	"nekoq/services/testkit/virtual"
 )
@@ -21,8 +23,12 @@ const allPatterns = `{"configure":".*","write":".*","read":".*"}`
 
 // hashField returns the JSON field with RabbitMQ's hash of a password. A salt has four bytes.
 func hashField(salt, password string) string {
+	return `"password_hash":"` + saltedHash(salt, password) + `"`
+}
+
+func saltedHash(salt, password string) string {
 	digest := sha256.Sum256([]byte(salt + password))
-	return `"password_hash":"` + base64.StdEncoding.EncodeToString(append([]byte(salt), digest[:]...)) + `"`
+	return base64.StdEncoding.EncodeToString(append([]byte(salt), digest[:]...))
 }
 
 // addTagged creates a user without permissions, and returns the header with which it logs in.
@@ -110,6 +116,40 @@ func TestNewSaltClosesNoConnectionInACluster(t *testing.T) {
 		require.True(t, conn.IsClosed())
 		_, err := first.tryDial(&amqp091.PlainAuth{Username: "app", Password: "secret"})
 		require.Error(t, err)
+		require.NoError(t, first.dialAs("app", "other").Close())
+	})
+}
+
+func TestNewSaltAtTheSourceOfAMigrationClosesNoConnection(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		cluster := startCluster(t)
+		first, second := brokerOn(t, cluster.Nodes[0]), brokerOn(t, cluster.Nodes[1])
+		first.enableAuth()
+		second.token = first.token
+		time.Sleep(10 * time.Second) // until all nodes ask for passwords
+
+		token := call(second, &migration.Begin, &migration.BeginRequest{System: migration.RabbitMQ, Source: "test"}).Token
+		fence := migration.Fence{System: migration.RabbitMQ, Token: token}
+		copyUser := func(salt, password string) {
+			fence.Batch++
+			user := access.ImportedUser{Name: "app", Hash: credentials.RabbitHash("sha256", saltedHash(salt, password)), Roles: []string{"app"}}
+			call(second, &access.Import, &access.ImportAccountsRequest{
+				Fence: fence, Origin: "rabbitmq/1", Users: []access.ImportedUser{user},
+				Roles: []access.ImportedRole{{Name: "app", Rules: []string{"allow * queue"}}},
+			})
+			time.Sleep(5 * time.Second)
+
+			stored := call(second, &access.ListDigests, &access.AccountDigestsRequest{Origin: "rabbitmq/1"})
+			require.Equal(t, user.Digest(access.HashFingerprint(user.Hash)), stored.Users["app"], "a verification finds no difference")
+		}
+
+		copyUser("abcd", "secret")
+		conn := first.dialAs("app", "secret")
+		copyUser("efgh", "secret")
+		require.False(t, conn.IsClosed())
+
+		copyUser("efgh", "other")
+		require.True(t, conn.IsClosed())
 		require.NoError(t, first.dialAs("app", "other").Close())
 	})
 }

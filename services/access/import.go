@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/errs"
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/operation"
@@ -39,7 +41,15 @@ func (s *Service) importAccounts(ctx context.Context, req *api.ImportAccountsReq
 		p.Users = append(p.Users, user)
 	}
 
-	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindImport, record.Encode(&p))
+	keepsPasswords, err := s.store.hasVersion(ctx, replica.Stale, clusterversion.ImportedSalts)
+	if err != nil {
+		return nil, err
+	}
+	if keepsPasswords {
+		rabbitmq.MarkSamePasswords(ctx, s.passwords, s.peers, s.store.directory(), p.Users)
+	}
+
+	_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindImport, record.Encode(&p))
 	return &operation.Empty{}, err
 }
 

@@ -22,6 +22,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -90,8 +91,9 @@ type Service struct {
 	log       *slog.Logger
 	store     *store
 	auditor   *auditor
-	onEnabled func()      // see OnEnabled
-	isSecure  func() bool // see UseSecurity
+	onEnabled func()         // see OnEnabled
+	isSecure  func() bool    // see UseSecurity
+	peers     rabbitmq.Peers // see UsePeers
 
 	// Keys.
 	clusterKeys *clusterKeys
@@ -204,6 +206,9 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 
 // UseKeys sets the cluster keys. Like all Use methods, it takes no lock, so it must be called before Run.
 func (s *Service) UseKeys(keys Sealer) { s.clusterKeys.keyring = keys }
+
+// UsePeers lets a migration ask the other nodes whether a RabbitMQ user's new hash is of the same password.
+func (s *Service) UsePeers(peers rabbitmq.Peers) { s.peers = peers }
 
 // UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.
 func (s *Service) UseAreas(current func() Areas) { s.authorizer.areas = current }

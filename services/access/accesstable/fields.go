@@ -218,13 +218,19 @@ func (p *Import) Fields(c *record.Codec) {
 
 	isRabbit := slices.ContainsFunc(p.Roles, func(r ImportedRole) bool { return r.Grant != HostGrant{} }) ||
 		slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.Confined || len(u.Tags) > 0 })
-	if c.Since(clusterversion.RabbitMQAccounts, isRabbit) {
+	hasNewSalt := slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.SameInEpoch != 0 })
+	if c.Since(clusterversion.RabbitMQAccounts, isRabbit || hasNewSalt) {
 		for i := range p.Roles {
 			p.Roles[i].Grant.Fields(c)
 		}
 		for i := range p.Users {
 			c.Bool(&p.Users[i].Confined)
 			record.List(c, &p.Users[i].Tags, (*record.Codec).String)
+		}
+	}
+	if c.Since(clusterversion.ImportedSalts, hasNewSalt) {
+		for i := range p.Users {
+			c.Uint(&p.Users[i].SameInEpoch)
 		}
 	}
 }

@@ -44,6 +44,8 @@ type ImportedUser struct {
 	Token       *ImportedToken
 	Confined    bool
 	Tags        []string
+	// SameInEpoch, unless it is 0, is a User.PasswordEpoch whose password matches Hash.
+	SameInEpoch uint64
 }
 
 // ImportedToken holds the fields of a Token that come from the other system.
@@ -118,6 +120,9 @@ func (p *Import) putUser(tx *state.Tx, cmd *command.Command, in *ImportedUser, r
 		u = User{Name: in.Name, Origin: p.Origin, NoPassword: true, Created: revision, TokensFrom: revision}
 	}
 
+	if in.SameInEpoch != 0 && in.SameInEpoch == u.PasswordEpoch() {
+		u.Fingerprint = in.Fingerprint
+	}
 	if noPassword := len(in.Hash) == 0; u.NoPassword != noPassword || !bytes.Equal(u.Fingerprint, in.Fingerprint) {
 		u.Hash = in.Hash
 		u.Fingerprint = in.Fingerprint

@@ -161,7 +161,7 @@ func (p *plan) keepSamePasswords(ctx context.Context, changes []userChange) {
 			unknown = append(unknown, *c.mayResalt)
 		}
 	}
-	p.matchAnywhere(ctx, unknown, p.work.isSame)
+	p.matcher().matchAnywhere(ctx, unknown, p.work.isSame)
 
 	for i := range changes {
 		if c := &changes[i]; c.mayResalt != nil && p.work.isSame[*c.mayResalt] {

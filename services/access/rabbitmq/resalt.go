@@ -1,11 +1,15 @@
 package rabbitmq
 
 import (
+	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"nekoq/services/access/accesstable"
+	"nekoq/services/access/credentials"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
 )
@@ -30,6 +34,14 @@ type Peers interface {
 	Call(ctx context.Context, node string, m wire.Method, payload []byte) ([]byte, error)
 }
 
+// matcher compares hashes with the passwords that the nodes know.
+type matcher struct {
+	passwords *credentials.Passwords
+	peers     Peers // nil for a single node
+}
+
+func (a *Accounts) matcher() matcher { return matcher{passwords: a.Passwords, peers: a.Peers} }
+
 // newHash is a hash that may be of the password that a user has in an epoch.
 type newHash struct {
 	User  string
@@ -44,15 +56,35 @@ func (a *Accounts) ServePeers(mux *wire.Mux) {
 		if err := operation.Decode(req, &hashes); err != nil {
 			return nil, err
 		}
-		matching, _ := a.matchHere(hashes)
+		matching, _ := a.matcher().matchHere(hashes)
 		return operation.Encode(dst, matching)
 	})
 }
 
+// MarkSamePasswords sets SameInEpoch for the users of a migration whose hash only has a new salt.
+func MarkSamePasswords(ctx context.Context, passwords *credentials.Passwords, peers Peers, d *accesstable.Directory, users []accesstable.ImportedUser) {
+	candidates := map[*accesstable.ImportedUser]newHash{}
+	for i := range users {
+		u := &users[i]
+		old, exists := d.User(u.Name)
+		if exists && old.PasswordEpoch() != 0 && !bytes.Equal(old.Fingerprint, u.Fingerprint) {
+			candidates[u] = newHash{User: u.Name, Epoch: old.PasswordEpoch(), Hash: string(u.Hash)}
+		}
+	}
+
+	isSame := map[newHash]bool{}
+	matcher{passwords: passwords, peers: peers}.matchAnywhere(ctx, slices.Collect(maps.Values(candidates)), isSame)
+	for u, hash := range candidates {
+		if isSame[hash] {
+			u.SameInEpoch = hash.Epoch
+		}
+	}
+}
+
 // matchHere separates the hashes that match a password that this node knows from the others.
-func (a *Accounts) matchHere(hashes []newHash) (matching, others []newHash) {
+func (m matcher) matchHere(hashes []newHash) (matching, others []newHash) {
 	for _, h := range hashes {
-		if a.Passwords.Known.Matches(h.User, h.Epoch, []byte(h.Hash)) {
+		if m.passwords.Known.Matches(h.User, h.Epoch, []byte(h.Hash)) {
 			matching = append(matching, h)
 		} else {
 			others = append(others, h)
@@ -62,10 +94,10 @@ func (a *Accounts) matchHere(hashes []newHash) (matching, others []newHash) {
 }
 
 // matchAnywhere adds to isSame, for each hash, whether some node has confirmed it.
-func (a *Accounts) matchAnywhere(ctx context.Context, hashes []newHash, isSame map[newHash]bool) {
-	matching, others := a.matchHere(hashes)
-	if len(others) > 0 && a.Peers != nil {
-		matching = append(matching, a.matchOnPeers(ctx, others)...)
+func (m matcher) matchAnywhere(ctx context.Context, hashes []newHash, isSame map[newHash]bool) {
+	matching, others := m.matchHere(hashes)
+	if len(others) > 0 && m.peers != nil {
+		matching = append(matching, m.matchOnPeers(ctx, others)...)
 	}
 
 	for _, h := range others {
@@ -77,7 +109,7 @@ func (a *Accounts) matchAnywhere(ctx context.Context, hashes []newHash, isSame m
 }
 
 // matchOnPeers asks all other nodes at once, and stops waiting as soon as all hashes have matched.
-func (a *Accounts) matchOnPeers(ctx context.Context, hashes []newHash) (matching []newHash) {
+func (m matcher) matchOnPeers(ctx context.Context, hashes []newHash) (matching []newHash) {
 	ctx, cancel := context.WithTimeout(ctx, matchTimeout)
 	defer cancel()
 
@@ -101,10 +133,10 @@ func (a *Accounts) matchOnPeers(ctx context.Context, hashes []newHash) (matching
 	}
 
 	var asking sync.WaitGroup
-	for _, node := range a.Peers.Others() {
+	for _, node := range m.peers.Others() {
 		asking.Go(func() {
 			for part := range slices.Chunk(hashes, maxHashesPerCall) {
-				confirm(a.matchOn(ctx, node, part))
+				confirm(m.matchOn(ctx, node, part))
 			}
 		})
 	}
@@ -113,9 +145,9 @@ func (a *Accounts) matchOnPeers(ctx context.Context, hashes []newHash) (matching
 }
 
 // matchOn asks one node. One that fails, or runs an older release, confirms nothing.
-func (a *Accounts) matchOn(ctx context.Context, node string, hashes []newHash) []newHash {
+func (m matcher) matchOn(ctx context.Context, node string, hashes []newHash) []newHash {
 	req, _ := operation.Encode(nil, hashes) // strings and integers always encode
-	resp, err := a.Peers.Call(ctx, node, methodMatchHashes, req)
+	resp, err := m.peers.Call(ctx, node, methodMatchHashes, req)
 	if err != nil {
 		return nil
 	}

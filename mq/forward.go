@@ -54,7 +54,7 @@ func originalOf(authorizer auth.Authorizer, o *api.Original, m *api.NewMessage) 
 	}
 
 	before := o.Headers
-	if o.SameHeaders {
+	if len(before) == 0 {
 		before = m.Headers
 	}
 	properties, _ := content.ParseProperties(o.Properties) // Inherit rejects malformed ones

@@ -3,7 +3,6 @@ package amqp_test
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"regexp"
 	"strings"
 	"testing"
@@ -226,7 +225,7 @@ func TestEveryPathKeepsAnAMQPMessage(t *testing.T) {
 	}
 }
 
-func TestPipelineFromBeforeAnUpgradeStillShowsAttributes(t *testing.T) {
+func TestUpgradeChangesNoMessageOfAnExistingPipeline(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
 			configure(t, []func(*configs.Config){withPipelines})(&n.Config)
@@ -234,20 +233,23 @@ func TestPipelineFromBeforeAnUpgradeStillShowsAttributes(t *testing.T) {
 		}}).Leader()
 		awaitVersion(t, node, clusterversion.ForwardedAMQP-1)
 		s := siteOn(brokerOn(t, node))
+		user, _ := s.login()
 		s.pipeline("old", inToOut)
 
-		// The values of these attributes differ between any two messages.
-		passes := func(m amqp091.Publishing) amqp091.Publishing {
-			s.send("in", m)
-			got := publishingOf(s.get("out"))
-			require.NotEmpty(t, got.Headers["ce-id"])
-			delete(got.Headers, "ce-id")
-			delete(got.Headers, "ce-time")
-			return got
+		delivered := func() (all []amqp091.Publishing) {
+			for _, m := range []amqp091.Publishing{fullMessage(user), bareMessage(user), structuredEvent(user)} {
+				s.send("in", m)
+				got := publishingOf(s.get("out"))
+				require.NotEmpty(t, got.Headers["ce-id"])
+
+				// These can differ between any two messages.
+				delete(got.Headers, "ce-id")
+				delete(got.Headers, "ce-time")
+				all = append(all, got)
+			}
+			return all
 		}
-		bare := passes(bareMessage(""))
-		event := passes(structuredEvent(""))
-		require.JSONEq(t, `{"n": 1}`, string(event.Body))
+		before := delivered()
 
 		node.Stop()
 		node.Deps.ClusterVersion = 0
@@ -255,19 +257,13 @@ func TestPipelineFromBeforeAnUpgradeStillShowsAttributes(t *testing.T) {
 		awaitVersion(t, node, clusterversion.ForwardedAMQP)
 		s.ch = s.channel()
 		s.pipeline("old", inToOut+`, "steps": [{"filter": {"specversion": ["1.0"]}}]`)
-		time.Sleep(time.Minute) // the runtime learns of the version
+		time.Sleep(time.Minute) // until the runtime has learnt of the version
+		require.Equal(t, before, delivered())
 
-		requireSameEvent := func(want, got amqp091.Publishing) {
-			require.Equal(t, []any{want.ContentType, want.Headers, want.Body}, []any{got.ContentType, got.Headers, got.Body})
-		}
-		requireSameEvent(bare, passes(bareMessage("")))
-		requireSameEvent(event, passes(structuredEvent("")))
-
-		user, _ := s.login()
-		full := passes(fullMessage(user))
-		require.Equal(t, "1.0", full.Headers["ce-specversion"])
-		maps.DeleteFunc(full.Headers, func(name string, _ any) bool { return strings.HasPrefix(name, "ce-") })
-		require.Equal(t, fullMessage(user), full)
+		s.pipeline("old", `"source": {"queue": "in"}, "sink": {"queue": "out"}`)
+		time.Sleep(time.Minute)
+		s.send("in", fullMessage(user))
+		require.Equal(t, fullMessage(user), publishingOf(s.get("out")))
 	})
 }
 

@@ -31,11 +31,10 @@ type ForwardRequest struct {
 
 // Original is the AMQP message from which another was made. The zero value stands for none.
 type Original struct {
-	Properties  []byte  `json:"properties,omitempty" maxBytes:"17825792" doc:"Property flags and property list of the content header."`
-	Headers     Headers `json:"headers,omitempty" maxCount:"4096" doc:"The headers before they were changed."`
-	SameHeaders bool    `json:"same_headers,omitempty" doc:"Whether they were not changed, and are therefore omitted."`
-	Edited      bool    `json:"edited,omitempty" doc:"Whether a user has changed the body or the headers."`
-	Editor      string  `json:"editor,omitempty" maxBytes:"1024" doc:"Name of that user."`
+	Properties []byte  `json:"properties,omitempty" maxBytes:"17825792" doc:"Property flags and property list of the content header."`
+	Headers    Headers `json:"headers,omitempty" maxCount:"4096" doc:"The headers before they were changed. Omitted if they were not."`
+	Edited     bool    `json:"edited,omitempty" doc:"Whether a user has changed the body or the headers."`
+	Editor     string  `json:"editor,omitempty" maxBytes:"1024" doc:"Name of that user."`
 }
 
 var maxOriginals = operation.ListLimit[ForwardRequest]("Originals")
@@ -47,7 +46,6 @@ func (r *ForwardRequest) Append(b []byte) []byte {
 	for i := range r.Originals {
 		o := &r.Originals[i]
 		b = appendHeaders(record.AppendBytes(b, o.Properties), o.Headers)
-		b = record.AppendBool(b, o.SameHeaders)
 		b = record.AppendBytes(record.AppendBool(b, o.Edited), o.Editor)
 	}
 
@@ -61,13 +59,12 @@ func (r *ForwardRequest) Decode(b []byte) error {
 	r.Runtime = string(d.Bytes())
 	r.Queue = string(d.Bytes())
 	d.Within(maxOriginals)
-	r.Originals = make([]Original, d.CountOf(5))
+	r.Originals = make([]Original, d.CountOf(4))
 	for i := range r.Originals {
 		o := &r.Originals[i]
 		o.Properties = d.Bytes()
 		d.Within(maxHeaders)
 		o.Headers = readHeaders(&d)
-		o.SameHeaders = d.Bool()
 		o.Edited = d.Bool()
 		o.Editor = string(d.Bytes())
 	}

@@ -16,7 +16,7 @@ const (
 	Protocol = 1
 	// ProtocolWithCertificates also has DatabaseTLS, and client certificates in the URLs of databases.
 	ProtocolWithCertificates = 2
-	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and HidesAttributes.
+	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and KeepsAMQP.
 	ProtocolWithForward = 2
 )
 
@@ -117,8 +117,7 @@ type Task struct {
 	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`
 	Skipped       []string      `json:"skipped,omitempty" doc:"Fingerprints of the records to drop if they are bad."`
 
-	// HidesAttributes is false for a pipeline from an earlier release, whose consumers may rely on the attributes.
-	HidesAttributes bool `json:"hides_attributes,omitempty" doc:"Whether an AMQP message keeps its form, so that AMQP consumers see no generated CloudEvents attributes."`
+	KeepsAMQP bool `json:"keeps_amqp,omitempty" doc:"Whether an AMQP message is published as it was read. Otherwise it becomes an event with text headers."`
 
 	Position []byte `json:"position,omitempty" doc:"Committed position of a file source, in a verification. It determines the IDs of the records."`
 }

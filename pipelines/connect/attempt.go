@@ -85,7 +85,9 @@ func (a *attempt) open(ctx context.Context) error {
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
 		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
-		a.queue.recordOf = a.recordOf
+		a.queue.forwardsAMQP = func() bool {
+			return a.env.Task.KeepsAMQP && a.runtime.protocol.Load() >= api.ProtocolWithForward
+		}
 		source.Open = a.queue.open
 	}
 

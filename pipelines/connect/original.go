@@ -8,28 +8,19 @@ import (
 
 	mqapi "nekoq/mq/api"
 	"nekoq/mq/cloudevents"
-	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 )
 
 // Steps see an AMQP message as an event with text headers. The record keeps the message beside that, and the node
 // that publishes the record applies only the difference to it.
 
-// recordOf converts a message of the task's queue.
-func (a *attempt) recordOf(m *mqapi.Message) connector.Record {
-	canForward := a.runtime.protocol.Load() >= api.ProtocolWithForward
-	switch {
-	case !canForward || len(m.AMQPProperties) == 0:
-		return connector.RecordOf(m)
-	case a.env.Task.HidesAttributes:
-		return recordWithOriginal(m)
-	}
-	return recordWithShownAttributes(m)
-}
-
-// recordWithOriginal returns a record that becomes the same AMQP message again, unless steps change it.
+// recordWithOriginal is connector.RecordOf for a cluster that can forward AMQP messages.
 func recordWithOriginal(m *mqapi.Message) connector.Record {
 	r := connector.RecordOf(m)
+	if len(m.AMQPProperties) == 0 {
+		return r
+	}
+
 	r.Original = &connector.Original{Properties: m.AMQPProperties}
 	if isStructured := len(r.Data) != len(m.Bytes()); isStructured {
 		r.Original.Structured = &connector.Record{Headers: m.Headers, Data: m.Bytes()}
@@ -37,16 +28,6 @@ func recordWithOriginal(m *mqapi.Message) connector.Record {
 			r.SetAttribute(hopsAttribute, hops)
 		}
 	}
-	return r
-}
-
-// recordWithShownAttributes returns a record that becomes an event in binary mode, with the message's properties.
-func recordWithShownAttributes(m *mqapi.Message) connector.Record {
-	isAttribute := func(h mqapi.Header) bool { return strings.HasPrefix(strings.ToLower(h.Name), "ce-") }
-	others := slices.DeleteFunc(slices.Clone(m.Headers), isAttribute)
-
-	r := connector.RecordOf(m)
-	r.Original = &connector.Original{Properties: m.AMQPProperties, Shown: &connector.Record{Headers: others}}
 	return r
 }
 
@@ -70,7 +51,7 @@ func noteOriginals(records []connector.Record, user string) {
 // outbound is a record as it is published.
 type outbound struct {
 	connector.Record
-	original mqapi.Original // with its Headers, even if they are the same
+	original mqapi.Original // Headers is always set, if there is an original
 }
 
 // outboundOf returns a record with the body and the headers of its original, unless the steps have changed it.
@@ -93,10 +74,6 @@ func outboundOf(r connector.Record) outbound {
 	} else {
 		original.Edited = true
 		original.Editor = from.Editor
-	}
-
-	if from.Shown != nil {
-		original.Headers = from.Shown.Headers
 	}
 	return outbound{Record: r, original: original}
 }

@@ -83,7 +83,6 @@ func (p *publication) add(target destination, r outbound) *part {
 
 	if slices.Equal(r.original.Headers, r.Headers) {
 		r.original.Headers = nil
-		r.original.SameHeaders = true
 	}
 	to.originals = append(to.originals, r.original)
 	return to

@@ -41,8 +41,8 @@ type queueSource struct {
 	take    client.TakeMessages
 	follows bool
 	ordered bool // the pipeline has one task, so it keeps the queue's order
-	// recordOf converts a message.
-	recordOf func(*mqapi.Message) connector.Record
+	// forwardsAMQP reports whether a record is to be published with its original.
+	forwardsAMQP func() bool
 	// mayHaveOrphans says that the queue may hold messages for this task that the task does not have.
 	mayHaveOrphans bool
 	// lostAt is when a take last ended without a response. The server may carry it out later.
@@ -78,7 +78,6 @@ func newQueueSource(c *client.Client, env connector.Env, queue string, ackWait t
 	}
 	return &queueSource{
 		client: c, mq: c.MQ(), take: take, follows: env.Task.Spec.Follows(), ordered: env.Task.Spec.Parallel <= 1, mayHaveOrphans: true,
-		recordOf: connector.RecordOf,
 	}
 }
 
@@ -210,9 +209,13 @@ func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	n := len(messages)
 	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n), start: newHoldStart(q.takenAt)}
 	b := connector.Batch{Records: make([]connector.Record, n), Locate: func(i int) string { return held.ids[i] }}
+	recordOf := connector.RecordOf
+	if q.forwardsAMQP != nil && q.forwardsAMQP() {
+		recordOf = recordWithOriginal
+	}
 	for i := range messages {
 		m := &messages[i]
-		b.Records[i], held.ids[i], held.receipts[i], held.orders[i] = q.recordOf(m), m.ID, m.Receipt, m.Order
+		b.Records[i], held.ids[i], held.receipts[i], held.orders[i] = recordOf(m), m.ID, m.Receipt, m.Order
 		b.Position = append(append(b.Position, m.Receipt...), ' ')
 	}
 

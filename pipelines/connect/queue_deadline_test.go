@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/pipelines/connector"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 )
@@ -16,7 +15,7 @@ import (
 func TestWriteEndsBeforeItsMessagesAreRedelivered(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		began := time.Now()
-		q := &queueSource{take: client.TakeMessages{AckWait: operation.Duration(10 * time.Second)}, takenAt: began, recordOf: connector.RecordOf}
+		q := &queueSource{take: client.TakeMessages{AckWait: operation.Duration(10 * time.Second)}, takenAt: began}
 		q.hold([]client.Message{{ID: "1", Receipt: "r"}})
 		time.Sleep(time.Second)
 

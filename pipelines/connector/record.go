@@ -38,9 +38,6 @@ type Original struct {
 	Data    []byte
 	// Structured has the message's own headers and body, if that is an event in structured mode.
 	Structured *Record
-	// Shown is set if AMQP consumers get the record as an event in binary mode. It has the message's own headers,
-	// without attributes, so that the attributes count as a change.
-	Shown *Record
 	// Editor is the user whose steps the record passes.
 	Editor string
 }
@@ -135,9 +132,6 @@ func (o *Original) size() int {
 	n := len(o.Properties)
 	for _, h := range o.Headers {
 		n += len(h.Name) + len(h.Value)
-	}
-	if o.Shown != nil {
-		n += o.Shown.Size()
 	}
 	if o.Structured != nil && o.Data != nil {
 		n += len(o.Structured.Data) - len(o.Data)

@@ -85,7 +85,7 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 			return nil, err
 		}
 		e = &Entry{Pipeline: Pipeline{Name: a.Name, ID: a.ID, Epoch: 1}}
-		e.HidesAttributes = tx.AtLeastVersion(clusterversion.ForwardedAMQP)
+		e.KeepsAMQP = tx.AtLeastVersion(clusterversion.ForwardedAMQP)
 	}
 
 	note := state.Note{Kind: "pipeline", Name: []byte(a.Name), Action: state.SetAction(a.Base != 0), Before: e.Spec, After: a.Spec}

@@ -101,8 +101,8 @@ type Pipeline struct {
 	Approval     Approval
 	TableChanges TableChanges
 	Skipped      []string // fingerprints of bad records in this epoch, oldest first
-	// HidesAttributes is set at creation. See api.Task.
-	HidesAttributes bool
+	// KeepsAMQP is false for a pipeline that was created before clusterversion.ForwardedAMQP. See api.Task.
+	KeepsAMQP bool
 }
 
 // Fields is the stored form.
@@ -114,7 +114,7 @@ func (p *Pipeline) Fields(c *record.Codec) {
 	c.Bool(&p.Stopped)
 	p.Definition.Fields(c)
 
-	needsSkipped := len(p.Skipped) > 0 || p.HidesAttributes
+	needsSkipped := len(p.Skipped) > 0 || p.KeepsAMQP
 	if c.More(p.Approval.Recorded || p.TableChanges.Any() || needsSkipped) {
 		p.Approval.Fields(c)
 	}
@@ -124,8 +124,8 @@ func (p *Pipeline) Fields(c *record.Codec) {
 	if c.More(needsSkipped) {
 		record.List(c, &p.Skipped, (*record.Codec).String)
 	}
-	if c.More(p.HidesAttributes) {
-		c.Bool(&p.HidesAttributes)
+	if c.More(p.KeepsAMQP) {
+		c.Bool(&p.KeepsAMQP)
 	}
 }
 

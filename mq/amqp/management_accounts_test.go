@@ -154,6 +154,15 @@ func TestNewSaltAtTheSourceOfAMigrationClosesNoConnection(t *testing.T) {
 	})
 }
 
+func TestUsersHaveNoLimits(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		b.wantHTTP(201, `PUT users/app {"password":"secret"}`)
+		b.wantHTTP(400, `PUT user-limits/app/max-connections {"value":10}`)
+		b.wantJSON("GET user-limits/app", "#", "0")
+	})
+}
+
 func TestTagsInAHostWithoutAPermission(t *testing.T) {
 	const policy = ` {"pattern":".*","definition":{"max-length":10}}`
 	virtual.Test(t, func(t *testing.T) {

@@ -16,6 +16,11 @@ var limitRoutes = []route{
 	{pattern: "GET vhost-limits/{vhost}", tag: management, handle: listLimits, monitored: true},
 	{pattern: "PUT vhost-limits/{vhost}/{name}", tag: administrator, handle: putLimit},
 	{pattern: "DELETE vhost-limits/{vhost}/{name}", tag: administrator, handle: deleteLimit},
+
+	// Users have no limits. RabbitMQ's Kubernetes operator reads them whenever it reconciles a user.
+	{pattern: "GET user-limits", tag: management, handle: emptyList},
+	{pattern: "GET user-limits/{user}", tag: management, handle: emptyList},
+	{pattern: "PUT user-limits/{user}/{name}", tag: administrator, handle: rejectUserLimit},
 }
 
 // listLimits omits the virtual hosts that have none.
@@ -69,4 +74,8 @@ func setLimit(r *request, value int64) error {
 			return err
 		}
 	}
+}
+
+func rejectUserLimit(*request) (any, error) {
+	return nil, errs.New(errs.InvalidArgument, "limits of users are not supported; limit the user's virtual hosts with vhost-limits")
 }

@@ -116,6 +116,7 @@ const (
 	ForwardedAMQP      = 5 // pipelines and edited dead letters keep AMQP properties, and a pipeline's sink can be a queue
 	EventLogRows       = 5 // the inventory of streams marks those of event logs
 	HeldForwards       = 5 // dead letters wait for their exchange while the disk has no room for messages
+	LastDeadLetters    = 5 // an unused queue waits briefly for messages that are about to be dead-lettered
 	MQTTExpiry         = 5 // expired messages leave their backlogs, and abandoned sessions of MQTT 3.1.1 can expire
 	MQTTNames          = 5 // every MQTT topic has a subject of its own, and a first level with a dot can name a topic
 	MQTTOrder          = 5 // MQTT's messages, subscriptions and wills have positions in one order

@@ -191,12 +191,26 @@ func DeleteQueue(tx *state.Tx, name string) {
 // MinPostponement keeps a short x-expires from flooding the log during a migration. It is in milliseconds.
 const MinPostponement = 60_000
 
+// DeadLetterGrace is how long an unused queue waits for its last messages to reach their dead-letter exchange, in
+// milliseconds. Clients give a delay queue an x-expires as short as its TTL, but they publish only after they have
+// declared it, and the timers of messages are rounded up.
+const DeadLetterGrace = 500
+
 // expireQueue fires a DueQueue timer, unless an earlier timer of the command has removed it.
 func expireQueue(tx *state.Tx, key []byte, p *queuetable.FireTimers) (done bool, err error) {
 	group := stored.ReadGroup(key)
 	queue := topology.QueueOf(tx, group)
 	at := queuetable.ReadUse(tx, group).ExpiresAt
-	if at == 0 || queuetable.Postpone(tx, p.UnusedAt(tx, &queue, at), p.Now, queuetable.DueQueue, key) {
+	if at == 0 {
+		return true, nil
+	}
+
+	at = p.UnusedAt(tx, &queue, at)
+	hasDelayedMessages := queue.Forwards() && queuetable.StoredCount(tx, group).Messages > 0
+	if hasDelayedMessages && tx.AtLeastVersion(clusterversion.LastDeadLetters) {
+		at += DeadLetterGrace
+	}
+	if queuetable.Postpone(tx, at, p.Now, queuetable.DueQueue, key) {
 		return true, nil
 	}
 

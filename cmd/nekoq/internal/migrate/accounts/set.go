@@ -136,9 +136,15 @@ func (s *Set) beside(stored *target, system string) *Set {
 	}
 
 	for _, r := range s.roles {
-		if g := r.Grant; g != nil && stored.keepsPermissions(g.User, g.VirtualHost) {
+		g := r.Grant
+		switch {
+		case g == nil:
+		case stored.keepsPermissions(g.User, g.VirtualHost):
 			subject{out, "user", g.User}.Change("NekoQ keeps its own permissions for it in the virtual host %q; check that they suffice for the source's clients", g.VirtualHost)
 			delete(granted, r.Name)
+		case !granted[r.Name]:
+			subject{out, "user", g.User}.Change("its permission in the virtual host %q does not move either; "+
+				"give NekoQ's user one there before its clients switch, or they are refused", g.VirtualHost)
 		}
 	}
 

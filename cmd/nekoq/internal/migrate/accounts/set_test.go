@@ -122,3 +122,14 @@ func TestSharedUserGetsNoSecondRoleForAHost(t *testing.T) {
 		require.Contains(t, fmt.Sprint(got.changed), `keeps its own permissions for it in the virtual host "a"`)
 	}
 }
+
+func TestPermissionOfATakenUserIsReported(t *testing.T) {
+	s := FromRabbitMQ(RabbitMQ{Hosts: map[string]string{"a": "a"}, Definitions: rabbitmq.Definitions{
+		Users:       []rabbitmq.User{{Name: "app"}},
+		Permissions: []rabbitmq.Permission{{User: "app", VHost: "a"}},
+	}})
+
+	got := s.beside(&target{AccountDigests: &api.AccountDigests{Users: map[string]string{"app": ""}}}, "rabbitmq")
+	require.Empty(t, got.roles)
+	require.Contains(t, fmt.Sprint(got.changed), `its permission in the virtual host "a" does not move`)
+}

@@ -202,3 +202,15 @@ func TestOnlyANewPasswordEndsLogins(t *testing.T) {
 	f.do(accesstable.KindUserSet, &accesstable.UserSettings{Name: "ann", Changes: accesstable.SetPassword, Hash: app.Hash})
 	require.Zero(t, f.service.store.directory().Attempt("ann", "first", "").Epoch, "the password of NekoQ's own user is not kept")
 }
+
+func TestSettingTheSamePatternsReportsThatItReplacesAnEdit(t *testing.T) {
+	f := newRabbitFixture(t)
+	const permission = `"permissions": [{"user": "boss", "vhost": "s", "configure": "", "write": "", "read": ".*"}]`
+	f.mustSet("boss", permission)
+	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "rabbitmq/s/boss", Rules: []string{"allow read vhost/s/open via amqp"}})
+
+	result := f.mustSet("boss", permission)
+	require.Equal(t, 1, result.Changed)
+	require.Contains(t, fmt.Sprint(result.Warnings), `the role "rabbitmq/s/boss" had other rules`)
+	require.Zero(t, f.mustSet("boss", permission))
+}

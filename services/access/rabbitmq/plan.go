@@ -161,9 +161,13 @@ func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err erro
 	if err != nil {
 		return false, err
 	}
-	isUnchanged := len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules)
-	if isUnchanged {
-		return false, nil
+	if hasSamePatterns := len(old) == 1 && role.Grant == old[0].Grant; hasSamePatterns {
+		if slices.Equal(role.Rules, old[0].Rules) {
+			return false, nil
+		}
+		p.count(false /* isNew */)
+		p.aboutGrant(g).Change("the role %q had other rules than these patterns yield, and they are replaced; "+
+			"keep your own rules in another role", old[0].Name)
 	}
 
 	// The first old role is overwritten, and the others are deleted.

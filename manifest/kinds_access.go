@@ -25,12 +25,20 @@ func splitRoles(d *draft, roles []string) (plain, grants []string) {
 }
 
 // withGrants returns the roles that a user has after an item has set these.
-func withGrants(d *draft, user string, roles []string) *[]string {
-	if stored, ok := d.accounts.User(user); ok {
-		_, grants := splitRoles(d, stored.Roles())
-		roles = slices.Concat(roles, grants)
+func withGrants(d *draft, user string, roles []string, old *object) *[]string {
+	stored, exists := d.accounts.User(user)
+	if !exists {
+		return &roles
 	}
-	return &roles
+
+	// The user's item shows no grants, so gaining one would look like no change.
+	_, grants := splitRoles(d, stored.Roles())
+	_, wanted := splitRoles(d, roles)
+	missing := slices.DeleteFunc(wanted, func(role string) bool { return slices.Contains(grants, role) })
+	if len(missing) > 0 {
+		old.inputs = map[string]any{"missing_roles": missing}
+	}
+	return new(slices.Concat(roles, grants))
 }
 
 func accountOf(d *draft, name, description string, roles, networks []string, disabled bool) api.AccountItem {
@@ -99,7 +107,7 @@ var userKind = define(kindOf[*api.UserItem]{
 		req := &access.SetUserRequest{
 			User:        u.Name,
 			Description: &u.Description,
-			Roles:       withGrants(p.draft, u.Name, u.Roles),
+			Roles:       withGrants(p.draft, u.Name, u.Roles, old),
 			Networks:    &u.Networks,
 			Disabled:    u.Disabled,
 		}
@@ -127,11 +135,11 @@ var accountKind = define(kindOf[*api.AccountItem]{
 			add(object{item: new(accountOf(d, a.Service, a.Description, a.Roles, a.Networks, a.Disabled))})
 		})
 	},
-	put: func(p *plan, a *api.AccountItem, _ *object) error {
+	put: func(p *plan, a *api.AccountItem, old *object) error {
 		return run(p, &access.SetAccount, &access.SetAccountRequest{
 			Service:     a.Name,
 			Description: &a.Description,
-			Roles:       withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles),
+			Roles:       withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles, old),
 			Networks:    &a.Networks,
 			Disabled:    a.Disabled,
 		})

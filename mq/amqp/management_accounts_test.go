@@ -11,10 +11,13 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
+	manifest "nekoq/manifest/api"
+	"nekoq/manifest/manifestfile"
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	migration "nekoq/services/migration/api"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/growth"
 	"nekoq/services/testkit/virtual"
 )
@@ -151,6 +154,27 @@ func TestNewSaltAtTheSourceOfAMigrationClosesNoConnection(t *testing.T) {
 		copyUser("efgh", "other")
 		require.True(t, conn.IsClosed())
 		require.NoError(t, first.dialAs("app", "other").Close())
+	})
+}
+
+func TestManifestGivesAnExistingUserTheRoleOfAPermission(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		b.wantHTTP(201, `PUT users/app {"password":"secret"}`)
+		b.wantHTTP(201, "PUT permissions/%2F/app "+allPatterns)
+		changes := func(roles string) int {
+			var files manifestfile.Files
+			text := fmt.Sprintf("{users: [{name: ann, roles: %[1]s}], service_accounts: [{name: ci, roles: %[1]s}]}", roles)
+			require.NoError(t, files.Parse("users.yaml", []byte(text)))
+			applied, err := files.Apply(t.Context(), b.admin(), manifest.ApplyManifestRequest{})
+			require.NoError(t, err)
+			return len(applied.Changes)
+		}
+
+		require.Equal(t, 2, changes(`[]`))
+		require.Equal(t, 2, changes(`["rabbitmq:app"]`))
+		require.Zero(t, changes(`["rabbitmq:app"]`))
+		require.Equal(t, []string{"rabbitmq:app"}, call(b, &access.ListAccounts, &operation.Empty{}).Accounts[0].Roles)
 	})
 }
 

@@ -50,6 +50,9 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 		d.Desired = api.Stopped
 	}
 
+	isBetweenQueues := api.SourceQueue(e.Name, &spec.Source) != "" && spec.Sink.Topic != ""
+	d.ConvertsAMQP = isBetweenQueues && !e.KeepsAMQP
+
 	d.Blocking = uint64(len(e.Blocking()))
 	d.Counts.Errors = d.Blocking
 	for i := range d.rows {

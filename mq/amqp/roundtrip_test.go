@@ -259,6 +259,7 @@ func TestUpgradeChangesNoMessageOfAnExistingPipeline(t *testing.T) {
 		s.pipeline("old", inToOut+`, "steps": [{"filter": {"specversion": ["1.0"]}}]`)
 		time.Sleep(time.Minute) // until the runtime has learnt of the version
 		require.Equal(t, before, delivered())
+		require.True(t, call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "old"}).ConvertsAMQP)
 
 		s.pipeline("old", `"source": {"queue": "in"}, "sink": {"queue": "out"}`)
 		time.Sleep(time.Minute)

@@ -5259,6 +5259,8 @@ export interface Pipeline {
   backlog?: number;
   /** Bad records that keep tasks from running. Included in counts.errors. */
   blocking?: number;
+  /** Whether the pipeline turns AMQP messages into events with text headers, because it was created before cluster version 5. */
+  converts_amqp?: boolean;
   /** Whether a copy is under way. */
   copying?: boolean;
   /** Totals since the last reset. */

@@ -5104,6 +5104,8 @@ class Pipeline(TypedDict):
     """Records that wait in a queue or Kafka topic."""
     blocking: NotRequired[int]
     """Bad records that keep tasks from running. Included in counts.errors."""
+    converts_amqp: NotRequired[bool]
+    """Whether the pipeline turns AMQP messages into events with text headers, because it was created before cluster version 5."""
     copying: NotRequired[bool]
     """Whether a copy is under way."""
     counts: Counts

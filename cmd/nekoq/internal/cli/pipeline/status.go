@@ -59,6 +59,9 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	t.OptionalRow("mode", p.Spec.Mode)
 	t.OptionalRow("steps", describeSteps(p.Spec.Steps))
 	t.Row("sink", describeSink(&p.Spec.Sink))
+	if p.ConvertsAMQP {
+		t.Row("AMQP messages", "become events with text headers, because the pipeline was created before cluster version 5")
+	}
 	if p.Spec.OnError != nil {
 		t.Row("on error", "topic "+p.Spec.OnError.Topic)
 	}

@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -91,4 +92,24 @@ func TestEachOfManyPermissionsOfOneUserCostsTheSame(t *testing.T) {
 		return total / float64(hosts)
 	}
 	require.Less(t, allocations(2000), 1.5*allocations(100))
+}
+
+func TestPermissionsHaveATotalLimit(t *testing.T) {
+	f := newRabbitFixture(t)
+	permission := func(host, read string) string {
+		return fmt.Sprintf(`"permissions": [{"user": "boss", "vhost": %q, "read": %q}]`, host, read)
+	}
+	f.mustSet("boss", permission("shop", "^orders$"))
+
+	patterns := strings.Repeat(" ", 1<<20)
+	for i := range 128 {
+		role := accesstable.RabbitRole{Name: fmt.Sprint(i), Grant: accesstable.HostGrant{User: "ann", VirtualHost: "large", Patterns: patterns}}
+		f.do(accesstable.KindRabbitChange, &accesstable.RabbitChange{Roles: []accesstable.RabbitRole{role}})
+	}
+	_, err := f.set("boss", permission("mail", ".*"))
+	require.ErrorContains(t, err, "the limit is 134217728; delete unused ones")
+	f.mustSet("boss", permission("shop", ""))
+
+	require.NoError(t, f.accounts.WithdrawHost(f.by("boss"), "large"))
+	f.mustSet("boss", permission("mail", ".*"))
 }

@@ -28,6 +28,7 @@ type Directory struct {
 	holders         multimap             // role → the users whose rows list it
 	grantsByUser    multimap             // HostGrant.User → roles
 	grantsByHost    multimap             // HostGrant.VirtualHost → roles
+	grantBytes      int                  // see GrantBytes
 
 	tokens         tree[*Token]
 	importedTokens tree[*Token] // by the hash of the secret
@@ -146,6 +147,9 @@ func (d *Directory) UsersOfHost(host string) []string {
 	}
 	return sortedSet(users)
 }
+
+// GrantBytes returns the total RabbitRole.Size of the roles that have a HostGrant.
+func (d *Directory) GrantBytes() int { return d.grantBytes }
 
 // Groups returns all groups, sorted by name.
 func (d *Directory) Groups() []*Group { return d.groups }

@@ -210,12 +210,14 @@ func (d *Directory) changeRole(name string, r *Role) {
 	if old := d.roles.remove(name); old != nil {
 		d.grantsByUser.remove(old.Grant.User, name)
 		d.grantsByHost.remove(old.Grant.VirtualHost, name)
+		d.grantBytes -= old.GrantSize()
 	}
 	if r == nil {
 		return
 	}
 
 	d.roles.put(r)
+	d.grantBytes += r.GrantSize()
 	if r.Grant != (HostGrant{}) {
 		d.grantsByUser.add(r.Grant.User, name)
 		d.grantsByHost.add(r.Grant.VirtualHost, name)

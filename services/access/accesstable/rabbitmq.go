@@ -58,6 +58,24 @@ type RabbitRole struct {
 	Grant HostGrant
 }
 
+// Size returns the bytes of the role's texts.
+func (r *RabbitRole) Size() int {
+	size := len(r.Name) + len(r.Grant.User) + len(r.Grant.VirtualHost) + len(r.Grant.Patterns)
+	for _, rule := range r.Rules {
+		size += len(rule)
+	}
+	return size
+}
+
+// GrantSize is RabbitRole.Size for a stored role, or 0 if it has no HostGrant.
+func (r *Role) GrantSize() int {
+	if r.Grant == (HostGrant{}) {
+		return 0
+	}
+	role := RabbitRole{Name: r.Name, Rules: r.Rules, Grant: r.Grant}
+	return role.Size()
+}
+
 func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	switch {

@@ -25,6 +25,10 @@ const (
 	batchBytes   = 64 << 10
 )
 
+// maxGrantBytes limits the permissions of all users together. Each node holds them in memory, and a small file can
+// give many users a permission in each of 10,000 virtual hosts.
+const maxGrantBytes = 128 << 20
+
 // plan collects the commands that make the stored accounts equal the wanted ones.
 type plan struct {
 	*Accounts
@@ -35,6 +39,7 @@ type plan struct {
 
 	batches      []*accesstable.RabbitChange
 	bytes        int      // the size of all batches
+	growth       int      // of Directory.GrantBytes
 	passwords    int      // how many were given in plain text
 	passwordless []string // the users that will have no password
 }
@@ -182,6 +187,10 @@ func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err erro
 		p.aboutGrant(g).Change("it had several permissions there, and keeps only one")
 	}
 
+	if err := p.reserveRoom(&role, old); err != nil {
+		return false, err
+	}
+
 	batch := p.batch(len(record.Encode(&role)))
 	batch.Roles = append(batch.Roles, role)
 	deleteRoles(batch, surplus)
@@ -189,6 +198,21 @@ func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err erro
 		return false, errs.New(errs.TooLarge, "the rules of all permissions exceed %d bytes; import them in parts", maxPlanBytes)
 	}
 	return true, nil
+}
+
+// reserveRoom counts a role that replaces old towards maxGrantBytes. One that takes no more room always fits.
+func (p *plan) reserveRoom(role *accesstable.RabbitRole, old []accesstable.Role) error {
+	growth := role.Size()
+	for i := range old {
+		growth -= old[i].GrantSize()
+	}
+
+	p.growth += growth
+	if total := p.stored.GrantBytes() + p.growth; growth > 0 && total > maxGrantBytes {
+		return errs.New(errs.QuotaExceeded, "the permissions of all users would take %d bytes, and the limit is %d; "+
+			"delete unused ones, or give users who need every virtual host one role with a rule on vhost/*", total, maxGrantBytes)
+	}
+	return nil
 }
 
 // mayUseRoleName reports whether a name is free, or names a translated role that belongs to no other user.

@@ -228,7 +228,7 @@ func TestMigratedRabbitMQUsers(t *testing.T) {
 	require.NoError(t, err)
 	guest, _ := n.directory().User("guest")
 	require.Contains(t, string(guest.Hash), "$argon2id$")
-	require.Equal(t, []string{"rabbitmq:guest", "system:rabbitmq-monitoring"}, guest.Roles)
+	require.Equal(t, []string{"rabbitmq:guest", "system:rabbitmq-monitoring"}, guest.Roles())
 	require.False(t, guest.MayComeFrom("192.0.2.1:5"))
 
 	publishes := func(ch *amqp.Channel) bool {

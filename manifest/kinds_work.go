@@ -170,7 +170,6 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 				owner:    &p.Owner,
 				inputs:   blocked(p.Reason),
 				idle:     p.Reason != "",
-				lacks:    when(p.ConvertsAMQP, "that it turns AMQP messages into events with text headers, which a new pipeline does not"),
 			})
 		})
 	},

@@ -139,7 +139,7 @@ var unsharedLimits = []struct {
 		"warehouse/internal/table.applyQuota", "warehouse/config/internal/table.applyScopePut",
 		"mq/internal/table/amqptable.applySetVirtualHost", "mq/internal/definitions.checkFits",
 		"services/access/accesstable.checkTokens", "services/peer/internal/table.addMember",
-		"services/peer/internal/table.applyInvite", "pipelines.heartbeat",
+		"services/peer/internal/table.applyInvite", "pipelines.heartbeat", "services/access/rabbitmq.reserveRoom",
 	}},
 	{"an event log catches up only until its share of the buffers is full, and one that keeps up needs no turn", []string{
 		"mq/broker/internal/eventlog.Follow",

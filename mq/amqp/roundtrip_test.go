@@ -317,6 +317,25 @@ func TestLargestMessagePassesAPipeline(t *testing.T) {
 	})
 }
 
+func TestStepCannotEnlargeHeadersBeyondAFrame(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startSite(t)
+		s.pipeline("p", inToOut+`, "steps": [{"constant": 1}]`)
+
+		// In binary mode, the extension would become a header.
+		event := `{"specversion": "1.0", "id": "1", "source": "/shop", "type": "sold", "note": "` + strings.Repeat("y", 50_000) + `"}`
+		headers := amqp091.Table{"large": strings.Repeat("z", 100_000)}
+		s.send("in", amqp091.Publishing{ContentType: "application/cloudevents+json", Headers: headers, Body: []byte(event)})
+
+		wait.For(t, "the pipeline to stop", func() bool {
+			return strings.Contains(call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "p"}).Reason, "a frame holds 131052")
+		})
+
+		s.pipeline("p", inToOut)
+		require.Equal(t, event, string(s.get("out").Body))
+	})
+}
+
 func TestBacklogPassesIntoAQueueThatIsShorterThanABatch(t *testing.T) {
 	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
 		virtual.Test(t, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"nekoq/mq/internal/content"
+	"nekoq/services/errs"
 )
 
 // Pipelines and the editing of dead letters work on text headers, which have no types and lack some properties.
@@ -13,6 +14,10 @@ import (
 
 // eventIDHeader is generated for a pipeline's record, and numbered when a step makes several records of one.
 const eventIDHeader = "ce-id"
+
+// maxPropertyBytes is what fits into a frame of 128 KiB, beside the envelope and the content header's other fields.
+// Some clients drop a message with more.
+const maxPropertyBytes = 128<<10 - 20
 
 // Original is the AMQP message from which another was made.
 type Original struct {
@@ -51,7 +56,13 @@ func (m *Message) Inherit(exchange string, from Original) error {
 		p[content.UserID] = nil
 	}
 
-	heir, err := NewAMQPMessage(exchange, m.Key, p.Append(nil), m.Data)
+	properties := p.Append(nil)
+	if size := len(properties); size > maxPropertyBytes && size > len(from.Properties) {
+		return errs.New(errs.InvalidArgument, "the AMQP properties and headers would grow to %d bytes, and a frame holds %d; "+
+			"move large values into the body", size, maxPropertyBytes)
+	}
+
+	heir, err := NewAMQPMessage(exchange, m.Key, properties, m.Data)
 	if err != nil {
 		return err
 	}

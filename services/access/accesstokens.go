@@ -152,26 +152,9 @@ func (ti *accessTokenIssuer) grantByCaller(ctx context.Context) (grant tokenGran
 	return grant, nil
 }
 
-// maxRoleBytesInOwnToken keeps a token for NekoQ well below the limits of headers and of the client port's greeting.
-const maxRoleBytesInOwnToken = 4 << 10
-
-// rolesForToken returns the roles that a token names. NekoQ looks up a user's roles itself, so a token for it omits
-// a long list, such as that of a user with a role for each of many virtual hosts.
-func rolesForToken(u *accesstable.Rights, audience string) []string {
-	roles := u.AllRoles()
-	if audience != accesstoken.Here {
-		return roles
-	}
-
-	size := 0
-	for _, role := range roles {
-		size += len(role)
-	}
-	if size > maxRoleBytesInOwnToken {
-		return nil
-	}
-	return roles
-}
+// maxOwnTokenBytes is the size of a token that still fits into the client port's greeting. NekoQ looks up a user's
+// roles itself, so a larger token for it omits them. A user can have one for each of 10,000 virtual hosts.
+const maxOwnTokenBytes = 48_000
 
 // sign creates the access token and, if the grant includes one, the refresh token.
 func (ti *accessTokenIssuer) sign(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
@@ -191,9 +174,13 @@ func (ti *accessTokenIssuer) sign(ctx context.Context, grant *tokenGrant, audien
 	claims.Revision = max(grant.credential.Revision, d.TimedFrom)
 	claims.By = grant.credential.By
 	if u, ok := d.User(grant.user); ok {
-		claims.Roles = rolesForToken(u, audience)
+		claims.Roles = u.AllRoles()
 	}
 	text, err := claims.Sign(id, key)
+	if audience == accesstoken.Here && len(text) > maxOwnTokenBytes {
+		claims.Roles = nil
+		text, err = claims.Sign(id, key)
+	}
 	if err != nil {
 		return nil, errs.New(errs.Internal, "the access token could not be signed").Wrap(err)
 	}

@@ -56,11 +56,11 @@ func TestManyRolesDoNotMakeATokenTooLargeForNekoQ(t *testing.T) {
 	require.Equal(t, []string{"team"}, rolesInToken(accesstoken.Here))
 
 	var change accesstable.RabbitChange
-	for i := range 300 {
+	for i := range 2000 {
 		grant := accesstable.HostGrant{User: "service/ci", VirtualHost: fmt.Sprint("tenant-", i)}
 		change.Roles = append(change.Roles, accesstable.RabbitRole{Name: accesstable.HostRolePrefix(grant.VirtualHost) + "ci", Grant: grant})
 	}
 	f.do(accesstable.KindRabbitChange, &change)
 	require.Empty(t, rolesInToken(accesstoken.Here))
-	require.Len(t, rolesInToken("payroll"), 301)
+	require.Len(t, rolesInToken("payroll"), 2001)
 }

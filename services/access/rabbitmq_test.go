@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
@@ -207,7 +208,9 @@ func TestSettingTheSamePatternsReportsThatItReplacesAnEdit(t *testing.T) {
 	f := newRabbitFixture(t)
 	const permission = `"permissions": [{"user": "boss", "vhost": "s", "configure": "", "write": "", "read": ".*"}]`
 	f.mustSet("boss", permission)
-	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "rabbitmq/s/boss", Rules: []string{"allow read vhost/s/open via amqp"}})
+	edited, err := f.service.setRole(f.by("root"), &api.SetRoleRequest{Role: "rabbitmq/s/boss", Rules: []string{"allow read vhost/s/open via amqp"}})
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(edited.Warnings), "keep showing its patterns")
 
 	result := f.mustSet("boss", permission)
 	require.Equal(t, 1, result.Changed)

@@ -375,6 +375,10 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	}
 	out := toAPIRole(&role)
 	out.Warnings = warningsOf(rules, s.knownAreas(ctx))
+	if role.Grant.User != "" {
+		out.Warnings = append(out.Warnings, "this role holds a RabbitMQ permission: the management API and exports keep showing "+
+			"its patterns, and setting those again replaces these rules; keep your own rules in another role")
+	}
 	return out, nil
 }
 

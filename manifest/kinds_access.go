@@ -25,20 +25,27 @@ func splitRoles(d *draft, roles []string) (plain, grants []string) {
 }
 
 // withGrants returns the roles that a user has after an item has set these.
-func withGrants(d *draft, user string, roles []string, old *object) *[]string {
+func withGrants(d *draft, user string, roles []string) *[]string {
+	if stored, ok := d.accounts.User(user); ok {
+		_, grants := splitRoles(d, stored.Roles())
+		roles = slices.Concat(roles, grants)
+	}
+	return &roles
+}
+
+// noteMissingGrants makes it a change if an item adds grants to a user, whose own item shows none.
+func noteMissingGrants(d *draft, user string, roles []string, old *object) {
 	stored, exists := d.accounts.User(user)
 	if !exists {
-		return &roles
+		return
 	}
 
-	// The user's item shows no grants, so gaining one would look like no change.
 	_, grants := splitRoles(d, stored.Roles())
 	_, wanted := splitRoles(d, roles)
 	missing := slices.DeleteFunc(wanted, func(role string) bool { return slices.Contains(grants, role) })
 	if len(missing) > 0 {
 		old.inputs = map[string]any{"missing_roles": missing}
 	}
-	return new(slices.Concat(roles, grants))
 }
 
 func accountOf(d *draft, name, description string, roles, networks []string, disabled bool) api.AccountItem {
@@ -104,10 +111,11 @@ var userKind = define(kindOf[*api.UserItem]{
 		})
 	},
 	put: func(p *plan, u *api.UserItem, old *object) error {
+		noteMissingGrants(p.draft, u.Name, u.Roles, old)
 		req := &access.SetUserRequest{
 			User:        u.Name,
 			Description: &u.Description,
-			Roles:       withGrants(p.draft, u.Name, u.Roles, old),
+			Roles:       withGrants(p.draft, u.Name, u.Roles),
 			Networks:    &u.Networks,
 			Disabled:    u.Disabled,
 		}
@@ -136,10 +144,11 @@ var accountKind = define(kindOf[*api.AccountItem]{
 		})
 	},
 	put: func(p *plan, a *api.AccountItem, old *object) error {
+		noteMissingGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles, old)
 		return run(p, &access.SetAccount, &access.SetAccountRequest{
 			Service:     a.Name,
 			Description: &a.Description,
-			Roles:       withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles, old),
+			Roles:       withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles),
 			Networks:    &a.Networks,
 			Disabled:    a.Disabled,
 		})

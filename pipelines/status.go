@@ -50,8 +50,8 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 		d.Desired = api.Stopped
 	}
 
-	isBetweenQueues := api.SourceQueue(e.Name, &spec.Source) != "" && spec.Sink.Topic != ""
-	d.ConvertsAMQP = isBetweenQueues && !e.KeepsAMQP
+	forwardsMessages := api.SourceQueue(e.Name, &spec.Source) != "" && spec.Sink.Topic != ""
+	d.ConvertsAMQP = forwardsMessages && !e.KeepsAMQP
 
 	d.Blocking = uint64(len(e.Blocking()))
 	d.Counts.Errors = d.Blocking

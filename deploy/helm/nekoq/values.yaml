@@ -1,16 +1,23 @@
 # docs/kubernetes.md describes how to install, scale and restore the cluster.
 
+# Objects are named after the release, or RELEASE-nameOverride, or fullnameOverride. Set one of these
+# in a dependency, so that the names differ from the parent's. An existing cluster cannot be renamed.
+nameOverride: ""
+fullnameOverride: ""
+
 image:
   # Build deploy/Containerfile, and push it to your registry.
   repository: nekoq
   # The default is the chart's appVersion.
   tag: ""
+  # sha256:..., which takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
 # Voters: 1, 3, 5 or 7. Remove a node from the cluster before you take its pod away.
 replicas: 3
-# Nodes that do not vote. They get the Service RELEASE-replica.
+# Nodes that do not vote. They get the Service NAME-replica.
 readReplicas: 0
 # Create a cluster if there is none. Set it to false while you restore a backup.
 bootstrap: true
@@ -35,6 +42,8 @@ listeners:
 
 service:
   type: ClusterIP
+  # The networks that may connect to a LoadBalancer, such as 192.0.2.0/24.
+  loadBalancerSourceRanges: []
   annotations: {}
 # More names and addresses for the server certificates, such as that of a load balancer.
 tlsNames: []
@@ -70,8 +79,23 @@ resources:
 
 # "required" never puts two voters on one machine. Use it in production.
 antiAffinity: preferred
+# Adds to antiAffinity. The hooks' pods get all but its podAntiAffinity.
+affinity: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+podLabels: {}
+# These three do not apply to the hooks' pods.
 topologySpreadConstraints: []
 podAnnotations: {}
 serviceAccountAnnotations: {}
+
+# The pods run as user and group 10001, and meet the restricted Pod Security Standard.
+# Each field here replaces the default, and null removes it. Helm 4 ignores a null in a parent's values.yaml.
+podSecurityContext: {}
+containerSecurityContext: {}
+
+# A parent chart shares these with its other dependencies.
+#   openshift: true leaves the user and group IDs to OpenShift.
+#   imagePullSecrets adds to the list above.
+global: {}

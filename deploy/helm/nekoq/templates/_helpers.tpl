@@ -1,6 +1,24 @@
+{{/*
+Template names are shared with a parent chart, so none has a name that `helm create nekoq` would define.
+`helm upgrade --reuse-values` omits the values that a release did not have yet, so any newer one may be absent.
+*/}}
+
+{{/* The name with which all objects and claims begin. Existing clusters depend on its default, also in a dependency. */}}
+{{- define "nekoq.clusterName" -}}
+{{- $suffix := .Values.nameOverride | default "" }}
+{{- if .Values.fullnameOverride }}
+{{- .Values.fullnameOverride }}
+{{- else if contains $suffix .Release.Name }}
+{{- .Release.Name }}
+{{- else }}
+{{- .Release.Name }}-{{ $suffix }}
+{{- end }}
+{{- end }}
+
+{{/* The instance is the cluster, since a release can have several. */}}
 {{- define "nekoq.selector" -}}
-app.kubernetes.io/name: nekoq
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/name: {{ .Values.nameOverride | default "nekoq" | toYaml }}
+app.kubernetes.io/instance: {{ include "nekoq.clusterName" . | quote }}
 {{- end }}
 
 {{- define "nekoq.metadata" -}}
@@ -11,21 +29,26 @@ labels:
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* Identifies a cluster when its name changes. The chart's name is its alias, if it has one. */}}
+{{- define "nekoq.owner" -}}
+{{ .Release.Name }}/{{ .Chart.Name }}
+{{- end }}
+
 {{/* Each group of nodes has a StatefulSet and a Service. */}}
 {{- define "nekoq.groups" -}}
-voter: { name: "{{ .Release.Name }}", replicas: {{ .Values.replicas }} }
+voter: { name: "{{ include "nekoq.clusterName" . }}", replicas: {{ .Values.replicas }} }
 {{- if .Values.readReplicas }}
-replica: { name: "{{ .Release.Name }}-replica", replicas: {{ .Values.readReplicas }} }
+replica: { name: "{{ include "nekoq.clusterName" . }}-replica", replicas: {{ .Values.readReplicas }} }
 {{- end }}
 {{- end }}
 
 {{- define "nekoq.peerDomain" -}}
-{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc
+{{ include "nekoq.clusterName" . }}-peers.{{ .Release.Namespace }}.svc
 {{- end }}
 
 {{- define "nekoq.voters" -}}
 {{- range $i := until (int .Values.replicas) }}
-{{- if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ include "nekoq.peerDomain" $ }}:9313
+{{- if $i }},{{ end }}{{ include "nekoq.clusterName" $ }}-{{ $i }}.{{ include "nekoq.peerDomain" $ }}:9313
 {{- end }}
 {{- end }}
 
@@ -54,35 +77,4 @@ otlp: { port: 4317, setting: traces.grpc_listen }
 {{- if .Values.listeners.dns }}
 - { name: dns-udp, port: 8600, protocol: UDP }
 {{- end }}
-{{- end }}
-
-{{- define "nekoq.podDefaults" -}}
-automountServiceAccountToken: false
-enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  # The default would make the private keys readable for the group at every start.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
-{{- if $value }}
-{{ $key }}: {{ toJson $value }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- define "nekoq.containerDefaults" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
-{{- end }}
-
-{{- define "nekoq.smallResources" -}}
-{ requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 128Mi } }
 {{- end }}

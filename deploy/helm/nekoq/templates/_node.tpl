@@ -2,7 +2,8 @@
 {{- define "nekoq.settings" -}}
 node.data_dir: /var/lib/nekoq
 tls.names:
-  {{- range list .Release.Name (print .Release.Name "-replica") }}
+  {{- $cluster := include "nekoq.clusterName" . }}
+  {{- range list $cluster (print $cluster "-replica") }}
   {{- $name := print . "." $.Release.Namespace }}
   {{- list . $name (print $name ".svc") (print $name ".svc." $.Values.clusterDomain) | toYaml | nindent 2 }}
   {{- end }}
@@ -50,4 +51,18 @@ volumeMounts:
   {{- range .Values.extraVolumeMounts }}
   - {{ toJson . }}
   {{- end }}
+{{- end }}
+
+{{/* Takes the values and a group's labels. It adds the term that spreads the group to the user's affinity. */}}
+{{- define "nekoq.nodeAffinity" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" .labels) }}
+{{- if eq .values.antiAffinity "preferred" }}
+{{- $term = dict "weight" 100 "podAffinityTerm" $term }}
+{{- end }}
+
+{{- $affinity := .values.affinity | default dict | deepCopy }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $field := print .values.antiAffinity "DuringSchedulingIgnoredDuringExecution" }}
+{{- $_ := set $anti $field (append (get $anti $field | default list) $term) }}
+{{- set $affinity "podAntiAffinity" $anti | toJson }}
 {{- end }}

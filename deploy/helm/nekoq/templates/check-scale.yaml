@@ -2,7 +2,7 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-check-scale
+  name: {{ include "nekoq.clusterName" . }}-check-scale
   {{- include "nekoq.metadata" . | nindent 2 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
@@ -12,9 +12,7 @@ spec:
   backoffLimit: 0
   ttlSecondsAfterFinished: 3600
   template:
-    spec:
-      {{- include "nekoq.podDefaults" . | nindent 6 }}
-      restartPolicy: Never
+    {{- include "nekoq.hookPod" . | nindent 4 }}
       containers:
         - name: check-scale
           # It passes if the cluster cannot be asked, because the upgrade may be what repairs it.
@@ -37,13 +35,13 @@ spec:
           {{- include "nekoq.containerDefaults" . | nindent 10 }}
           resources: {{ include "nekoq.smallResources" . }}
           env:
-            - { name: NEKOQ_ENDPOINTS, value: "{{ include "nekoq.voters" . }},{{ .Release.Name }}.{{ .Release.Namespace }}.svc:9313" }
+            - { name: NEKOQ_ENDPOINTS, value: "{{ include "nekoq.voters" . }},{{ include "nekoq.clusterName" . }}.{{ .Release.Namespace }}.svc:9313" }
             - { name: NEKOQ_TIMEOUT, value: 1m }
             - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
             - name: NEKOQ_TOKEN
-              valueFrom: { secretKeyRef: { name: {{ .Release.Name }}-cluster, key: root-token, optional: true } }
+              valueFrom: { secretKeyRef: { name: {{ include "nekoq.clusterName" . }}-cluster, key: root-token, optional: true } }
           volumeMounts:
             - { name: cluster, mountPath: /run/nekoq, readOnly: true }
       volumes:
         - name: cluster
-          secret: { secretName: {{ .Release.Name }}-cluster, optional: true }
+          secret: { secretName: {{ include "nekoq.clusterName" . }}-cluster, optional: true }

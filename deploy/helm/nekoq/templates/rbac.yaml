@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "nekoq.clusterName" . | quote }}
   {{- include "nekoq.metadata" . | nindent 2 }}
   {{- with .Values.serviceAccountAnnotations }}
   annotations: {{ toJson . }}
@@ -10,19 +10,19 @@ metadata:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "nekoq.clusterName" . | quote }}
   {{- include "nekoq.metadata" . | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [{{ .Release.Name }}-cluster]
+    resourceNames: [{{ include "nekoq.clusterName" . }}-cluster]
     verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "nekoq.clusterName" . | quote }}
   {{- include "nekoq.metadata" . | nindent 2 }}
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name | quote }} }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "nekoq.clusterName" . | quote }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ .Release.Name | quote }}, namespace: {{ .Release.Namespace | quote }} }
+  - { kind: ServiceAccount, name: {{ include "nekoq.clusterName" . | quote }}, namespace: {{ .Release.Namespace | quote }} }

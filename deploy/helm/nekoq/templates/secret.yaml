@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}-cluster
+  name: {{ include "nekoq.clusterName" . }}-cluster
   {{- include "nekoq.metadata" . | nindent 2 }}
   annotations:
     nekoq/voters: {{ include "nekoq.voters" . | quote }}

@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "nekoq.clusterName" . | quote }}
   {{- mergeOverwrite (include "nekoq.metadata" . | fromYaml) (dict "labels" .Values.serviceMonitor.labels) | toYaml | nindent 2 }}
 spec:
   jobLabel: app.kubernetes.io/instance
@@ -16,12 +16,12 @@ spec:
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ .Release.Name }}-cluster, key: metrics-token }
+        credentials: { name: {{ include "nekoq.clusterName" . }}-cluster, key: metrics-token }
       tlsConfig:
         # Prometheus connects to the pods' IP addresses. All their certificates have this name.
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ include "nekoq.clusterName" . }}.{{ .Release.Namespace }}.svc
         ca:
-          secret: { name: {{ .Release.Name }}-cluster, key: ca.pem }
+          secret: { name: {{ include "nekoq.clusterName" . }}-cluster, key: ca.pem }
       relabelings:
         - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
 {{- end }}

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ include "nekoq.clusterName" . }}-peers
   {{- include "nekoq.metadata" . | nindent 2 }}
     app.kubernetes.io/component: peers
 spec:
@@ -28,6 +28,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $.Values.service.type }}
+  {{- with $.Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector:
     {{- include "nekoq.selector" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}

@@ -1,14 +1,15 @@
 {{- range $role, $group := include "nekoq.groups" . | fromYaml }}
 {{- $labels := set (include "nekoq.selector" $ | fromYaml) "app.kubernetes.io/component" $role }}
-{{- $sameMachine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $group.name | quote }}
   {{- include "nekoq.metadata" $ | nindent 2 }}
+  annotations:
+    nekoq/owner: {{ include "nekoq.owner" $ | quote }}
 spec:
-  serviceName: {{ $.Release.Name }}-peers
+  serviceName: {{ include "nekoq.clusterName" $ }}-peers
   replicas: {{ $group.replicas }}
   # No pod is ready without a quorum, so they must start together.
   podManagementPolicy: Parallel
@@ -17,28 +18,20 @@ spec:
     matchLabels: {{ toJson $labels }}
   template:
     metadata:
-      labels: {{ toJson $labels }}
+      labels: {{ merge (dict) $labels (default dict $.Values.podLabels) | toJson }}
       annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "nekoq") (default dict $.Values.podAnnotations) | toJson }}
     spec:
       {{- include "nekoq.podDefaults" $ | nindent 6 }}
-      serviceAccountName: {{ $.Release.Name | quote }}
+      serviceAccountName: {{ include "nekoq.clusterName" $ | quote }}
       terminationGracePeriodSeconds: 60
-      affinity:
-        podAntiAffinity:
-          {{- if eq $.Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - {{ toJson $sameMachine }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - { weight: 100, podAffinityTerm: {{ toJson $sameMachine }} }
-          {{- end }}
+      affinity: {{ include "nekoq.nodeAffinity" (dict "values" $.Values "labels" $labels) }}
       {{- with $.Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}
       {{- end }}
       initContainers:
         # Creates or joins the cluster if the volume is empty.
         - name: setup
-          command: [nekoq, cluster, pod, setup, $(POD_NAME), {{ $.Release.Name }}-cluster{{ if eq $role "replica" }}, --replica{{ end }}]
+          command: [nekoq, cluster, pod, setup, $(POD_NAME), {{ include "nekoq.clusterName" $ }}-cluster{{ if eq $role "replica" }}, --replica{{ end }}]
           {{- include "nekoq.nodeContainer" $ | nindent 10 }}
             - { name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
       containers:
@@ -69,7 +62,7 @@ spec:
             timeoutSeconds: 3
         # Keeps the Secret current. It is a container of its own, so that the server cannot read root's token.
         - name: publish
-          command: [nekoq, cluster, pod, publish, $(POD_NAME), {{ $.Release.Name }}-cluster]
+          command: [nekoq, cluster, pod, publish, $(POD_NAME), {{ include "nekoq.clusterName" $ }}-cluster]
           {{- include "nekoq.containerDefaults" $ | nindent 10 }}
           resources: {{ include "nekoq.smallResources" $ }}
           env:

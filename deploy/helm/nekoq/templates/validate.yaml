@@ -1,7 +1,44 @@
 {{- /* The checks that values.schema.json cannot explain. */}}
 
-{{- if not (regexMatch "^[a-z][a-z0-9-]{0,43}$" .Release.Name) }}
-{{- fail (printf "the release name %q must start with a letter, and have at most 44 letters, digits and hyphens" .Release.Name) }}
+{{- $cluster := include "nekoq.clusterName" . }}
+{{- $selector := include "nekoq.selector" . | fromYaml }}
+
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,42}[a-z0-9])?$" $cluster) }}
+{{- fail (printf "the name %q must start with a letter, and have at most 44 lowercase letters, digits and inner hyphens; set another with fullnameOverride" $cluster) }}
+{{- end }}
+
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail (printf "enabled=false needs \"condition: %s.enabled\" in the dependency of a parent chart" .Chart.Name) }}
+{{- end }}
+
+{{- /* Helm would merge the objects of two aliases. .Release is all that they share. */}}
+{{- $claim := print "nekoq/" $cluster }}
+{{- with get .Release $claim }}
+{{- fail (printf "the dependencies %s and %s are both named %s; give the new one a nameOverride" . $.Chart.Name $cluster) }}
+{{- end }}
+{{- $_ := set .Release $claim .Chart.Name }}
+
+{{- /* Under another name, the pods would get new claims and create an empty cluster. */}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .spec.selector.matchLabels | default dict }}
+{{- $app := get $labels "app.kubernetes.io/name" }}
+{{- $owner := dig "metadata" "annotations" "nekoq/owner" "" . }}
+{{- $predatesOwners := and (not $owner) (eq $app "nekoq") (eq .metadata.name $.Release.Name) }}
+{{- $isOurs := or $predatesOwners (eq $owner (include "nekoq.owner" $)) }}
+{{- $isRenamed := or (ne .metadata.name $cluster) (ne $app (get $selector "app.kubernetes.io/name")) }}
+{{- if and $isOurs $isRenamed (eq (get $labels "app.kubernetes.io/component") "voter") }}
+{{- fail (printf "the cluster %s cannot be renamed, because its volumes and its selector would stay behind; keep nameOverride and fullnameOverride as they were, or restore a backup into a new release" .metadata.name) }}
+{{- end }}
+{{- end }}
+
+{{- range $key, $value := .Values.podLabels }}
+{{- if or (hasKey $selector $key) (eq $key "app.kubernetes.io/component") }}
+{{- fail (printf "podLabels: remove %s, because the chart selects its pods by it" $key) }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") }}
+{{- fail (printf "service.loadBalancerSourceRanges does not restrict a %s; set service.type to LoadBalancer" .Values.service.type) }}
 {{- end }}
 
 {{- range $name, $listener := include "nekoq.listeners" . | fromYaml }}

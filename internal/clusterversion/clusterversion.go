@@ -109,6 +109,7 @@ const (
 	EventLogBackup = 5 // the segments of the continuous backup have the messages of event logs
 	ImportedSalts  = 5 // a migration tells a RabbitMQ user's new salt from a new password
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
+	ManifestSets   = 5 // a set of manifests records who applied it, and from where
 	SeparateRoles  = 5 // a user's roles for virtual hosts have rows of their own
 
 	// Messaging.
@@ -116,6 +117,7 @@ const (
 	ForwardedAMQP      = 5 // pipelines and edited dead letters keep AMQP properties, and a pipeline's sink can be a queue
 	EventLogRows       = 5 // the inventory of streams marks those of event logs
 	HeldForwards       = 5 // dead letters wait for their exchange while the disk has no room for messages
+	KeptDefaultGroup   = 5 // a queue's first named group can leave the default group in place
 	LastDeadLetters    = 5 // an unused queue waits briefly for messages that are about to be dead-lettered
 	MQTTExpiry         = 5 // expired messages leave their backlogs, and abandoned sessions of MQTT 3.1.1 can expire
 	MQTTNames          = 5 // every MQTT topic has a subject of its own, and a first level with a dot can name a topic

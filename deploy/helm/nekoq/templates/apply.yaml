@@ -1,0 +1,91 @@
+{{- $cluster := include "nekoq.clusterName" . }}
+{{- $manifest := .Values.manifest | default dict }}
+
+{{- /* The ConfigMaps to apply, by the name of their volume. */}}
+{{- $sources := dict }}
+{{- with $manifest.existingConfigMap }}
+{{- $_ := set $sources "existing" . }}
+{{- end }}
+
+{{- with $manifest.content }}
+{{- $_ := set $sources "values" (print $cluster "-manifest") }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $sources.values }}
+  {{- include "nekoq.metadata" $ | nindent 2 }}
+data:
+  {{- if kindIs "string" . }}
+  manifest.yaml: {{ toJson . }}
+  {{- else }}
+  manifest.json: {{ toJson . | toJson }}
+  {{- end }}
+{{- end }}
+
+{{- if $sources }}
+---
+# Applies the manifest, and fails the release if it cannot.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $cluster }}-apply
+  {{- include "nekoq.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    # The finished Job stays, since its log lists the changes.
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  # A Job for which Helm has long stopped waiting must not apply anything.
+  activeDeadlineSeconds: 900
+  ttlSecondsAfterFinished: 86400
+  template:
+    {{- include "nekoq.hookPod" . | nindent 4 }}
+      containers:
+        # The kubelet starts it once the pods have filled the Secret.
+        - name: apply
+          command:
+            - nekoq
+            - apply
+            - {{ $manifest.set | default (print "helm-" $cluster) | print "--set=" | quote }}
+            {{- range $volume, $_ := $sources }}
+            - --file=/manifests/{{ $volume }}
+            {{- end }}
+            {{- if $manifest.prune }}
+            - --prune
+            {{- end }}
+            {{- if $manifest.assumeYes }}
+            - --yes
+            {{- end }}
+          {{- include "nekoq.containerDefaults" . | nindent 10 }}
+          resources: {{ $manifest.resources | default (include "nekoq.smallResources" . | fromYaml) | toJson }}
+          env:
+            - { name: NEKOQ_ENDPOINTS, value: "{{ $cluster }}.{{ .Release.Namespace }}.svc:9313" }
+            - { name: NEKOQ_TIMEOUT, value: 10m }
+            - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
+            - name: NEKOQ_TOKEN
+              valueFrom: { secretKeyRef: { name: {{ $cluster }}-cluster, key: root-token } }
+            {{- range $manifest.env }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with $manifest.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
+          volumeMounts:
+            - { name: cluster, mountPath: /run/nekoq, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            {{- range $volume, $_ := $sources }}
+            - { name: {{ $volume }}, mountPath: /manifests/{{ $volume }}, readOnly: true }
+            {{- end }}
+      volumes:
+        - name: cluster
+          secret:
+            secretName: {{ $cluster }}-cluster
+            items: [{ key: ca.pem, path: ca.pem }]
+        - { name: tmp, emptyDir: {} }
+        {{- range $volume, $configMap := $sources }}
+        - { name: {{ $volume }}, configMap: { name: {{ quote $configMap }} } }
+        {{- end }}
+{{- end }}

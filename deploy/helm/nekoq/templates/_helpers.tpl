@@ -66,15 +66,3 @@ websocket: { port: 8443, setting: mq.websocket.listen, needs: nats }
 cloudevents: { port: 9314, setting: mq.grpc.listen }
 otlp: { port: 4317, setting: traces.grpc_listen }
 {{- end }}
-
-{{/* The ports of the enabled listeners. */}}
-{{- define "nekoq.ports" -}}
-{{- range $name, $listener := include "nekoq.listeners" . | fromYaml }}
-{{- if dig $name true $.Values.listeners }}
-- { name: {{ $name }}, port: {{ $listener.port }}, protocol: TCP }
-{{- end }}
-{{- end }}
-{{- if .Values.listeners.dns }}
-- { name: dns-udp, port: 8600, protocol: UDP }
-{{- end }}
-{{- end }}

@@ -35,5 +35,6 @@ spec:
     {{- include "nekoq.selector" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
   ports:
-    {{- include "nekoq.ports" $ | trim | nindent 4 }}
+    {{- $dns := include "nekoq.serviceDNS" (dict "root" $ "name" $group.name) | fromYaml }}
+    {{- include "nekoq.ports" (dict "root" $ "dns" $dns.declared) | trim | nindent 4 }}
 {{- end }}

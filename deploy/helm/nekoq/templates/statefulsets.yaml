@@ -41,7 +41,7 @@ spec:
           ports:
             - { name: cluster, containerPort: 9311 }
             - { name: nats-routes, containerPort: 9312 }
-            {{- range include "nekoq.ports" $ | fromYamlArray }}
+            {{- range include "nekoq.ports" (dict "root" $ "dns" list) | fromYamlArray }}
             - { name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol }} }
             {{- end }}
           # Allows ten minutes to replay the log or migrate the data.
@@ -65,6 +65,12 @@ spec:
           command: [nekoq, cluster, pod, publish, $(POD_NAME), {{ include "nekoq.clusterName" $ }}-cluster]
           {{- include "nekoq.containerDefaults" $ | nindent 10 }}
           resources: {{ include "nekoq.smallResources" $ }}
+          {{- if $.Values.listeners.dns }}
+          # These are the server's. Names of ports hold for the whole pod, and Helm 3 can add the pair only as a whole list.
+          ports:
+            - { name: dns, containerPort: 8600, protocol: TCP }
+            - { name: dns-udp, containerPort: 8600, protocol: UDP }
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

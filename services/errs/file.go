@@ -1,6 +1,7 @@
 package errs
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -24,19 +25,27 @@ var systemErrors = []struct {
 		[]syscall.Errno{syscall.EMFILE, syscall.ENFILE},
 	},
 	{Unavailable, true, "give the process more memory", []syscall.Errno{syscall.ENOMEM}},
-	{
-		Unavailable,
-		false,
-		"make it readable and writable for this user, or set node.data_dir to another directory",
-		[]syscall.Errno{syscall.EACCES, syscall.EPERM, syscall.EROFS},
-	},
+	{Unavailable, false, readOnlyAdvice, []syscall.Errno{syscall.EROFS}},
+	{Unavailable, false, permissionAdvice, []syscall.Errno{syscall.EACCES, syscall.EPERM}},
 	{Unavailable, false, "check the disk and its connection", []syscall.Errno{syscall.EIO}},
 }
 
-// File returns the error for a server file or directory that cannot be used. It reports Corrupt only if
+// File returns the error for a file or directory that cannot be used. It reports Corrupt only if
 // cause is not an operating system error, and only then suggests remedy, which may lose data. If cause
 // contains an *Error, that error is returned unchanged.
+//
+// Use FileIn or DataFile if a setting or a flag chooses the directory.
 func File(name string, cause error, remedy string) *Error {
+	return FileIn("" /* setting */, name, cause, remedy)
+}
+
+// DataFile is File for a node's data directory and everything below it.
+func DataFile(name string, cause error, remedy string) *Error {
+	return FileIn("node.data_dir", name, cause, remedy)
+}
+
+// FileIn is File for the directory that a setting or a flag chooses, and everything below it.
+func FileIn(setting, name string, cause error, remedy string) *Error {
 	if e, ok := errors.AsType[*Error](cause); ok {
 		return e
 	}
@@ -44,14 +53,19 @@ func File(name string, cause error, remedy string) *Error {
 	if pathErr, ok := errors.AsType[*fs.PathError](cause); ok && strings.Contains(name, pathErr.Path) {
 		reason = pathErr.Err // name already includes the path
 	}
+	origin := ""
+	if setting != "" {
+		origin = "; the directory is set by " + setting
+	}
 
 	for _, class := range systemErrors {
 		if matchesErrno(cause, class.causes) {
-			return New(class.code, "%s cannot be used: %v; %s", name, reason, class.advice).Wrap(cause)
+			advice := cmp.Or(AccessAdvice(cause), class.advice)
+			return New(class.code, "%s cannot be used: %v; %s%s", name, reason, advice, origin).Wrap(cause)
 		}
 	}
 	if _, ok := errors.AsType[syscall.Errno](cause); ok {
-		return New(Unavailable, "%s cannot be used: %v", name, reason).Wrap(cause)
+		return New(Unavailable, "%s cannot be used: %v%s", name, reason, origin).Wrap(cause)
 	}
 	return New(Corrupt, "%s is damaged: %v; %s", name, cause, remedy).Wrap(cause)
 }

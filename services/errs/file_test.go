@@ -20,7 +20,7 @@ func TestFileDistinguishesDamageFromSystemErrors(t *testing.T) {
 		{opening(syscall.EMFILE), Unavailable, "ulimit -n"},
 		{fmt.Errorf("reading: %w", opening(syscall.ENFILE)), Unavailable, "ulimit -n"},
 		{opening(syscall.EACCES), Unavailable, "readable and writable"},
-		{syscall.EROFS, Unavailable, "readable and writable"},
+		{syscall.EROFS, Unavailable, "ReadWritePaths="},
 		{syscall.ENOSPC, StorageFull, "free some disk space"},
 		{errors.New("file resize error: no space left on device"), StorageFull, "free some disk space"},
 		{syscall.EIO, Unavailable, "check the disk"},
@@ -41,6 +41,20 @@ func TestFileDistinguishesDamageFromSystemErrors(t *testing.T) {
 		short := c.code == StorageFull || strings.Contains(c.advice, "ulimit")
 		if IsShortage(c.cause) != short {
 			t.Errorf("%v is called a shortage: %v", c.cause, !short)
+		}
+	}
+}
+
+func TestFileErrorsNameOnlyTheSettingOfTheirDirectory(t *testing.T) {
+	for _, cause := range []error{syscall.EACCES, syscall.EROFS, syscall.ENOSPC, syscall.ENOTDIR} {
+		if message := FileIn("backup.dir", "it", cause, "").Message; !strings.HasSuffix(message, "set by backup.dir") {
+			t.Errorf("an error of the backup directory is %q", message)
+		}
+		if message := DataFile("it", cause, "").Message; !strings.HasSuffix(message, "set by node.data_dir") {
+			t.Errorf("an error of the data directory is %q", message)
+		}
+		if message := File("it", cause, "").Message; strings.Contains(message, "set by") {
+			t.Errorf("an error of a file without a setting is %q", message)
 		}
 	}
 }

@@ -62,6 +62,10 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 			err = s.authorizer.authorize(newest, &p, a, r)
 		}
 	}
+	if err != nil && p.Trial.Covers(a, r) {
+		p.Trial.Exceed()
+		return s.Allow(ctx, p, auth.Read, r)
+	}
 	if err == nil {
 		p.Granted.Add(a, r)
 	}

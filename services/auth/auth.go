@@ -29,6 +29,8 @@ type Principal struct {
 	Permit *Permit
 	// Areas, if set, is the tree of areas that rules apply to, for a request that changes that tree as it goes.
 	Areas AreaTree
+	// Trial is set for a request whose writes are only tried, and never committed.
+	Trial *Trial
 }
 
 // Anonymous is the user name of an unauthenticated caller.

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/state"
 )
@@ -21,6 +22,7 @@ type Draft struct {
 	Writes   int                           // how many commands have changed something
 	Deferred []func(context.Context) error // from AfterCommit
 	Drift    []fielddiff.FieldChange       // what the last of these would change, beyond what its commands imply
+	Losses   []string                      // what it would destroy, each as a clause for a warning
 	Awaited  error                         // from Awaits
 	Checkers Checkers                      // from SubmitChecked; whoever commits the draft must pass its steps through them
 
@@ -65,10 +67,17 @@ func AfterCommit(ctx context.Context, effect func(context.Context) error) error 
 var ErrAwaited = errors.New("it has not been supplied yet")
 
 // Awaits reports whether an operation may store a definition despite err, provided that it does not run.
-// Only a draft allows that, and whoever commits it must look at Awaited.
+// Only a draft allows that, and whoever commits it must look at Awaited. In an auth.Trial, it also allows a
+// definition that refers to what the caller may not read.
 func Awaits(ctx context.Context, err error) bool {
 	d := DraftOf(ctx)
-	if d == nil || !errors.Is(err, ErrAwaited) {
+	if d == nil {
+		return false
+	}
+
+	if trial := auth.FromContext(ctx).Trial; trial != nil && errs.Has(err, errs.Forbidden) {
+		trial.Exceed()
+	} else if !errors.Is(err, ErrAwaited) {
 		return false
 	}
 	d.Awaited = err

@@ -61,19 +61,21 @@ backup:
   every: 24h
   keepFor: 168h
 
-# A hook applies this manifest as root after each installation and upgrade; see docs/manifests.md.
+# A hook applies this manifest as root after each installation, upgrade and rollback; see docs/manifests.md.
 manifest:
-  # The manifest, as a map or as text in YAML. It is stored in a ConfigMap, so take passwords from env.
+  # The manifest, as a map or as text in YAML. It is stored in a ConfigMap, so take passwords from Secrets.
   content:
   # A ConfigMap with more files, whose keys end in .yaml, .json or .toml.
   existingConfigMap: ""
-  # The flags --set, --prune and --yes of `nekoq apply`. The default set is helm-NAME.
+  # The flags --set, --prune and --yes of `nekoq apply`. The default set is helm-NAME, even if a file names another.
   set: ""
   prune: false
   assumeYes: false
   # For the hook's container. The default limit of its memory is 128Mi.
   env: []
   envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
   resources: {}
 
 # Needs the Prometheus Operator.

@@ -49,7 +49,7 @@ securityContext: {{ include "nekoq.override" (list (include "nekoq.containerSecu
 {{- $openshift = $openshift.enabled }}
 {{- end -}}
 runAsNonRoot: true
-{{- if not $openshift }}
+{{- if ne (toString $openshift) "true" }}
 runAsUser: 10001
 runAsGroup: 10001
 fsGroup: 10001

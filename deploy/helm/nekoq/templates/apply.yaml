@@ -32,12 +32,18 @@ metadata:
   name: {{ $cluster }}-apply
   {{- include "nekoq.metadata" . | nindent 2 }}
   annotations:
-    helm.sh/hook: post-install,post-upgrade
+    {{- /* Without bootstrap, an installation waits for a backup to be restored. */}}
+    helm.sh/hook: {{ if .Values.bootstrap }}post-install,{{ end }}post-upgrade,post-rollback
     # The finished Job stays, since its log lists the changes.
     helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  backoffLimit: 0
+  # It tries again while the cluster is unavailable (exit codes 5 and 6), as it is before the first pod is ready.
+  backoffLimit: 6
+  podFailurePolicy:
+    rules:
+      - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+      - { action: FailJob, onExitCodes: { operator: NotIn, values: [5, 6] } }
   # A Job for which Helm has long stopped waiting must not apply anything.
   activeDeadlineSeconds: 900
   ttlSecondsAfterFinished: 86400
@@ -51,7 +57,7 @@ spec:
             - apply
             - {{ $manifest.set | default (print "helm-" $cluster) | print "--set=" | quote }}
             {{- range $volume, $_ := $sources }}
-            - --file=/manifests/{{ $volume }}
+            - --file=/run/manifests/{{ $volume }}
             {{- end }}
             {{- if $manifest.prune }}
             - --prune
@@ -63,7 +69,6 @@ spec:
           resources: {{ $manifest.resources | default (include "nekoq.smallResources" . | fromYaml) | toJson }}
           env:
             - { name: NEKOQ_ENDPOINTS, value: "{{ $cluster }}.{{ .Release.Namespace }}.svc:9313" }
-            - { name: NEKOQ_TIMEOUT, value: 10m }
             - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
             - name: NEKOQ_TOKEN
               valueFrom: { secretKeyRef: { name: {{ $cluster }}-cluster, key: root-token } }
@@ -77,7 +82,10 @@ spec:
             - { name: cluster, mountPath: /run/nekoq, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             {{- range $volume, $_ := $sources }}
-            - { name: {{ $volume }}, mountPath: /manifests/{{ $volume }}, readOnly: true }
+            - { name: {{ $volume }}, mountPath: /run/manifests/{{ $volume }}, readOnly: true }
+            {{- end }}
+            {{- range $manifest.extraVolumeMounts }}
+            - {{ toJson . }}
             {{- end }}
       volumes:
         - name: cluster
@@ -87,5 +95,8 @@ spec:
         - { name: tmp, emptyDir: {} }
         {{- range $volume, $configMap := $sources }}
         - { name: {{ $volume }}, configMap: { name: {{ quote $configMap }} } }
+        {{- end }}
+        {{- range $manifest.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
 {{- end }}

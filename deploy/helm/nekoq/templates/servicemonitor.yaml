@@ -24,4 +24,6 @@ spec:
           secret: { name: {{ include "nekoq.clusterName" . }}-cluster, key: ca.pem }
       relabelings:
         - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
+        # The rule NekoQNodeDown recognises a node by this label, even one that has never responded.
+        - { action: replace, replacement: nekoq, targetLabel: product }
 {{- end }}

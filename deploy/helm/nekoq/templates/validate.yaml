@@ -19,16 +19,21 @@
 {{- $_ := set .Release $claim .Chart.Name }}
 
 {{- /* Under another name, the pods would get new claims and create an empty cluster. */}}
+{{- $voters := dict }}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
 {{- $labels := .spec.selector.matchLabels | default dict }}
 {{- $app := get $labels "app.kubernetes.io/name" }}
 {{- $owner := dig "metadata" "annotations" "nekoq/owner" "" . }}
 {{- $predatesOwners := and (not $owner) (eq $app "nekoq") (eq .metadata.name $.Release.Name) }}
 {{- $isOurs := or $predatesOwners (eq $owner (include "nekoq.owner" $)) }}
-{{- $isRenamed := or (ne .metadata.name $cluster) (ne $app (get $selector "app.kubernetes.io/name")) }}
-{{- if and $isOurs $isRenamed (eq (get $labels "app.kubernetes.io/component") "voter") }}
-{{- fail (printf "the cluster %s cannot be renamed, because its volumes and its selector would stay behind; keep nameOverride and fullnameOverride as they were, or restore a backup into a new release" .metadata.name) }}
+{{- if and $isOurs (eq (get $labels "app.kubernetes.io/component") "voter") }}
+{{- $_ := set $voters .metadata.name $app }}
 {{- end }}
+{{- end }}
+{{- if and $voters (ne (get $voters $cluster) (get $selector "app.kubernetes.io/name")) }}
+{{- $problem := printf "the cluster %s cannot be renamed, because its volumes and its selector would stay behind" (keys $voters | sortAlpha | first) }}
+{{- $remedy := "keep nameOverride and fullnameOverride as they were, or restore a backup into a new release" }}
+{{- fail (printf "%s; %s. To add a second cluster, upgrade once without it, and give it an alias of its own" $problem $remedy) }}
 {{- end }}
 
 {{- range $key, $value := .Values.podLabels }}
@@ -49,6 +54,12 @@
 
 {{- if and .Values.backup.url .Values.backup.existingClaim }}
 {{- fail "set either backup.url or backup.existingClaim" }}
+{{- end }}
+
+{{- with .Values.manifest }}
+{{- if and .prune (not .content) (not .existingConfigMap) }}
+{{- fail "manifest.prune needs manifest.content or manifest.existingConfigMap; to delete all items, make the content an empty list such as \"topics: []\"" }}
+{{- end }}
 {{- end }}
 
 {{- range $key, $value := .Values.settings }}

@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -22,12 +25,12 @@ import (
 // Prometheus reports no error for a query that names no series.
 func TestMonitoringFilesNameMetricsOfANewNode(t *testing.T) {
 	t.Parallel()
-	// Only a cluster has Raft, and the listeners need real time.
+	// Only a cluster has Raft and a continuous backup, and the listeners need real time.
 	const anyPort = "127.0.0.1:0"
 	local := nodes.Local(t, func(c *configs.Config) { c.Etcd.Listen, c.Consul.Listen, c.NATS.Listen = anyPort, anyPort, anyPort })
 	exported := sendExpanded(t, local.App, "GET /metrics", nil)
 	virtual.Test(t, func(t *testing.T) {
-		exported += sendExpanded(t, nodes.NewCluster(t, nodes.Options{Nodes: 1}).Nodes[0].App, "GET /metrics", nil)
+		exported += metricsOf(t, startUploading(t, 1).first)
 	})
 
 	selector := regexp.MustCompile(`\b((?:nekoq|process)_\w+)(\{.*?\})?`)
@@ -44,6 +47,30 @@ func TestMonitoringFilesNameMetricsOfANewNode(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOnlyAContinuousBackupHasALag(t *testing.T) {
+	const lag = "nekoq_backup_lag_seconds"
+	virtual.Test(t, func(t *testing.T) {
+		assert.NotContains(t, metricsOf(t, nodes.NewCluster(t, nodes.Options{Nodes: 1}).Nodes[0]), lag, "without backups")
+		assert.NotContains(t, metricsOf(t, startUploading(t, 0).first), lag, "with full backups only")
+
+		u := startUploading(t, 3)
+		uploader := u.status().Node
+		for _, n := range u.cluster.Nodes {
+			hasLag := strings.Contains(metricsOf(t, n), lag)
+			assert.Equal(t, n.Config.Node.ID == uploader, hasLag, "node %s", n.Config.Node.ID)
+		}
+	})
+}
+
+// metricsOf returns the metrics of a node as Prometheus would scrape them.
+func metricsOf(t *testing.T, n *nodes.Node) string {
+	response := httptest.NewRecorder()
+	handler := promhttp.HandlerFor(n.App.Gatherer(), promhttp.HandlerOpts{})
+	handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	require.Equal(t, http.StatusOK, response.Code)
+	return response.Body.String()
 }
 
 // gaugeOf returns the gauge of a node that has the given label values, in the order of their names.

@@ -217,8 +217,9 @@ func (s *Service) listOnBackupNode(ctx context.Context, cfg *Config) (*api.Backu
 
 var (
 	failedMetric = prometheus.NewDesc("nekoq_backup_failed", "1 while this node reports backup_failed: a step of its backups has failed, or the last one is incomplete.", nil, nil)
-	lagMetric    = prometheus.NewDesc("nekoq_backup_lag_seconds", "How long the continuous backup has been behind, or its slowest event log.", nil, nil)
 
+	lagMetric = prometheus.NewDesc("nekoq_backup_lag_seconds",
+		"How long the continuous backup has been behind, or its slowest event log. Absent unless this node uploads it.", nil, nil)
 	checkedMetric = prometheus.NewDesc("nekoq_backup_checked_timestamp_seconds",
 		"On the leader: every object of the restorable periods was in the store at this time or later.", nil, nil)
 	successMetric = prometheus.NewDesc("nekoq_backup_last_success_timestamp_seconds",
@@ -247,14 +248,19 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	if status.EventLogs != nil {
 		lag = max(lag, status.EventLogs.Lag)
 	}
-	out <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, time.Duration(lag).Seconds())
+	// Without a log to restore, a zero would say that the backup is current.
+	hasLog := status.Continuous && len(status.Periods) > 0
+	if hasLog || lag > 0 {
+		out <- prometheus.MustNewConstMetric(lagMetric, prometheus.GaugeValue, time.Duration(lag).Seconds())
+	}
+
 	if status.CheckedAt != nil {
 		out <- prometheus.MustNewConstMetric(checkedMetric, prometheus.GaugeValue, float64(status.CheckedAt.Unix()))
 	}
 
 	times := c.lastSuccesses(status)
-	if n := len(status.Periods); n > 0 && status.Continuous {
-		times["log"] = &status.Periods[n-1].To
+	if hasLog {
+		times["log"] = &status.Periods[len(status.Periods)-1].To
 	}
 	for target, last := range times {
 		out <- prometheus.MustNewConstMetric(successMetric, prometheus.GaugeValue, float64(cmp.Or(last, new(time.Unix(0, 0))).Unix()), target)

@@ -1,23 +1,24 @@
-# Prometheus alerting rules for NekoQ; see docs/monitoring.md. Each cluster is one scrape job with "nekoq" in its name.
+# Prometheus alerting rules for NekoQ; see docs/monitoring.md.
+# Each cluster is one scrape job. In Kubernetes, the label namespace separates jobs of the same name.
 groups:
   - name: nekoq-attention
     rules:
       - alert: NekoQProblem
-        expr: max by (job, code) (nekoq_attention{severity="bad"}) > 0
+        expr: max by (namespace, job, code) (nekoq_attention{severity="bad"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "NekoQ reports {{ $labels.code }}. Run nekoq cluster attention for the remedy."
 
       - alert: NekoQWarning
-        expr: max by (job, code) (nekoq_attention{severity="warn",code!~"maintenance|versions_differ|upgrade_pending|migration_in_progress"}) > 0
+        expr: max by (namespace, job, code) (nekoq_attention{severity="warn",code!~"maintenance|versions_differ|upgrade_pending|migration_in_progress"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "NekoQ warns of {{ $labels.code }}. Run nekoq cluster attention for the remedy."
 
       - alert: NekoQChangeUnfinished
-        expr: max by (job, code) (nekoq_attention{code=~"maintenance|versions_differ|upgrade_pending|migration_in_progress"}) > 0
+        expr: max by (namespace, job, code) (nekoq_attention{code=~"maintenance|versions_differ|upgrade_pending|migration_in_progress"}) > 0
         for: 1d
         labels: {severity: warning}
         annotations:
@@ -25,12 +26,31 @@ groups:
 
   - name: nekoq-nodes
     rules:
+      # A target is a node if it has the label that the Helm chart adds, if its job says so, or if it has responded as one.
       - alert: NekoQNodeDown
-        expr: up{job=~".*nekoq.*"} == 0
+        expr: |
+          up{product="nekoq"} == 0
+          or up{job=~".*nekoq.*"} == 0
+          or (up == 0 and on (namespace, job, instance) last_over_time(nekoq_build_info[1w]))
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
+
+      # Without pods there are no targets, so none is down.
+      - alert: NekoQClusterGone
+        expr: group by (namespace, job) (last_over_time(nekoq_build_info[1d])) unless group by (namespace, job) (up)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus finds no node of {{ $labels.job }} any more."
+
+      - alert: NekoQNotMonitored
+        expr: absent(nekoq_build_info)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No NekoQ node reports metrics, so the rules that need them are silent."
 
       - alert: NekoQCertificateExpires
         expr: nekoq_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -40,13 +60,13 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than a week left."
 
       - alert: NekoQLeaderUnstable
-        expr: max by (job) (increase(nekoq_raftnode_leadership_changes_total[1h])) > 5
+        expr: max by (namespace, job) (increase(nekoq_raftnode_leadership_changes_total[1h])) > 5
         labels: {severity: warning}
         annotations:
           summary: "The leader keeps changing. Check the network and the disks."
 
       - alert: NekoQWritesSlow
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(nekoq_raftnode_commit_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(nekoq_raftnode_commit_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -73,7 +93,7 @@ groups:
           summary: "{{ $labels.instance }} stalls, so leases expire late."
 
       - alert: NekoQSessionsEvicted
-        expr: max by (job) (increase(nekoq_state_sessions_evicted_total[10m])) > 0
+        expr: max by (namespace, job) (increase(nekoq_state_sessions_evicted_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Too many clients write, or they exit without closing their sessions."
@@ -88,21 +108,21 @@ groups:
           summary: "REST requests keep failing on {{ $labels.instance }}."
 
       - alert: NekoQClientPortErrors
-        expr: sum by (job, instance) (increase(nekoq_wire_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
+        expr: sum by (namespace, job, instance) (increase(nekoq_wire_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Requests of the Go SDK or the CLI keep failing on {{ $labels.instance }}."
 
       - alert: NekoQEtcdErrors
-        expr: sum by (job, instance) (increase(nekoq_etcd_failed_requests_total{code=~"Unknown|Internal|Unavailable|DataLoss"}[5m])) > 0
+        expr: sum by (namespace, job, instance) (increase(nekoq_etcd_failed_requests_total{code=~"Unknown|Internal|Unavailable|DataLoss"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Requests of etcd clients keep failing on {{ $labels.instance }}."
 
       - alert: NekoQConsulErrors
-        expr: sum by (job, instance) (increase(nekoq_consul_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
+        expr: sum by (namespace, job, instance) (increase(nekoq_consul_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -111,39 +131,39 @@ groups:
   - name: nekoq-work
     rules:
       - alert: NekoQQueueBehind
-        expr: max by (job, queue) (nekoq_mq_oldest_seconds and nekoq_mq_waiting > 0) > 900
+        expr: max by (namespace, job, queue) (nekoq_mq_oldest_seconds and nekoq_mq_waiting > 0) > 900
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Messages in {{ $labels.queue }} wait for over 15 minutes."
 
       - alert: NekoQDeadLettersDropped
-        expr: max by (job, queue) (increase(nekoq_mq_dead_dropped_total[10m])) > 0
+        expr: max by (namespace, job, queue) (increase(nekoq_mq_dead_dropped_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.queue }} drops dead letters."
 
       - alert: NekoQMessagesUnrouted
-        expr: max by (job, topic) (increase(nekoq_mq_unrouted_total[5m])) > 0
+        expr: max by (namespace, job, topic) (increase(nekoq_mq_unrouted_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} keep reaching no queue."
 
       - alert: NekoQNATSMessagesLost
-        expr: sum by (job, instance) (increase(nekoq_nats_dropped_total[10m])) > 0 or increase(nekoq_nats_slow_consumers_total[10m]) > 0
+        expr: sum by (namespace, job, instance) (increase(nekoq_nats_dropped_total[10m])) > 0 or increase(nekoq_nats_slow_consumers_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops core NATS messages."
 
       - alert: NekoQJobsMissed
-        expr: max by (job) (increase(nekoq_jobs_due_total{as="missed"}[10m])) > 0
+        expr: max by (namespace, job) (increase(nekoq_jobs_due_total{as="missed"}[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Scheduled runs were missed."
 
       - alert: NekoQJobsLate
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(nekoq_jobs_late_seconds_bucket[5m]))) > 5
+        expr: histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(nekoq_jobs_late_seconds_bucket[5m]))) > 5
         for: 10m
         labels: {severity: warning}
         annotations:

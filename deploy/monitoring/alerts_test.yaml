@@ -52,6 +52,57 @@ tests:
           - exp_labels: {job: nekoq, severity: critical, instance: n1}
             exp_annotations: {summary: "Prometheus cannot scrape n1."}
 
+  # Under any name: a node of the chart that never responds, a node that stops, and another program.
+  - interval: 1m
+    input_series:
+      - series: up{job="queue",instance="queue-0",product="nekoq"}
+        values: 0+0x60
+      - series: up{job="pods",instance="node"}
+        values: 1+0x30 0+0x30
+      - series: nekoq_build_info{job="pods",instance="node"}
+        values: 1+0x30 stale
+      - series: up{job="pods",instance="other"}
+        values: 0+0x60
+    alert_rule_test:
+      - alertname: NekoQNodeDown
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {job: queue, severity: critical, instance: queue-0, product: nekoq}
+            exp_annotations: {summary: "Prometheus cannot scrape queue-0."}
+          - exp_labels: {job: pods, severity: critical, instance: node}
+            exp_annotations: {summary: "Prometheus cannot scrape node."}
+
+  # A healthy cluster of the same name does not hide the one that is gone.
+  - interval: 1m
+    input_series:
+      - series: up{namespace="shop",job="queue",instance="queue-0"}
+        values: 1+0x30 stale
+      - series: nekoq_build_info{namespace="shop",job="queue",instance="queue-0"}
+        values: 1+0x30 stale
+      - series: up{namespace="staging",job="queue",instance="queue-0"}
+        values: 1+0x60
+      - series: nekoq_build_info{namespace="staging",job="queue",instance="queue-0"}
+        values: 1+0x60
+    alert_rule_test:
+      - {alertname: NekoQClusterGone, eval_time: 30m}
+      - alertname: NekoQClusterGone
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {namespace: shop, job: queue, severity: critical}
+            exp_annotations: {summary: "Prometheus finds no node of queue any more."}
+
+  - interval: 1m
+    input_series:
+      - series: nekoq_build_info{job="nekoq",instance="n1"}
+        values: 1+0x30 stale
+    alert_rule_test:
+      - {alertname: NekoQNotMonitored, eval_time: 30m}
+      - alertname: NekoQNotMonitored
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "No NekoQ node reports metrics, so the rules that need them are silent."}
+
   - interval: 1m
     input_series:
       - series: nekoq_certificate_expiry_timestamp_seconds{job="nekoq",instance="n1",certificate="ca"}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,21 +32,57 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-func TestDashboardQueriesParse(t *testing.T) {
+// The selected cluster has stopped reporting, while another cluster of the same name is healthy.
+func TestDashboardShowsNoValueForAnAbsentCluster(t *testing.T) {
 	t.Parallel()
+	text := monitoringFile(t, "dashboard.json")
 	var dashboard struct {
-		Panels []struct{ Targets []struct{ Expr string } }
-	}
-	require.NoError(t, json.Unmarshal([]byte(monitoringFile(t, "dashboard.json")), &dashboard))
-	require.NotEmpty(t, dashboard.Panels)
-
-	rules := []byte("groups:\n- name: dashboard\n  rules:\n")
-	for i, panel := range dashboard.Panels {
-		for j, target := range panel.Targets {
-			rules = fmt.Appendf(rules, "  - {record: panel_%d_%d, expr: %q}\n", i, j, strings.ReplaceAll(target.Expr, "$__rate_interval", "1m"))
+		Panels []struct {
+			Title   string
+			Targets []struct{ RefID, Expr string }
 		}
 	}
+	require.NoError(t, json.Unmarshal([]byte(text), &dashboard))
+	require.NotEmpty(t, dashboard.Panels)
+
+	tests := []byte("tests:\n- interval: 1m\n  input_series:\n")
+	metrics := regexp.MustCompile(`\b(nekoq|process)_\w+`).FindAllString(text, -1)
+	slices.Sort(metrics)
+	for _, name := range slices.Compact(metrics) {
+		tests = fmt.Appendf(tests, "  - {series: '%s{job=\"queue\",namespace=\"shop\"}', values: 1+1x10 stale}\n", name)
+		tests = fmt.Appendf(tests, "  - {series: '%s{job=\"queue\",namespace=\"staging\"}', values: 1+1x30}\n", name)
+	}
+
+	showAbsence := map[string]string{
+		"Nodes up A":        `{value: 0}`,
+		"Needs attention B": `{value: 1, labels: '{job="queue",namespace="shop"}'}`,
+	}
+	variables := strings.NewReplacer("$__rate_interval", "5m", "$job", "queue", "$namespace", "shop")
+	tests = append(tests, "  promql_expr_test:\n"...)
+	for _, panel := range dashboard.Panels {
+		for _, target := range panel.Targets {
+			samples := showAbsence[panel.Title+" "+target.RefID]
+			tests = fmt.Appendf(tests, "  - {expr: %q, eval_time: 30m, exp_samples: [%s]}\n", variables.Replace(target.Expr), samples)
+		}
+	}
+
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "rules.yaml"), rules, 0o600))
-	run(t, dir, nil, "promtool", "check", "rules", "rules.yaml")
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "tests.yaml"), tests, 0o600))
+	run(t, dir, nil, "promtool", "test", "rules", "tests.yaml")
+}
+
+func TestChartLabelsItsNodesForTheRules(t *testing.T) {
+	t.Parallel()
+	type relabeling struct {
+		Replacement string
+		TargetLabel string `yaml:"targetLabel"`
+	}
+	type monitor struct {
+		Spec struct {
+			Endpoints []struct{ Relabelings []relabeling }
+		}
+	}
+
+	endpoint := render[monitor](t, "servicemonitor.yaml", "serviceMonitor.enabled=true,fullnameOverride=queue")[0].Spec.Endpoints[0]
+	assert.Contains(t, endpoint.Relabelings, relabeling{Replacement: "nekoq", TargetLabel: "product"})
 }

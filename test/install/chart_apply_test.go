@@ -100,13 +100,13 @@ func (r *release) runApplyHook(job *pod, values string) (string, error) {
 	return output("", nil, job.enter(job.command(c, c.Command...))...)
 }
 
-// The steps of a restore install the chart without bootstrap, and could not wait for the hook.
-func TestChartAppliesNothingBeforeARestore(t *testing.T) {
+func TestChartAppliesAManifestOnlyWhenItIsSafe(t *testing.T) {
 	t.Parallel()
 	events := func(values string) []string {
 		hook := render[applyHook](t, "apply.yaml", withManifest+","+values)[1]
 		return strings.Split(hook.Metadata.Annotations["helm.sh/hook"], ",")
 	}
 	assert.Equal(t, []string{"post-install", "post-upgrade", "post-rollback"}, events("bootstrap=true"))
-	assert.Equal(t, []string{"post-upgrade", "post-rollback"}, events("bootstrap=false"))
+	assert.NotContains(t, events("bootstrap=false"), "post-install", "the pods wait for a restore")
+	assert.NotContains(t, events("manifest.assumeYes=true"), "post-rollback", "the yes was for another change")
 }

@@ -23,6 +23,16 @@ data:
   {{- end }}
 {{- end }}
 
+{{- $events := list "post-install" "post-upgrade" "post-rollback" }}
+{{- /* Without bootstrap, an installation waits for a backup to be restored. */}}
+{{- if not .Values.bootstrap }}
+{{- $events = without $events "post-install" }}
+{{- end }}
+{{- /* A yes from the past must not delete what was created since. */}}
+{{- if $manifest.assumeYes }}
+{{- $events = without $events "post-rollback" }}
+{{- end }}
+
 {{- if $sources }}
 ---
 # Applies the manifest, and fails the release if it cannot.
@@ -32,8 +42,7 @@ metadata:
   name: {{ $cluster }}-apply
   {{- include "nekoq.metadata" . | nindent 2 }}
   annotations:
-    {{- /* Without bootstrap, an installation waits for a backup to be restored. */}}
-    helm.sh/hook: {{ if .Values.bootstrap }}post-install,{{ end }}post-upgrade,post-rollback
+    helm.sh/hook: {{ join "," $events }}
     # The finished Job stays, since its log lists the changes.
     helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-failed

@@ -20,10 +20,13 @@ func (s *Service) knownAreas(ctx context.Context) []string {
 	if tree == nil {
 		return []string{rootArea}
 	}
+	p := auth.FromContext(ctx)
+	if p.Areas != nil { // the request is a manifest, which may have created areas
+		tree = p.Areas
+	}
 	all := append(tree.Below(rootArea), rootArea)
 	slices.Sort(all)
 
-	p := auth.FromContext(ctx)
 	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
 	if s.IsOff() || isInternal(p.Door) || len(s.See(p, api.SetRole.Needs(&api.SetRoleRequest{})[0])) > 0 {
 		return all

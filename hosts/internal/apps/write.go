@@ -47,10 +47,10 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if err := requireProtocol(view, &spec); err != nil {
 			return err
 		}
-		if err := s.checkPlatforms(view, r.Area, &spec); err != nil {
+		if err := s.checkPlatforms(ctx, view, r.Area, &spec); err != nil {
 			return err
 		}
-		if err := s.checkSelector(view, r.AppRef, &spec); err != nil {
+		if err := s.checkSelector(ctx, view, r.AppRef, &spec); err != nil {
 			return err
 		}
 
@@ -103,7 +103,7 @@ func checkUploads(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
 }
 
 // checkSelector rejects a definition that would take an app off all of its hosts, as a mistyped label does.
-func (s *Service) checkSelector(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
+func (s *Service) checkSelector(ctx context.Context, view *state.View, ref api.AppRef, spec *api.AppSpec) error {
 	app, err := s.getApp(view, ref.String())
 	if errs.Has(err, errs.NotFound) || (err == nil && app.Stopped) {
 		return nil
@@ -111,7 +111,7 @@ func (s *Service) checkSelector(view *state.View, ref api.AppRef, spec *api.AppS
 		return err
 	}
 	hosts, err := allHosts(view)
-	if err != nil || slices.ContainsFunc(hosts, func(host *table.Host) bool { return s.selects(ref.Area, spec, host) }) {
+	if err != nil || slices.ContainsFunc(hosts, func(host *table.Host) bool { return s.selects(ctx, ref.Area, spec, host) }) {
 		return err
 	}
 
@@ -124,15 +124,21 @@ func (s *Service) checkSelector(view *state.View, ref api.AppRef, spec *api.AppS
 		With(errs.Detail{Field: "hosts"})
 }
 
-func (s *Service) selects(area string, spec *api.AppSpec, host *table.Host) bool {
-	return !host.Cluster && api.HasLabels(host.Labels, spec.Hosts) && s.Within(host.Area, area)
+func (s *Service) selects(ctx context.Context, area string, spec *api.AppSpec, host *table.Host) bool {
+	if host.Cluster || !api.HasLabels(host.Labels, spec.Hosts) {
+		return false
+	}
+	if tree := auth.FromContext(ctx).Areas; tree != nil { // the request is a manifest, which may have moved areas
+		return host.Area == area || slices.Contains(tree.Levels(host.Area), area)
+	}
+	return s.Within(host.Area, area)
 }
 
 // checkPlatforms rejects a definition that has no package for one of the hosts that it selects.
-func (s *Service) checkPlatforms(view *state.View, area string, spec *api.AppSpec) error {
+func (s *Service) checkPlatforms(ctx context.Context, view *state.View, area string, spec *api.AppSpec) error {
 	var lacking *table.Host
 	err := table.ScanHosts(view, "", func(host *table.Host) bool {
-		if len(spec.Package) > 0 && packageFor(spec.Package, host) == "" && s.selects(area, spec, host) {
+		if len(spec.Package) > 0 && packageFor(spec.Package, host) == "" && s.selects(ctx, area, spec, host) {
 			lacking = host
 		}
 		return lacking == nil

@@ -26,7 +26,14 @@ const policyWait = 2 * time.Second
 
 // SetPolicy creates or replaces a policy.
 func (s *Service) SetPolicy(ctx context.Context, req *api.SetPolicyRequest) (*api.Policy, error) {
-	set, err := declaration.ParsePolicy(req)
+	definition, err := declaration.WithMilliseconds("definition", req.Definition)
+	if err != nil {
+		return nil, err
+	}
+	converted := *req
+	converted.Definition = definition
+
+	set, err := declaration.ParsePolicy(&converted)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +102,11 @@ func toAPIPolicy(p *topology.Policy) *api.Policy {
 
 // ConfigureQueue replaces the settings of a queue.
 func (s *Service) ConfigureQueue(ctx context.Context, req *api.ConfigureQueueRequest) (*api.Queue, error) {
-	settings, err := declaration.ParseSettings(req.Queue, req.Settings)
+	keys, err := declaration.WithMilliseconds("settings", req.Settings)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := declaration.ParseSettings(req.Queue, keys)
 	if err != nil {
 		return nil, err
 	}

@@ -81,6 +81,9 @@ func (k policyKind) put(r *request) (any, error) {
 	if body.Pattern == nil {
 		return nil, errs.New(errs.InvalidArgument, "pattern: missing; use .* for all names")
 	}
+	if err := declaration.RejectDurations("definition", body.Definition); err != nil {
+		return nil, err
+	}
 
 	_, exists := r.topo.GetPolicy(declaration.PolicyID(k.id(r)))
 	spec := api.PolicySpec{Pattern: *body.Pattern, ApplyTo: body.ApplyTo, Priority: int64(body.Priority), Definition: body.Definition}

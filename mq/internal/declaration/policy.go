@@ -3,6 +3,7 @@ package declaration
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -122,6 +123,15 @@ func checkPolicyValue(key string, value content.Value) error {
 		}
 		return api.CheckResourceName("name", name)
 	}
+
+	_, isInteger := value.AsInt()
+	if !isInteger && slices.Contains(rabbitpolicy.DurationKeys, key) {
+		return fmt.Errorf("expected an integer number of milliseconds, got %q", value.Text())
+	}
+	if !isInteger && slices.Contains(rabbitpolicy.LimitKeys, key) {
+		return fmt.Errorf("expected an integer, got %q", value.Text())
+	}
+
 	for _, argument := range queueArguments {
 		if argument.name == "x-"+key {
 			return argument.check(value)

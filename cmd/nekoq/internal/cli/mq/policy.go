@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -145,9 +144,8 @@ func policyValue(key, text string) any {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && slices.Contains(rabbitpolicy.LimitKeys, key) {
 		return n
 	}
-	isTime := key == "message-ttl" || key == "expires" || key == "consumer-timeout"
-	if d, err := time.ParseDuration(text); err == nil && isTime && d%time.Millisecond == 0 {
-		return d.Milliseconds()
+	if milliseconds, err := rabbitpolicy.ParseMilliseconds(text); err == nil && slices.Contains(rabbitpolicy.DurationKeys, key) {
+		return milliseconds
 	}
 	return text
 }

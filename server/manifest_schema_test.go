@@ -15,89 +15,228 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/filevalue"
 	"nekoq/manifest/api"
 	"nekoq/warehouse/config/format"
 )
 
-// manifestSchema derives the JSON Schema of a manifest file from the OpenAPI document.
-func manifestSchema(t *testing.T) []byte {
-	type object = map[string]any
+type schemaObject = map[string]any
+
+// manifestSchema is the JSON Schema of a manifest file.
+type manifestSchema struct {
+	root schemaObject
+	defs map[string]schemaObject
+}
+
+// newManifestSchema derives the schema from the OpenAPI document.
+func newManifestSchema(t *testing.T) *manifestSchema {
 	var doc struct {
-		Components struct{ Schemas map[string]object }
+		Components struct{ Schemas map[string]schemaObject }
 	}
 	require.NoError(t, json.NewDecoder(serveRequest(t, inProcess(t, nil), "GET", "/openapi.json", "").Body).Decode(&doc))
 
-	defs := map[string]object{}
-	var collect func(any)
-	collect = func(v any) {
-		switch v := v.(type) {
-		case []any:
-			for _, item := range v {
-				collect(item)
-			}
-		case object:
-			if ref, ok := v["$ref"].(string); ok {
-				name := path.Base(ref)
-				v["$ref"] = "#/$defs/" + name
-				if defs[name] == nil {
-					defs[name] = doc.Components.Schemas[name]
-					collect(defs[name])
-				}
-			}
-			if v["type"] == "object" && v["properties"] != nil {
-				v["additionalProperties"] = false
-			}
-			// A file may leave a text unquoted, and has more forms of times.
-			if v["type"] == "string" && v["enum"] == nil {
-				v["type"] = []string{"string", "number", "boolean"}
-				delete(v, "format")
-			}
-			for _, field := range v {
-				collect(field)
-			}
-		}
-	}
-	root := doc.Components.Schemas["ManifestManifest"]
-	collect(root)
-
-	// at returns the name of the schema that a path of fields leads to, through lists.
-	fields := func(schema object) object { return schema["properties"].(object) }
-	at := func(steps ...string) (name string) {
-		schema := root
-		for _, step := range steps {
-			if schema = fields(schema)[step].(object); schema["items"] != nil {
-				schema = schema["items"].(object)
-			}
-			name = path.Base(schema["$ref"].(string))
-			schema = defs[name]
-		}
-		return name
-	}
+	s := &manifestSchema{root: doc.Components.Schemas["ManifestManifest"], defs: map[string]schemaObject{}}
+	s.collect(s.root, doc.Components.Schemas)
 	for list, items := range new(api.Manifest).Lists() {
 		for name := range api.StatusFields(list, reflect.New(items.Type().Elem()).Interface()) {
-			delete(fields(defs[at(list)]), name)
+			delete(propertiesOf(s.defs[s.nameAt(list)]), name)
 		}
 	}
 
-	// These are the short forms of job, pipeline and app files.
-	or := func(schema any, short object) object { return object{"anyOf": []any{schema, short}} }
-	job, app := fields(defs[at("jobs")]), fields(defs[at("apps")])
-	step, credential := at("pipelines", "steps"), at("pipelines", "sink", "http", "url")
-	job["timeout"], app["package"] = or(job["timeout"], object{"const": "none"}), or(app["package"], object{"type": "string"})
-	defs[step], defs[credential] = or(defs[step], object{"const": "original"}), or(defs[credential], object{"type": "string"})
-	webhook := defs[at("webhooks")]
-	webhook["required"] = slices.DeleteFunc(webhook["required"].([]any), func(name any) bool { return name == "queue" })
+	s.allowReferences()
+	s.allowShortForms()
+	return s
+}
 
-	root["$schema"], root["title"], root["$defs"] = "https://json-schema.org/draft/2020-12/schema", "NekoQ manifest", defs
-	root["patternProperties"] = object{`^(x-|\$schema$)`: true}
+// collect adapts a part of the OpenAPI document to files, and adds the schemas that it refers to.
+func (s *manifestSchema) collect(part any, components map[string]schemaObject) {
+	switch v := part.(type) {
+	case []any:
+		for _, item := range v {
+			s.collect(item, components)
+		}
+	case schemaObject:
+		if ref, ok := v["$ref"].(string); ok {
+			name := path.Base(ref)
+			v["$ref"] = "#/$defs/" + name
+			if s.defs[name] == nil {
+				s.defs[name] = components[name]
+				s.collect(s.defs[name], components)
+			}
+		}
+		if v["type"] == "object" && v["properties"] != nil {
+			v["additionalProperties"] = false
+		}
+		// A file may leave a text unquoted, and has more forms of times.
+		if v["type"] == "string" && v["enum"] == nil {
+			v["type"] = []string{"string", "number", "boolean"}
+			delete(v, "format")
+		}
+		for _, field := range v {
+			s.collect(field, components)
+		}
+	}
+}
+
+func propertiesOf(schema schemaObject) schemaObject { return schema["properties"].(schemaObject) }
+
+func anyOf(schemas ...any) schemaObject { return schemaObject{"anyOf": schemas} }
+
+// elementOf returns the schema of the elements of a list or a map, and its key in schema. Otherwise it returns nil.
+func elementOf(schema schemaObject) (element schemaObject, key string) {
+	for _, key := range []string{"items", "additionalProperties"} {
+		if element, ok := schema[key].(schemaObject); ok {
+			return element, key
+		}
+	}
+	return nil, ""
+}
+
+// nameAt returns the name of the schema that a path of fields leads to, through lists.
+func (s *manifestSchema) nameAt(steps ...string) (name string) {
+	schema := s.root
+	for _, step := range steps {
+		schema = propertiesOf(schema)[step].(schemaObject)
+		if element, _ := elementOf(schema); element != nil {
+			schema = element
+		}
+		name = path.Base(schema["$ref"].(string))
+		schema = s.defs[name]
+	}
+	return name
+}
+
+var secretReference = schemaObject{"$ref": "#/$defs/SecretReference"}
+
+// allowReferences lets each secret be {env: NAME} or {file: PATH}.
+func (s *manifestSchema) allowReferences() {
+	s.defs["SecretReference"] = schemaObject{
+		"type":                 "object",
+		"description":          "A secret that the apply command reads from its environment or from a file.",
+		"minProperties":        1,
+		"maxProperties":        1,
+		"additionalProperties": false,
+		"properties": schemaObject{
+			"env":  schemaObject{"type": "string", "minLength": 1, "description": "Name of an environment variable."},
+			"file": schemaObject{"type": "string", "minLength": 1, "description": "Path of a file, relative to this one."},
+		},
+	}
+
+	for list := range new(api.Manifest).Lists() {
+		for _, field := range s.fieldsOf(list) {
+			if field.takesReference() {
+				allowReference(field.siblings, jsonNameOf(field.StructField))
+			}
+		}
+	}
+}
+
+// allowReference changes the schema holder[key], or that of its elements. Several fields may share one.
+func allowReference(holder schemaObject, key string) {
+	schema := holder[key].(schemaObject)
+	if element, elementKey := elementOf(schema); element != nil {
+		allowReference(schema, elementKey)
+	} else if schema["anyOf"] == nil {
+		holder[key] = anyOf(schema, secretReference)
+	}
+}
+
+// allowShortForms adds what files may write although requests may not.
+func (s *manifestSchema) allowShortForms() {
+	text := schemaObject{"type": "string"}
+
+	job := propertiesOf(s.defs[s.nameAt("jobs")])
+	job["timeout"] = anyOf(job["timeout"], schemaObject{"const": "none"})
+	app := propertiesOf(s.defs[s.nameAt("apps")])
+	app["package"] = anyOf(app["package"], text)
+	alert := propertiesOf(s.defs[s.nameAt("alerts")])
+	alert["above"] = anyOf(alert["above"], schemaObject{"type": "string", "pattern": alert["window"].(schemaObject)["pattern"]})
+
+	step := s.nameAt("pipelines", "steps")
+	credential := s.nameAt("pipelines", "sink", "http", "url")
+	s.defs[step] = anyOf(s.defs[step], schemaObject{"const": "original"})
+	s.defs[credential] = anyOf(s.defs[credential], text, secretReference)
+
+	webhook := s.defs[s.nameAt("webhooks")]
+	webhook["required"] = slices.DeleteFunc(webhook["required"].([]any), func(name any) bool { return name == "queue" })
+}
+
+func (s *manifestSchema) text(t *testing.T) []byte {
+	root := maps.Clone(s.root)
+	root["$schema"] = "https://json-schema.org/draft/2020-12/schema"
+	root["title"] = "NekoQ manifest"
+	root["$defs"] = s.defs
+	root["patternProperties"] = schemaObject{`^(x-|\$schema$)`: true}
+
 	text, err := json.MarshalIndent(root, "", "  ")
 	require.NoError(t, err)
 	return append(text, '\n')
 }
 
+// itemField is a field of an item, at any depth.
+type itemField struct {
+	reflect.StructField
+	path     string // such as steps[].plugin.name
+	required bool
+	parent   reflect.Type // the struct that has it
+	siblings schemaObject // the schemas of that struct's fields
+}
+
+func (f itemField) takesReference() bool {
+	return f.Tag.Get("secret") != "" && f.Tag.Get("secret") != filevalue.InConfig
+}
+
+func jsonNameOf(field reflect.StructField) string {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return name
+}
+
+// fieldsOf returns the fields of a list's items in the order of their declaration, each before those inside it.
+func (s *manifestSchema) fieldsOf(list string) []itemField {
+	item := maps.Collect(new(api.Manifest).Lists())[list].Type().Elem()
+	return s.fieldsIn(item, s.defs[s.nameAt(list)], "")
+}
+
+// fieldsIn returns the fields inside the value of type t at a path.
+func (s *manifestSchema) fieldsIn(t reflect.Type, schema schemaObject, at string) (fields []itemField) {
+	element, _ := elementOf(schema)
+	switch {
+	case t.Kind() == reflect.Pointer:
+		return s.fieldsIn(t.Elem(), schema, at)
+	case schema["anyOf"] != nil:
+		return s.fieldsIn(t, schema["anyOf"].([]any)[0].(schemaObject), at)
+	case schema["$ref"] != nil:
+		return s.fieldsIn(t, s.defs[path.Base(schema["$ref"].(string))], at)
+	case element != nil:
+		return s.fieldsIn(t.Elem(), element, at+"[]")
+	case schema["properties"] == nil:
+		return nil
+	}
+
+	required, _ := schema["required"].([]any)
+	for _, declared := range reflect.VisibleFields(t) {
+		name := jsonNameOf(declared)
+		property, inSchema := propertiesOf(schema)[name].(schemaObject)
+		if !inSchema {
+			continue
+		}
+
+		field := itemField{
+			StructField: declared,
+			path:        strings.TrimPrefix(at+"."+name, "."),
+			required:    slices.Contains(required, any(name)),
+			parent:      t,
+			siblings:    propertiesOf(schema),
+		}
+		fields = append(fields, field)
+		fields = append(fields, s.fieldsIn(declared.Type, property, field.path)...)
+	}
+	return fields
+}
+
 func TestManifestSchema(t *testing.T) {
 	const file = "../docs/manifest.schema.json"
-	want := manifestSchema(t)
+	want := newManifestSchema(t).text(t)
 	if *update {
 		require.NoError(t, os.WriteFile(file, want, 0o644))
 	}
@@ -117,10 +256,13 @@ func TestManifestSchema(t *testing.T) {
 	require.NoError(t, err)
 	m := newManifests(t)
 	m.apply(everything(t), applyOptions{})
-	for _, text := range []string{everything(t), string(demo), m.export()} {
+	for _, text := range []string{everything(t), string(demo), m.export(), everySecret(t), durationsManifest} {
 		assert.NoError(t, validate(text))
 	}
-	for _, text := range []string{"queus: []", "queues: [{name: q, tll: 1s}]", "queues: [{name: q, when_full: never}]", "topics: [{}]"} {
+	for _, text := range []string{
+		"queus: []", "queues: [{name: q, tll: 1s}]", "queues: [{name: q, when_full: never}]", "topics: [{}]",
+		"users: [{name: u, password: {env: A, file: b}}]", "users: [{name: u, description: {env: A}}]",
+	} {
 		assert.Error(t, validate(text), text)
 	}
 }

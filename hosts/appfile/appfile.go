@@ -32,12 +32,15 @@ type File struct {
 }
 
 // Parse reads one app from YAML, JSON or TOML. name is the name of the file in errors.
-func Parse(name string, b []byte) (*File, error) {
+func Parse(name string, b []byte) (*File, error) { return ParseWith(name, b, nil) }
+
+// ParseWith is Parse with a filter for the values.
+func ParseWith(name string, b []byte, filter bind.Filter) (*File, error) {
 	doc, err := document(name, b)
 	if err != nil {
 		return nil, err
 	}
-	return ParseDocument(name, doc)
+	return ParseDocumentWith(name, doc, filter)
 }
 
 // Lines returns the lines of the app's fields.
@@ -45,13 +48,18 @@ func (f *File) Lines() bind.Lines { return f.lines }
 
 // ParseDocument is Parse for the map with an app's fields.
 func ParseDocument(name string, doc *format.Node) (*File, error) {
+	return ParseDocumentWith(name, doc, nil)
+}
+
+// ParseDocumentWith is ParseDocument with a filter for the values.
+func ParseDocumentWith(name string, doc *format.Node, filter bind.Filter) (*File, error) {
 	if bind.Lookup(doc, "apiVersion") != nil {
 		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/apps.md for the fields of an app")
 	}
 
 	var r api.ApplyAppRequest
 	doc = normalize(doc)
-	lines, err := bind.Decode(name, doc, &r, bind.PositiveDuration)
+	lines, err := bind.Options{Scalar: bind.PositiveDuration, Filter: filter}.Decode(name, doc, &r)
 	if err != nil {
 		return nil, err
 	}

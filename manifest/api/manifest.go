@@ -98,7 +98,7 @@ type AccountItem struct {
 // UserItem describes a user.
 type UserItem struct {
 	AccountItem
-	Password *string `json:"password,omitempty" maxBytes:"1024" doc:"Password; an empty one removes it. Without this field, the user keeps the password."`
+	Password *string `json:"password,omitempty" maxBytes:"1024" secret:"true" doc:"Password; an empty one removes it. Without this field, the user keeps the password."`
 }
 
 // VirtualHostItem describes a virtual host.
@@ -155,7 +155,7 @@ type ConfigItem struct {
 	Description string  `json:"description,omitempty" maxBytes:"256" doc:"Free-text description."`
 	Type        string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the current one, or else to that of the key's extension."`
 	Secret      *bool   `json:"secret,omitempty" doc:"Encrypt the content. Without this field, a secret stays one."`
-	Content     *string `json:"content,omitempty" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content to publish. For a secret, (hidden) keeps the stored one."`
+	Content     *string `json:"content,omitempty" maxBytes:"10485760" setting:"config.max_content_bytes" secret:"by_flag" doc:"Content to publish. For a secret, (hidden) keeps the stored one."`
 	Comment     string  `json:"comment,omitempty" maxBytes:"256" doc:"Comment of the release, if the content changes."`
 	ReadOnly    bool    `json:"read_only,omitempty" doc:"Reject changes of the content, except by a manifest."`
 	Schema      string  `json:"schema,omitempty" maxBytes:"262144" doc:"JSON Schema, as text, that the content must match."`

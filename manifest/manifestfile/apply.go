@@ -63,7 +63,11 @@ func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	applied, err := client.Call(ctx, c, &api.Apply, req)
 	if err != nil {
-		return nil, f.locate(err)
+		return nil, f.locate(f.values.HideError(err))
+	}
+
+	for _, change := range applied.Changes {
+		f.values.HideChanges(change.Fields)
 	}
 	return applied, nil
 }

@@ -10,11 +10,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"nekoq/hosts/appfile"
+	"nekoq/internal/filevalue"
 	"nekoq/manifest/api"
 	"nekoq/services/dirtree"
 	"nekoq/services/errs"
@@ -33,6 +33,7 @@ type Files struct {
 	places map[string]place // by position, such as queues[2]
 	apps   []*appfile.File  // parallel to Manifest.Apps
 	bytes  int
+	values filevalue.Reader
 }
 
 type place struct {
@@ -41,8 +42,15 @@ type place struct {
 }
 
 // Read reads files, directories and, for "-", stdin. Unless a file names the set, a single path does.
-func Read(paths []string, stdin io.Reader) (*Files, error) {
+//
+// It resolves the secrets that are written as {env: NAME} or {file: PATH}, so the files can read every variable
+// and file that the process can. For a text that must not, use Parse on the zero value.
+func Read(paths []string, stdin io.Reader) (*Files, error) { return ReadWith(paths, stdin, os.Getenv) }
+
+// ReadWith is Read with another source of environment variables.
+func ReadWith(paths []string, stdin io.Reader, getenv func(name string) string) (*Files, error) {
 	f := &Files{}
+	f.values.Getenv = getenv
 	seen := map[string]bool{}
 	for _, path := range paths {
 		names, err := filesAt(path)
@@ -61,7 +69,7 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 		}
 	}
 
-	if f.Set == "" && len(paths) == 1 && !descriptor.MatchString(paths[0]) {
+	if f.Set == "" && len(paths) == 1 && !filevalue.IsDescriptor(paths[0]) {
 		source, err := filepath.Abs(paths[0])
 		f.Source = source
 		f.Set = filepath.Base(source)
@@ -73,8 +81,11 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 	return f, nil
 }
 
-// descriptor matches the paths of standard input and of a shell's pipes, which make no name.
-var descriptor = regexp.MustCompile(`^(-|/dev/stdin|/(dev|proc/\w+)/fd/\d+)$`)
+// Warnings returns the warnings about secrets, such as a password that looks like a variable.
+func (f *Files) Warnings() []string { return f.values.Warnings() }
+
+// BareNumbers says how each duration without a unit was read.
+func (f *Files) BareNumbers() []string { return f.values.BareNumbers() }
 
 func isManifest(name string) bool {
 	return slices.Contains([]string{confapi.YAML, confapi.JSON, confapi.TOML}, format.TypeOf(name))
@@ -170,6 +181,7 @@ func YAML(m *api.Manifest) (string, error) {
 			if err != nil {
 				return "", err
 			}
+			writeDurations(name, docs[0].Get(name).Items[0])
 			text, err := format.YAML(docs[0])
 			if err != nil {
 				return "", err

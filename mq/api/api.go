@@ -71,9 +71,9 @@ type TopicSpec struct {
 	DedupeWindow    operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."`
 	OrderBy         string             `json:"order_by,omitempty" maxBytes:"1024" doc:"Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."`
 	Alternate       string             `json:"alternate,omitempty" maxBytes:"521" doc:"Topic that receives the messages that match no binding."`
-	KeepAge         operation.Duration `json:"keep_age,omitempty" doc:"Retention period of messages for replay, whether or not they were consumed."`
-	KeepBytes       int64              `json:"keep_bytes,omitempty" doc:"Maximum bytes retained for replay."`
-	KeepMessages    int64              `json:"keep_messages,omitempty" doc:"Maximum number of messages retained for replay."`
+	KeepAge         operation.Duration `json:"keep_age,omitempty" doc:"Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."`
+	KeepBytes       int64              `json:"keep_bytes,omitempty" doc:"Maximum bytes retained for replay. Default 0 (no limit)."`
+	KeepMessages    int64              `json:"keep_messages,omitempty" doc:"Maximum number of messages retained for replay. Default 0 (no limit)."`
 	Producers       []string           `json:"producers,omitempty" maxCount:"10000" maxBytes:"1024" maxTotalBytes:"262144" doc:"Producer groups allowed to publish. Empty allows all."`
 	Description     string             `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 }
@@ -142,12 +142,12 @@ type TopicList struct {
 
 // QueueSpec is the configuration of a queue.
 type QueueSpec struct {
-	MaxMessages   int64                `json:"max_messages,omitempty" doc:"Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."`
+	MaxMessages   int64                `json:"max_messages,omitempty" doc:"Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."`
 	MaxBytes      int64                `json:"max_bytes,omitempty" doc:"Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."`
 	WhenFull      string               `json:"when_full,omitempty" enum:"refuse,drop_oldest" doc:"Overflow behaviour when a publish would exceed a limit. Default refuse."`
-	TTL           operation.Duration   `json:"ttl,omitempty" doc:"Time after which an undelivered message expires."`
+	TTL           operation.Duration   `json:"ttl,omitempty" doc:"Time after which an undelivered message expires. By default messages do not expire."`
 	AckWait       operation.Duration   `json:"ack_wait,omitempty" doc:"Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."`
-	BackOff       []operation.Duration `json:"back_off,omitempty" maxCount:"100" doc:"Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."`
+	BackOff       []operation.Duration `json:"back_off,omitempty" maxCount:"100" doc:"Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."`
 	MaxDeliveries int64                `json:"max_deliveries,omitempty" doc:"Number of deliveries after which a message becomes a dead letter. Default 16."`
 	DeadLetters   string               `json:"dead_letters,omitempty" enum:"keep,drop" doc:"Whether dead letters are kept or dropped. Default keep."`
 	Description   string               `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`

@@ -60,8 +60,8 @@ type PolicyID struct {
 type PolicySpec struct {
 	Pattern    string          `json:"pattern" maxBytes:"4096" doc:"Regular expression, which may match any part of a name."`
 	ApplyTo    string          `json:"apply_to,omitempty" enum:"all,queues,classic_queues,quorum_queues,exchanges" doc:"Kind of objects. Default: all."`
-	Priority   int64           `json:"priority,omitempty" doc:"Only the matching policy with the highest priority applies. The first name wins a tie."`
-	Definition json.RawMessage `json:"definition" maxBytes:"2048" doc:"An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."`
+	Priority   int64           `json:"priority,omitempty" doc:"Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0."`
+	Definition json.RawMessage `json:"definition" maxBytes:"2048" doc:"An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h."`
 }
 
 // Policy sets arguments of the AMQP queues and exchanges whose names match a pattern.
@@ -98,6 +98,6 @@ type PolicyList struct {
 // ConfigureQueueRequest replaces the settings of a queue.
 type ConfigureQueueRequest struct {
 	Queue      string          `json:"queue" maxBytes:"521" doc:"Name of the queue."`
-	Settings   json.RawMessage `json:"settings" maxBytes:"2048" doc:"An object with the keys of a policy. An empty one removes all settings."`
+	Settings   json.RawMessage `json:"settings" maxBytes:"2048" doc:"An object with the keys of a policy, whose times are milliseconds or durations such as 1h. An empty one removes all settings."`
 	IfRevision *uint64         `json:"if_revision,omitempty" in:"query" doc:"Update the queue only if it is at this revision."`
 }

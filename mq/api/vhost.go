@@ -73,9 +73,9 @@ type VirtualHostSpec struct {
 	Tags             []string `json:"tags,omitempty" maxCount:"16" maxBytes:"64" doc:"Labels for people."`
 	DefaultQueueType string   `json:"default_queue_type,omitempty" enum:"classic,quorum" doc:"Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."`
 
-	MaxBytes       *int64 `json:"max_bytes,omitempty" doc:"Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."`
-	MaxQueues      *int64 `json:"max_queues,omitempty" doc:"Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
-	MaxConnections *int64 `json:"max_connections,omitempty" doc:"Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."`
+	MaxBytes       *int64 `json:"max_bytes,omitempty" doc:"Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."`
+	MaxQueues      *int64 `json:"max_queues,omitempty" doc:"Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."`
+	MaxConnections *int64 `json:"max_connections,omitempty" doc:"Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."`
 }
 
 // NoLimit removes a limit of a virtual host.

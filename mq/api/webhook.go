@@ -11,8 +11,8 @@ import (
 type Webhook struct {
 	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	URL      string             `json:"url" maxBytes:"2048" doc:"URL that receives each message as a POST request. A 2xx response acknowledges the message."`
-	Secret   string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."`
+	URL      string             `json:"url" maxBytes:"2048" secret:"true" doc:"URL that receives each message as a POST request. A 2xx response acknowledges the message."`
+	Secret   string             `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."`
 	Signed   bool               `json:"signed,omitempty" doc:"Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged."`
 	Parallel int                `json:"parallel,omitempty" doc:"Maximum concurrent requests, from 1 to 100. Default 4."`
 	Timeout  operation.Duration `json:"timeout,omitempty" doc:"Request timeout, from 100ms to 10m. Default 10s."`
@@ -21,8 +21,8 @@ type Webhook struct {
 	New        bool    `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the consumer group already has a webhook."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" writeOnly:"true" doc:"Apply only if the webhook is at this revision. 0 requires that there is none."`
 
-	Headers        *WebhookHeaders `json:"headers,omitempty" maxCount:"64" maxKeyBytes:"256" maxBytes:"16384" maxTotalBytes:"65536" doc:"Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."`
-	PreviousSecret string          `json:"previous_secret,omitempty" maxBytes:"4096" doc:"Second signing key for key rotation: requests carry both signatures. It is never returned."`
+	Headers        *WebhookHeaders `json:"headers,omitempty" maxCount:"64" maxKeyBytes:"256" maxBytes:"16384" maxTotalBytes:"65536" secret:"true" doc:"Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."`
+	PreviousSecret string          `json:"previous_secret,omitempty" maxBytes:"4096" secret:"true" doc:"Second signing key for key rotation: requests carry both signatures. It is never returned."`
 	Origin         string          `json:"origin,omitempty" maxBytes:"253" doc:"DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."`
 	Rate           int             `json:"rate,omitempty" doc:"Maximum requests per minute. The endpoint may allow fewer in the handshake. Default 0 (no limit)."`
 	Disabled       bool            `json:"disabled,omitempty" doc:"Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."`

@@ -69,7 +69,7 @@ type Options struct {
 	// For the kind format.
 	Template string `json:"template,omitempty" maxBytes:"256" doc:"For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."`
 	TimeZone string `json:"time_zone,omitempty" maxBytes:"128" doc:"For format: IANA time zone of the dates. Default: UTC."`
-	Reset    string `json:"reset,omitempty" maxBytes:"64" doc:"For format over a sequence: how often the numbers restart: day, month or year."`
+	Reset    string `json:"reset,omitempty" maxBytes:"64" doc:"For format over a sequence: how often the numbers restart: day, month or year. By default they never do."`
 	Of       string `json:"of,omitempty" maxBytes:"64" doc:"For format: kind of the underlying numbers, whose options may also be set. Default: sequence."`
 }
 
@@ -89,7 +89,7 @@ type Generator struct {
 // CreateRequest creates a generator. Repeating it with the same kind and options changes nothing.
 type CreateRequest struct {
 	Name        string  `json:"name" required:"false" maxBytes:"128" doc:"Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them."`
-	Kind        string  `json:"kind,omitempty" maxBytes:"64" doc:"Kind of IDs to generate. Default: numgen.default_kind."`
+	Kind        string  `json:"kind,omitempty" maxBytes:"64" doc:"Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind."`
 	Description string  `json:"description,omitempty" maxBytes:"256" doc:"Description of the generator, up to 256 bytes."`
 	Options     Options `json:"options,omitzero" required:"false" doc:"Options for the chosen kind."`
 }

@@ -50,7 +50,7 @@ func (s *Spec) Follows() bool { return s.Mode != ModeCopy }
 // Credential is a text that may be confidential. Exactly one field is set. A pipeline file may give
 // a plain string in place of {value: ...}. In a Task, secrets are resolved and Value is always set.
 type Credential struct {
-	Value  string `json:"value,omitempty" maxBytes:"393216" doc:"The text itself. Responses show confidential parts as (hidden)."`
+	Value  string `json:"value,omitempty" maxBytes:"393216" secret:"true" doc:"The text itself. Responses show confidential parts as (hidden)."`
 	Secret string `json:"secret,omitempty" maxBytes:"1024" doc:"Secret or configuration item that holds the text, as AREA/GROUP/KEY."`
 }
 

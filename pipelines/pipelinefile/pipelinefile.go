@@ -46,8 +46,11 @@ type Definition struct {
 }
 
 // Parse reads and validates the pipelines of a YAML or JSON file. file is its name in errors.
-func Parse(file string, b []byte) ([]Definition, error) {
-	defs, err := ParseSteps(file, b)
+func Parse(file string, b []byte) ([]Definition, error) { return ParseWith(file, b, nil) }
+
+// ParseWith is Parse with a filter for the values.
+func ParseWith(file string, b []byte, filter bind.Filter) ([]Definition, error) {
+	defs, err := ParseStepsWith(file, b, filter)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +71,10 @@ func Parse(file string, b []byte) ([]Definition, error) {
 }
 
 // ParseSteps is Parse for running steps alone: it does not require a name, a source or a sink.
-func ParseSteps(file string, b []byte) ([]Definition, error) {
+func ParseSteps(file string, b []byte) ([]Definition, error) { return ParseStepsWith(file, b, nil) }
+
+// ParseStepsWith is ParseSteps with a filter for the values.
+func ParseStepsWith(file string, b []byte, filter bind.Filter) ([]Definition, error) {
 	typ := confapi.YAML
 	if format.TypeOf(file) == confapi.JSON {
 		typ = confapi.JSON
@@ -81,7 +87,7 @@ func ParseSteps(file string, b []byte) ([]Definition, error) {
 	defs := make([]Definition, len(docs))
 	for i, doc := range docs {
 		d := &defs[i]
-		if err := d.decode(file, doc); err != nil {
+		if err := d.decode(file, doc, filter); err != nil {
 			return nil, err
 		}
 		if err := steps.Validate(d.Steps); err != nil {
@@ -107,7 +113,7 @@ func Decode(scratch *memory.Scratch, name string, b []byte) (*Definition, error)
 	}
 
 	d := new(Definition)
-	if err := d.decode(file, docs[0]); err != nil {
+	if err := d.decode(file, docs[0], nil); err != nil {
 		return nil, err
 	}
 	if err := api.CheckName(d.Name); err != nil {
@@ -138,18 +144,23 @@ func checkLimits(spec *api.Spec) error {
 	return nil
 }
 
-func (d *Definition) decode(file string, doc *format.Node) (err error) {
+func (d *Definition) decode(file string, doc *format.Node, filter bind.Filter) (err error) {
 	d.file = file
-	d.lines, err = bind.Options{Scalar: bind.PositiveDuration, Expand: expand}.Decode(file, doc, &d.Pipeline)
+	d.lines, err = bind.Options{Scalar: bind.PositiveDuration, Expand: expand, Filter: filter}.Decode(file, doc, &d.Pipeline)
 	return err
 }
 
 // ParseDocument reads the map with a pipeline's fields. Like Decode, it leaves the validation to the server.
 func ParseDocument(file string, doc *format.Node) (Pipeline, bind.Lines, error) {
+	return ParseDocumentWith(file, doc, nil)
+}
+
+// ParseDocumentWith is ParseDocument with a filter for the values.
+func ParseDocumentWith(file string, doc *format.Node, filter bind.Filter) (Pipeline, bind.Lines, error) {
 	var d Definition
 	doc, err := prepare(file, doc, new(maxExpandedBytes))
 	if err == nil {
-		err = d.decode(file, doc)
+		err = d.decode(file, doc, filter)
 	}
 	return d.Pipeline, d.lines, err
 }
@@ -255,17 +266,17 @@ func measure(n *format.Node, depth int, budget *int) (problem string) {
 	return ""
 }
 
-// expand turns a plain credential into {value: ...}, and the step "original" into {original: true}.
+// expand turns a plain credential or a reference into {value: ...}, and the step "original" into {original: true}.
 func expand(t reflect.Type, n *format.Node) *format.Node {
 	only := func(name string, value *format.Node) *format.Node {
 		return &format.Node{Kind: format.Map, Line: n.Line, Fields: []format.Field{{Name: name, Line: n.Line, Value: value}}}
 	}
 
+	isScalar := n.Kind == format.Scalar
 	switch {
-	case n.Kind != format.Scalar:
-	case t == reflect.TypeFor[api.Credential]():
+	case t == reflect.TypeFor[api.Credential]() && (isScalar || bind.IsReference(n)):
 		return only("value", n)
-	case t == reflect.TypeFor[api.Step]() && strings.EqualFold(n.Text, "original"):
+	case t == reflect.TypeFor[api.Step]() && isScalar && strings.EqualFold(n.Text, "original"):
 		return only("original", &format.Node{Kind: format.Scalar, Line: n.Line, Text: "true"})
 	}
 	return n

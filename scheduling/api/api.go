@@ -73,7 +73,7 @@ type Schedule struct {
 	Zone     string             `json:"zone,omitempty" maxBytes:"128" doc:"Time zone of the cron expression, such as Europe/Berlin. Default UTC. If a clock change skips a scheduled time, the job runs right after the change; if it repeats one, the job runs at the first occurrence."`
 	Start    time.Time          `json:"start,omitzero" doc:"Do not schedule runs before this time."`
 	End      time.Time          `json:"end,omitzero" doc:"Do not schedule runs after this time."`
-	Jitter   operation.Duration `json:"jitter,omitempty" doc:"Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job."`
+	Jitter   operation.Duration `json:"jitter,omitempty" doc:"Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job. Default 0s."`
 	Exclude  []string           `json:"exclude,omitempty" maxCount:"1000" maxBytes:"128" doc:"Calendars whose days are excluded from the schedule."`
 	Include  []string           `json:"include,omitempty" maxCount:"1000" maxBytes:"128" doc:"Calendars to whose days the schedule is restricted."`
 }
@@ -122,13 +122,13 @@ type Target struct {
 // HTTPTarget sends an HTTP request. The request has the headers Nekoq-Run, Nekoq-Attempt, Nekoq-Due and
 // Nekoq-Token, which let the receiver reject duplicates.
 type HTTPTarget struct {
-	URL       string            `json:"url" maxBytes:"4096" doc:"URL template. With service, use the service name as the host: http://orders/close."`
+	URL       string            `json:"url" maxBytes:"4096" secret:"true" template:"true" doc:"URL template. With service, use the service name as the host: http://orders/close."`
 	Service   string            `json:"service,omitempty" maxBytes:"255" doc:"Service to look up through discovery, in the job's area."`
 	Addresses []string          `json:"addresses,omitempty" maxCount:"1000" maxBytes:"512" doc:"Addresses (host:port) that routing chooses from, replacing the host in url."`
 	Method    string            `json:"method,omitempty" maxBytes:"64" doc:"HTTP method. Default POST."`
-	Headers   map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" doc:"Request headers; the values are templates. Responses show the values of sensitive headers, such as Authorization, X-Api-Key or Shop-Token, as (hidden); sending (hidden) keeps the stored value."`
+	Headers   map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Request headers; the values are templates. Responses show the values of sensitive headers, such as Authorization, X-Api-Key or Shop-Token, as (hidden); sending (hidden) keeps the stored value."`
 	Body      string            `json:"body,omitempty" maxBytes:"262144" doc:"Template of the request body. Defaults to the run's parameters as JSON."`
-	Secret    string            `json:"secret,omitempty" maxBytes:"4096" doc:"Key for the signature in the webhook-signature header (standardwebhooks.com). Responses show it as (hidden); sending (hidden) keeps the stored key."`
+	Secret    string            `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Key for the signature in the webhook-signature header (standardwebhooks.com). Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Success   []string          `json:"success,omitempty" maxCount:"500" maxBytes:"64" doc:"Status codes that count as success, such as 200 or 2xx. Default 2xx."`
 	Contains  string            `json:"contains,omitempty" maxBytes:"262144" doc:"Text that the response must contain."`
 	Redirects int               `json:"redirects,omitempty" minimum:"0" maximum:"10" doc:"Maximum redirects to follow. Default 0: a redirect is treated as the final response."`
@@ -139,7 +139,7 @@ type HTTPTarget struct {
 type MessageTarget struct {
 	Topic   string            `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Key     string            `json:"key,omitempty" maxBytes:"8192" doc:"Template of the routing key."`
-	Headers map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" doc:"Message headers; the values are templates."`
+	Headers map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Message headers; the values are templates."`
 	Content string            `json:"content,omitempty" maxBytes:"262144" doc:"Template of the message body. Defaults to the run's parameters as JSON."`
 }
 
@@ -153,7 +153,7 @@ type WorkerTarget struct {
 type CommandTarget struct {
 	Program string            `json:"program" maxBytes:"1024" doc:"Path of the program, exactly as listed in scheduling.commands."`
 	Args    []string          `json:"args,omitempty" maxCount:"4096" maxBytes:"262144" maxTotalBytes:"262144" doc:"Command-line arguments; each is a template."`
-	Env     map[string]string `json:"env,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" doc:"Environment variables in addition to PATH; the values are templates. Sensitive variables, such as DB_PASSWORD, are hidden like sensitive headers."`
+	Env     map[string]string `json:"env,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Environment variables in addition to PATH; the values are templates. Sensitive variables, such as DB_PASSWORD, are hidden like sensitive headers."`
 	Dir     string            `json:"dir,omitempty" maxBytes:"4096" doc:"Working directory of the program."`
 	Stdin   string            `json:"stdin,omitempty" maxBytes:"262144" doc:"Template of the program's standard input."`
 }

@@ -24,7 +24,7 @@ type HostsTarget struct {
 	Timeout   operation.Duration `json:"timeout,omitempty" doc:"Time limit on each host, 1s to 24h. Defaults to the job's timeout, within these bounds."`
 	Expire    operation.Duration `json:"expire,omitempty" doc:"How long to wait for offline hosts, up to 72h. By default they fail at once."`
 	Batch     string             `json:"batch,omitempty" maxBytes:"8" doc:"Hosts in each batch, such as 3 or 10%. By default all hosts run in parallel."`
-	MaxFailed *int               `json:"max_failed,omitempty" doc:"Skip the remaining batches when more than this many hosts have not succeeded. Requires batch."`
+	MaxFailed *int               `json:"max_failed,omitempty" doc:"Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."`
 }
 
 // Name returns the command, or else the message type.

@@ -11,6 +11,7 @@ import (
 	"nekoq/services/dirtree"
 	"nekoq/services/errs"
 	confapi "nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
 )
 
@@ -19,13 +20,17 @@ type Input struct {
 	Jobs    []Job
 	Skipped []string // files in directories that are not job files
 
+	filter  bind.Filter
 	visited map[string]bool // by real path, because symlinks may lead to a file twice
 }
 
 // Read reads jobs from files, directories and, for "-", stdin. It fails if any path cannot be read or
 // contains no job, or if a job is defined twice.
-func Read(paths []string, stdin io.Reader) (*Input, error) {
-	in := &Input{visited: map[string]bool{}}
+func Read(paths []string, stdin io.Reader) (*Input, error) { return ReadWith(paths, stdin, nil) }
+
+// ReadWith is Read with a filter for the values.
+func ReadWith(paths []string, stdin io.Reader, filter bind.Filter) (*Input, error) {
+	in := &Input{filter: filter, visited: map[string]bool{}}
 	for _, path := range paths {
 		var err error
 		if path == "-" {
@@ -52,7 +57,7 @@ func (in *Input) readStdin(stdin io.Reader) error {
 	if err != nil {
 		return readError(name, err)
 	}
-	jobs, err := Parse(name, b)
+	jobs, err := parse(name, b, in.filter)
 	in.Jobs = append(in.Jobs, jobs...)
 	return err
 }
@@ -73,7 +78,7 @@ func (in *Input) readFile(path string, skipUnrelated bool) (hasJobs bool, err er
 		return false, readError(path, err)
 	}
 
-	jobs, err := Parse(path, b)
+	jobs, err := parse(path, b, in.filter)
 	if err != nil && skipUnrelated && len(b) > 0 && !bytes.Contains(b, []byte("target")) {
 		return false, nil
 	}

@@ -31,7 +31,9 @@ func (j *Job) Lines() bind.Lines { return j.lines }
 
 // Parse parses b, the contents of the named file. Each document is a job, a list of jobs, or a map with a
 // list named "jobs".
-func Parse(file string, b []byte) (jobs []Job, err error) {
+func Parse(file string, b []byte) (jobs []Job, err error) { return parse(file, b, nil) }
+
+func parse(file string, b []byte, filter bind.Filter) (jobs []Job, err error) {
 	var docs []*format.Node
 	if b, err = format.FileText(b); err == nil {
 		docs, err = format.Documents(format.TypeOf(file), b)
@@ -41,7 +43,7 @@ func Parse(file string, b []byte) (jobs []Job, err error) {
 	}
 
 	for _, doc := range docs {
-		more, err := ParseDocument(file, doc)
+		more, err := ParseDocumentWith(file, doc, filter)
 		if err != nil {
 			return nil, err
 		}
@@ -56,11 +58,16 @@ func Parse(file string, b []byte) (jobs []Job, err error) {
 // ParseDocument returns the jobs of one document. The top-level fields other than "jobs" either define a
 // job themselves or set the default area of the list.
 func ParseDocument(file string, doc *format.Node) ([]Job, error) {
+	return ParseDocumentWith(file, doc, nil)
+}
+
+// ParseDocumentWith is ParseDocument with a filter for the values.
+func ParseDocumentWith(file string, doc *format.Node, filter bind.Filter) ([]Job, error) {
 	switch {
 	case doc.Kind == format.Null:
 		return nil, nil
 	case doc.Kind != format.Map:
-		return parseList(file, doc, "")
+		return parseList(file, doc, "", filter)
 	case doc.Get("apiVersion") != nil:
 		return nil, bind.ErrorAt(file, doc.Line, "apiVersion", "this is a Kubernetes manifest; import CronJobs with nekoq job import")
 	}
@@ -80,14 +87,14 @@ func ParseDocument(file string, doc *format.Node) ([]Job, error) {
 	var area string
 	var err error
 	if bind.Lookup(rest, "name") != nil || (list == nil && len(rest.Fields) > 0) {
-		jobs, err = parseList(file, &format.Node{Kind: format.List, Items: []*format.Node{rest}}, "")
+		jobs, err = parseList(file, &format.Node{Kind: format.List, Items: []*format.Node{rest}}, "", filter)
 	} else {
 		area, err = listArea(file, rest.Fields)
 	}
 	if err != nil || list == nil || list.Kind == format.Null {
 		return jobs, err
 	}
-	listed, err := parseList(file, list, area)
+	listed, err := parseList(file, list, area, filter)
 	return append(listed, jobs...), err
 }
 
@@ -121,7 +128,7 @@ func listArea(file string, siblings []format.Field) (area string, err error) {
 	return area, nil
 }
 
-func parseList(file string, list *format.Node, area string) (jobs []Job, err error) {
+func parseList(file string, list *format.Node, area string, filter bind.Filter) (jobs []Job, err error) {
 	if list.Kind != format.List {
 		return nil, bind.ErrorAt(file, list.Line, "jobs", "want a list of jobs, not "+bind.Describe(list))
 	}
@@ -132,8 +139,12 @@ func parseList(file string, list *format.Node, area string) (jobs []Job, err err
 		}
 		job := Job{File: file, Line: item.Line}
 		zone := bind.Lookup(bind.Lookup(item, "schedule"), "zone")
-		if job.lines, err = bind.Decode(file, item, &job.NamedSpec, scalarDecoder(zone)); err != nil {
+		options := bind.Options{Scalar: scalarDecoder(zone), Filter: filter}
+		if job.lines, err = options.Decode(file, item, &job.NamedSpec); err != nil {
 			return nil, err
+		}
+		if job.Schedule != nil {
+			job.Schedule.Cron = withoutDays(job.Schedule.Cron)
 		}
 		if job.Name == "" {
 			return nil, bind.ErrorAt(file, item.Line, "name", "missing; every job needs a name")

@@ -19,7 +19,7 @@ var productServices = []string{"numgen", "naming", "warehouse", "mq", "schedulin
 var upperLayers = [][]string{
 	productServices,
 	{"manifest/api"},
-	{"client", "portal", "server/consul", "server/internal/format3"},
+	{"client", "internal/filevalue", "portal", "server/consul", "server/internal/format3"},
 	{"hosts/appfile", "scheduling/jobfile", "scheduling/cronjob", "pipelines/connector", "pipelines/internal/quota", "pipelines/internal/rawjson"},
 	{"hosts/enrol", "pipelines/steps"},
 	{"hosts/agent", "hosts/uplink", "pipelines/internal", "pipelines/pipelinefile"},

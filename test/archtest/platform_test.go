@@ -12,7 +12,7 @@ import (
 var isFormerPath = under("services/app", "services/gateway", "services/testkit/etcdload")
 
 // isAbovePlatform matches the packages that lie among the platform's, but run a whole node or are its clients.
-var isAbovePlatform = under("services/localswitch", "internal/backup/extract", "internal/backup/keyfile")
+var isAbovePlatform = under("services/localswitch", "internal/backup/extract", "internal/backup/keyfile", "internal/filevalue")
 
 // moduleImports returns the packages of this module that p or its tests import.
 func moduleImports(p Package) (imports []string) {

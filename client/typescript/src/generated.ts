@@ -359,7 +359,7 @@ export interface AlertList {
 }
 
 export interface AlertsRule {
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -396,7 +396,7 @@ export interface AlertsRule {
 }
 
 export interface AlertsRuleSetBody {
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -2852,7 +2852,7 @@ export interface HostsTarget {
   input?: string;
   /** Select the hosts that have all of these labels. */
   labels?: Record<string, string>;
-  /** Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. */
+  /** Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run. */
   max_failed?: number;
   /** Select these hosts. */
   names?: string[];
@@ -4516,11 +4516,11 @@ export interface MqMessage {
 export interface MqPolicySetBody {
   /** Kind of objects. Default: all. */
   apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
-  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h. */
   definition: unknown;
   /** Regular expression, which may match any part of a name. */
   pattern: string;
-  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0. */
   priority?: number;
 }
 
@@ -4552,14 +4552,14 @@ export interface MqPurgeBody {
 }
 
 export interface MqQueueConfigureBody {
-  /** An object with the keys of a policy. An empty one removes all settings. */
+  /** An object with the keys of a policy, whose times are milliseconds or durations such as 1h. An empty one removes all settings. */
   settings: unknown;
 }
 
 export interface MqQueueSetBody {
   /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -4575,9 +4575,9 @@ export interface MqQueueSetBody {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
@@ -4636,11 +4636,11 @@ export interface MqTopicSetBody {
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
-  /** Retention period of messages for replay, whether or not they were consumed. */
+  /** Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits. */
   keep_age?: string;
-  /** Maximum bytes retained for replay. */
+  /** Maximum bytes retained for replay. Default 0 (no limit). */
   keep_bytes?: number;
-  /** Maximum number of messages retained for replay. */
+  /** Maximum number of messages retained for replay. Default 0 (no limit). */
   keep_messages?: number;
   /** Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue. */
   kind?: "queue" | "log";
@@ -4659,11 +4659,11 @@ export interface MqVhostSetBody {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
-  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_bytes?: number;
-  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_connections?: number;
-  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_queues?: number;
   /** Labels for people. */
   tags?: string[];
@@ -5487,7 +5487,7 @@ export interface Policy {
   actor?: string;
   /** Kind of objects. Default: all. */
   apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
-  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h. */
   definition: unknown;
   /** Name of the policy. */
   name: string;
@@ -5495,7 +5495,7 @@ export interface Policy {
   operator?: boolean;
   /** Regular expression, which may match any part of a name. */
   pattern: string;
-  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0. */
   priority?: number;
   /** Store revision of the last change. */
   revision?: number;
@@ -5508,7 +5508,7 @@ export interface Policy {
 export interface PolicyItem {
   /** Kind of objects. Default: all. */
   apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
-  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h. */
   definition: unknown;
   /** Name of the policy. */
   name: string;
@@ -5516,7 +5516,7 @@ export interface PolicyItem {
   operator?: boolean;
   /** Regular expression, which may match any part of a name. */
   pattern: string;
-  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0. */
   priority?: number;
   /** Virtual host of the policy. Default: /. */
   vhost?: string;
@@ -5682,7 +5682,7 @@ export interface Queue {
   actor?: string;
   /** Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it. */
   amqp?: AMQPQueue;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -5700,13 +5700,13 @@ export interface Queue {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
   /** Name of the queue. */
   name: string;
   /** Store revision of the last change. */
   revision?: number;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Time of the last change. */
   updated?: string;
@@ -5717,7 +5717,7 @@ export interface Queue {
 export interface QueueItem {
   /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -5735,13 +5735,13 @@ export interface QueueItem {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
   /** Name of the queue; in another virtual host, amq.vhost/HOST/NAME. */
   name: string;
   /** Keys of a policy that apply to this queue alone. */
   settings?: unknown;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
@@ -6092,7 +6092,7 @@ export interface RestoreQueueRequest {
   ack_wait?: string;
   /** Set if an AMQP client declared the queue. */
   amqp?: AMQPDeclaration;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -6110,11 +6110,11 @@ export interface RestoreQueueRequest {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
   /** Name of the queue. */
   queue: string;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
@@ -6462,7 +6462,7 @@ export interface Schedule {
   exclude?: string[];
   /** Calendars to whose days the schedule is restricted. */
   include?: string[];
-  /** Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job. */
+  /** Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job. Default 0s. */
   jitter?: string;
   /** Do not schedule runs before this time. */
   start?: string;
@@ -7467,11 +7467,11 @@ export interface Topic {
   description?: string;
   /** Declaration of a topic that is an AMQP exchange. An update keeps it. */
   exchange?: Exchange;
-  /** Retention period of messages for replay, whether or not they were consumed. */
+  /** Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits. */
   keep_age?: string;
-  /** Maximum bytes retained for replay. */
+  /** Maximum bytes retained for replay. Default 0 (no limit). */
   keep_bytes?: number;
-  /** Maximum number of messages retained for replay. */
+  /** Maximum number of messages retained for replay. Default 0 (no limit). */
   keep_messages?: number;
   /** Messages retained for replay. */
   kept?: Kept;
@@ -7504,11 +7504,11 @@ export interface TopicItem {
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
-  /** Retention period of messages for replay, whether or not they were consumed. */
+  /** Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits. */
   keep_age?: string;
-  /** Maximum bytes retained for replay. */
+  /** Maximum bytes retained for replay. Default 0 (no limit). */
   keep_bytes?: number;
-  /** Maximum number of messages retained for replay. */
+  /** Maximum number of messages retained for replay. Default 0 (no limit). */
   keep_messages?: number;
   /** Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue. */
   kind?: "queue" | "log";
@@ -7892,11 +7892,11 @@ export interface VirtualHost {
   deleting?: boolean;
   /** Description for people. */
   description?: string;
-  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_bytes?: number;
-  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_connections?: number;
-  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_queues?: number;
   /** Name of the virtual host. */
   name: string;
@@ -7915,11 +7915,11 @@ export interface VirtualHostItem {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
-  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_bytes?: number;
-  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_connections?: number;
-  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_queues?: number;
   /** Name of the virtual host. */
   name: string;
@@ -8241,7 +8241,7 @@ export interface AlertsRuleSetInput {
   new?: boolean;
   /** Apply only if the rule is at this revision. 0 requires that there is none. */
   if_revision?: number;
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -10468,11 +10468,11 @@ export interface MqPolicySetInput {
   if_revision?: number;
   /** Kind of objects. Default: all. */
   apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
-  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h. */
   definition: unknown;
   /** Regular expression, which may match any part of a name. */
   pattern: string;
-  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0. */
   priority?: number;
 }
 
@@ -10542,7 +10542,7 @@ export interface MqQueueConfigureInput {
   queue: string;
   /** Update the queue only if it is at this revision. */
   if_revision?: number;
-  /** An object with the keys of a policy. An empty one removes all settings. */
+  /** An object with the keys of a policy, whose times are milliseconds or durations such as 1h. An empty one removes all settings. */
   settings: unknown;
 }
 
@@ -10600,7 +10600,7 @@ export interface MqQueueSetInput {
   if_revision?: number;
   /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -10616,9 +10616,9 @@ export interface MqQueueSetInput {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
@@ -10710,7 +10710,7 @@ export interface MqRestoreQueueInput {
   ack_wait?: string;
   /** Set if an AMQP client declared the queue. */
   amqp?: AMQPDeclaration;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -10728,11 +10728,11 @@ export interface MqRestoreQueueInput {
   max_bytes?: number;
   /** Number of deliveries after which a message becomes a dead letter. Default 16. */
   max_deliveries?: number;
-  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit). */
   max_messages?: number;
   /** Name of the queue. */
   queue: string;
-  /** Time after which an undelivered message expires. */
+  /** Time after which an undelivered message expires. By default messages do not expire. */
   ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
@@ -10890,11 +10890,11 @@ export interface MqTopicSetInput {
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
-  /** Retention period of messages for replay, whether or not they were consumed. */
+  /** Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits. */
   keep_age?: string;
-  /** Maximum bytes retained for replay. */
+  /** Maximum bytes retained for replay. Default 0 (no limit). */
   keep_bytes?: number;
-  /** Maximum number of messages retained for replay. */
+  /** Maximum number of messages retained for replay. Default 0 (no limit). */
   keep_messages?: number;
   /** Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue. */
   kind?: "queue" | "log";
@@ -10978,11 +10978,11 @@ export interface MqVhostSetInput {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
-  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it. */
+  /** Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_bytes?: number;
-  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_connections?: number;
-  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it. */
+  /** Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest. */
   max_queues?: number;
   /** Labels for people. */
   tags?: string[];

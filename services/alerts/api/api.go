@@ -89,11 +89,11 @@ type Rule struct {
 	On         string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,pipeline_stalled,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
 	Target     string             `json:"target,omitempty" maxBytes:"512" doc:"Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert."`
 	Operation  string             `json:"operation,omitempty" maxBytes:"256" doc:"For error_rate and p99: the operation to watch. Defaults to the service's requests."`
-	Above      float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it."`
+	Above      float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms."`
 	Window     operation.Duration `json:"window,omitempty" doc:"For error_rate and p99: the period that is evaluated, 1m to 24h. Defaults to 5m."`
 	For        operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s."`
-	URL        string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
-	Secret     string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
+	URL        string             `json:"url,omitempty" maxBytes:"2048" secret:"true" doc:"URL that receives each notification as a JSON POST request."`
+	Secret     string             `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic      string             `json:"topic,omitempty" maxBytes:"521" doc:"Topic that receives each notification as a message, with the state as its routing key."`
 	Email      string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
 	Repeat     operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders while an alert fires, 1s to 720h. By default there are none."`

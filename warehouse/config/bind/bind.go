@@ -44,6 +44,8 @@ type Options struct {
 	Scalar ScalarFunc
 	// Expand, if set, returns the full form of a shorthand for a value of type t, or else n.
 	Expand func(t reflect.Type, n *format.Node) *format.Node
+	// Filter may be nil.
+	Filter Filter
 }
 
 // Decode is like the function [Decode], with these options.
@@ -124,6 +126,8 @@ type location struct {
 	path string
 	line int
 	tag  reflect.StructTag
+
+	holder Holder
 }
 
 func (l location) child(name string, line int) location { return l.extend("."+name, line) }
@@ -158,7 +162,11 @@ func Describe(n *format.Node) string {
 
 func (d *decoder) decodeValue(dst reflect.Value, n *format.Node, loc location) error {
 	if raw, ok := dst.Addr().Interface().(*json.RawMessage); ok {
-		return d.decodeRawJSON(raw, n, loc)
+		filtered, err := d.filter(dst.Type(), n, loc)
+		if err != nil {
+			return err
+		}
+		return d.decodeRawJSON(raw, filtered, loc)
 	}
 	if n.Kind == format.Null {
 		return nil
@@ -183,6 +191,23 @@ func (d *decoder) decodeValue(dst reflect.Value, n *format.Node, loc location) e
 		return d.decodeList(dst, n, loc)
 	case dst.Kind() == reflect.Slice:
 		return d.fail(loc, "want a list, not %s", Describe(n))
+	}
+	return d.decodeSingle(dst, n, loc)
+}
+
+// decodeSingle decodes a value that is neither a struct, a map nor a list.
+func (d *decoder) decodeSingle(dst reflect.Value, n *format.Node, loc location) error {
+	n, err := d.filter(dst.Type(), n, loc)
+	if err != nil {
+		return err
+	}
+
+	isSecret := loc.holder.Tag.Get("secret") != ""
+	switch {
+	case isSecret && IsReference(n):
+		return d.fail(loc, "{env: NAME} and {file: PATH} work only in a file that an apply command reads; write the value")
+	case isSecret && n.Kind != format.Scalar:
+		return d.fail(loc, "want a single value, {env: NAME} or {file: PATH}, not %s; quote strings that begin with { or [", Describe(n))
 	case n.Kind != format.Scalar:
 		return d.fail(loc, "want a single value, not %s; quote strings that begin with { or [", Describe(n))
 	}
@@ -204,7 +229,9 @@ func (d *decoder) decodeStruct(dst reflect.Value, n *format.Node, loc location) 
 		if first, duplicate := lines[field.Name]; duplicate {
 			return d.fail(child, "already set in line %d", first)
 		}
-		lines[field.Name], child.tag = f.Line, field.Tag
+		lines[field.Name] = f.Line
+		child.tag = field.Tag
+		child.holder = Holder{Tag: field.Tag, Struct: n}
 
 		d.lines.fields = append(d.lines.fields, fieldLine{child.path, f.Line})
 		if err := d.decodeValue(dst.FieldByIndex(field.Index), f.Value, child); err != nil {
@@ -255,8 +282,12 @@ func fieldNames(t reflect.Type) (names []string) {
 func (d *decoder) decodeMap(dst reflect.Value, n *format.Node, loc location) error {
 	dst.Set(reflect.MakeMap(dst.Type()))
 	for _, f := range n.Fields {
+		child := loc.child(f.Name, f.Line)
+		child.holder = loc.holder
+		child.holder.Key = f.Name
+
 		value := reflect.New(dst.Type().Elem()).Elem()
-		if err := d.decodeElement(value, f.Value, loc.child(f.Name, f.Line)); err != nil {
+		if err := d.decodeElement(value, f.Value, child); err != nil {
 			return err
 		}
 		dst.SetMapIndex(reflect.ValueOf(f.Name), value)
@@ -267,7 +298,8 @@ func (d *decoder) decodeMap(dst reflect.Value, n *format.Node, loc location) err
 func (d *decoder) decodeList(dst reflect.Value, n *format.Node, loc location) error {
 	dst.Set(reflect.MakeSlice(dst.Type(), len(n.Items), len(n.Items)))
 	for i, item := range n.Items {
-		if err := d.decodeElement(dst.Index(i), item, location{path: fmt.Sprintf("%s[%d]", loc.path, i), line: item.Line}); err != nil {
+		child := location{path: fmt.Sprintf("%s[%d]", loc.path, i), line: item.Line, holder: loc.holder}
+		if err := d.decodeElement(dst.Index(i), item, child); err != nil {
 			return err
 		}
 	}

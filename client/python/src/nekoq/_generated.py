@@ -2753,7 +2753,7 @@ class HostsTarget(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
-    """Skip the remaining batches when more than this many hosts have not succeeded. Requires batch."""
+    """Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
     names: NotRequired[list[str]]
     """Select these hosts."""
     timeout: NotRequired[str]
@@ -4377,11 +4377,11 @@ class MqPolicySetBody(TypedDict):
     apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
     """Kind of objects. Default: all."""
     definition: Any
-    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h."""
     pattern: str
     """Regular expression, which may match any part of a name."""
     priority: NotRequired[int]
-    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+    """Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0."""
 
 
 class MqPrepareBody(TypedDict):
@@ -4413,14 +4413,14 @@ class MqPurgeBody(TypedDict):
 
 class MqQueueConfigureBody(TypedDict):
     settings: Any
-    """An object with the keys of a policy. An empty one removes all settings."""
+    """An object with the keys of a policy, whose times are milliseconds or durations such as 1h. An empty one removes all settings."""
 
 
 class MqQueueSetBody(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -4436,9 +4436,9 @@ class MqQueueSetBody(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -4497,11 +4497,11 @@ class MqTopicSetBody(TypedDict):
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]
-    """Retention period of messages for replay, whether or not they were consumed."""
+    """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
-    """Maximum bytes retained for replay."""
+    """Maximum bytes retained for replay. Default 0 (no limit)."""
     keep_messages: NotRequired[int]
-    """Maximum number of messages retained for replay."""
+    """Maximum number of messages retained for replay. Default 0 (no limit)."""
     kind: NotRequired[Literal["queue", "log"]]
     """Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."""
     level: NotRequired[Literal["at_least_once", "at_most_once", "exactly_once"]]
@@ -4520,11 +4520,11 @@ class MqVhostSetBody(TypedDict):
     description: NotRequired[str]
     """Description for people."""
     max_bytes: NotRequired[int]
-    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_connections: NotRequired[int]
-    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_queues: NotRequired[int]
-    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 
@@ -5333,7 +5333,7 @@ class Policy(TypedDict):
     apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
     """Kind of objects. Default: all."""
     definition: Any
-    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h."""
     name: str
     """Name of the policy."""
     operator: NotRequired[bool]
@@ -5341,7 +5341,7 @@ class Policy(TypedDict):
     pattern: str
     """Regular expression, which may match any part of a name."""
     priority: NotRequired[int]
-    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+    """Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     updated: NotRequired[str]
@@ -5354,7 +5354,7 @@ class PolicyItem(TypedDict):
     apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
     """Kind of objects. Default: all."""
     definition: Any
-    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h."""
     name: str
     """Name of the policy."""
     operator: NotRequired[bool]
@@ -5362,7 +5362,7 @@ class PolicyItem(TypedDict):
     pattern: str
     """Regular expression, which may match any part of a name."""
     priority: NotRequired[int]
-    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+    """Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0."""
     vhost: NotRequired[str]
     """Virtual host of the policy. Default: /."""
 
@@ -5523,7 +5523,7 @@ class Queue(TypedDict):
     amqp: NotRequired[AMQPQueue]
     """Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -5541,13 +5541,13 @@ class Queue(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     name: str
     """Name of the queue."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     updated: NotRequired[str]
     """Time of the last change."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
@@ -5558,7 +5558,7 @@ class QueueItem(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -5576,13 +5576,13 @@ class QueueItem(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     name: str
     """Name of the queue; in another virtual host, amq.vhost/HOST/NAME."""
     settings: NotRequired[Any]
     """Keys of a policy that apply to this queue alone."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -5898,7 +5898,7 @@ class RestoreQueueRequest(TypedDict):
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -5916,11 +5916,11 @@ class RestoreQueueRequest(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     queue: str
     """Name of the queue."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -6268,7 +6268,7 @@ class Schedule(TypedDict):
     include: NotRequired[list[str]]
     """Calendars to whose days the schedule is restricted."""
     jitter: NotRequired[str]
-    """Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job."""
+    """Maximum delay added to each scheduled time. The delay is derived from the job's name, so it is constant for a job. Default 0s."""
     start: NotRequired[str]
     """Do not schedule runs before this time."""
     zone: NotRequired[str]
@@ -7256,11 +7256,11 @@ class Topic(TypedDict):
     exchange: NotRequired[Exchange]
     """Declaration of a topic that is an AMQP exchange. An update keeps it."""
     keep_age: NotRequired[str]
-    """Retention period of messages for replay, whether or not they were consumed."""
+    """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
-    """Maximum bytes retained for replay."""
+    """Maximum bytes retained for replay. Default 0 (no limit)."""
     keep_messages: NotRequired[int]
-    """Maximum number of messages retained for replay."""
+    """Maximum number of messages retained for replay. Default 0 (no limit)."""
     kept: NotRequired[Kept]
     """Messages retained for replay."""
     kind: NotRequired[Literal["queue", "log"]]
@@ -7293,11 +7293,11 @@ class TopicItem(TypedDict):
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]
-    """Retention period of messages for replay, whether or not they were consumed."""
+    """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
-    """Maximum bytes retained for replay."""
+    """Maximum bytes retained for replay. Default 0 (no limit)."""
     keep_messages: NotRequired[int]
-    """Maximum number of messages retained for replay."""
+    """Maximum number of messages retained for replay. Default 0 (no limit)."""
     kind: NotRequired[Literal["queue", "log"]]
     """Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."""
     level: NotRequired[Literal["at_least_once", "at_most_once", "exactly_once"]]
@@ -7678,11 +7678,11 @@ class VirtualHost(TypedDict):
     description: NotRequired[str]
     """Description for people."""
     max_bytes: NotRequired[int]
-    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_connections: NotRequired[int]
-    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_queues: NotRequired[int]
-    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     name: str
     """Name of the virtual host."""
     revision: NotRequired[int]
@@ -7701,11 +7701,11 @@ class VirtualHostItem(TypedDict):
     description: NotRequired[str]
     """Description for people."""
     max_bytes: NotRequired[int]
-    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_connections: NotRequired[int]
-    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_queues: NotRequired[int]
-    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     name: str
     """Name of the virtual host."""
     tags: NotRequired[list[str]]
@@ -10350,11 +10350,11 @@ class MqPolicySetInput(TypedDict):
     apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
     """Kind of objects. Default: all."""
     definition: Any
-    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. A request gives message-ttl, expires and consumer-timeout in milliseconds, or as a duration such as 1h."""
     pattern: str
     """Regular expression, which may match any part of a name."""
     priority: NotRequired[int]
-    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+    """Only the matching policy with the highest priority applies. The first name wins a tie. Default: 0."""
 
 
 MqPolicySetOutput: TypeAlias = Policy
@@ -10429,7 +10429,7 @@ class MqQueueConfigureInput(TypedDict):
     if_revision: NotRequired[int]
     """Update the queue only if it is at this revision."""
     settings: Any
-    """An object with the keys of a policy. An empty one removes all settings."""
+    """An object with the keys of a policy, whose times are milliseconds or durations such as 1h. An empty one removes all settings."""
 
 
 MqQueueConfigureOutput: TypeAlias = Queue
@@ -10491,7 +10491,7 @@ class MqQueueSetInput(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -10507,9 +10507,9 @@ class MqQueueSetInput(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -10598,7 +10598,7 @@ class MqRestoreQueueInput(TypedDict):
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -10616,11 +10616,11 @@ class MqRestoreQueueInput(TypedDict):
     max_deliveries: NotRequired[int]
     """Number of deliveries after which a message becomes a dead letter. Default 16."""
     max_messages: NotRequired[int]
-    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. Default 0 (no limit)."""
     queue: str
     """Name of the queue."""
     ttl: NotRequired[str]
-    """Time after which an undelivered message expires."""
+    """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -10787,11 +10787,11 @@ class MqTopicSetInput(TypedDict):
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]
-    """Retention period of messages for replay, whether or not they were consumed."""
+    """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
-    """Maximum bytes retained for replay."""
+    """Maximum bytes retained for replay. Default 0 (no limit)."""
     keep_messages: NotRequired[int]
-    """Maximum number of messages retained for replay."""
+    """Maximum number of messages retained for replay. Default 0 (no limit)."""
     kind: NotRequired[Literal["queue", "log"]]
     """Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."""
     level: NotRequired[Literal["at_least_once", "at_most_once", "exactly_once"]]
@@ -10880,11 +10880,11 @@ class MqVhostSetInput(TypedDict):
     description: NotRequired[str]
     """Description for people."""
     max_bytes: NotRequired[int]
-    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. An update that omits it keeps it."""
+    """Maximum size of its messages and dead letters, in bytes. -1 or 0 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_connections: NotRequired[int]
-    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its AMQP, MQTT and NATS connections on each node. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     max_queues: NotRequired[int]
-    """Maximum number of its queues. 0 allows none, and -1 removes the limit. An update that omits it keeps it."""
+    """Maximum number of its queues. 0 allows none, and -1 removes the limit. Default: no limit. An update that omits it keeps it, unless it is a manifest."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 

@@ -12,6 +12,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/hosts/api"
 	"nekoq/hosts/appfile"
+	"nekoq/internal/filevalue"
 	manifestapi "nekoq/manifest/api"
 	"nekoq/manifest/manifestfile"
 	"nekoq/services/errs"
@@ -38,7 +39,7 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 			return errs.New(errs.InvalidArgument, "--file is given %d times; apply one app at a time", len(*files))
 		}
 		if *dryRun {
-			manifest, err := manifestfile.Read(*files, a.Stdin)
+			manifest, err := manifestfile.ReadWith(*files, a.Stdin, a.Variable)
 			if err == nil {
 				_, err = apply.Run(ctx, a.State, c, manifest, manifestapi.ApplyManifestRequest{DryRun: true})
 			}
@@ -80,10 +81,12 @@ func (a *app) applyFile(ctx context.Context, c *client.Client, path string) (app
 	if path == "-" {
 		name = "standard input"
 	}
-	file, err := appfile.Parse(name, b)
+	values := filevalue.Reader{Getenv: a.Variable}
+	file, err := appfile.ParseWith(name, b, values.Filter)
 	if err != nil {
 		return applied, err
 	}
+	a.Warn(values.Warnings())
 
 	if len(file.Spec.Package) > 0 {
 		a.Progressf("uploading %s", output.Count(len(file.Spec.Package), "package"))

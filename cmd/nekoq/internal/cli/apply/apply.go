@@ -42,7 +42,7 @@ asks before it deletes messages.`,
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
-		files, err := manifestfile.Read(append(*paths, more...), s.Stdin)
+		files, err := manifestfile.ReadWith(append(*paths, more...), s.Stdin, s.Variable)
 		if err != nil {
 			return err
 		}
@@ -68,6 +68,7 @@ asks before it deletes messages.`,
 
 // Run applies files, prints the changes and returns their number.
 func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
+	s.Warn(files.Warnings())
 	if req.Prune && !req.Force && !req.DryRun {
 		planned, err := files.Apply(ctx, c, api.ApplyManifestRequest{Prune: true, DryRun: true})
 		if err == nil {
@@ -86,11 +87,12 @@ func Run(ctx context.Context, s *invocation.State, c *client.Client, files *mani
 	return len(applied.Changes), s.Print(applied, func(t *output.Table) {
 		changes := output.Changes{Table: t, DryRun: req.DryRun, Unchanged: applied.Unchanged}
 		for _, c := range applied.Changes {
-			changes.Add(c.Action, c.ID(), c.Fields)
+			changes.Add(c.Action, c.ID(), manifestfile.FieldsWithUnits(c))
 			if c.Warning != "" && req.DryRun {
 				t.Text("  warning: " + output.Neutralize(c.Warning) + "\n")
 			}
 		}
+		changes.ExplainNumbers(files.BareNumbers())
 		changes.Summarize("no items")
 	})
 }

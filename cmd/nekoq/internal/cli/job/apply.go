@@ -11,6 +11,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/filevalue"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/jobfile"
 	"nekoq/services/errs"
@@ -43,10 +44,12 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 			return errs.New(errs.InvalidArgument,
 				"--area, --label, --prefix and --all select the jobs for --prune and require it; the area of a job is set in its file")
 		}
-		in, err := jobfile.Read(files, a.Stdin)
+		values := &filevalue.Reader{Getenv: a.Variable}
+		in, err := jobfile.ReadWith(files, a.Stdin, values.Filter)
 		if err != nil {
 			return err
 		}
+		a.Warn(values.Warnings())
 		req.Jobs = jobfile.Specs(in.Jobs)
 
 		if *doPrune {
@@ -59,8 +62,8 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 			req.Prune = &prune
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := a.applyJobs(ctx, c, &req); err != nil {
-				return jobfile.Locate(err, in.Jobs)
+			if err := a.applyJobs(ctx, c, &req, values); err != nil {
+				return jobfile.Locate(values.HideError(err), in.Jobs)
 			}
 			return nil
 		})
@@ -84,8 +87,8 @@ func checkPrune(prune *api.Choice, all bool, jobs []api.NamedSpec) error {
 }
 
 // applyJobs sends req and prints the changes. The server limits how many jobs one request prunes, so req
-// is repeated until pruning is complete.
-func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
+// is repeated until pruning is complete. values has read the jobs.
+func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyRequest, values *filevalue.Reader) error {
 	resp, err := client.Call(ctx, c, &api.Apply, req)
 	for err == nil && resp.More && !req.DryRun {
 		var next *api.Applied
@@ -96,11 +99,15 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 		next.Changes = append(resp.Changes, next.Changes[len(req.Jobs):]...)
 		resp = next
 	}
-	if err == nil && resp.More {
+	if err != nil {
+		return err
+	}
+	if resp.More {
 		a.Notef("more jobs would be deleted than the %d shown", api.MaxApply)
 	}
+	hideSecrets(resp, values)
 
-	return a.PrintResponse(err, resp, func(t *output.Table) {
+	return a.Print(resp, func(t *output.Table) {
 		changes := output.Changes{Table: t, DryRun: req.DryRun}
 		for _, change := range resp.Changes {
 			if change.Action == "unchanged" && change.NewOwner != "" {
@@ -120,8 +127,20 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 				showDiff(t, change.Diff)
 			}
 		}
+		changes.ExplainNumbers(values.BareNumbers())
 		changes.Summarize("no jobs")
 	})
+}
+
+// hideSecrets removes the values of references from the changes.
+func hideSecrets(applied *api.Applied, values *filevalue.Reader) {
+	for i := range applied.Changes {
+		change := &applied.Changes[i]
+		values.HideChanges(change.Fields)
+		if slices.ContainsFunc(change.Diff, func(line api.Line) bool { return values.Reveals(line.Text) }) {
+			change.Diff = nil
+		}
+	}
 }
 
 // showDiff writes the changed lines of a definition, below the fields that enclose them.

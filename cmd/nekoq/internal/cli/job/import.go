@@ -12,6 +12,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/filevalue"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/cronjob"
 	"nekoq/scheduling/crontab"
@@ -140,7 +141,7 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 // applyCrontab applies the jobs of a crontab. If the cluster cannot send email, it applies them without
 // MAILTO and says so, as cron runs jobs on a machine without a mail server.
 func (a *app) applyCrontab(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
-	cause := a.applyJobs(ctx, c, req)
+	cause := a.applyJobs(ctx, c, req, new(filevalue.Reader))
 	sendsEmail := slices.ContainsFunc(req.Jobs, func(job api.NamedSpec) bool { return job.Email != nil })
 	if !sendsEmail || (!errs.Has(cause, errs.FailedPrecond) && !errs.Has(cause, errs.VersionTooOld)) {
 		return cause
@@ -149,7 +150,7 @@ func (a *app) applyCrontab(ctx context.Context, c *client.Client, req *api.Apply
 	for i := range req.Jobs {
 		req.Jobs[i].Email = nil
 	}
-	if err := a.applyJobs(ctx, c, req); err != nil {
+	if err := a.applyJobs(ctx, c, req, new(filevalue.Reader)); err != nil {
 		return err
 	}
 	a.Notef("warning: skipped MAILTO; import the crontab again once this is fixed: %s", errs.From(cause).Message)
@@ -209,7 +210,7 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 // applyCronJobs applies the jobs of CronJobs. If the cluster does not have start_within yet, it uses the closest
 // misfire policy and says so.
 func (a *app) applyCronJobs(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
-	cause := a.applyJobs(ctx, c, req)
+	cause := a.applyJobs(ctx, c, req, new(filevalue.Reader))
 	hasDeadline := slices.ContainsFunc(req.Jobs, func(job api.NamedSpec) bool { return job.StartWithin != 0 })
 	if !hasDeadline || (!errs.Has(cause, errs.UnknownField) && !errs.Has(cause, errs.VersionTooOld)) {
 		return cause
@@ -221,7 +222,7 @@ func (a *app) applyCronJobs(ctx context.Context, c *client.Client, req *api.Appl
 			job.StartWithin = 0
 		}
 	}
-	if err := a.applyJobs(ctx, c, req); err != nil {
+	if err := a.applyJobs(ctx, c, req, new(filevalue.Reader)); err != nil {
 		return err
 	}
 	a.Notef("warning: startingDeadlineSeconds became misfire.window, because the cluster has no start_within; import again after its upgrade")

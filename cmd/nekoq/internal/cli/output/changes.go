@@ -31,6 +31,16 @@ func (c *Changes) Add(action, name string, fields []fielddiff.FieldChange) {
 	c.Table.Fields(fields)
 }
 
+// ExplainNumbers writes, in a dry run, how the durations without a unit were read.
+func (c *Changes) ExplainNumbers(notes []string) {
+	if !c.DryRun {
+		return
+	}
+	for _, note := range notes {
+		c.Table.Text(Neutralize(note) + "\n")
+	}
+}
+
 // Summarize writes the numbers of changes, or none if there was no item.
 func (c *Changes) Summarize(none string) {
 	var parts []string

@@ -10,9 +10,12 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/filevalue"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/pipelinefile"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+	"nekoq/services/outgoing"
 )
 
 const pollInterval = 100 * time.Millisecond
@@ -40,18 +43,26 @@ A change of the source or the mode requires --reset. See docs/pipelines.md for t
 		if *wait < 0 {
 			return errs.Invalid("--wait", *wait, "0 or a positive duration, such as 30s")
 		}
-		defs, err := a.readDefinitions(*files)
+		values := &filevalue.Reader{Getenv: a.Variable}
+		defs, err := a.readDefinitions(*files, values)
+		a.Warn(values.Warnings()) // they may explain the error
 		if err != nil {
-			return err
+			return values.HideError(err)
 		}
+		if opts.DryRun {
+			for _, note := range values.BareNumbers() {
+				a.Notef("%s", output.Neutralize(note))
+			}
+		}
+
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return a.applyAll(ctx, c.Pipelines(), defs, opts, *wait)
+			return a.applyAll(ctx, c.Pipelines(), defs, values, opts, *wait)
 		})
 	}
 	return cmd
 }
 
-func (a *app) readDefinitions(paths []string) (all []pipelinefile.Definition, err error) {
+func (a *app) readDefinitions(paths []string, values *filevalue.Reader) (all []pipelinefile.Definition, err error) {
 	for _, path := range paths {
 		b, err := a.ReadFile("--file", path)
 		if err != nil {
@@ -60,7 +71,7 @@ func (a *app) readDefinitions(paths []string) (all []pipelinefile.Definition, er
 		if path == "-" {
 			path = "standard input"
 		}
-		defs, err := pipelinefile.Parse(path, b)
+		defs, err := pipelinefile.ParseWith(path, b, values.Filter)
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +82,8 @@ func (a *app) readDefinitions(paths []string) (all []pipelinefile.Definition, er
 
 // applyAll sends every definition before it waits, so that the pipelines start together.
 func (a *app) applyAll(
-	ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, opts client.ApplyPipelineOptions, wait time.Duration,
+	ctx context.Context, p client.Pipelines, defs []pipelinefile.Definition, values *filevalue.Reader,
+	opts client.ApplyPipelineOptions, wait time.Duration,
 ) error {
 	names := make([]string, len(defs))
 	for i := range defs {
@@ -82,7 +94,7 @@ func (a *app) applyAll(
 	failure := a.forEach(ctx, names, func(i int) error {
 		applied, err := p.Apply(ctx, names[i], defs[i].Spec, opts)
 		if err != nil {
-			return defs[i].Locate(err)
+			return defs[i].Locate(values.HideError(err))
 		}
 		results = append(results, applied)
 		return nil
@@ -94,11 +106,22 @@ func (a *app) applyAll(
 		if !opts.DryRun {
 			awaitState(ctx, p, r, deadline)
 		}
+		hideSecrets(r, values)
 		if err := a.Print(r, func(t *output.Table) { showApplied(t, r, opts.DryRun) }); err != nil {
 			return cmp.Or(failure, err)
 		}
 	}
 	return failure
+}
+
+// hideSecrets removes the values of references that the cluster shows, such as a URL without a password.
+func hideSecrets(applied *api.Applied, values *filevalue.Reader) {
+	values.HideChanges(applied.Fields)
+	for _, credential := range applied.Pipeline.Spec.Credentials() {
+		if values.Reveals(fielddiff.Text(credential.Value)) {
+			credential.Value = outgoing.Hidden
+		}
+	}
 }
 
 // awaitState polls and updates r.Pipeline until it has started or failed, or the deadline passes. A

@@ -19,12 +19,16 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/filevalue"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connect"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/pipelinefile"
 	"nekoq/pipelines/steps"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
+	"nekoq/warehouse/config/bind"
+	"nekoq/warehouse/config/format"
 )
 
 // maxLineBytes limits an input line. It exceeds the record limit to allow for an event's attributes and
@@ -76,6 +80,19 @@ Bad records and routes are reported on standard error. The exit code is 1 if a r
 	return cmd
 }
 
+// onlyForSteps spares the user the secrets of the source and the sink, which a trial does not open.
+func onlyForSteps(filter bind.Filter) bind.Filter {
+	return func(v bind.Value) (*format.Node, error) {
+		switch {
+		case strings.HasPrefix(v.Path, "steps["):
+			return filter(v)
+		case v.Tag.Get("secret") != "" && bind.IsReference(v.Node):
+			return &format.Node{Kind: format.Scalar, Line: v.Line, Text: outgoing.Hidden}, nil
+		}
+		return v.Node, nil
+	}
+}
+
 // readSteps returns the only pipeline of a file, or the one that args names.
 func (a *app) readSteps(files, args []string) (*pipelinefile.Definition, error) {
 	if len(files) > 1 || files[0] == "-" {
@@ -85,10 +102,12 @@ func (a *app) readSteps(files, args []string) (*pipelinefile.Definition, error) 
 	if err != nil {
 		return nil, err
 	}
-	defs, err := pipelinefile.ParseSteps(files[0], b)
+	values := &filevalue.Reader{Getenv: a.Variable}
+	defs, err := pipelinefile.ParseStepsWith(files[0], b, onlyForSteps(values.Filter))
 	if err != nil {
-		return nil, err
+		return nil, values.HideError(err)
 	}
+	a.Warn(values.Warnings())
 
 	var names []string
 	for i := range defs {

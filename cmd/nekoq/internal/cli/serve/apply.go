@@ -17,7 +17,11 @@ func (a *app) prepareApply(cfg *configs.Config, paths []string) (func(ctx contex
 	if cfg.Mode == configs.ModeCluster || cfg.TLS.ModeOf("native", false /* secure */) == tlsdoor.Required {
 		return nil, errs.New(errs.InvalidArgument, `--apply needs a LocalSwitch that does not require TLS; start without it, and run "nekoq apply"`)
 	}
-	files, err := manifestfile.Read(paths, a.Stdin)
+	files, err := manifestfile.ReadWith(paths, a.Stdin, a.Variable)
+	if err != nil {
+		return nil, err
+	}
+	a.Warn(files.Warnings())
 
 	return func(ctx context.Context, endpoint string) error {
 		c, err := client.New(client.Config{Endpoints: []string{endpoint}, NoDiscovery: true, Token: a.Getenv("NEKOQ_TOKEN", ""), Timeout: time.Hour})
@@ -34,5 +38,5 @@ func (a *app) prepareApply(cfg *configs.Config, paths []string) (func(ctx contex
 			a.Notef("%s", note)
 		}
 		return nil
-	}, err
+	}, nil
 }

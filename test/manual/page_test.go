@@ -12,7 +12,7 @@ import (
 
 const root = "../.."
 
-var generatedPages = []string{"settings", "cli", "errors", "permissions"}
+var generatedPages = []string{"settings", "cli", "errors", "permissions", "manifest-reference"}
 
 type page struct {
 	path   string // relative to the repository

@@ -1744,7 +1744,7 @@ export interface Counts {
 export interface CreateRequest {
   /** Description of the generator, up to 256 bytes. */
   description?: string;
-  /** Kind of IDs to generate. Default: numgen.default_kind. */
+  /** Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind. */
   kind?: string;
   /** Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them. */
   name?: string;
@@ -5036,7 +5036,7 @@ export interface Notice {
 export interface NumgenCreateBody {
   /** Description of the generator, up to 256 bytes. */
   description?: string;
-  /** Kind of IDs to generate. Default: numgen.default_kind. */
+  /** Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind. */
   kind?: string;
   /** Options for the chosen kind. */
   options?: Options;
@@ -5103,7 +5103,7 @@ export interface Options {
   min_step?: number;
   /** For format: kind of the underlying numbers, whose options may also be set. Default: sequence. */
   of?: string;
-  /** For format over a sequence: how often the numbers restart: day, month or year. */
+  /** For format over a sequence: how often the numbers restart: day, month or year. By default they never do. */
   reset?: string;
   /** For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12. */
   sequence_bits?: number;
@@ -11340,7 +11340,7 @@ export type NamingUneditOutput = undefined;
 export interface NumgenCreateInput {
   /** Description of the generator, up to 256 bytes. */
   description?: string;
-  /** Kind of IDs to generate. Default: numgen.default_kind. */
+  /** Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind. */
   kind?: string;
   /** Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them. */
   name?: string;
@@ -11356,7 +11356,7 @@ export interface NumgenCreatePutInput {
   name: string;
   /** Description of the generator, up to 256 bytes. */
   description?: string;
-  /** Kind of IDs to generate. Default: numgen.default_kind. */
+  /** Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind. */
   kind?: string;
   /** Options for the chosen kind. */
   options?: Options;

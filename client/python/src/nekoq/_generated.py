@@ -1673,7 +1673,7 @@ class CreateRequest(TypedDict):
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     kind: NotRequired[str]
-    """Kind of IDs to generate. Default: numgen.default_kind."""
+    """Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind."""
     name: NotRequired[str]
     """Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them."""
     options: NotRequired[Options]
@@ -4886,7 +4886,7 @@ class NumgenCreateBody(TypedDict):
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     kind: NotRequired[str]
-    """Kind of IDs to generate. Default: numgen.default_kind."""
+    """Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind."""
     options: NotRequired[Options]
     """Options for the chosen kind."""
 
@@ -4953,7 +4953,7 @@ class Options(TypedDict):
     of: NotRequired[str]
     """For format: kind of the underlying numbers, whose options may also be set. Default: sequence."""
     reset: NotRequired[str]
-    """For format over a sequence: how often the numbers restart: day, month or year."""
+    """For format over a sequence: how often the numbers restart: day, month or year. By default they never do."""
     sequence_bits: NotRequired[int]
     """For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."""
     start: NotRequired[str]
@@ -11261,7 +11261,7 @@ class NumgenCreateInput(TypedDict):
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     kind: NotRequired[str]
-    """Kind of IDs to generate. Default: numgen.default_kind."""
+    """Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind."""
     name: NotRequired[str]
     """Generator name: 1 to 128 bytes of Unicode letters and digits, with - _ . : allowed between them."""
     options: NotRequired[Options]
@@ -11278,7 +11278,7 @@ class NumgenCreatePutInput(TypedDict):
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     kind: NotRequired[str]
-    """Kind of IDs to generate. Default: numgen.default_kind."""
+    """Kind of IDs to generate: id128, snowflake, uuidv7, ulid, segment, sequence or format. Default: numgen.default_kind."""
     options: NotRequired[Options]
     """Options for the chosen kind."""
 

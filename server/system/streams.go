@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/scheduling/crontab"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 )
@@ -93,7 +96,7 @@ func (source StreamSource) check(ctx context.Context, action, node string, stopp
 		return err
 	}
 
-	var lastCopy, quorum []string
+	var lastCopy, quorum, commands []string
 	for _, s := range streams {
 		isUnknown := len(s.Replicas) == 0 && s.State != api.StreamLost
 		if !isUnknown && !slices.Contains(s.Replicas, node) {
@@ -103,8 +106,14 @@ func (source StreamSource) check(ctx context.Context, action, node string, stopp
 		left := slices.DeleteFunc(slices.Clone(s.Current), func(id string) bool { return id == node || slices.Contains(stopped, id) })
 		if len(left) == 0 {
 			lastCopy = append(lastCopy, s.Name)
+			if len(s.Replicas) == 1 && slices.Contains(s.Current, node) {
+				commands = append(commands, editCommand("stream", sparingReplicas(shrink), s.Name))
+			}
 		} else if i := slices.IndexFunc(s.SingleConsumers, func(c api.SingleConsumer) bool { return c.Node == node }); i >= 0 {
 			lastCopy = append(lastCopy, s.Name+"'s consumer "+s.SingleConsumers[i].Name)
+			if slices.Contains(s.Current, node) {
+				commands = append(commands, editCommand("consumer", len(s.Replicas), s.Name, s.SingleConsumers[i].Name))
+			}
 		} else if len(left) <= (len(s.Replicas)-shrink)/2 {
 			quorum = append(quorum, s.Name)
 		}
@@ -119,8 +128,35 @@ func (source StreamSource) check(ctx context.Context, action, node string, stopp
 	if len(names) == 0 {
 		return nil
 	}
-	return errs.New(errs.FailedPrecond, "%s node %s could take away %s of %s; wait for missing replicas to return, add replicas, or use force",
-		action, node, loss, api.NameStreams(names, len(names)))
+	return errs.New(errs.FailedPrecond, "%s node %s could take away %s of %s; %s",
+		action, node, loss, api.NameStreams(names, len(names)), remedyFor(commands))
+}
+
+// sparingReplicas returns the fewest replicas with which a stream keeps its quorum without one of their nodes.
+func sparingReplicas(shrink int) int { return 3 - shrink }
+
+// remedyFor says how to do without a node. commands copy what only that node has.
+func remedyFor(commands []string) string {
+	const maxCommands = 5
+	if len(commands) == 0 {
+		return "wait for missing replicas to return, add replicas, or use force"
+	}
+	shown := commands[:min(len(commands), maxCommands)]
+	return "add replicas on other nodes with `" + strings.Join(shown, "`, `") + "`, and try again once they are copied; or use force to go on without a copy"
+}
+
+var plainWord = regexp.MustCompile(`^\w[\w-]*$`)
+
+// editCommand returns the command of the NATS CLI that sets the replica count of a stream or a consumer.
+func editCommand(kind string, replicas int, names ...string) string {
+	words := []string{"nats", kind, "edit"}
+	for _, name := range names {
+		if !plainWord.MatchString(name) {
+			name = crontab.Quote(name)
+		}
+		words = append(words, name)
+	}
+	return fmt.Sprintf("%s --replicas %d -f", strings.Join(words, " "), replicas)
 }
 
 func checkStreams(c *api.Cluster) (notices []api.Notice) {

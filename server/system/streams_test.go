@@ -70,3 +70,22 @@ func TestTheSummaryOfStreamsIsBoundedAndListsTheWorstFirst(t *testing.T) {
 		"The cluster lacks a current replica of 200 streams (s0, s1, s2, s3, s4, …)",
 	}, texts)
 }
+
+func TestARefusalNamesTheCommandsThatCopyWhatOnlyTheNodeHas(t *testing.T) {
+	all := []string{"n1", "n2", "n3"}
+	source := StreamSource(func(context.Context, bool) ([]api.Stream, error) {
+		return []api.Stream{
+			{Name: "KV_flags", Replicas: all[:1], Current: all[:1]},
+			{Name: "it's;$x", Replicas: all[:1], Current: all[:1]},
+			{Name: "orders", Replicas: all, Current: all, SingleConsumers: []api.SingleConsumer{{Name: "billing", Node: "n1"}}},
+			{Name: "down", Replicas: all[1:2]},
+		}, nil
+	})
+
+	require.ErrorContains(t, source.check(t.Context(), "removing", "n1", nil, 1), "`nats stream edit KV_flags --replicas 2 -f`, "+
+		"`nats stream edit 'it'\\''s;$x' --replicas 2 -f`, `nats consumer edit orders billing --replicas 3 -f`")
+	require.ErrorContains(t, source.CheckMaintenance(t.Context(), "n1", nil), "`nats stream edit KV_flags --replicas 3 -f`")
+
+	// Nothing can be copied from a node that is down.
+	require.ErrorContains(t, source.check(t.Context(), "removing", "n2", nil, 1), "stream down; wait for missing replicas")
+}

@@ -16,7 +16,7 @@ func newHTTP(n *node) (*httpapi.Server, error) {
 	s, err := httpapi.New(n.cfg.HTTP, httpapi.Deps{
 		Door: n.inbound.Door(compHTTP), Auth: n.auth, Identify: n.authn.HTTP, Authorities: n.certs.TLS.Bundle,
 		Nodes: n.cluster, Tasks: n.tasks, Version: version, Lag: &n.lag,
-		Ready: n.graph.Ready, ReadyFor: readiness{n}.ofService, Report: readiness{n}.report,
+		Ready: n.graph.Ready, ReadyFor: readiness{n}.ofService, Report: readiness{n}.report, Check: newStreamChecks(n).check,
 		Log: n.log, AccessLog: n.telemetry.AccessLog, Tracing: n.telemetry.Tracing, Metrics: n.metrics, Gatherer: n.gatherer,
 	})
 	if err != nil {

@@ -50,6 +50,8 @@ type Deps struct {
 	Ready    func(ctx context.Context) error
 	ReadyFor func(ctx context.Context, service string) error
 	Report   func(ctx context.Context) string
+	// Check backs /readyz for a request with the header Nekoq-Check, whose value it gets.
+	Check func(ctx context.Context, name string) error
 	// Lag makes responses say how far the node is behind. If it is nil, they do not.
 	Lag replica.LagMonitor
 }

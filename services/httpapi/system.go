@@ -135,7 +135,41 @@ func (s *Server) addReadyRoute(deps Deps, verbose *huma.Param, checkProcess gin.
 		}
 	}
 
+	if deps.Check != nil {
+		op.Parameters = append(op.Parameters, &huma.Param{
+			Name: checkHeader, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
+			Description: "Make another check. streams: also fail while this node receives a copy of a stream. " +
+				"stop: fail only while another node receives a copy of a stream that this node has.",
+		})
+		handler = withCheck(deps.Check, handler)
+	}
+
 	Raw(s, op, Public(), handler)
+}
+
+// checkHeader selects another check of /readyz. Earlier releases would reject a query parameter, and a probe
+// must also work with their images.
+const checkHeader = "Nekoq-Check"
+
+// withCheck serves the requests that have checkHeader, and passes the others on.
+func withCheck(check func(context.Context, string) error, next gin.HandlerFunc) gin.HandlerFunc {
+	return func(c *gin.Context) {
+		name := c.GetHeader(checkHeader)
+		if name == "" {
+			next(c)
+			return
+		}
+		if c.Request.URL.RawQuery != "" {
+			Fail(c, errs.New(errs.InvalidArgument, "send either the header %s or a query", checkHeader))
+			return
+		}
+
+		if err := check(c.Request.Context(), name); err != nil {
+			Fail(c, asUnavailable(err))
+			return
+		}
+		c.Data(http.StatusOK, "text/plain; charset=utf-8", []byte("ok\n"))
+	}
 }
 
 func asUnavailable(err error) error {

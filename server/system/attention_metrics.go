@@ -23,6 +23,7 @@ var noticeCodes = []string{
 	"pipeline_exceeds_limits", "pipeline_failed", "pipeline_loses_runtimes", "pipeline_pending", "pipeline_retains_log",
 	"promoted_twice", "promotion_unchecked", "queue_full", "queue_nearly_full",
 	"quota_nearly_used", "quota_used", "service_down", "service_protected", "state_differs", "store_full", "store_nearly_full",
+	"stored_token_ends", "stored_token_unusable",
 	"streams_damaged", "streams_disk_full", "streams_expired", "streams_future_messages", "streams_given_up", "streams_lost",
 	"streams_no_leader", "streams_not_moved", "streams_stuck", "streams_under_replicated", "telemetry_not_forwarded", "telemetry_rejected", "upgrade_pending",
 	"versions_differ", "webhook_failing",

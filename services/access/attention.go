@@ -4,16 +4,17 @@ import (
 	"context"
 
 	"nekoq/internal/share"
+	"nekoq/internal/storedtoken"
 	"nekoq/services/console"
 )
 
-// Rules returns the warnings about the limits that users share. node is this node's ID.
+// Rules returns the warnings about the limits that users share, and about stored tokens. node is this node's ID.
 func (s *Service) Rules(node string) []console.Rule {
 	tokens := console.SharedLimit{
 		Name:   "tokens",
 		Items:  "API tokens",
 		Remedy: "Revoke unused tokens, and give new ones an expiry.",
-		Link:   console.Link("access", "") + "?show=tokens",
+		Link:   tokensLink(),
 		Usage: func(context.Context) share.Usage {
 			d := s.store.directory()
 			if d == nil {
@@ -30,5 +31,9 @@ func (s *Service) Rules(node string) []console.Rule {
 		Link:   console.Link("access", "") + "?show=accounts",
 		Usage:  func(context.Context) share.Usage { return s.accessTokens.proofs.Usage(s.clock.Now()) },
 	}
-	return []console.Rule{tokens.Rule(), proofs.Rule()}
+	stored := console.Rule{
+		Code:  "stored_token_unusable",
+		Judge: func(context.Context) []console.Notice { return s.judgeStoredTokens(storedtoken.Path) },
+	}
+	return []console.Rule{tokens.Rule(), proofs.Rule(), stored}
 }

@@ -34,6 +34,7 @@ var unaccounted = map[string]string{
 	"warehouse/etcd/internal/backend": "its caller claims each step",
 
 	"internal/backup/site":            "the record of a promotion",
+	"internal/storedtoken":            "a few lines, written outside the data directory by another container",
 	"services/access":                 "one line, written by the command line",
 	"services/doors/tlsdoor":          "one certificate and its key",
 	"services/peer/internal/identity": "the identity of the node",

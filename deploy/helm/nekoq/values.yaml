@@ -19,6 +19,8 @@ imagePullSecrets: []
 replicas: 3
 # Nodes that do not vote. They get the Service NAME-replica.
 readReplicas: 0
+# A hook rejects an upgrade that takes away the pod of a node, or may do so. Switch it off only for one upgrade.
+checkScale: true
 # Create a cluster if there is none. Set it to false while you restore a backup.
 bootstrap: true
 

@@ -1,3 +1,4 @@
+{{- if ne (toString .Values.checkScale) "false" }}
 # Rejects values that would take away the pod of a node. Argo CD also runs it before the Secret exists.
 apiVersion: batch/v1
 kind: Job
@@ -15,23 +16,38 @@ spec:
     {{- include "nekoq.hookPod" . | nindent 4 }}
       containers:
         - name: check-scale
-          # It passes if the cluster cannot be asked, because the upgrade may be what repairs it.
+          # If the cluster cannot be asked, it passes only values that keep every pod. They may be what repairs it.
           command:
             - sh
             - -c
             - |
-              for pod in $(nekoq cluster status -o json | grep -o '[a-z0-9-]*\.{{ include "nekoq.peerDomain" . }}' | cut -d. -f1); do
-                printf '%s\n' "$@" | grep -qx "$pod" && continue
-                echo "The new values drop pod $pod. Remove its node first with 'nekoq cluster remove'."
-                exit 1
-              done
+              wanted=" $* "
+              dropped() {
+                for pod in "$@"; do
+                  case "$wanted" in *" $pod "*) ;; *) echo "$pod" ;; esac
+                done
+              }
+              if status=$(nekoq cluster status -o json); then
+                nodes=$(echo "$status" | grep -o '[a-z0-9-]*\.{{ include "nekoq.peerDomain" . }}' | cut -d. -f1 | sort -u)
+                pods=$(dropped $nodes | xargs)
+                [ -z "$pods" ] && exit 0
+                echo "The new values drop pod $pods. Remove each node first with 'nekoq cluster remove'."
+              elif [ -n "$RECORDED_PODS$UNRECORDED_PODS" ]; then
+                pods=$(dropped $RECORDED_PODS $UNRECORDED_PODS | xargs)
+                [ -z "$pods" ] && exit 0
+                echo "The new values drop pod $pods, and the cluster cannot confirm that their nodes were removed."
+                echo "Restore its quorum, or replace root-token in the Secret {{ include "nekoq.clusterName" . }}-cluster if that was rejected."
+              elif [ -z "$NEKOQ_TOKEN" ] && [ ! -e "${NEKOQ_CA:?}" ]; then
+                echo "There is no cluster yet."
+                exit 0
+              else
+                echo "The cluster cannot be asked, and nothing records its pods, so the new values may drop one."
+                echo "Restore its quorum, or replace root-token in the Secret {{ include "nekoq.clusterName" . }}-cluster if that was rejected."
+              fi
+              echo "To go on at the risk of the quorum and of data, set checkScale=false, or pass --no-hooks to Helm."
+              exit 1
             - check-scale
-          args:
-            {{- range $group := include "nekoq.groups" . | fromYaml }}
-            {{- range until (int $group.replicas) }}
-            - {{ $group.name }}-{{ . }}
-            {{- end }}
-            {{- end }}
+          args: {{ include "nekoq.podNames" . | splitList " " | toJson }}
           {{- include "nekoq.containerDefaults" . | nindent 10 }}
           resources: {{ include "nekoq.smallResources" . }}
           env:
@@ -40,8 +56,12 @@ spec:
             - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
             - name: NEKOQ_TOKEN
               valueFrom: { secretKeyRef: { name: {{ include "nekoq.clusterName" . }}-cluster, key: root-token, optional: true } }
+            - name: RECORDED_PODS
+              valueFrom: { configMapKeyRef: { name: {{ include "nekoq.clusterName" . }}-pods, key: pods, optional: true } }
+            - { name: UNRECORDED_PODS, value: {{ include "nekoq.unrecordedPods" . | quote }} }
           volumeMounts:
             - { name: cluster, mountPath: /run/nekoq, readOnly: true }
       volumes:
         - name: cluster
           secret: { secretName: {{ include "nekoq.clusterName" . }}-cluster, optional: true }
+{{- end }}

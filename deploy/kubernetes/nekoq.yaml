@@ -76,7 +76,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      # The server needs a minute. The rest is for its preStop hook.
+      terminationGracePeriodSeconds: 600
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -109,6 +110,7 @@ spec:
               trap 'exit 1' TERM
               [ -e /var/lib/nekoq/node.json ] && exit
               echo "Waiting for 'nekoq cluster init' or 'nekoq cluster join' in this container."
+              echo "If the other nodes have lost their quorum, see docs/kubernetes.md#lost-quorum."
               until [ -e /var/lib/nekoq/node.json ] && ! pidof nekoq >/dev/null; do sleep 1; done
           env: &env
             - name: POD_NAME
@@ -137,6 +139,10 @@ spec:
           image: *image
           imagePullPolicy: IfNotPresent
           command: [nekoq, serve]
+          # Waits while another node copies a stream that this one has.
+          lifecycle:
+            preStop:
+              exec: { command: [nekoq, cluster, pod, stop] }
           env: *env
           ports:
             - { name: https, containerPort: 9310 }
@@ -153,14 +159,21 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 60
           # /healthz does not depend on the quorum, so losing the quorum restarts nothing.
           livenessProbe:
             httpGet: { path: /healthz, port: https, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
+          # A pod that is still copying a stream is not ready, so rolling updates and evictions wait for it.
           readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            httpGet:
+              path: /readyz
+              port: https
+              scheme: HTTPS
+              httpHeaders: [{ name: Nekoq-Check, value: streams }]
             periodSeconds: 5
             timeoutSeconds: 3
           resources: *resources

@@ -121,6 +121,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/contexts.app.delete":          savedLogin,
 	"cmd/nekoq/internal/cli/cluster.pod.bootstrap":        offline,
 	"cmd/nekoq/internal/cli/cluster.pod.enrol":            "the pod repeats all steps until it has joined",
+	"cmd/nekoq/internal/cli/cluster.pod.publish":          "the steps are independent, and the pod repeats each until it succeeds",
 	"cmd/nekoq/internal/cli/cluster.app.clusterRecover":   offline,
 	"server/internal/offline.Node.Recover":                offline,
 	"server/internal/offline.Node.moveAside":              offline,

@@ -12,6 +12,8 @@ import (
 	"io"
 	"net/http"
 	"os"
+
+	"nekoq/services/errs"
 )
 
 const (
@@ -63,6 +65,9 @@ func (s *Secret) call(ctx context.Context, method string, body []byte) error {
 		return fmt.Errorf("%s %s: %w", method, url, err)
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		return errs.New(errs.NotFound, "the Secret %s does not exist; an upgrade of the release creates it again", s.name)
+	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s %s: %s", method, url, resp.Status)
 	}

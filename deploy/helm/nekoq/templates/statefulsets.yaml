@@ -23,7 +23,8 @@ spec:
     spec:
       {{- include "nekoq.podDefaults" $ | nindent 6 }}
       serviceAccountName: {{ include "nekoq.clusterName" $ | quote }}
-      terminationGracePeriodSeconds: 60
+      # The server needs a minute. The rest is for its preStop hook.
+      terminationGracePeriodSeconds: 600
       affinity: {{ include "nekoq.nodeAffinity" (dict "values" $.Values "labels" $labels) }}
       {{- with $.Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}
@@ -38,6 +39,11 @@ spec:
         - name: nekoq
           command: [nekoq, serve]
           {{- include "nekoq.nodeContainer" $ | nindent 10 }}
+            - { name: stored-tokens, mountPath: /run/nekoq-pod, readOnly: true }
+          # Waits while another node copies a stream that this one has.
+          lifecycle:
+            preStop:
+              exec: { command: [nekoq, cluster, pod, stop] }
           ports:
             - { name: cluster, containerPort: 9311 }
             - { name: nats-routes, containerPort: 9312 }
@@ -50,14 +56,21 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 60
           # /healthz does not depend on the quorum, so losing the quorum restarts nothing.
           livenessProbe:
             httpGet: { path: /healthz, port: https, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
+          # A pod that is still copying a stream is not ready, so rolling updates and evictions wait for it.
           readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            httpGet:
+              path: /readyz
+              port: https
+              scheme: HTTPS
+              httpHeaders: [{ name: Nekoq-Check, value: streams }]
             periodSeconds: 5
             timeoutSeconds: 3
         # Keeps the Secret current. It is a container of its own, so that the server cannot read root's token.
@@ -77,9 +90,12 @@ spec:
             - { name: NEKOQ_NODE__DATA_DIR, value: /var/lib/nekoq }
           volumeMounts:
             - { name: data, mountPath: /var/lib/nekoq, readOnly: true }
+            - { name: stored-tokens, mountPath: /run/nekoq-pod }
             - { name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
       volumes:
         - { name: tmp, emptyDir: {} }
+        # Hashes of the Secret's tokens, by which the server reports one that has stopped working.
+        - { name: stored-tokens, emptyDir: {} }
         - name: api-access
           projected:
             sources:

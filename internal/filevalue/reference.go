@@ -53,6 +53,11 @@ func (r *Reader) resolve(v bind.Value) (*format.Node, error) {
 		return nil, v.Error(fmt.Sprintf("the secrets exceed the limit of %d bytes in total; apply fewer items at a time", maxTotalBytes))
 	}
 
+	// A text of several lines, such as a certificate, may well end with a line end.
+	if trimmed := strings.TrimSpace(text); trimmed != text && !strings.Contains(trimmed, "\n") {
+		r.warnings.add(v, "the value begins or ends with a space or a line end, which becomes a part of the secret; remove it unless that is meant")
+	}
+
 	if v.Tag.Get("template") != "" {
 		text = strings.ReplaceAll(text, "{{", literalBraces)
 	}

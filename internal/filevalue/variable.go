@@ -45,7 +45,8 @@ func (r *Reader) warnOfVariable(v bind.Value) {
 
 		// Ordinary configuration often has variables that its reader expands. An item without the flag may be
 		// a stored secret, though, so a variable that is its whole content counts.
-		isOnlyVariable := flag == nil && variable.FindString(text) == strings.TrimSpace(text)
+		content := strings.TrimSpace(text)
+		isOnlyVariable := flag == nil && variable.FindString(content) == content
 		if !isSecret && !isOnlyVariable {
 			return
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var variables = map[string]string{"PASSWORD": "correct horse\n", "LATIN1": "caf\xe9", "BRACES": "a{{b"}
+var variables = map[string]string{"PASSWORD": "correct horse", "LINE": "a\n", "LINES": "a\nb\n", "LATIN1": "caf\xe9", "BRACES": "a{{b"}
 
 // readIn reads a manifest from a new directory that also has the given files.
 func readIn(t *testing.T, name, text string, others map[string]string) (*Files, error) {
@@ -31,7 +31,7 @@ func TestReferencesInEveryFormat(t *testing.T) {
 	} {
 		f, err := readIn(t, name, text, map[string]string{"pw": "${battery}\n"})
 		require.NoError(t, err, name)
-		assert.Equal(t, "correct horse\n", *f.Users[0].Password, "a variable is taken as it is")
+		assert.Equal(t, "correct horse", *f.Users[0].Password)
 		assert.Equal(t, "${battery}", *f.Users[1].Password)
 		assert.Empty(t, f.Warnings())
 	}
@@ -43,6 +43,14 @@ func TestAFileLosesOneLineEnd(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, want, *f.Users[0].Password, "%q", content)
 	}
+}
+
+func TestSpaceAroundASecretStaysWithAWarning(t *testing.T) {
+	f, err := readIn(t, "a.yaml", "users:\n- {name: a, password: {env: LINE}}\n- {name: b, password: {env: LINES}}", nil)
+	require.NoError(t, err)
+	assert.Equal(t, "a\n", *f.Users[0].Password)
+	require.Len(t, f.Warnings(), 1)
+	assert.Contains(t, f.Warnings()[0], "line 2: password: the value begins or ends with a space or a line end")
 }
 
 func TestBadReferencesNameTheLine(t *testing.T) {
@@ -157,6 +165,7 @@ func TestOwnSyntaxIsNoVariable(t *testing.T) {
 		{secret, "mysql://${mysql/user}:${mysql/password|json}@db", 0},
 		{secret, "password: ${PASSWORD}\n", 1},
 		{mayBeSecret, "${PASSWORD}", 1},
+		{mayBeSecret, "$PASSWORD\n", 1},
 		{mayBeSecret, "${shop/password}", 0},
 		{mayBeSecret, "proxy_set_header Host $host;", 0},
 		{plainContent, "${HOME}", 0},

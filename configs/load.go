@@ -28,6 +28,7 @@ var OtherEnv = []string{
 	"NEKOQ_CONFIG", "NEKOQ_CONTEXT", "NEKOQ_ENDPOINTS", "NEKOQ_TIMEOUT", "NEKOQ_OUTPUT", "NEKOQ_USER",
 	"NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK", "NEKOQ_LEASE",
 	"NEKOQ_SOURCE_USER", "NEKOQ_SOURCE_TOKEN", "NEKOQ_SOURCE_CA", "NEKOQ_SOURCE_CERT", "NEKOQ_SOURCE_CERT_KEY", "NEKOQ_SOURCE_CREDS",
+	"NEKOQ_INVALID_EXIT_CODE",
 }
 
 // linkEnv matches the variables that Kubernetes and Docker inject for a Service or a link whose name
@@ -149,6 +150,9 @@ func (l *loader) loadFile(path string) {
 		cause := err
 		if pe, ok := errors.AsType[*fs.PathError](err); ok {
 			cause = pe.Err
+		}
+		if advice := errs.AccessAdvice(err); advice != "" {
+			cause = fmt.Errorf("%w; %s", cause, advice)
 		}
 		l.reject("", "", errs.New(errs.InvalidArgument, "cannot read configuration file %s: %v", path, cause).Wrap(err))
 		return

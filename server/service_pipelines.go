@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net"
-	"os"
 
 	"nekoq/client"
 	"nekoq/internal/backup/site"
@@ -81,8 +80,8 @@ func (w pipelinesWiring) runtimeComponent() lifecycle.Component {
 				return nil
 			}
 			if dir := w.cfg.Pipelines.RuntimeDir; dir != "" {
-				if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-					return errs.Invalid("pipelines.runtime_dir", dir, "a directory that exists")
+				if err := connect.CheckDir("pipelines.runtime_dir", dir); err != nil {
+					return err
 				}
 			}
 			run := func(ctx context.Context) {

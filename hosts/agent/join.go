@@ -48,7 +48,7 @@ func Join(ctx context.Context, o JoinOptions) (name string, err error) {
 
 	// Apps that run as other users must reach their files below the directory.
 	if err := os.MkdirAll(o.Dir, 0o711); err != nil {
-		return "", errs.File(o.Dir, err, "choose another directory with --dir")
+		return "", errs.FileIn("--dir", o.Dir, err, "choose another directory with --dir")
 	}
 	lock, err := lockDir(o.Dir)
 	if err != nil {
@@ -101,7 +101,7 @@ func createJournal(dir string) error {
 		err = j.MarkComplete(nil)
 	}
 	if err != nil {
-		return errs.File(dir, err, "make the directory writable")
+		return errs.FileIn("--dir", dir, err, "make the directory writable")
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func joiningSecret(dir, host, hardware string) (string, error) {
 
 	key = api.HostKey{Host: host, Hardware: hardware, Secret: enrol.NewSecret()}
 	if err := datafile.SaveJSON(path, key); err != nil {
-		return "", errs.File(path, err, "make the directory writable")
+		return "", errs.FileIn("--dir", path, err, "make the directory writable")
 	}
 	return key.Secret, nil
 }
@@ -141,7 +141,7 @@ func (o *JoinOptions) writeInitialPolicy() error {
 		return errs.New(errs.AlreadyExists, "%s exists already; leave out --allow-apps, and edit [apps] in that file", path)
 	}
 	if err != nil {
-		return errs.File(path, err, "choose another file with --config")
+		return errs.FileIn("--dir or --config", path, err, "choose another file with --config")
 	}
 	return nil
 }

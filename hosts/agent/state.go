@@ -17,9 +17,11 @@ import (
 // ConfigFile is the default name of the agent's settings in its directory.
 const ConfigFile = "agent.toml"
 
+// IdentityFile is the name of the file with the host's key.
+const IdentityFile = "host.json"
+
 // The other entries of the directory.
 const (
-	identityFile = "host.json"
 	joiningFile  = "joining.json"
 	lockFile     = "agent.lock"
 	journalDir   = "journal"
@@ -34,13 +36,13 @@ type identity struct {
 }
 
 func loadIdentity(dir string) (id identity, err error) {
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, IdentityFile)
 	switch err := datafile.LoadJSON(path, &id); {
 	case errors.Is(err, fs.ErrNotExist):
 		return id, errs.New(errs.FailedPrecond,
 			"this host is not enrolled (%s has no key); run `nekoq agent join TOKEN` with a token from `nekoq host invite`", dir)
 	case err != nil:
-		return id, errs.File(path, err, "enrol the host again with `nekoq agent join --force`")
+		return id, errs.FileIn("--dir", path, err, "enrol the host again with `nekoq agent join --force`")
 	}
 	return id, nil
 }
@@ -52,9 +54,9 @@ func CheckEnrolled(dir string) error {
 }
 
 func (id *identity) save(dir string) error {
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, IdentityFile)
 	if err := datafile.SaveJSON(path, id); err != nil {
-		return errs.File(path, err, "make the directory writable")
+		return errs.FileIn("--dir", path, err, "make the directory writable")
 	}
 	return nil
 }
@@ -63,7 +65,7 @@ func (id *identity) save(dir string) error {
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, errs.File(dir, err, "run the agent as the owner of the directory, or choose another with --dir")
+		return nil, errs.FileIn("--dir", dir, err, "run the agent as the owner of the directory, or choose another with --dir")
 	}
 
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
@@ -71,7 +73,7 @@ func lockDir(dir string) (*os.File, error) {
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, errs.New(errs.Conflict, "another agent is using %s; stop it first, or choose another directory with --dir", dir)
 		}
-		return nil, errs.File(f.Name(), err, "use a directory on a local file system")
+		return nil, errs.FileIn("--dir", f.Name(), err, "use a directory on a local file system")
 	}
 	return f, nil
 }

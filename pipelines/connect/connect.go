@@ -9,7 +9,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"net"
@@ -59,6 +59,8 @@ type Options struct {
 	// Dial opens the connections of connectors. The default applies the fixed rules of package outgoing.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
+	// OnStarted is called once, when the cluster has accepted the runtime or has not responded for five seconds.
+	OnStarted func()
 }
 
 type taskKey struct {
@@ -76,6 +78,8 @@ type runtime struct {
 	news    leader.Signal // makes the runtime send its reports now
 	input   *quota.Budget
 	output  *quota.Pool
+
+	started func() // acts only at its first call
 
 	protocol atomic.Int32 // the version that the cluster has offered
 
@@ -95,7 +99,7 @@ func Run(ctx context.Context, o Options) error {
 	if o.Dir != "" {
 		root, err := os.OpenRoot(o.Dir)
 		if err != nil {
-			return fmt.Errorf("cannot use the directory for file connectors: %w", err)
+			return errs.FileIn("--dir, or pipelines.runtime_dir on a node", "the directory for file connectors "+o.Dir, err, "")
 		}
 		defer root.Close()
 		r.env.Dir, r.env.Disk = root, o.Disk
@@ -103,9 +107,24 @@ func Run(ctx context.Context, o Options) error {
 	return r.run(ctx)
 }
 
+// CheckDir fails unless dir can serve as Options.Dir. setting is the setting or the flag that names it.
+func CheckDir(setting, dir string) error {
+	root, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		return errs.FileIn(setting, "the directory for file connectors "+dir, err, "")
+	}
+	if err != nil {
+		return errs.Invalid(setting, dir, "a directory that exists")
+	}
+	return root.Close()
+}
+
 func newRuntime(o Options) *runtime {
 	if o.Dial == nil {
 		o.Dial = outgoing.New(outgoing.DefaultConfig()).Dial
+	}
+	if o.OnStarted == nil {
+		o.OnStarted = func() {}
 	}
 	return &runtime{
 		client: o.Client,
@@ -116,6 +135,7 @@ func newRuntime(o Options) *runtime {
 		env:     connector.Env{Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		guard:   silence.NewGuard(o.Dial),
 		drivers: driversOf,
+		started: sync.OnceFunc(o.OnStarted),
 		news:    leader.NewSignal(),
 		input:   quota.NewBudget(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
 		output:  quota.NewPool(int(max(memory.Detect().Usable()/8, minQuotaBytes))),
@@ -126,6 +146,7 @@ func newRuntime(o Options) *runtime {
 
 func (r *runtime) run(ctx context.Context) error {
 	defer r.leave(context.WithoutCancel(ctx))
+	defer time.AfterFunc(startWait, r.started).Stop()
 
 	connected := false
 	var lastFailure string
@@ -138,6 +159,7 @@ func (r *runtime) run(ctx context.Context) error {
 				r.env.Logger.Info("connected to the cluster", "runtime", r.self.Name)
 			}
 			connected, lastFailure = true, ""
+			r.started()
 			r.assign(assignment, sent)
 
 		case errors.Is(err, errInterrupted):
@@ -159,6 +181,9 @@ func (r *runtime) run(ctx context.Context) error {
 	}
 	return nil
 }
+
+// startWait is how long the start waits for the cluster to accept or reject the runtime.
+const startWait = 5 * time.Second
 
 // isRejection reports whether repeating a request cannot help.
 func isRejection(err error) bool {

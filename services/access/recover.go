@@ -37,7 +37,10 @@ func WriteRecovery(dir, request string) error {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return errs.New(errs.NotFound, "%s is not a node's data directory", dir).Wrap(err)
 	}
-	return datafile.Replace(filepath.Join(dir, RecoveryFile), []byte(request+"\n"))
+	if err := datafile.Replace(filepath.Join(dir, RecoveryFile), []byte(request+"\n")); err != nil {
+		return errs.DataFile("the data directory "+dir, err, "")
+	}
+	return nil
 }
 
 func parseRecovery(request string) (id string, hash []byte, err error) {
@@ -102,6 +105,8 @@ func (v *recoveryVoter) poll(ctx context.Context) {
 	var hash []byte
 	if err == nil {
 		id, hash, err = parseRecovery(request)
+	} else {
+		err = errs.DataFile(v.path, err, "")
 	}
 	if err != nil {
 		logOnce(v.log.Error, "cannot read the root recovery file", "file", v.path, "error", err)

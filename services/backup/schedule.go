@@ -177,7 +177,7 @@ func dirError(dir string, err error) error {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return e
 	}
-	return errs.File("the backup directory "+dir, err, "")
+	return errs.FileIn("backup.dir", "the backup directory "+dir, err, "")
 }
 
 // removeOld removes all but the newest cfg.Keep backups, and partial files left by a crash. It always

@@ -62,10 +62,21 @@ func (c Config) Open(ctx context.Context, dir string, create bool) (*Keyring, er
 	}
 
 	r = &Keyring{path: c.path(dir)}
-	if create {
-		return r, r.Keep(NewKey())
+	if !create {
+		return r, nil
+	}
+	if err := r.Keep(NewKey()); err != nil {
+		return r, c.fileError(r.path, err)
 	}
 	return r, nil
+}
+
+// fileError describes an operating system error of the key file.
+func (c Config) fileError(path string, err error) error {
+	if c.KeyFile != "" {
+		return errs.FileIn("secrets.key_file", "the cluster keys in "+path, err, "")
+	}
+	return errs.DataFile("the cluster keys in "+path, err, "")
 }
 
 // path returns the key file, or "" if the keys are not stored in a file.
@@ -99,6 +110,8 @@ func (c Config) loadKeys(ctx context.Context, dir string) (*Keyring, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, err
+	case errors.Is(err, fs.ErrPermission):
+		return nil, c.fileError(path, err)
 	case err != nil:
 		return nil, errs.New(errs.Corrupt, "the cluster keys in %s cannot be read: %v; copy the file from another node", path, err).Wrap(err)
 	}

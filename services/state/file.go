@@ -105,7 +105,7 @@ func writeMeta(tx *bolt.Tx, m *meta) error {
 // corrupt returns the error for a state file that cannot be read. It reports corruption unless the cause
 // is an operating system error.
 func corrupt(path string, cause error) error {
-	return errs.File("the state file "+path, cause, "move it away and let the node rejoin, or restore a backup")
+	return errs.DataFile("the state file "+path, cause, "move it away and let the node rejoin, or restore a backup")
 }
 
 // handle is a reference-counted open bbolt file. The machine, every base and every snapshot hold a

@@ -101,5 +101,5 @@ func (w *importer) wrap(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errs.File("the new state file "+w.path, err, "restart the server")
+	return errs.DataFile("the new state file "+w.path, err, "restart the server")
 }

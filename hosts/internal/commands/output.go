@@ -126,7 +126,7 @@ func (o *outputFiles) put(key, host string, out *api.Output, now time.Time) erro
 	defer o.mu.Unlock()
 	o.makeRoom(int64(len(content)), time.Time{}) // Run deletes by age
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return err
+		return errs.DataFile("the output of commands in "+o.dir, err, "")
 	}
 
 	path := filepath.Join(o.dir, name)
@@ -134,7 +134,7 @@ func (o *outputFiles) put(key, host string, out *api.Output, now time.Time) erro
 	if errors.Is(err, fs.ErrExist) { // a repeated report
 		return nil
 	} else if err != nil {
-		return err
+		return errs.DataFile("the output of commands in "+o.dir, err, "")
 	}
 	_, err = file.Write(content)
 	if err = errors.Join(err, file.Close()); err != nil {

@@ -40,7 +40,7 @@ func (s *store) fileError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errs.File("the package directory "+s.dir, err, "")
+	return errs.DataFile("the package directory "+s.dir, err, "")
 }
 
 // has reports whether the package is there with the right size.

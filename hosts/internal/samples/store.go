@@ -15,6 +15,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/disk"
+	"nekoq/services/errs"
 )
 
 // storedSample is the stored form of a sample, in little-endian byte order.
@@ -83,9 +84,9 @@ func (s *store) append(e enrolment, sample api.Sample) error {
 	if info, err := os.Stat(path); err == nil {
 		count = info.Size() / recordBytes
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return errs.DataFile("the samples of hosts in "+s.dir, err, "")
 	} else if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return err
+		return errs.DataFile("the samples of hosts in "+s.dir, err, "")
 	}
 
 	if count >= s.perFile {
@@ -100,7 +101,7 @@ func (s *store) append(e enrolment, sample api.Sample) error {
 
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
-		return err
+		return errs.DataFile("the samples of hosts in "+s.dir, err, "")
 	}
 	n, err := file.WriteAt(data, count*recordBytes)
 	s.bytes.Add(int64(n))

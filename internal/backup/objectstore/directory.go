@@ -34,7 +34,7 @@ func (d *directory) wrap(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errs.File("the backup directory "+d.root, err, "")
+	return errs.FileIn("the URL (backup.url)", "the backup directory "+d.root, err, "")
 }
 
 // checkRoot keeps a directory that has disappeared with its mount from being created again on another disk.

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -64,11 +66,25 @@ func claimForDrill(dir string) (io.Closer, error) {
 		}
 	}
 
+	if err := checkWritable(dir); err != nil {
+		return nil, errs.FileIn("--drill-dir", "the directory for the copy "+dir, err, "")
+	}
 	claim, err := claimEmpty(dir)
 	if errs.Has(err, errs.Conflict) {
 		return nil, errs.New(errs.Conflict, "%s; delete the copy of an earlier drill, or choose another --drill-dir", errs.From(err).Message)
 	}
 	return claim, err
+}
+
+// checkWritable creates a directory if necessary, and fails unless this user can create files in it.
+func checkWritable(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK, unix.AT_EACCESS); err != nil {
+		return &fs.PathError{Op: "access", Path: dir, Err: err}
+	}
+	return nil
 }
 
 // removeUnfinishedDrill empties the directory of a drill, unless its files have begun to move into place.

@@ -77,7 +77,7 @@ func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.
 func (f *Files) withScratchState(scratch string, fn func(*state.Machine) error) error {
 	dir := cmp.Or(scratch, os.TempDir())
 	if _, err := os.Stat(dir); err != nil {
-		return errs.File("the directory for temporary files "+dir, err, "")
+		return errs.FileIn("--scratch", "the directory for temporary files "+dir, err, "")
 	}
 	path := filepath.Join(dir, "nekoq-scratch-"+rand.Text())
 	return f.withStateFile(state.Options{Path: path, Mode: state.Volatile, Unlinked: true}, fn)

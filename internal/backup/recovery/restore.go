@@ -135,7 +135,7 @@ func dirError(dir string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return errs.File("the data directory "+dir, err, "")
+	return errs.DataFile("the data directory "+dir, err, "")
 }
 
 // claimEmpty locks an empty directory until the result is closed. It removes what an interrupted command has left.

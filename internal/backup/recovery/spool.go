@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"iter"
@@ -14,6 +15,7 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/logtail"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
@@ -62,7 +64,7 @@ func withSpool(dir string, applied uint64, durable bool, fn func(*spool) error) 
 func withScratchSpool(scratch string, fn func(*spool) error) error {
 	dir, err := os.MkdirTemp(scratch, "nekoq-scratch-")
 	if err != nil {
-		return dirError(scratch, err)
+		return errs.FileIn("--scratch", "the directory for temporary files "+cmp.Or(scratch, os.TempDir()), err, "")
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // it has no messages
 

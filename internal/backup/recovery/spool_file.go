@@ -39,7 +39,7 @@ func openSpool(path string, applied uint64, durable bool) (*spool, error) {
 	})
 	if err != nil {
 		s.close()
-		return nil, errs.File(path, err, "stop the other process that uses it")
+		return nil, errs.DataFile(path, err, "stop the other process that uses it")
 	}
 	return s, nil
 }

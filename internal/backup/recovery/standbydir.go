@@ -101,7 +101,7 @@ func ReadStandby(dir string) (*Standby, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, errs.New(errs.NotFound, "%s is not the data directory of a standby; create one with `nekoq standby follow`", dir)
 	case err != nil:
-		return nil, errs.File(path, err, "follow the backup in an empty directory")
+		return nil, errs.DataFile(path, err, "follow the backup in an empty directory")
 	}
 	s.Following = isLocked(dir, followLock)
 	if isLocked(dir, fullLock) {

@@ -23,7 +23,20 @@ import (
 	"nekoq/services/errs"
 )
 
-var errNoDir = errors.New("the runtime has no directory for files; start it with --dir")
+var errNoDir = errors.New("the runtime has no directory for files; start it with --dir, or set pipelines.runtime_dir on a node")
+
+// errDirOrigin ends the errors that have advice.
+var errDirOrigin = errors.New("the directory is set by --dir of `nekoq connect`, or by pipelines.runtime_dir on a node")
+
+// withAccessAdvice adds the way out, and the setting of the runtime's directory, to an error that denies access
+// to a name in it.
+func withAccessAdvice(dir *os.Root, name string, err error) error {
+	advice := errs.AccessAdvice(&fs.PathError{Path: filepath.Join(dir.Name(), name), Err: err})
+	if advice == "" || errors.Is(err, errDirOrigin) {
+		return err
+	}
+	return fmt.Errorf("%w; %s; %w", err, advice, errDirOrigin)
+}
 
 func checkPath(dir *os.Root, field, name string) error {
 	if dir == nil {
@@ -79,7 +92,11 @@ func resolveParent(dir *os.Root, name string) string {
 
 func openDir(dir *os.Root, name string) (*os.File, error) {
 	name, _, _ = stat(dir, name)
-	return dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	f, err := dir.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, withAccessAdvice(dir, name, err)
+	}
+	return f, nil
 }
 
 // openRegular opens a regular file. It neither opens a device nor waits for the other end of a FIFO.
@@ -92,7 +109,7 @@ func openRegular(dir *os.Root, name string, flag int) (*os.File, fs.FileInfo, er
 
 	f, err := dir.OpenFile(name, flag|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0o640)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, withAccessAdvice(dir, name, err)
 	}
 	info, err = f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
@@ -149,7 +166,7 @@ func checkWritableDir(dir *os.Root, name string) error {
 	defer f.Close()
 
 	if err := unix.Faccessat(int(f.Fd()), ".", unix.W_OK|unix.X_OK, 0); err != nil {
-		return fmt.Errorf("the runtime cannot create files in the directory %q: %w", name, err)
+		return fmt.Errorf("the runtime cannot create files in the directory %q: %w", name, withAccessAdvice(dir, name, err))
 	}
 	return nil
 }

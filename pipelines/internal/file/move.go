@@ -94,6 +94,7 @@ func (t *tracker) moveCommitted(committed uint64) error {
 				dirs[dir] = true
 			}
 		case !errors.Is(err, errChanged):
+			err = withAccessAdvice(t.env.Dir, t.drop.to, err)
 			r.problem, r.failed = &fs.PathError{Op: "it has been read, but cannot be moved to", Path: t.drop.to, Err: err}, time.Now()
 		}
 	}

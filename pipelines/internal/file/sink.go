@@ -151,7 +151,7 @@ func (s *sink) create() (*os.File, error) {
 	}
 
 	if err := s.dir.MkdirAll(path.Dir(resolveParent(s.dir, s.name)), 0o750); err != nil {
-		return nil, err
+		return nil, withAccessAdvice(s.dir, s.name, err)
 	}
 	if f, _, err = openRegular(s.dir, s.name, flag|os.O_CREATE); err != nil {
 		return nil, err

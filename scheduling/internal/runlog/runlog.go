@@ -98,7 +98,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg, waiters: map[Run][]chan struct{}{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err
+		return nil, errs.DataFile("the logs of jobs in "+s.dir, err, "")
 	}
 
 	for _, entry := range entries {
@@ -250,7 +250,7 @@ func (s *Store) rotateIfNeeded() error {
 	}
 
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return err
+		return errs.DataFile("the logs of jobs in "+s.dir, err, "")
 	}
 	number := uint64(1)
 	if len(s.segments) > 0 {
@@ -258,7 +258,7 @@ func (s *Store) rotateIfNeeded() error {
 	}
 	active, err := os.OpenFile(s.path(number, "log"), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o600)
 	if err != nil {
-		return err
+		return errs.DataFile("the logs of jobs in "+s.dir, err, "")
 	}
 
 	s.active = active

@@ -43,8 +43,7 @@ func Open(path string, cluster bool) (Dir, error) {
 		return Dir{Path: temp, Temporary: true}, nil
 	}
 	if err := os.MkdirAll(path, 0o750); err != nil {
-		return Dir{}, errs.New(errs.Unavailable, "node.data_dir = %q: cannot create the directory; "+
-			"set node.data_dir to a directory that this user can write to", path).Wrap(err)
+		return Dir{}, errs.DataFile("the data directory "+path, err, "")
 	}
 
 	d := Dir{Path: path}
@@ -130,7 +129,7 @@ func (d Dir) BackupID() (string, error) {
 		err = datafile.SaveJSON(path, stored)
 	}
 	if err != nil {
-		return "", errs.File(path, err, "delete it, and the backups continue under a new ID")
+		return "", errs.DataFile(path, err, "delete it, and the backups continue under a new ID")
 	}
 	return stored.ID, nil
 }

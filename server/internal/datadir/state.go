@@ -56,7 +56,7 @@ func (d Dir) checkNotTruncated() error {
 	if info, err := os.Stat(path); err != nil || info.Size() > 0 || !d.Has(stateMarker) {
 		return nil
 	}
-	return errs.File("the state file "+path, errors.New("it has been truncated to 0 bytes"),
+	return errs.DataFile("the state file "+path, errors.New("it has been truncated to 0 bytes"),
 		"restore a backup, or delete the file to start with no data")
 }
 

@@ -64,7 +64,7 @@ func Migrate(ctx context.Context, opts state.Options) error {
 
 // errNotMigrated returns the error for a migration that failed before its commit.
 func errNotMigrated(dir string, cause error) error {
-	e := errs.File(dir, cause, restoreAdvice)
+	e := errs.DataFile(dir, cause, restoreAdvice)
 	return errs.New(e.Code, "the data directory %s has format 3 and was not migrated; its files are unchanged: %s", dir, e.Message).Wrap(cause)
 }
 
@@ -139,7 +139,7 @@ func Finish(dir string, log *slog.Logger) error {
 		func() error { return os.RemoveAll(filepath.Join(backupDir, newDir)) },
 	} {
 		if err := step(); err != nil {
-			return errs.File("the migrated data directory "+dir, err, "restart the server")
+			return errs.DataFile("the migrated data directory "+dir, err, "restart the server")
 		}
 	}
 

@@ -60,7 +60,7 @@ func convertNode(dir, buildDir string, checkpoint state.Checkpoint) (state.Check
 	// New entries must have a higher term than any that this node has seen.
 	term, err := readTerm(oldRaftDir)
 	if err != nil {
-		return checkpoint, errs.File("the node's vote in "+oldRaftDir, err, rejoinAdvice)
+		return checkpoint, errs.DataFile("the node's vote in "+oldRaftDir, err, rejoinAdvice)
 	}
 	if err := raftnode.Seed(buildDir, max(term, checkpoint.Term)+1, checkpoint); err != nil {
 		return checkpoint, err
@@ -78,7 +78,7 @@ func checkApplied(dir string, applied uint64) error {
 	snap, err := readSnapshot(dir)
 	switch {
 	case err != nil:
-		return errs.File("the snapshot record in "+dir, err, rejoinAdvice)
+		return errs.DataFile("the snapshot record in "+dir, err, rejoinAdvice)
 	case snap.Data != "" && applied < snap.Index:
 		return errNotApplied(snap.Index, applied)
 	case applied < snap.StateIndex:
@@ -102,7 +102,7 @@ func checkApplied(dir string, applied uint64) error {
 		return errNotApplied(entry.Index, applied)
 	})
 	if err != nil {
-		return errs.File("the Raft log in "+dir, err, rejoinAdvice)
+		return errs.DataFile("the Raft log in "+dir, err, rejoinAdvice)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func convertIdentity(from, to string) error {
 		err = decodeJSON(content, &id)
 	}
 	if err != nil {
-		return errs.File(from, err, rejoinAdvice)
+		return errs.DataFile(from, err, rejoinAdvice)
 	}
 
 	id.Stamps.Present = 1<<32 | uint64(rand.Uint32()) // a counter in the high half, random bits in the low half

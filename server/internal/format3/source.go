@@ -61,7 +61,7 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 		return nil, err
 	}
 	if s.checkpoint, err = readCheckpoint(s.tx); err != nil {
-		return nil, errs.File("the state file "+path, err, restoreAdvice)
+		return nil, errs.DataFile("the state file "+path, err, restoreAdvice)
 	}
 	return s, nil
 }
@@ -102,7 +102,7 @@ func (s *source) eachRow(table string, fn func(key, value []byte) error) error {
 			previous, err = key, fn(key, value)
 		}
 		if err != nil {
-			return errs.File(fmt.Sprintf("the row %.64q of table %s in %s", key, table, s.path), err, restoreAdvice)
+			return errs.DataFile(fmt.Sprintf("the row %.64q of table %s in %s", key, table, s.path), err, restoreAdvice)
 		}
 		return nil
 	})
@@ -120,6 +120,6 @@ func (s *source) close() {
 // recoverCorruption converts bbolt's panic on a corrupt page into an error. It must be deferred.
 func recoverCorruption(path string, err *error) {
 	if p := recover(); p != nil {
-		*err = errs.File(path, fmt.Errorf("%v", p), restoreAdvice)
+		*err = errs.DataFile(path, fmt.Errorf("%v", p), restoreAdvice)
 	}
 }

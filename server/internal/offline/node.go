@@ -71,7 +71,7 @@ func (n *Node) withLog(m *state.Machine, do func(r *raftnode.Node) error) error 
 // original open.
 func (n *Node) withCopy(do func(m *state.Machine) error) error {
 	if err := datafile.Copy(n.dir.Join(datadir.StateFile), n.dir.Join(copiedFile), os.O_TRUNC); err != nil {
-		return errs.File("the copy of the state file, "+n.dir.Join(copiedFile), err, "")
+		return errs.DataFile("the copy of the state file, "+n.dir.Join(copiedFile), err, "")
 	}
 	return n.withStateFile(copiedFile, do)
 }

@@ -101,7 +101,7 @@ func (n *Node) recoverState(ctx context.Context) (revision uint64, err error) {
 			err = datafile.SyncDir(n.dir.Path)
 		}
 		if err != nil {
-			return errs.File("the data directory "+n.dir.Path, err, "")
+			return errs.DataFile("the data directory "+n.dir.Path, err, "")
 		}
 		return nil
 	})
@@ -173,7 +173,7 @@ func (n *Node) moveAside(names ...string) error {
 		}
 	}
 	if err != nil {
-		return errs.File("the data directory "+n.dir.Path, err, "")
+		return errs.DataFile("the data directory "+n.dir.Path, err, "")
 	}
 	return nil
 }

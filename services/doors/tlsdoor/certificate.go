@@ -140,6 +140,27 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
+// CheckFiles returns the error for which Run would keep the previous contents of a configured file.
+func (k *Keeper) CheckFiles() error {
+	if !k.IsOn() {
+		return nil
+	}
+	deps := k.deps
+	deps.Logger = slog.New(slog.DiscardHandler)
+	trial := New(k.cfg, deps)
+	trial.certificate.Store(k.certificate.Load())
+
+	if k.cfg.ClientCAFile != "" {
+		if err := trial.loadClientTrust(); err != nil {
+			return err
+		}
+	}
+	if k.cfg.CertFile == "" {
+		return nil
+	}
+	return trial.loadCertificate()
+}
+
 // Reload makes Run reread all files, even if they appear unchanged.
 func (k *Keeper) Reload() {
 	wake.Notify(k.reload)

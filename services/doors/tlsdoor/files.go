@@ -2,6 +2,7 @@ package tlsdoor
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
@@ -55,6 +56,9 @@ func (w *watchedFiles) read(i int, setting string) ([]byte, error) {
 		reason := err
 		if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 			reason = pathErr.Err
+		}
+		if advice := errs.AccessAdvice(err); advice != "" {
+			reason = fmt.Errorf("%w; %s", reason, advice)
 		}
 		return nil, errs.New(errs.InvalidArgument, "%s = %q cannot be read: %v", setting, w.names[i], reason).
 			With(errs.Detail{Field: setting, Value: w.names[i]}).Wrap(err)

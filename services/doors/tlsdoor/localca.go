@@ -52,7 +52,7 @@ func OpenOwn(dir string, c clock.Clock) (a *OwnAuthority, isNew bool, err error)
 	if _, statErr := os.Stat(certPath); errors.Is(statErr, fs.ErrNotExist) {
 		return a, true, a.create(certPath, keyPath)
 	}
-	return nil, false, errs.File(certPath+" with its key", err, "remove both files to generate a new CA, then distribute it to clients")
+	return nil, false, errs.DataFile(certPath+" with its key", err, "remove both files to generate a new CA, then distribute it to clients")
 }
 
 func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
@@ -89,7 +89,7 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 		err = os.Chmod(certPath, 0o644) // clients must be able to read it
 	}
 	if err != nil {
-		return errs.File(certPath, err, "make the directory writable")
+		return errs.DataFile(certPath, err, "make the directory writable")
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (k *Keeper) signOwnCertificate(snap *snapshot, key *ecdsa.PrivateKey, prev 
 
 	path := filepath.Join(k.deps.Folder, certificateFile)
 	if err := datafile.Replace(path, pki.EncodeCertificates(c)); err != nil {
-		return errs.File(path, err, "")
+		return errs.DataFile(path, err, "")
 	}
 	snap.setNodeCert(newPair(c, key))
 	return nil

@@ -84,7 +84,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	}
 	dir := filepath.Join(f.DataDir, Folder)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", nil, errs.File(dir, err, "")
+		return "", nil, errs.DataFile(dir, err, "")
 	}
 	keys, err := seal.Load(filepath.Join(dir, seal.FileName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +92,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 		err = keys.Save(filepath.Join(dir, seal.FileName))
 	}
 	if err != nil {
-		return "", nil, errs.File(filepath.Join(dir, seal.FileName), err, "")
+		return "", nil, errs.DataFile(filepath.Join(dir, seal.FileName), err, "")
 	}
 
 	var id [16]byte
@@ -146,7 +146,7 @@ func (f *Founder) Refound() error {
 	}
 	t, derr := record.Decode[table.Trust](stored.Trust)
 	if err = errors.Join(err, derr); err != nil {
-		return errs.File(path, err, "copy it from another node; it is the same on all nodes")
+		return errs.DataFile(path, err, "copy it from another node; it is the same on all nodes")
 	}
 	f.authEnabled = t.Identities
 	_, _, err = f.Found()
@@ -208,7 +208,7 @@ func (k *Keeper) FirstStart() (*FirstStart, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, errs.File(path, err, "remove the data directory and create the cluster again")
+		return nil, errs.DataFile(path, err, "remove the data directory and create the cluster again")
 	}
 	return &f, nil
 }

@@ -296,7 +296,7 @@ func (j *Joiner) Keep(g *Grant) error {
 		return err
 	}
 	if err := keys.Save(filepath.Join(dir, seal.FileName)); err != nil {
-		return errs.File(filepath.Join(dir, seal.FileName), err, "")
+		return errs.DataFile(filepath.Join(dir, seal.FileName), err, "")
 	}
 
 	snap := &snapshot{storedTrust: storedTrust{ClusterID: g.ClusterID, Trust: g.Trust}}

@@ -103,11 +103,11 @@ func Open(d Deps) (*Keeper, error) {
 	}
 	t, derr := record.Decode[table.Trust](stored.Trust)
 	if err = errors.Join(err, derr); err != nil {
-		return nil, errs.File(path, err, "copy it from another node; it is the same on all nodes")
+		return nil, errs.DataFile(path, err, "copy it from another node; it is the same on all nodes")
 	}
 	next, err := k.newSnapshot(stored.ClusterID, t)
 	if err != nil {
-		return nil, errs.File(path, err, "copy it from another node; it is the same on all nodes")
+		return nil, errs.DataFile(path, err, "copy it from another node; it is the same on all nodes")
 	}
 	k.current.Store(next)
 	return k, nil
@@ -218,7 +218,7 @@ func (k *Keeper) saveKeys() error {
 		return nil
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), k.deps.Keys.Save(path)); err != nil {
-		return errs.File(path, err, "")
+		return errs.DataFile(path, err, "")
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func loadOrCreateKey(dir, file string) (*ecdsa.PrivateKey, error) {
 			err = errors.Join(os.MkdirAll(dir, 0o700), datafile.Replace(path, text))
 		}
 		if err != nil {
-			return nil, errs.File(path, err, "")
+			return nil, errs.DataFile(path, err, "")
 		}
 		return key, nil
 	}
@@ -264,10 +264,10 @@ func loadOrCreateKey(dir, file string) (*ecdsa.PrivateKey, error) {
 		key, err = pki.DecodeKey(text)
 	}
 	if err != nil && file == listenerKeyFile {
-		return nil, errs.File(path, err, "restore it, or delete it and request new certificates")
+		return nil, errs.DataFile(path, err, "restore it, or delete it and request new certificates")
 	}
 	if err != nil {
-		return nil, errs.File(path, err, "restore it, or remove this node from the cluster and rejoin with an empty data directory")
+		return nil, errs.DataFile(path, err, "restore it, or remove this node from the cluster and rejoin with an empty data directory")
 	}
 	return key, nil
 }
@@ -313,13 +313,13 @@ func (k *Keeper) Follow(cluster string, t table.Trust) error {
 // saveTrust writes ca.pem and trust.json.
 func saveTrust(dir string, snap *snapshot) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return errs.File(dir, err, "")
+		return errs.DataFile(dir, err, "")
 	}
 	if err := datafile.Replace(filepath.Join(dir, AuthorityFile), pki.EncodeCertificates(snap.bundle...)); err != nil {
-		return errs.File(filepath.Join(dir, AuthorityFile), err, "")
+		return errs.DataFile(filepath.Join(dir, AuthorityFile), err, "")
 	}
 	if err := datafile.SaveJSON(filepath.Join(dir, trustFile), snap.storedTrust); err != nil {
-		return errs.File(filepath.Join(dir, trustFile), err, "")
+		return errs.DataFile(filepath.Join(dir, trustFile), err, "")
 	}
 	return nil
 }

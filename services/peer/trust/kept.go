@@ -32,7 +32,7 @@ func KeepAuthorities(r state.Reader, dataDir string, keys *seal.Keyring) (kept b
 	dir := filepath.Join(dataDir, Folder)
 	stored := storedTrust{ClusterID: old.ClusterID, Trust: record.Encode(&old.Trust)}
 	if err := errors.Join(os.MkdirAll(dir, 0o700), datafile.SaveJSON(filepath.Join(dir, keptFile), stored)); err != nil {
-		return false, errs.File(filepath.Join(dir, keptFile), err, "")
+		return false, errs.DataFile(filepath.Join(dir, keptFile), err, "")
 	}
 	return true, nil
 }
@@ -52,7 +52,7 @@ func (f *Founder) authorities(cluster string, keys *seal.Keyring) (t table.Trust
 		t, err = record.Decode[table.Trust](stored.Trust)
 	}
 	if err != nil {
-		return t, false, errs.File(f.keptPath(), err, "restore again, or delete it to get a new CA")
+		return t, false, errs.DataFile(f.keptPath(), err, "restore again, or delete it to get a new CA")
 	}
 	t, err = inheritTrust(t, stored.ClusterID, cluster, keys)
 	return t, true, err

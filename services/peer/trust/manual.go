@@ -66,7 +66,7 @@ func (k *Keeper) readInstalled(snap *snapshot) (installedCerts, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return installedCerts{}, nil
 	case err != nil:
-		return installedCerts{}, errs.File(path, err, "the user who runs the node must own it")
+		return installedCerts{}, errs.DataFile(path, err, "the user who runs the node must own it")
 	case bytes.Equal(text, snap.installed.text):
 		return snap.installed, nil
 	}
@@ -218,7 +218,7 @@ func (a *Applicant) Install(text []byte, listenerHost string) ([]*x509.Certifica
 	}
 	path := filepath.Join(k.deps.Folder, signedFile)
 	if err := datafile.Replace(path, pki.EncodeCertificates(kept...)); err != nil {
-		return nil, errs.File(path, err, "")
+		return nil, errs.DataFile(path, err, "")
 	}
 	return kept, nil
 }

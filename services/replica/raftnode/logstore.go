@@ -115,7 +115,7 @@ func openLog(engine logEngine, cfg Config, disk *diskGuard, log *slog.Logger, m 
 // corruptLog returns the error for an unreadable log. It reports corruption unless the operating system
 // denied the operation.
 func corruptLog(files string, cause error) *errs.Error {
-	return errs.File("the Raft log in "+files, cause, recoveryAdvice)
+	return errs.DataFile("the Raft log in "+files, cause, recoveryAdvice)
 }
 
 // verifyEntries reads every entry once: it verifies the checksums and counts the bytes.

@@ -140,7 +140,7 @@ func New(opts Options) (*Node, error) {
 
 	dir := filepath.Join(opts.DataDir, FolderName)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, errs.File("the Raft directory "+dir, err, "")
+		return nil, errs.DataFile("the Raft directory "+dir, err, "")
 	}
 
 	n := &Node{
@@ -256,7 +256,7 @@ func (n *Node) adoptLocalState(c raft.Configuration, applied uint64) error {
 		Configuration: encoded, ConfigurationIndex: applied, StateIndex: applied,
 	})
 	if err != nil {
-		return errs.File("the first snapshot in "+n.dir, err, "")
+		return errs.DataFile("the first snapshot in "+n.dir, err, "")
 	}
 	n.logs.snapshotTaken(applied)
 	n.machine.SetConfiguration(applied, encoded)

@@ -17,11 +17,11 @@ import (
 // openFiles opens the vote file, the snapshot record and the log, and checks that they are consistent.
 func (n *Node) openFiles() (err error) {
 	if n.stable, err = openStable(n.dir); err != nil {
-		return errs.File("the Raft directory "+n.dir, err, recoveryAdvice)
+		return errs.DataFile("the Raft directory "+n.dir, err, recoveryAdvice)
 	}
 
 	if n.snaps, err = openSnapshots(n.dir, n.machine, n.m); err != nil {
-		return errs.File("the Raft directory "+n.dir, err, recoveryAdvice)
+		return errs.DataFile("the Raft directory "+n.dir, err, recoveryAdvice)
 	}
 
 	if err = n.snaps.finishRestore(); err != nil {
@@ -47,7 +47,7 @@ func (n *Node) openFiles() (err error) {
 
 	n.logs.snapshot = n.snaps.newestPosition
 	if err := errors.Join(datafile.SyncDir(n.dir), datafile.SyncDir(filepath.Dir(n.dir))); err != nil {
-		return errs.File("the Raft directory "+n.dir, err, "")
+		return errs.DataFile("the Raft directory "+n.dir, err, "")
 	}
 	return n.reconcile()
 }
@@ -145,7 +145,7 @@ func (n *Node) checkVote(last uint64) error {
 		err = fmt.Errorf("it is from term %d, but the log has entries from term %d", term, l.Term)
 	}
 	if err != nil {
-		return errs.File("the node's vote in "+n.stable.file.path, err, recoveryAdvice)
+		return errs.DataFile("the node's vote in "+n.stable.file.path, err, recoveryAdvice)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ type entryID struct{ index, term uint64 }
 func readSkipped(dir string) (map[entryID]bool, error) {
 	files, err := os.ReadDir(filepath.Join(dir, skippedDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, errs.File("the skipped log entries in "+dir, err, "")
+		return nil, errs.DataFile("the skipped log entries in "+dir, err, "")
 	}
 
 	skipped := map[entryID]bool{}
@@ -98,7 +98,7 @@ func (n *Node) Skip(e *PendingEntry) error {
 		err = errors.Join(datafile.Replace(e.File, e.Data), datafile.SyncDir(n.dir))
 	}
 	if err != nil {
-		return errs.File("the file "+e.File, err, "")
+		return errs.DataFile("the file "+e.File, err, "")
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func openSnapshots(dir string, machine *state.Machine, m *metrics) (*snapshotSto
 	if err := datafile.LoadJSON(path, meta); err == nil {
 		s.newest = meta
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, errs.File("the snapshot record in "+path, err, recoveryAdvice)
+		return nil, errs.DataFile("the snapshot record in "+path, err, recoveryAdvice)
 	}
 
 	return s, s.removeLeftovers()
@@ -125,7 +125,7 @@ func (s *snapshotStore) restoreFrom(m *snapshotMeta) error {
 			err = errors.New("it is missing, but was due to be installed")
 		}
 		if err != nil {
-			return errs.File("the state in "+path, err, recoveryAdvice)
+			return errs.DataFile("the state in "+path, err, recoveryAdvice)
 		}
 		err = s.machine.Restore(f)
 		_ = f.Close()

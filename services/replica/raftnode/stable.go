@@ -41,12 +41,12 @@ func openStable(dir string) (*stableStore, error) {
 
 	file, value, err := openSlots(path)
 	if err != nil {
-		return nil, errs.File("the node's vote in "+path, err, recoveryAdvice)
+		return nil, errs.DataFile("the node's vote in "+path, err, recoveryAdvice)
 	}
 
 	s := &stableStore{file: file}
 	if err := json.Unmarshal(value, &s.values); err != nil {
-		return nil, errors.Join(errs.File("the node's vote in "+path, err, recoveryAdvice), file.Close())
+		return nil, errors.Join(errs.DataFile("the node's vote in "+path, err, recoveryAdvice), file.Close())
 	}
 	return s, nil
 }
@@ -61,7 +61,7 @@ func createStable(dir, path string) error {
 	}
 	for _, other := range others {
 		if other.Name() != voteFile+".new" {
-			return errs.File("the node's vote in "+path, fmt.Errorf("it is missing although %s exists", other.Name()), recoveryAdvice)
+			return errs.DataFile("the node's vote in "+path, fmt.Errorf("it is missing although %s exists", other.Name()), recoveryAdvice)
 		}
 	}
 	return createSlots(path, 1, []byte("{}"))

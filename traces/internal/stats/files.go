@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"nekoq/services/disk"
+	"nekoq/services/errs"
 )
 
 const (
@@ -69,7 +70,7 @@ func openFiles(dir string, account *disk.Account, logger *slog.Logger) (*files, 
 	f := &files{dir: dir, disk: account, logger: logger, index: map[bucket]*file{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return nil, errs.DataFile("the statistics of traces in "+f.dir, err, "")
 	}
 
 	var journals []journal
@@ -101,7 +102,7 @@ func (f *files) append(b bucket, data []byte) error {
 
 	if f.index[b] == nil {
 		if err := os.MkdirAll(f.dir, 0o700); err != nil {
-			return err
+			return errs.DataFile("the statistics of traces in "+f.dir, err, "")
 		}
 		f.index[b] = &file{intact: true}
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"nekoq/services/disk"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
@@ -58,12 +59,12 @@ func (f *files) appendToJournal(j *journal, batch Summaries[cell]) error {
 
 	if j.size == 0 {
 		if err := os.MkdirAll(f.dir, 0o700); err != nil {
-			return err
+			return errs.DataFile("the statistics of traces in "+f.dir, err, "")
 		}
 	}
 	out, err := os.OpenFile(f.journalPath(*j), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
-		return err
+		return errs.DataFile("the statistics of traces in "+f.dir, err, "")
 	}
 	if _, err = out.WriteAt(frame, j.size); err == nil { // otherwise the next frame replaces the torn one
 		j.size += int64(len(frame))

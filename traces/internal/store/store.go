@@ -176,7 +176,7 @@ func (s *Store) add(st *stream, e *encoder) error {
 func (s *Store) fileError(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errs.File("the store of spans and logs in "+s.dir, err, "remove the directory")
+	return errs.DataFile("the store of spans and logs in "+s.dir, err, "remove the directory")
 }
 
 // Bytes implements disk.Store. It includes the indexes.

@@ -81,6 +81,9 @@ func Default() *Policy { return &Policy{MaxCommands: defaultMaxCommands, Apps: A
 // Load reads a file that only its owner may write. The error for a missing file wraps fs.ErrNotExist.
 func Load(path string) (*Policy, error) {
 	f, err := os.Open(path)
+	if advice := errs.AccessAdvice(err); advice != "" {
+		return nil, errs.New(errs.InvalidArgument, "%v; %s", err, advice).Wrap(err)
+	}
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "%v", err).Wrap(err)
 	}

@@ -71,12 +71,12 @@ func extract(ctx context.Context, archivePath, dir string, o Options, l limits) 
 	}
 	if err != nil {
 		_ = os.RemoveAll(staging)
-		return errs.File("the directory "+dir, err, "")
+		return errs.FileIn("the agent's --dir", "the directory "+dir, err, "")
 	}
 
 	if err := datafile.SyncDir(filepath.Dir(dir)); err != nil {
 		_ = os.RemoveAll(dir)
-		return errs.File("the directory "+dir, err, "")
+		return errs.FileIn("the agent's --dir", "the directory "+dir, err, "")
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func SyncTree(ctx context.Context, dir string) error {
 			err = datafile.SyncDir(path) // it syncs a file as well
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server deletes files meanwhile
-			return errs.File(path, err, "")
+			return errs.DataFile(path, err, "")
 		}
 		return ctx.Err()
 	})

@@ -32,7 +32,7 @@ type Folder struct {
 func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	dir := filepath.Join(dataDir, FolderName, StandaloneDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, errs.File("the stream directory "+dir, err, "")
+		return nil, errs.DataFile("the stream directory "+dir, err, "")
 	}
 	srv, err := startTemporary(&server.Options{
 		ServerName: "restore", DontListen: true, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,

@@ -35,7 +35,7 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Con
 	// The server would cut a replica's file off at its first damaged record, and expect the rest from its leader.
 	for _, stream := range streams {
 		if err := natsserver.Salvage(dir, stream, keepDamaged(dir, stream, log)); err != nil {
-			return errs.File("the stream in "+natsserver.StreamDir(dir, stream), err, "")
+			return errs.DataFile("the stream in "+natsserver.StreamDir(dir, stream), err, "")
 		}
 	}
 
@@ -117,7 +117,7 @@ func RecoverStreams(dataDir string) error {
 			err = os.Rename(dir, to)
 		}
 		if err != nil {
-			return errs.File("the stream in "+dir, err, "")
+			return errs.DataFile("the stream in "+dir, err, "")
 		}
 	}
 

@@ -96,13 +96,13 @@ func Create(dir string, i Identity) error {
 }
 
 func (s *Store) corruptError(cause error) error {
-	return errs.File(s.path, cause,
+	return errs.DataFile(s.path, cause,
 		"restore it from a backup, or remove this node from the cluster and rejoin with an empty data directory")
 }
 
 func (s *Store) create(nodeID string) error {
 	if err := os.MkdirAll(filepath.Dir(s.path), 0o700); err != nil {
-		return errs.File("the data directory "+filepath.Dir(s.path), err, "")
+		return errs.DataFile("the data directory "+filepath.Dir(s.path), err, "")
 	}
 	s.created = true
 	rand.Read(s.inc[:]) // never fails (crypto/rand)
@@ -172,7 +172,7 @@ func (s *Store) Update(change func(*Identity)) error {
 
 func (s *Store) save() error {
 	if err := datafile.SaveJSON(s.path, s.cur); err != nil {
-		return errs.File(s.path, err, "")
+		return errs.DataFile(s.path, err, "")
 	}
 	return nil
 }

@@ -43,6 +43,11 @@ type Options struct {
 	Version string
 	// Logger defaults to none.
 	Logger *slog.Logger
+	// OnStarted is called when Run supervises the apps. It need not have reached the cluster.
+	OnStarted func()
+	// ShouldStopApps is called when Run's context has ended. If it returns true, as it should when the machine shuts
+	// down, Run stops each app with its stop signal and grace period. The next Run starts them again.
+	ShouldStopApps func() bool
 }
 
 type agent struct {
@@ -62,8 +67,8 @@ type agent struct {
 	logQueries sync.WaitGroup
 }
 
-// Run runs the agent of an enrolled host until ctx ends, and leaves the apps running. It returns an
-// error only if it cannot start.
+// Run runs the agent of an enrolled host until ctx ends, and by default leaves the apps running. It
+// returns an error only if it cannot start.
 func Run(ctx context.Context, o Options) (err error) {
 	a := &agent{Options: o}
 	a.Logger = cmp.Or(a.Logger, slog.New(slog.DiscardHandler))
@@ -114,7 +119,7 @@ func (a *agent) run(ctx context.Context) (err error) {
 		Allow: a.rules.AllowApp, ShipLogs: a.rules.Apps.ShipLogs, Logger: a.Logger,
 	})
 	if err != nil {
-		return err
+		return errs.FileIn("--dir", "the agent's directory "+a.Dir, err, "choose another directory with --dir")
 	}
 	defer a.apps.Close()
 
@@ -128,18 +133,36 @@ func (a *agent) run(ctx context.Context) (err error) {
 		Logger:    a.Logger,
 	})
 	if err != nil {
-		return errs.File(journal, err, "make the directory accessible to the agent's user")
+		return errs.FileIn("--dir", journal, err, "make the directory accessible to the agent's user")
 	}
-	defer a.tasks.Close(stopGrace)
 
 	a.Logger.Info("agent started", "host", a.identity.Host, "address", a.facts.Address, "dir", a.Dir, "version", a.Version)
 	if len(a.rules.Commands) == 0 && len(a.rules.Apps.Allow) == 0 {
 		a.Logger.Warn("this host allows no commands and no apps; list them in the settings file and restart the agent", "file", a.configPath())
 	}
+	if a.OnStarted != nil {
+		a.OnStarted()
+	}
+
 	a.stayConnected(ctx)
-	a.logQueries.Wait()
-	a.Logger.Info("agent stopping; apps keep running")
+	a.stop()
 	return nil
+}
+
+// stop ends the running commands before the apps, because an app may be what executes one.
+func (a *agent) stop() {
+	stopsApps := a.ShouldStopApps != nil && a.ShouldStopApps()
+	if stopsApps {
+		a.Logger.Info("agent stopping, and its apps with it")
+	} else {
+		a.Logger.Info("agent stopping; apps keep running")
+	}
+
+	a.logQueries.Wait()
+	a.tasks.Close(stopGrace)
+	if stopsApps {
+		a.apps.StopAll()
+	}
 }
 
 // clientConfig returns how to reach the cluster: as the agent has learned it, unless agent.toml says otherwise.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -102,6 +104,29 @@ func TestAppStaysRegisteredWhileItsAgentRestarts(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, found.Instances, 1)
 	require.Zero(t, s.host.ExitCode())
+}
+
+func TestAppStopsWhenItsMachineShutsDown(t *testing.T) {
+	s := startSupervised(t)
+	first := s.awaitHealthy(0)
+	s.host.Terminate()
+
+	tools := t.TempDir()
+	syscall.ForkLock.RLock() // a child that is forked now would keep the script open for writing
+	err := os.WriteFile(filepath.Join(tools, "systemctl"), []byte("#!/bin/sh\necho stopping\nexit 1\n"), 0o700)
+	syscall.ForkLock.RUnlock()
+	require.NoError(t, err)
+	s.host.env = []string{"PATH=" + tools}
+	s.host.start()
+	s.awaitRegistered(1)
+
+	s.host.Terminate()
+	require.Zero(t, s.host.ExitCode())
+	require.Empty(t, s.host.appProcesses())
+	s.awaitRegistered(0)
+
+	s.host.start()
+	require.Zero(t, s.awaitHealthy(first.PID).Restarts)
 }
 
 // The next agent adopts the process of a killed agent, restarts it when it is killed, and leaves nothing behind

@@ -27,6 +27,7 @@ type agent struct {
 	name    string
 	dir     string
 	address string
+	env     []string // added at the next start
 	starts  int
 }
 
@@ -97,7 +98,7 @@ func (a *agent) start() {
 func (a *agent) launch() {
 	a.cluster.T.Helper()
 	a.starts++
-	p, err := process.Start(a.cluster.Dir, fmt.Sprintf("%s.%d", a.name, a.starts), nil, bin, "agent", "--dir", a.dir)
+	p, err := process.Start(a.cluster.Dir, fmt.Sprintf("%s.%d", a.name, a.starts), a.env, bin, "agent", "--dir", a.dir)
 	require.NoError(a.cluster.T, err)
 	a.Process = p
 }

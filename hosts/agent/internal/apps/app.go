@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"nekoq/hosts/agent/internal/applog"
@@ -116,6 +117,9 @@ func shortHash(text string) string {
 func (a *app) path(elem ...string) string { return filepath.Join(a.dir, filepath.Join(elem...)) }
 
 func (a *app) run() {
+	setInactive := sync.OnceFunc(a.m.active.Done)
+	defer setInactive()
+
 	a.adoptHook()
 	a.adopt()
 	for {
@@ -125,9 +129,15 @@ func (a *app) run() {
 			a.release()
 			return
 		}
+		if a.m.stopping.Load() {
+			a.stopForShutdown()
+			setInactive()
+			<-a.m.ctx.Done() // releasing the app now would kill before_release, and report that as its timeout
+			continue
+		}
 
 		a.reconcile()
-		if a.m.ctx.Err() != nil {
+		if a.isEnding() {
 			continue
 		}
 		if a.Removed {
@@ -139,6 +149,9 @@ func (a *app) run() {
 		a.awaitEvent()
 	}
 }
+
+// isEnding reports whether StopAll or Close was called.
+func (a *app) isEnding() bool { return a.m.stopping.Load() || a.m.ctx.Err() != nil }
 
 // accept takes over what the manager was last told.
 func (a *app) accept() {
@@ -164,7 +177,7 @@ func (a *app) reconcile() {
 		}
 		a.stop()
 	}
-	if a.Removed || a.m.ctx.Err() != nil {
+	if a.Removed || a.isEnding() {
 		return
 	}
 

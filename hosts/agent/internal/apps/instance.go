@@ -331,6 +331,19 @@ func (a *app) stop() {
 	a.end(cmp.Or(time.Duration(a.instance.Stop.Grace), a.m.grace))
 }
 
+// stopForShutdown stops the instance so that the next agent does not take its end for a crash. A release on trial
+// is the exception, because it may be what shuts the machine down.
+func (a *app) stopForShutdown() {
+	if a.instance == nil {
+		return
+	}
+	a.stop()
+	if !a.onTrial() {
+		_ = os.Remove(a.path(processFile)) // if it stays, the next agent only counts a restart
+	}
+	a.logger.Info("stopped the app")
+}
+
 // end ends all processes of the instance. If Close interrupts it, the next agent adopts them.
 func (a *app) end(grace time.Duration) {
 	i := a.instance

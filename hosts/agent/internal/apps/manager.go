@@ -27,6 +27,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/client"
@@ -106,6 +107,9 @@ type Manager struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
+	active  sync.WaitGroup // the apps that may still have or start a process
+
+	stopping atomic.Bool // set by StopAll, under mu
 
 	mu   sync.Mutex
 	host hostState
@@ -181,6 +185,7 @@ func (m *Manager) add(s state) {
 	a := newApp(m, s)
 	m.apps[a.ref.String()] = a
 	m.reporter.expect(a.ref)
+	m.active.Add(1)
 	m.workers.Go(a.run)
 }
 
@@ -191,7 +196,7 @@ func (m *Manager) retire(a *app) {
 
 	delete(m.apps, a.ref.String())
 	m.reporter.forget(a.ref)
-	if a.wanted != nil && m.ctx.Err() == nil {
+	if a.wanted != nil && m.ctx.Err() == nil && !m.stopping.Load() {
 		m.add(state{Task: *a.wanted})
 	}
 }
@@ -200,7 +205,7 @@ func (m *Manager) retire(a *app) {
 func (m *Manager) Apply(set *api.AppSet) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ctx.Err() != nil {
+	if m.ctx.Err() != nil || m.stopping.Load() {
 		return
 	}
 
@@ -286,6 +291,19 @@ func (m *Manager) Processor(messageType string) (socket string, known, running b
 		}
 	}
 	return "", known, false
+}
+
+// StopAll stops all apps at the same time, each with its stop signal and grace period, and starts none again. They
+// stay wanted, so the next Open starts them. Call Close afterwards.
+func (m *Manager) StopAll() {
+	m.mu.Lock()
+	m.stopping.Store(true)
+	for _, a := range m.apps {
+		a.changed.Notify()
+	}
+	m.mu.Unlock()
+
+	m.active.Wait()
 }
 
 // Close stops supervising. The apps keep running, and stay registered as long as the client is open.

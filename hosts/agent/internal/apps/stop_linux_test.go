@@ -40,3 +40,33 @@ func TestFaultIsReportedDuringTheGracePeriod(t *testing.T) {
 	require.Contains(t, s.Message, "more than the limit")
 	require.True(t, alive(s.PID))
 }
+
+func TestStopAllIsNoCrash(t *testing.T) {
+	r := newRig(t)
+	polite := r.script(1, `exec 2>&-; trap 'sleep 0.1; echo drained; exit' USR1; echo ready; while :; do sleep 0.05; done`)
+	polite.Spec.Stop = api.StopSpec{Signal: "usr1", Grace: operation.Duration(time.Hour)}
+	first := r.deploy(1, polite)
+	r.awaitLog(1)
+
+	r.m.StopAll()
+	require.False(t, alive(first.PID))
+
+	r.restartAgent()
+	second := r.await(replaced(first))
+	require.Zero(t, second.Restarts)
+	require.Empty(t, second.Message)
+	require.Equal(t, []string{"ready", "drained", "ready"}, r.awaitLog(3))
+}
+
+func TestStopAllDuringATrialUndoesIt(t *testing.T) {
+	r := newRig(t)
+	r.deploy(1, r.script(1, idle))
+	fatal := r.script(2, idle)
+	fatal.Spec.Update.HealthyFor = operation.Duration(time.Hour)
+	r.apply(api.AppTask{Run: fatal, Step: 2, MayUndo: true})
+	r.await(func(s api.InstanceReport) bool { return s.Release == 2 && s.PID != 0 })
+
+	r.m.StopAll()
+	r.restartAgent()
+	r.await(undoneTo(1))
+}

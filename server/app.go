@@ -42,6 +42,9 @@ type Deps struct {
 	Settings func() (*configs.Loaded, error)
 	// Hints is a text that Run prints below the banner. A JSON log omits it.
 	Hints string
+	// OnStarted is called when all components have started, so the listeners are open. A cluster node may still
+	// lack a leader.
+	OnStarted func()
 
 	// The remaining fields are for tests.
 
@@ -116,6 +119,10 @@ func (a *App) Ready(ctx context.Context) error { return a.node.graph.Ready(ctx) 
 func (a *App) Reload(next configs.Config) (applied, restart []string, err error) {
 	return a.node.settings.apply(&configs.Loaded{Config: next})
 }
+
+// ReloadFromSources does what SIGHUP does in Run: it reads the settings and the cluster keys again. It returns the
+// keys of the changed settings that need a restart.
+func (a *App) ReloadFromSources() (restart []string, err error) { return a.node.settings.reload() }
 
 // Find returns the running service or listener of type T, such as *areas.Service, or nil if there is none.
 func Find[T any](a *App) T { return instance[T](a.node) }

@@ -38,6 +38,14 @@ func logStarting(n *node) {
 	}
 }
 
+// announceStart reports a started node to its operator, and to the program that runs it.
+func announceStart(n *node) {
+	banner{n}.print()
+	if n.deps.OnStarted != nil {
+		n.deps.OnStarted()
+	}
+}
+
 // banner summarises a started node for its operator.
 type banner struct{ *node }
 

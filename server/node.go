@@ -116,7 +116,7 @@ func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	if err := n.initTelemetry(); err != nil {
 		return nil, err
 	}
-	n.graph = lifecycle.New(lifecycle.Options{Logger: n.log, OnStarted: banner{n}.print})
+	n.graph = lifecycle.New(lifecycle.Options{Logger: n.log, OnStarted: func() { announceStart(n) }})
 	n.initSecurity()
 	n.initServices()
 	if err := n.initNetwork(); err != nil {

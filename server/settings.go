@@ -16,6 +16,8 @@ import (
 type settings struct {
 	node *node
 
+	reloading sync.Mutex // keeps settings that were read earlier from being applied later
+
 	mu          sync.Mutex
 	current     *configs.Loaded
 	subscribers []func(*configs.Config)
@@ -70,7 +72,7 @@ func (s *settings) reloadOnSIGHUP() (stop func()) {
 	go func() {
 		defer close(done)
 		for range signals {
-			s.reload()
+			_, _ = s.reload() // it logs the outcome
 		}
 	}()
 	return func() {
@@ -81,35 +83,47 @@ func (s *settings) reloadOnSIGHUP() (stop func()) {
 }
 
 // reload reads the server certificate, the settings and the cluster keys again, and logs the outcome.
-func (s *settings) reload() {
+func (s *settings) reload() (restart []string, err error) {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+
 	n := s.node
 	n.certs.TLS.Reload()
 	if n.deps.Settings == nil {
-		return
+		return nil, nil
 	}
 
-	var applied, restart []string
+	var applied []string
 	next, err := n.deps.Settings()
 	if err == nil {
 		applied, restart, err = s.apply(next)
 	}
 	if err != nil {
 		n.log.Error("SIGHUP: invalid settings, nothing was changed: " + describeSettingsError(err))
-		return
+		return nil, errs.New(errs.InvalidArgument, "invalid settings, nothing was changed: %s", describeSettingsError(err))
 	}
 
-	refreshKeys(n, &next.Config)
+	keysErr := refreshKeys(n, &next.Config)
 	n.log.Info("SIGHUP: settings reloaded", "taken_over", applied, "need_a_restart", restart)
+	if keysErr != nil {
+		return restart, keysErr
+	}
+	if err := n.certs.TLS.CheckFiles(); err != nil { // the TLS component logs it
+		return restart, errs.New(errs.CodeOf(err), "the settings were reloaded, but not the TLS files: %s", errs.From(err).Message).Wrap(err)
+	}
+	return restart, nil
 }
 
 // refreshKeys loads the cluster keys that have been added to the setting, the key file or the key command.
-func refreshKeys(n *node, cfg *configs.Config) {
+func refreshKeys(n *node, cfg *configs.Config) error {
 	if n.keys == nil {
-		return // not started yet
+		return nil // not started yet
 	}
 	if err := n.keys.Refresh(context.Background(), cfg.Secrets, n.dir.Secrets(), n.isCluster() && !n.certs.Insecure()); err != nil {
 		n.log.Error("failed to reload the cluster keys; keeping the loaded ones", "error", err)
+		return errs.New(errs.CodeOf(err), "the settings were reloaded, but not the cluster keys: %s", errs.From(err).Message).Wrap(err)
 	}
+	return nil
 }
 
 func describeSettingsError(err error) string {

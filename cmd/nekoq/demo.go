@@ -12,7 +12,8 @@ import (
 )
 
 // serveDemo runs a node with the demo's shop as its last component, so that the shop stops first.
-func serveDemo(ctx context.Context, loaded *configs.Loaded) error {
+func (r runner) serveDemo(ctx context.Context, loaded *configs.Loaded) error {
+	onStarted := r.beginStart(ctx)
 	surviveBrokenPipes()
 
 	// Unlike a server, the demo ends with its terminal, except under nohup.
@@ -22,7 +23,7 @@ func serveDemo(ctx context.Context, loaded *configs.Loaded) error {
 		defer stop()
 	}
 
-	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Hints: demo.Hints})
+	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Hints: demo.Hints, OnStarted: onStarted})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -13,7 +14,10 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"nekoq/cmd/nekoq/internal/cli"
+	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
+	"nekoq/cmd/nekoq/internal/reload"
+	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/configs"
 	"nekoq/internal/proctree"
 	"nekoq/internal/reaper"
@@ -29,9 +33,18 @@ func run() int {
 	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the
 	// responses and in the node's own log.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+
+	service, err := systemd.FromEnvironment(os.Stderr)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "nekoq:", invocation.ErrorMessage(err))
+		return exit.Usage
+	}
+
 	env := invocation.ProcessEnv()
 	env.Version = server.Version()
-	env.Serve, env.ServeDemo = serve, serveDemo
+	env.Service = service
+	env.Serve = runner{service}.serve
+	env.ServeDemo = runner{service}.serveDemo
 	env.Recovery = server.Recovery
 	env.Inspect, env.Recover, env.SkipEntry = server.LookAtSurvivor, server.Recover, server.SkipEntry
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -39,13 +52,24 @@ func run() int {
 	return cli.Main(ctx, os.Args[1:], env)
 }
 
-func serve(
-	ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error), prepare func(context.Context, string) error,
+// runner runs a node in this process.
+type runner struct{ service *systemd.Service }
+
+func (r runner) serve(
+	ctx context.Context, loaded *configs.Loaded, load func() (*configs.Loaded, error), prepare func(context.Context, string) error,
 ) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	onStarted := r.beginStart(ctx)
+
 	surviveBrokenPipes()
 	proctree.KillOrphans() // of the previous process, even if their jobs never run again
 
-	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: reload})
+	var node *server.App
+	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: load, OnStarted: func() {
+		_ = reload.Listen(ctx, node.ReloadFromSources) // without it, `nekoq settings reload` sends SIGHUP and says so
+		onStarted()
+	}})
 	if err != nil {
 		return err
 	}
@@ -56,6 +80,19 @@ func serve(
 		Name: "apply", StartTimeout: 10 * time.Minute,
 		Start: func(ctx context.Context) error { return prepare(ctx, node.NativeAddr().String()) },
 	})
+}
+
+// beginStart makes systemd wait until onStarted is called or ctx ends. Each component has a deadline of its own,
+// which is hours for the migration of a state file.
+func (r runner) beginStart(ctx context.Context) (onStarted func()) {
+	r.service.HideFromChildren()
+	starting, endStart := context.WithCancel(ctx)
+	go r.service.ExtendTimeout(starting)
+
+	return func() {
+		endStart()
+		r.service.Ready()
+	}
 }
 
 // runWithLast runs a node with a further component, which starts after all others and stops first.

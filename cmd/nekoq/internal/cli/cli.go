@@ -102,6 +102,7 @@ func newApp(env invocation.Env) *app { return &app{State: &invocation.State{Env:
 // Main runs one command and returns the exit code.
 func Main(ctx context.Context, args []string, env invocation.Env) int {
 	a := newApp(env)
+	defer a.ResumeOwnUser()
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(env.Stdin)
@@ -126,7 +127,12 @@ func Main(ctx context.Context, args []string, env invocation.Env) int {
 	case err == nil:
 		return exit.OK
 	}
-	return a.reportError(cmd, err)
+
+	code := a.reportError(cmd, err)
+	if code == exit.Usage {
+		return a.Service.InvalidExitCode(code)
+	}
+	return code
 }
 
 const rootLong = `NekoQ provides IDs, service discovery, a key-value store, configuration, messaging, pipelines,

@@ -3,6 +3,7 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -13,6 +14,8 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/dirowner"
+	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/hosts/agent"
 	"nekoq/services/errs"
 )
@@ -34,7 +37,8 @@ func Command(state *invocation.State) *cobra.Command {
 port, and runs only the commands and apps that agent.toml allows. It reads that file when it starts.
 
 Apps keep running while the agent is stopped or the cluster is unreachable. When the agent stops,
-running commands have 10 seconds to finish.
+running commands have 10 seconds to finish. If systemd is shutting the machine down, or the agent
+is the first process of a container, it then stops each app with its stop.signal and stop.grace.
 
 An agent that does not run as root shares its user with its apps, so they can read its key and
 change its agent.toml.`,
@@ -68,7 +72,31 @@ func (a *app) run(cmd *cobra.Command, _ []string) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 	defer stop()
 	defer logHangups(opts.Logger)()
+
+	untilExit, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	a.Service.HideFromChildren()
+	opts.OnStarted = a.Service.Ready
+	opts.ShouldStopApps = func() bool {
+		if !isMachineStopping(opts.Logger) {
+			return false
+		}
+		go a.Service.ExtendTimeout(untilExit) // each app has its own grace period
+		return true
+	}
 	return agent.Run(ctx, opts)
+}
+
+// isMachineStopping reports whether the apps are about to be killed, whatever the agent does.
+func isMachineStopping(logger *slog.Logger) bool {
+	if os.Getpid() == 1 { // a container ends with its first process
+		return true
+	}
+	stopping, err := systemd.IsShuttingDown()
+	if err != nil {
+		logger.Warn("cannot tell whether the machine is shutting down; an agent that is not root needs D-Bus for that", "error", err)
+	}
+	return stopping
 }
 
 // logHangups logs SIGHUP instead of letting it terminate the agent, until stop is called.
@@ -114,6 +142,9 @@ With - as the token, it is read from standard input, which keeps it out of the p
 			opts.Token = string(text)
 		}
 
+		if err := a.enterDir(opts.Options); err != nil {
+			return err
+		}
 		name, err := agent.Join(cmd.Context(), opts)
 		return a.PrintResponse(err, map[string]string{"host": name, "dir": opts.Dir}, func(t *output.Table) {
 			start := "nekoq agent"
@@ -127,6 +158,24 @@ With - as the token, it is read from standard input, which keeps it out of the p
 		})
 	}
 	return cmd
+}
+
+// enterDir makes root enrol a host again as the user who has enrolled it. The owner of a directory without a key says
+// too little, because an agent of root's may run in it, and identifies the machine by files that only root can read.
+func (a *app) enterDir(opts agent.Options) error {
+	owner, found := dirowner.Of(opts.Dir, agent.IdentityFile)
+	if !found {
+		return nil
+	}
+	if owner.Path != opts.Dir {
+		return a.ActAs(owner, opts.Config)
+	}
+
+	if owner.UID != 0 && os.Geteuid() == 0 {
+		a.Notef("warning: %[1]s belongs to user %[2]s, but its key will be root's; for an agent that runs as %[2]s, "+
+			"empty the directory and enrol with `sudo -u %[2]s`", opts.Dir, owner.Name())
+	}
+	return nil
 }
 
 // options resolves the directory and the settings file to absolute paths.

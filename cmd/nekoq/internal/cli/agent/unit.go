@@ -15,16 +15,22 @@ import (
 const unitFormat = `[Unit]
 Description=NekoQ agent
 Wants=network-online.target
-After=network-online.target
+# Units stop in the reverse order. An agent that is not root learns of a shutdown through D-Bus.
+After=network-online.target dbus.service
 
 [Service]
-Type=exec
+Type=notify
 %sExecStart=%s
-Restart=always
-RestartSec=2s
 LimitNOFILE=65536
 
-# Apps outlive the agent, so that it can be restarted and upgraded without disturbing them.
+# A restart does not fix invalid settings. Their usual exit code is 2, but so is that of a crash.
+Restart=always
+RestartSec=2s
+Environment=NEKOQ_INVALID_EXIT_CODE=78
+RestartPreventExitStatus=78
+
+# Apps outlive the agent, so that it can be restarted and upgraded without disturbing them. It stops them
+# only when the machine shuts down.
 KillMode=process
 OOMPolicy=continue
 # The agent gives each app a cgroup.

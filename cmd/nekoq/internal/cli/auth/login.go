@@ -9,6 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/serve"
 	"nekoq/services/access"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -80,7 +81,7 @@ func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session
 }
 
 func (a *app) authRecover() *cobra.Command {
-	dataDir := ""
+	var node serve.DirFlags
 	cmd := &cobra.Command{
 		Use: "recover [LINE]", Short: "Regain root access from the data directories of the nodes", Args: cobra.MaximumNArgs(1),
 		Long: `Create a root token when the root credentials are lost. Run this on the machine of a running node;
@@ -88,7 +89,18 @@ it prints the token and a recovery line. Run it with that line on other nodes un
 it. The token is then valid for 24 hours. The nodes log the recovery.`,
 		Example: `  nekoq auth recover --data-dir /var/lib/nekoq
   NEKOQ_TOKEN=nqt_… nekoq auth user set root --password -`,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dataDir, err := node.Find(a.State, cmd)
+			if err != nil {
+				return err
+			}
+			if err := a.EnterDataDir(dataDir); err != nil {
+				return err
+			}
+			if err := serve.CheckHasNode(dataDir); err != nil {
+				return err
+			}
+
 			token, recoveryLine := "", ""
 			if len(args) > 0 {
 				recoveryLine = args[0]
@@ -106,6 +118,6 @@ it. The token is then valid for 24 hours. The nodes log the recovery.`,
 		},
 	}
 
-	cmd.Flags().StringVar(&dataDir, "data-dir", "nekoq-data", "data directory of the node")
+	node.Add(cmd, "data directory of the node")
 	return cmd
 }

@@ -45,6 +45,9 @@ func (p *promotion) runDrill(cmd *cobra.Command, dir string) error {
 	if url := p.founding.BackupURL(); url != "" && sameLocation(url, s.URL) {
 		return errs.Invalid("backup.url", url, "none or another one for a drill, because restores from the standby's URL could choose the copy")
 	}
+	if err := p.enterForDrill(dir, into); err != nil {
+		return err
+	}
 
 	s, err = p.tool("loaded").Drill(cmd.Context(), dir, into, keys, func(losses []string) {
 		fmt.Fprintln(p.Stderr, "A real promotion would report this:\n  "+strings.Join(losses, "\n  "))

@@ -12,6 +12,8 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/serve"
+	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/backup/recovery"
@@ -22,6 +24,7 @@ import (
 type restore struct {
 	*app
 	dir     string
+	node    serve.DirFlags
 	src     sourceFlags
 	moment  momentFlags
 	options recovery.Options
@@ -46,8 +49,11 @@ runs missed since the backup are skipped.`,
 		Example: `  nekoq restore monday.nqb --data-dir nekoq-data
   ssh store 'cat monday.nqb' | nekoq restore - --data-dir nekoq-data
   nekoq restore s3://backups/shop --key cluster.key --data-dir nekoq-data --at 10m`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.Offline = true
+			if r.dir, err = r.node.Find(r.State, cmd); err != nil {
+				return err
+			}
 			if objectstore.IsURL(args[0]) {
 				return r.fromURL(cmd, args[0])
 			}
@@ -57,16 +63,10 @@ runs missed since the backup are skipped.`,
 
 	r.src.register(cmd)
 	r.moment.register(cmd)
-	dataDirFlag(cmd, &r.dir, "empty data directory to restore into")
+	r.node.Add(cmd, "empty data directory to restore into")
 	cmd.Flags().BoolVar(&r.options.Hold, "hold", false, "run no "+heldWork+" until the cluster is resumed (default true for a URL)")
 	cmd.Flags().BoolVar(&r.options.KeepCA, "keep-ca", false, "keep the CA for the new cluster, so that clients need no new files; needs the cluster key")
 	return cmd
-}
-
-func dataDirFlag(cmd *cobra.Command, dir *string, usage string) {
-	cmd.Flags().StringVar(dir, "data-dir", "", usage)
-	_ = cmd.MarkFlagDirname("data-dir")
-	_ = cmd.MarkFlagRequired("data-dir")
 }
 
 const (
@@ -89,6 +89,10 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 	ctx, stop := cancelOnTermination(cmd.Context())
 	defer stop()
 	return r.withRepo(ctx, url, &r.src, func(repo *backuprepo.Repo) error {
+		if err := r.EnterDataDir(r.dir, storeFiles(url)...); err != nil {
+			return err
+		}
+
 		r.options.Keys, r.options.Hold = repo.Keys, r.options.Hold || !cmd.Flags().Changed("hold")
 		restored, err := r.tool("restored").RestoreURL(ctx, repo, at, r.dir, r.options)
 		if err != nil {
@@ -127,6 +131,9 @@ func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {
 		defer func() { _ = file.Close() }()
 		in = file
 	}
+	if err := r.EnterDataDir(r.dir); err != nil {
+		return err
+	}
 
 	restored, err := r.tool("restored").RestoreFile(cmd.Context(), in, r.dir, r.options)
 	if err != nil {
@@ -152,9 +159,12 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 			t.Row("the secrets need cluster key " + strings.Join(keys, ", ") + " in " + filepath.Join(r.dir, "secrets", "cluster.key") +
 				"; copy it there now, before another command generates a new key")
 		}
-		if restored.KeptCA {
+		switch {
+		case restored.KeptCA:
 			t.Row("create the cluster, which keeps the CA, with: nekoq cluster init --data-dir " + r.dir)
-		} else {
+		case systemd.Serves(r.dir):
+			t.Row("start the server with: " + systemd.StartCommand)
+		default:
 			t.Row("start the server with: nekoq serve --data-dir " + r.dir)
 		}
 	})

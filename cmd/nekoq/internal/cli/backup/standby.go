@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os/signal"
@@ -14,6 +13,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/cluster"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/serve"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/recovery"
@@ -37,7 +37,8 @@ func StandbyCommand(state *invocation.State) *cobra.Command {
 }
 
 func (a *app) standbyFollow() *cobra.Command {
-	var dir, listen string
+	var listen string
+	var node serve.DirFlags
 	var src sourceFlags
 	cmd := &cobra.Command{
 		Use: "follow URL", Short: "Keep a data directory current with the backups at a URL", Args: cobra.ExactArgs(1),
@@ -49,11 +50,20 @@ where it was after a restart. After a rotation of the cluster key, update the ke
 			if src.key == "" {
 				return errNoKey
 			}
+			dir, err := node.Find(a.State, cmd)
+			if err != nil {
+				return err
+			}
+
 			stopMonitor, err := a.serveMonitor(listen, dir)
 			if err != nil {
 				return err
 			}
 			defer stopMonitor()
+			if err := a.EnterDataDir(dir, append(storeFiles(args[0]), src.key)...); err != nil {
+				return err
+			}
+			a.Service.Ready() // for an override that runs a standby in the server's unit
 
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 			defer stop()
@@ -61,30 +71,37 @@ where it was after a restart. After a rotation of the cluster key, update the ke
 		},
 	}
 	src.register(cmd)
-	dataDirFlag(cmd, &dir, "data directory of the standby; empty at first")
+	node.Add(cmd, "data directory of the standby, empty at first")
 	cmd.Flags().StringVar(&listen, "listen", "", "address at which to serve /metrics and /healthz, without TLS or credentials, such as 127.0.0.1:9310 (default off)")
 	return cmd
 }
 
 func (a *app) standbyStatus() *cobra.Command {
-	var dir string
+	var node serve.DirFlags
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show how current a standby is", Args: cobra.NoArgs,
 		Long: `Show how current a standby is. The command fails if nothing follows the backup, if that meets an
 error, if the standby lacks streams, if event logs are a minute behind or have a gap, or if a
 continuous backup has been silent for two minutes, so it can serve as a health check. After a
 handover, it succeeds once a promotion loses nothing.`,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.Offline = true
-			s, err := recovery.ReadStandby(cmp.Or(dir, a.DataDir()))
+			dir, err := node.Find(a.State, cmd)
+			if err != nil {
+				return err
+			}
+			if err := a.EnterDataDir(dir); err != nil {
+				return err
+			}
+
+			s, err := recovery.ReadStandby(dir)
 			if err := a.PrintResponse(err, s, func(t *output.Table) { printStandby(t, s) }); err != nil {
 				return err
 			}
 			return s.Check()
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the standby (default nekoq-data)")
-	_ = cmd.MarkFlagDirname("data-dir")
+	node.Add(cmd, "data directory of the standby")
 	return cmd
 }
 
@@ -153,7 +170,11 @@ takes no backups, and makes no outgoing requests.`,
   nekoq standby promote --drill --data-dir nekoq-data --drill-dir drill --nodes 1`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.Offline = true
-			dir := cmd.Flag("data-dir").Value.String()
+			dir, err := p.founding.FindStandby(a.State, cmd)
+			if err != nil {
+				return err
+			}
+
 			switch {
 			case p.drill:
 				return p.runDrill(cmd, dir)
@@ -165,8 +186,7 @@ takes no backups, and makes no outgoing requests.`,
 		},
 	}
 	p.founding.Register(cmd)
-	cmd.Flag("data-dir").Usage = "data directory of the standby"
-	_ = cmd.MarkFlagRequired("data-dir")
+	cmd.Flag("data-dir").Usage = "data directory of the standby" + serve.DirDefault
 	cmd.Flags().StringVar(&p.keyFile, "key", "", "file with cluster keys that the standby lacks")
 	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "accept a loss without being asked")
 	cmd.Flags().BoolVar(&p.drill, "drill", false, "promote a copy, and leave the old cluster and the standby as they are")
@@ -190,6 +210,9 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 		return err
 	}
 	if err := p.founding.Prepare(p.State); err != nil {
+		return err
+	}
+	if err := p.EnterDataDir(dir); err != nil {
 		return err
 	}
 

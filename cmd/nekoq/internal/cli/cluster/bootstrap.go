@@ -17,6 +17,8 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/serve"
+	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/configs"
 	"nekoq/scheduling/crontab"
 	"nekoq/services/access/credentials"
@@ -38,6 +40,22 @@ func (n *newNodeFlags) register(cmd *cobra.Command) {
 	f.StringVar(&n.advertise, "advertise", "", "host name or IP address at which others reach this node, without a port")
 	f.StringArrayVar(&n.set, "set", nil, "setting to save in the data directory, as KEY=VALUE (repeatable)")
 	_ = cmd.MarkFlagDirname("data-dir")
+}
+
+// findDir takes the directory from the file of NEKOQ_CONFIG, unless something else selects it. A new node does not
+// default to the directory of the systemd service, because a machine with the package can also run other nodes.
+func (n *newNodeFlags) findDir(a *invocation.State) {
+	if n.dir != "" {
+		return
+	}
+	dir, isSelected, err := serve.SelectedDir(a, "" /* file */, n.set)
+	switch {
+	case err != nil: // NEKOQ_CONFIG may name the file that is about to be written
+	case isSelected && a.Getenv("NEKOQ_CONFIG", "") != "":
+		n.dir = dir
+	case !isSelected && systemd.IsInstalled() && os.Geteuid() == 0:
+		a.Notef("note: the data directory is %s; for a node that nekoq.service runs, pass --data-dir %s", dir, systemd.DataDir)
+	}
 }
 
 // loadSettings returns the new node's settings: cluster mode and the KEY=VALUE pairs in base, overridden
@@ -75,7 +93,7 @@ func outboundIP() string {
 // saveSettings writes the settings into the data directory, where `nekoq serve` finds them.
 func saveSettings(l *configs.Loaded, heading string) error {
 	if err := os.MkdirAll(l.Node.DataDir, 0o750); err != nil {
-		return errs.File("data directory "+l.Node.DataDir, err, "")
+		return errs.DataFile("data directory "+l.Node.DataDir, err, "")
 	}
 	var text strings.Builder
 	text.WriteString("# " + heading + "\n# `nekoq serve` reads this file; `nekoq settings print` explains every key.\n")
@@ -84,7 +102,7 @@ func saveSettings(l *configs.Loaded, heading string) error {
 	}
 	path := filepath.Join(l.Node.DataDir, configs.FileName)
 	if err := datafile.Replace(path, []byte(text.String())); err != nil {
-		return errs.File(path, err, "")
+		return errs.DataFile(path, err, "")
 	}
 	return nil
 }
@@ -101,18 +119,6 @@ type NodeInfo struct {
 	ByHand    bool            `json:"sign_by_hand,omitempty"`
 }
 
-// These match deploy/systemd/nekoq.service.
-const (
-	systemdDataDir = "/var/lib/nekoq"
-	systemdStart   = "sudo systemctl enable --now nekoq"
-)
-
-// usesSystemd reports whether the unit is installed and serves this data directory.
-func usesSystemd(dataDir string) bool {
-	dir, _ := filepath.Abs(dataDir)
-	return dir == systemdDataDir && (exists("/usr/lib/systemd/system/nekoq.service") || exists("/etc/systemd/system/nekoq.service"))
-}
-
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
@@ -121,20 +127,17 @@ func exists(path string) bool {
 // startInstructions returns the remaining steps for starting the node. They include --data-dir unless it
 // is defaultDir, because "nekoq serve" would otherwise start a LocalSwitch in defaultDir.
 func (info *NodeInfo) startInstructions(defaultDir string) string {
-	serve := "nekoq serve"
+	start := "nekoq serve"
 	if info.DataDir != defaultDir {
-		serve += " --data-dir " + crontab.Quote(info.DataDir)
+		start += " --data-dir " + crontab.Quote(info.DataDir)
 	}
-	if usesSystemd(info.DataDir) {
-		serve = systemdStart
-		if os.Geteuid() == 0 { // the service could not read root's files
-			serve = "sudo chown -R nekoq: " + systemdDataDir + "\n  " + serve
-		}
+	if systemd.Serves(info.DataDir) {
+		start = systemd.StartCommand
 	}
 	if info.ByHand {
-		return "Install its certificates and start it:\n\n" + signSteps + "\n  " + serve + "\n"
+		return "Install its certificates and start it:\n\n" + signSteps + "\n  " + start + "\n"
 	}
-	return "Start it:\n\n  " + serve + "\n"
+	return "Start it:\n\n  " + start + "\n"
 }
 
 func (a *app) clusterInit() *cobra.Command {
@@ -154,7 +157,11 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 			}
 
 			f.authority = authority
+			f.node.findDir(a.State)
 			if err := f.Prepare(a.State); err != nil {
+				return err
+			}
+			if err := a.EnterDataDir(f.founder.DataDir); err != nil {
 				return err
 			}
 
@@ -192,6 +199,18 @@ func (f *Founding) Register(cmd *cobra.Command) {
 	f.node.register(cmd)
 	cmd.Flags().StringVar(&f.id, "node-id", "n1", "ID of this node")
 	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "initial number of nodes")
+}
+
+// FindStandby returns the directory of the standby that becomes the node. Call it before Prepare.
+func (f *Founding) FindStandby(a *invocation.State, cmd *cobra.Command) (dir string, err error) {
+	if !cmd.Flags().Changed("data-dir") {
+		f.node.dir, err = serve.FindDir(a, "" /* file */, f.node.set)
+		return f.node.dir, err
+	}
+	if f.node.dir == "" {
+		return "", errs.Invalid("--data-dir", "", "a directory")
+	}
+	return f.node.dir, nil
 }
 
 // UseDataDir replaces the value of --data-dir. Call it before Prepare.
@@ -265,8 +284,8 @@ func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 
 	if len(info.Join) > 0 {
 		join, flags, nextStep := "nekoq cluster join", "", "`nekoq serve`"
-		if usesSystemd(info.DataDir) {
-			join, flags, nextStep = "sudo -u nekoq "+join, " --data-dir "+systemdDataDir, "`"+systemdStart+"`"
+		if systemd.Serves(info.DataDir) {
+			join, flags, nextStep = "sudo -u nekoq "+join, " --data-dir "+systemd.DataDir, "`"+systemd.StartCommand+"`"
 		}
 		if info.ByHand {
 			nextStep = "the same steps"
@@ -319,6 +338,7 @@ replica. If the command is interrupted, run it again with the same token.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
+			n.findDir(a.State)
 			out, err := a.join(ctx, &n, token)
 			return a.PrintResponse(err, out, func(*output.Table) {
 				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s",
@@ -334,6 +354,9 @@ replica. If the command is interrupted, run it again with the same token.`,
 func (a *app) join(ctx context.Context, n *newNodeFlags, token pki.JoinToken) (*NodeInfo, error) {
 	provisional, err := n.loadSettings(a.State, "node.id=new", "node.advertise=localhost")
 	if err != nil {
+		return nil, err
+	}
+	if err := a.EnterDataDir(provisional.Node.DataDir); err != nil {
 		return nil, err
 	}
 

@@ -33,7 +33,7 @@ const signSteps = `  nekoq cluster csr > node.csr                               
 // directory for requesting and installing certificates.
 func (a *app) openApplicant(cmd *cobra.Command, node *serve.Flags) (*trust.Applicant, *configs.Loaded, error) {
 	a.Offline = true
-	settings, err := node.Load(a.State, cmd)
+	settings, err := node.EnterNode(a.State, cmd)
 	if err != nil {
 		return nil, nil, err
 	}

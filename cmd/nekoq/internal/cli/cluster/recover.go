@@ -32,7 +32,7 @@ at backup.url cannot tell. A held cluster stays held.`,
   nekoq cluster recover --config n1.toml --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.Offline = true
-			loaded, err := f.Load(a.State, cmd)
+			loaded, err := f.EnterNode(a.State, cmd)
 			if err != nil {
 				return err
 			}

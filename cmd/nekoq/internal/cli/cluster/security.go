@@ -14,6 +14,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/serve"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/sleep"
 	access "nekoq/services/access/api"
@@ -271,28 +272,32 @@ and client certificates must be reissued.`,
 
 func (a *app) clusterKey() *cobra.Command {
 	cmd := &cobra.Command{Use: "key", Short: "Manage the cluster key, which encrypts secrets", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	dir := ""
+	var node serve.DirFlags
 	export := &cobra.Command{
 		Use: "export", Short: "Print the cluster keys of the local node", Args: cobra.NoArgs,
 		Long: `Print the cluster keys of the local node. The secrets in a backup cannot be decrypted without them.
 Export them when you take the first backup, and store them separately.`,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.Offline = true
-			if dir == "" {
-				if dir, err = a.keyDir(cmd.Flag("context").Changed); err != nil {
-					return err
-				}
+			dir, err := a.keyDir(cmd, &node)
+			if err != nil {
+				return err
 			}
+			if err := a.EnterDataDir(dir); err != nil {
+				return err
+			}
+
 			path := filepath.Join(dir, trust.Folder, seal.FileName)
 			text, err := os.ReadFile(path)
 			if err != nil {
-				return errs.File(path, err, "specify the data directory of a node with --data-dir")
+				return errs.DataFile(path, err, "specify the data directory of a node with --data-dir")
 			}
 			keys := strings.Fields(string(text))
 			return a.Print(map[string][]string{"keys": keys}, func(*output.Table) { fmt.Fprint(a.Stdout, string(text)) })
 		},
 	}
-	export.Flags().StringVar(&dir, "data-dir", "", "data directory of the node (default: that of the context, or nekoq-data)")
+	node.Add(export, "data directory of the node")
+	export.Flag("data-dir").Usage = "data directory of the node (default: that of the context, of nekoq serve, or of the systemd service)"
 
 	rotate := &cobra.Command{
 		Use: "rotate", Short: "Rotate the cluster key; old keys still decrypt existing data", Args: cobra.NoArgs,
@@ -304,22 +309,30 @@ Export them when you take the first backup, and store them separately.`,
 
 // keyDir returns the data directory to export keys from. It follows the context in use, because exporting
 // another cluster's key would go unnoticed until a restore fails.
-func (a *app) keyDir(hasContextFlag bool) (string, error) {
+func (a *app) keyDir(cmd *cobra.Command, node *serve.DirFlags) (string, error) {
+	if node.IsGiven(cmd) {
+		return node.Find(a.State, cmd)
+	}
+
 	conn, err := a.Connection()
 	switch {
 	case err != nil:
 		return "", err
 	case conn.Name == "":
-		return a.DataDir(), nil
+		return node.Find(a.State, cmd)
 	case conn.DataDir != "":
 		return conn.DataDir, nil
-	case hasContextFlag:
+	case cmd.Flag("context").Changed:
 		return "", errs.New(errs.InvalidArgument,
 			"context %q has no data directory on this machine; run this command on a node, with --data-dir", conn.Name)
 	}
-	a.Notef("these are the keys in %s, which may belong to another cluster than context %q; choose a node with --data-dir",
-		a.DataDir(), conn.Name)
-	return a.DataDir(), nil
+
+	dir, err := node.Find(a.State, cmd)
+	if err != nil {
+		return "", err
+	}
+	a.Notef("these are the keys in %s, which may belong to another cluster than context %q; choose a node with --data-dir", dir, conn.Name)
+	return dir, nil
 }
 
 func (a *app) rotateKey(ctx context.Context, c *client.Client) error {

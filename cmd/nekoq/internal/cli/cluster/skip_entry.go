@@ -31,7 +31,7 @@ Do not skip an entry that any node has applied: the states of the nodes would di
 			if err != nil || index == 0 {
 				return errs.Invalid("INDEX", args[0], "the index of a log entry, from 1")
 			}
-			loaded, err := f.Load(a.State, cmd)
+			loaded, err := f.EnterNode(a.State, cmd)
 			if err != nil {
 				return err
 			}

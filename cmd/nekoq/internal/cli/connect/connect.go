@@ -77,6 +77,9 @@ func (a *app) run(cmd *cobra.Command, _ []string) error {
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
 	defer signal.Stop(signals)
 
+	a.Service.HideFromChildren()
+	a.options.OnStarted = a.Service.Ready
+
 	a.RetryDenials()
 	return runUntilSignalled(cmd.Context(), signals, a.options.Logger, func(ctx context.Context) error {
 		return a.WithRetryingClient(func(c *client.Client) error {
@@ -96,8 +99,8 @@ func (a *app) completeOptions(cmd *cobra.Command) (err error) {
 		return errs.Invalid("--name", "", "the name of the runtime")
 	}
 	if cmd.Flags().Changed("dir") {
-		if info, err := os.Stat(o.Dir); err != nil || !info.IsDir() {
-			return errs.Invalid("--dir", o.Dir, "a directory that exists")
+		if err := connect.CheckDir("--dir", o.Dir); err != nil {
+			return err
 		}
 	}
 

@@ -15,6 +15,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/contextfile"
+	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/configs"
 	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
@@ -28,6 +29,8 @@ type Env struct {
 	Version        string
 	// Terminal is true if Stdout is a terminal.
 	Terminal bool
+	// Service is the systemd unit that may have started the process. It may be nil.
+	Service *systemd.Service
 	// Serve runs a node until a signal or ctx stops it. reload reads the settings again from the sources of loaded.
 	// If prepare is not nil, it gets the node's client port, and the node is ready only after it.
 	Serve func(
@@ -64,6 +67,8 @@ type State struct {
 	given   contextfile.Context // flags, completed from the environment
 	conn    Connection          // given, completed from a context
 	connErr error               // the error from resolving conn
+
+	restoreUser func() error // set by ActAs
 }
 
 // Getenv returns an environment variable, or fallback if it is unset or empty.

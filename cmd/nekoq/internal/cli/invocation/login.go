@@ -170,6 +170,7 @@ func (s *State) CheckNewContext(dataDir string) error {
 // SaveCluster stores the root token of a new cluster in a context, makes that context current and returns
 // its name. On failure it only warns and returns "", because the cluster has already been created.
 func (s *State) SaveCluster(cfg *configs.Config, token string) string {
+	s.ResumeOwnUser()
 	c := nodeContext(cfg.Node.DataDir, cfg)
 	c.Token = token
 	name := cmp.Or(s.context, fmt.Sprintf("cluster-%.8s", c.ClusterID))
@@ -198,6 +199,7 @@ func (s *State) SaveCluster(cfg *configs.Config, token string) string {
 
 // AddNode adds a node that has joined on this machine to the contexts of its cluster.
 func (s *State) AddNode(clusterID, endpoint string) {
+	s.ResumeOwnUser()
 	s.updateClusterContexts(clusterID, func(c *contextfile.Context) {
 		if !c.HasEndpoint(endpoint) {
 			c.Endpoints = append(c.Endpoints, endpoint)
@@ -207,6 +209,7 @@ func (s *State) AddNode(clusterID, endpoint string) {
 
 // MoveLogin keeps the stored credentials valid for a cluster that has a new ID after a recovery.
 func (s *State) MoveLogin(from, to string) {
+	s.ResumeOwnUser()
 	if from == to || from == "" {
 		return
 	}

@@ -1,13 +1,18 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/configs"
+	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
 
@@ -57,6 +62,18 @@ func (f *Flags) Load(a *invocation.State, cmd *cobra.Command) (*configs.Loaded, 
 		src.File = invocation.SettingsFile(f.dataDir(a, cmd))
 	}
 	return configs.Load(src)
+}
+
+// checkDirReadable fails if Load would look for the file in a directory that this user cannot enter, and so miss it.
+func (f *Flags) checkDirReadable(a *invocation.State, cmd *cobra.Command) error {
+	dir := f.dataDir(a, cmd)
+	if f.file != "" || dir == "" {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, configs.FileName)); errors.Is(err, fs.ErrPermission) {
+		return errs.DataFile("the data directory "+dir, err, "")
+	}
+	return nil
 }
 
 // source returns the settings that the flags and the environment give.

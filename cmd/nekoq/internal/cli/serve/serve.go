@@ -48,6 +48,8 @@ has no credentials, so it stands still while authentication is enabled.`,
 			if err != nil {
 				return err
 			}
+			a.warnOfRootInServiceDir(loaded.Node.DataDir)
+
 			reload := func() (*configs.Loaded, error) {
 				// This function reloads the settings. A pipe can be read only once: a second read would
 				// block forever, or return nothing and so reset the settings to their defaults.

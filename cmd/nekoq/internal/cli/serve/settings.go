@@ -14,7 +14,7 @@ import (
 // SettingsCommand returns "nekoq settings".
 func SettingsCommand(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
-	cmd := &cobra.Command{Use: "settings", Short: "Check and print the settings of a server", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
+	cmd := &cobra.Command{Use: "settings", Short: "Check, print and reload the settings of a server", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
 
 	var checkFlags Flags
 	check := &cobra.Command{
@@ -23,6 +23,9 @@ func SettingsCommand(state *invocation.State) *cobra.Command {
 		Example: "  nekoq settings check --config nekoq.toml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkFlags.checkDirReadable(a.State, cmd); err != nil {
+				return err
+			}
 			loaded, err := checkFlags.Load(a.State, cmd)
 			if err != nil {
 				return err
@@ -54,6 +57,6 @@ follow on standard error.`,
 	printFlags.Add(a.State, show)
 	show.Flags().BoolVar(&origin, "origin", false, "show where each value was set")
 
-	cmd.AddCommand(check, show)
+	cmd.AddCommand(check, show, a.settingsReload())
 	return cmd
 }

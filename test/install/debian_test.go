@@ -69,9 +69,9 @@ func TestDebianCluster(t *testing.T) {
 	operator.putAndGet("greeting")
 	assert.Equal(t, "401", operator.await("curl", "--silent", "--cacert", "/run/ca.pem", "--output", "/dev/null", "--write-out", "%{http_code}", "https://10.0.0.1:9310/v1/warehouse/kv/greeting"))
 
-	// The unit serves no other directory, and cannot read root's files.
+	// The unit serves no other directory.
 	assert.Contains(t, operator.sh("nekoq cluster init --advertise 127.0.0.1 --data-dir /run/other"), "nekoq serve --data-dir '/run/other'")
-	assert.Contains(t, operator.sh("nekoq cluster init --advertise 127.0.0.1 --data-dir /var/lib/nekoq/"), "chown -R nekoq: /var/lib/nekoq")
+	assert.Contains(t, operator.sh("nekoq cluster init --advertise 127.0.0.1 --data-dir /var/lib/nekoq/"), start)
 }
 
 const unitFile = "/usr/lib/systemd/system/nekoq.service"

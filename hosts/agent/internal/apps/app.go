@@ -137,7 +137,7 @@ func (a *app) run() {
 		}
 
 		a.reconcile()
-		if a.isEnding() {
+		if a.m.isEnding() {
 			continue
 		}
 		if a.Removed {
@@ -149,9 +149,6 @@ func (a *app) run() {
 		a.awaitEvent()
 	}
 }
-
-// isEnding reports whether StopAll or Close was called.
-func (a *app) isEnding() bool { return a.m.stopping.Load() || a.m.ctx.Err() != nil }
 
 // accept takes over what the manager was last told.
 func (a *app) accept() {
@@ -177,7 +174,7 @@ func (a *app) reconcile() {
 		}
 		a.stop()
 	}
-	if a.Removed || a.isEnding() {
+	if a.Removed || a.m.isEnding() {
 		return
 	}
 

@@ -145,7 +145,7 @@ func (a *app) start() {
 	i.record = record{Generation: a.Generation, Release: a.Active.Number, Started: time.Now(), Restarts: a.restarts, Message: a.message}
 	i.Stop = a.Active.Spec.Stop
 	if err := a.launch(i); err != nil {
-		a.removeSocket(i)
+		i.removeSocket()
 		if a.m.ctx.Err() == nil { // Close is no fault of the release
 			a.failed(err.Error(), 0)
 		}
@@ -314,7 +314,7 @@ func (a *app) makeSocketPath(user supervise.User) (socket string, err error) {
 	return filepath.Join(dir, socketName), makePrivate(dir, user)
 }
 
-func (a *app) removeSocket(i *instance) {
+func (i *instance) removeSocket() {
 	if i.Socket != "" {
 		_ = removeAll(filepath.Dir(i.Socket))
 	}
@@ -354,7 +354,7 @@ func (a *app) end(grace time.Duration) {
 	if i.process != nil && i.process.Stop(a.m.ctx, i.Stop.SignalName(), grace) != nil {
 		return
 	}
-	a.removeSocket(i)
+	i.removeSocket()
 	a.instance = nil
 }
 

@@ -196,7 +196,7 @@ func (m *Manager) retire(a *app) {
 
 	delete(m.apps, a.ref.String())
 	m.reporter.forget(a.ref)
-	if a.wanted != nil && m.ctx.Err() == nil && !m.stopping.Load() {
+	if a.wanted != nil && !m.isEnding() {
 		m.add(state{Task: *a.wanted})
 	}
 }
@@ -205,7 +205,7 @@ func (m *Manager) retire(a *app) {
 func (m *Manager) Apply(set *api.AppSet) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ctx.Err() != nil || m.stopping.Load() {
+	if m.isEnding() {
 		return
 	}
 
@@ -305,6 +305,9 @@ func (m *Manager) StopAll() {
 
 	m.active.Wait()
 }
+
+// isEnding reports whether StopAll or Close was called.
+func (m *Manager) isEnding() bool { return m.stopping.Load() || m.ctx.Err() != nil }
 
 // Close stops supervising. The apps keep running, and stay registered as long as the client is open.
 func (m *Manager) Close() {

@@ -94,7 +94,7 @@ func newRig(t *testing.T, adjust ...func(*timings)) *rig {
 		for _, a := range r.m.apps {
 			assert.NoError(t, supervise.KillStrays(context.Background(), a.tag))
 			if a.instance != nil {
-				a.removeSocket(a.instance)
+				a.instance.removeSocket()
 			}
 		}
 		assert.NoError(t, removeAll(dir))

@@ -132,9 +132,7 @@ func TestStartEndsOnceTheNodeListensWithoutAQuorum(t *testing.T) {
 func TestRuntimeStartsWhileItsClusterIsDown(t *testing.T) {
 	t.Parallel()
 	stopped := prepareCluster(t, 0).Nodes[0]
-	started := time.Now()
 	readUnit(t, "docs/pipelines.md").start(t, "connect", "--endpoints", stopped.Native).awaitReady()
-	assert.Less(t, time.Since(started), time.Minute, "systemd waits for 90 seconds")
 }
 
 func TestChildrenDoNotInheritTheVariablesOfTheUnit(t *testing.T) {

@@ -79,13 +79,15 @@ func TestEveryOfflineCommandKeepsTheOwnerOfTheDataDirectory(t *testing.T) {
 	const founding = " --nodes 1 --advertise 127.0.0.1"
 	o.sh("echo NEKOQ_BACKUP__URL=file:///run/store >>/etc/nekoq/nekoq.env")
 
-	assert.Contains(t, o.sudo("cluster init", "--data-dir "+dataDir+founding), "It is saved in context")
+	created := o.sudo("cluster init", "--data-dir "+dataDir+founding)
+	assert.Contains(t, created, "It is saved in context")
+	cluster := regexp.MustCompile(`[0-9a-f]{32}`).FindString(created)
 	o.sudo("cluster key export", ">cluster.key")
 	o.whileServing(func() {
 		o.putAndGet("greeting")
 		token := regexp.MustCompile(`nqt_\S+`).FindString(o.sudo("auth recover", ""))
 		o.await("nekoq", "kv", "put", "recovered", "yes", "--token", token)
-		o.sh("cd; umask 077; nekoq backup save saved.nqb")
+		o.sh("cd; umask 077; nekoq backup saved.nqb")
 		o.await("nekoq", "backup", "verify", "file:///run/store", "--key", "/run/root/cluster.key")
 
 		o.sh("install -d -o nekoq -g nekoq /var/lib/nekoq-joined")
@@ -100,7 +102,6 @@ func TestEveryOfflineCommandKeepsTheOwnerOfTheDataDirectory(t *testing.T) {
 	o.emptyDataDir()
 	o.sudo("restore", "saved.nqb --key cluster.key")
 	o.emptyDataDir()
-	cluster := o.sh("ls -tr /run/store | head -n 1")
 	o.sh("cp -r /run/store /run/root/store")
 	o.sudo("restore", "file:///run/root/store --key cluster.key --cluster "+cluster)
 
@@ -116,7 +117,7 @@ func TestEveryOfflineCommandKeepsTheOwnerOfTheDataDirectory(t *testing.T) {
 
 	o.emptyDataDir()
 	o.sh("cd; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=ca -days 3650 -keyout ca.key -out ca.crt")
-	o.sudo("cluster init", "--ca-cert ca.crt --data-dir "+dataDir+founding)
+	o.sudo("cluster init", "--ca-cert ca.crt --sign-by-hand --data-dir "+dataDir+founding)
 	o.sudo("cluster csr", ">node.csr")
 	o.sh("cd; umask 077; nekoq cluster sign node.csr --ca-cert ca.crt --ca-key ca.key >node.crt")
 	o.sudo("cluster install", "node.crt")
@@ -137,18 +138,15 @@ func TestRootIsNotMisdirectedByTheOwnerOfTheDataDirectory(t *testing.T) {
 	assert.Contains(t, o.sudoFails("auth recover", ""), "belongs to user root")
 	assert.Contains(t, o.sudoFails("cluster key export", ""), "belongs to user root")
 	assert.Equal(t, "root private", o.sh("echo $(stat --format %U /run/private) $(cat /run/private)"))
-
-	// The key command comes from the service's environment, and so shows that the command reads that.
-	o.sh(`echo 'NEKOQ_SECRETS__KEY_COMMAND=["sh", "-pc", "id >/var/lib/nekoq/id; cat /var/lib/nekoq/key"]' >>/etc/nekoq/nekoq.env`)
-	asService("rm secrets/cluster.key")
-	o.sudo("cluster recover", "--yes")
-	assert.NotContains(t, o.run("cat", dataDir+"/id"), "root")
 }
 
 func TestOfflineCommandsFindAndEnterTheDataDirectory(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t)
 	assert.Contains(t, o.sudoFails("auth recover", ""), dataDir+" is not a node's data directory")
+
+	o.sh("echo NEKOQ_TELEMETRY__LOG_LEVEL=loud >>/etc/nekoq/nekoq.env")
+	assert.Contains(t, o.sudoFails("cluster recover", ""), "NEKOQ_TELEMETRY__LOG_LEVEL", "the service's environment applies")
 
 	// The owner of a container's volume has no account, and cannot reach it from outside.
 	const volume = "/run/root/volume"

@@ -64,8 +64,7 @@ func withServiceSettings(a *invocation.State, src configs.Source) configs.Source
 	return src
 }
 
-// exportMissing sets the variables that the process lacks. They may have the credentials for backup.url or
-// secrets.key_command.
+// exportMissing sets the variables that the process lacks. They may have the credentials for backup.url.
 func exportMissing(variables []string) {
 	for _, variable := range slices.Backward(variables) { // the last assignment applies
 		name, value, _ := strings.Cut(variable, "=")

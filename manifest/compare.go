@@ -28,6 +28,8 @@ func (p *plan) compare(e *entry, now *object) error {
 		return err
 	}
 
+	e.now = now
+	e.secretsFromFile = p.receipts().covers(stored, e.old)
 	c := newComparison(e, now, stored, p.receipts())
 	if err := c.checkUsable(p.req.Prune); err != nil {
 		return err
@@ -183,7 +185,7 @@ func (c *comparison) updateRecord(set, source string) (dirty bool) {
 func (c *comparison) nextReceipt() string {
 	switch {
 	case c.secrets != "":
-		return c.receipts.issue(c.stored.ID, c.now, c.secrets)
+		return c.receipts.issue(c.stored.ID, c.now, c.secrets, countHidden(c.entry.item) == 0)
 	case len(c.fields) > 0, c.entry.old.changedSince(c.stored):
 		return ""
 	default: // only the owner changes

@@ -24,6 +24,7 @@ type draft struct {
 	ctx        context.Context
 	deps       *Deps
 	operations func() map[string]*operation.Operation // by name
+	version    uint32                                 // of the cluster
 
 	// A view freezes every index that has changed, so these are kept instead of taking one for each item.
 	areas    *areas.Tree
@@ -41,8 +42,10 @@ func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 	}
 
 	ctx = operation.WithBegin(ctx, func(*operation.Operation, []auth.Demand) error { return nil }) // the request has begun
-	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, d *replica.Draft) error {
-		return fn(&draft{Draft: d, ctx: ctx, deps: &s.deps, operations: s.operations})
+	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, copied *replica.Draft) error {
+		d := &draft{Draft: copied, ctx: ctx, deps: &s.deps, operations: s.operations}
+		d.version = peek(d, (*state.View).ClusterVersion)
+		return fn(d)
 	})
 }
 
@@ -63,6 +66,13 @@ func (d *draft) takeSteps() []state.Step {
 // discardSteps forgets the accepted commands. What they wrote stays in the draft.
 func (d *draft) discardSteps() { d.Steps = nil }
 
+// takeLosses returns what the effects of the last operation would destroy.
+func (d *draft) takeLosses() []string {
+	losses := d.Losses
+	d.Losses = nil
+	return losses
+}
+
 // context makes the rules that name an area cover the areas that the draft has put below it.
 func (d *draft) context() context.Context {
 	if d.areas == nil {
@@ -72,6 +82,9 @@ func (d *draft) context() context.Context {
 	caller.Areas = d.areas
 	return auth.NewContext(d.ctx, caller)
 }
+
+// may reports whether the caller has permissions. A denial is not audited.
+func (d *draft) may(demands []auth.Demand) bool { return auth.May(d.context(), d.deps.Auth, demands) }
 
 func (d *draft) operation(name string) (*operation.Operation, error) {
 	if op := d.operations()[name]; op != nil {
@@ -151,7 +164,7 @@ func (l listing) names() []string { return slices.Sorted(maps.Keys(l.objects)) }
 func (d *draft) read(k *kind) (listing, error) {
 	objects := map[string]*object{}
 	d.incomplete = ""
-	d.accounts = peek(d, func(v *state.View) any { return v.Frozen(accesstable.IndexName) }).(*accesstable.Directory)
+	d.accounts = peek(d, directoryOf)
 	err := k.read(d, func(o object) {
 		objects[k.name(o.item)] = &o
 		for _, field := range api.StatusFields(k.list, o.item) {

@@ -23,11 +23,16 @@ type entry struct {
 	index int // in its list, or notListed
 	item  any
 	old   *object // before the apply; the zero object if there was none
+	now   *object // after it; nil if it is deleted
+
+	// secretsFromFile is set if a manifest has supplied all the secrets of old, so that one can do it again.
+	secretsFromFile bool
 
 	// What putting the item has done in the draft.
 	wrote         bool                    // its commands have changed the draft
 	spent         int64                   // by its commands
 	drift         []fielddiff.FieldChange // see replica.Draft
+	losses        []string                // see replica.Draft
 	missingSecret error                   // why it was created with outgoing.Unset
 	awaited       error                   // see replica.Awaits
 

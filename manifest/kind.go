@@ -22,8 +22,8 @@ type kindOf[T any] struct {
 	put    func(p *plan, item T, old *object) error
 	remove func(p *plan, item T, old *object) error
 
-	// caution, if set, fails with failed_precondition if removing the object needs a confirmation.
-	caution func(p *plan, item T) error
+	// loses declares what an apply can destroy with an object. Every kind sets it.
+	loses losses
 	// linked is set if items can refer to others of their list.
 	linked bool
 	// loose is set if the objects that an item needs can be deleted under it.
@@ -34,24 +34,22 @@ type kind = kindOf[any]
 
 // define erases the type of a kind's items.
 func define[T any](k kindOf[T]) *kind {
-	erased := &kind{
+	return &kind{
 		list:   k.list,
 		read:   k.read,
+		loses:  k.loses,
 		linked: k.linked,
 		loose:  k.loose,
 		name:   func(item any) string { return k.name(item.(T)) },
 		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
 		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
 	}
-	if k.caution != nil {
-		erased.caution = func(p *plan, item any) error { return k.caution(p, item.(T)) }
-	}
-	return erased
 }
 
 // object is a stored definition.
 type object struct {
 	item     any          // as an export shows it
+	listed   any          // as its service lists it, if its kind needs that
 	load     func() error // if set, adds the parts of item that its list lacks
 	revision uint64       // of its last change, if it has one
 	owner    *string      // of stored work

@@ -3,14 +3,31 @@ package manifest
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"nekoq/manifest/api"
 	"nekoq/services/access/accesstable"
 	access "nekoq/services/access/api"
-	"nekoq/services/auth"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/state"
 )
+
+func directoryOf(v *state.View) *accesstable.Directory {
+	return v.Frozen(accesstable.IndexName).(*accesstable.Directory)
+}
+
+// countTokens returns the number of each user's API tokens that have not expired.
+func countTokens(accounts *accesstable.Directory, now time.Time) map[string]int {
+	tokens := map[string]int{}
+	for _, id := range accounts.TokenIDs() {
+		if rights, ok := accounts.Token(id); ok && !hasExpired(rights.Token.Expires, now) {
+			tokens[rights.Token.User]++
+		}
+	}
+	return tokens
+}
+
+func hasExpired(unixNano int64, now time.Time) bool { return unixNano != 0 && unixNano <= now.UnixNano() }
 
 // splitRoles separates the roles that hold permissions in virtual hosts, which RabbitMQ's API manages.
 func splitRoles(d *draft, roles []string) (plain, grants []string) {
@@ -93,6 +110,7 @@ var roleKind = define(kindOf[*api.RoleItem]{
 	remove: func(p *plan, r *api.RoleItem, _ *object) error {
 		return run(p, &access.DeleteRole, &access.RoleRequest{Role: r.Name})
 	},
+	loses: losses{onRemoval: lossOfRole, onPut: losesNothing},
 })
 
 var userKind = define(kindOf[*api.UserItem]{
@@ -124,15 +142,10 @@ var userKind = define(kindOf[*api.UserItem]{
 		}
 		return run(p, &access.SetUser, req)
 	},
-	caution: func(p *plan, u *api.UserItem) error {
-		if u.Name == auth.FromContext(p.ctx).Name {
-			return errs.New(errs.FailedPrecond, "it is your own user")
-		}
-		return nil
-	},
 	remove: func(p *plan, u *api.UserItem, _ *object) error {
 		return run(p, &access.DeleteUser, &access.UserRequest{User: u.Name})
 	},
+	loses: losses{onRemoval: lossOfUser, onPut: lossOfUserChange},
 })
 
 var accountKind = define(kindOf[*api.AccountItem]{
@@ -156,4 +169,5 @@ var accountKind = define(kindOf[*api.AccountItem]{
 	remove: func(p *plan, a *api.AccountItem, _ *object) error {
 		return run(p, &access.DeleteAccount, &access.AccountRequest{Service: a.Name})
 	},
+	loses: losses{onRemoval: lossOfAccount, onPut: losesNothing},
 })

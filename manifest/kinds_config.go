@@ -43,6 +43,7 @@ var areaKind = define(kindOf[*areas.CreateRequest]{
 	remove: func(p *plan, a *areas.CreateRequest, _ *object) error {
 		return run(p, &areas.Delete, &areas.DeleteRequest{Name: a.Name})
 	},
+	loses: onlyDefinition, // an area in use cannot be deleted
 })
 
 var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
@@ -60,6 +61,7 @@ var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
 	remove: func(p *plan, g *api.ConfigGroupItem, _ *object) error {
 		return run(p, &config.DeleteGroup, &config.NameRequest{Name: g.Name})
 	},
+	loses: onlyDefinition,
 })
 
 var configKind = define(kindOf[*api.ConfigItem]{
@@ -72,6 +74,7 @@ var configKind = define(kindOf[*api.ConfigItem]{
 	},
 	put:    putConfig,
 	remove: removeConfig,
+	loses: losses{onRemoval: lossOfConfig, onPut: lossOfConfig},
 })
 
 func configName(c *api.ConfigItem) string {
@@ -97,6 +100,7 @@ func configObject(d *draft, i *config.Item) object {
 	item := &api.ConfigItem{Name: i.Path(), Description: i.Description, ReadOnly: i.ReadOnly}
 	o := object{
 		item:     item,
+		listed:   i,
 		load:     func() error { return loadConfig(d, i, item) },
 		revision: i.Revision,
 		inputs:   map[string]any{"published": i.Release != nil},

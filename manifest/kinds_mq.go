@@ -77,6 +77,7 @@ var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
 		}
 		return inUse
 	},
+	loses: onlyDefinition, // it must be empty, and its limits only reject
 })
 
 // declaredLimit returns what a request needs to give a virtual host the limit of its item. An item is the whole
@@ -106,10 +107,10 @@ var topicKind = define(kindOf[*api.TopicItem]{
 	put: func(p *plan, t *api.TopicItem, old *object) error {
 		return run(p, &mq.SetTopic, &mq.SetTopicRequest{Topic: t.Name, TopicSpec: t.TopicSpec, IfRevision: &old.revision})
 	},
-	caution: func(p *plan, t *api.TopicItem) error {
-		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, t.Name, "", "")
-	},
 	remove: func(p *plan, t *api.TopicItem, _ *object) error {
+		if err := p.keepEmpty(t.Name, ""); err != nil {
+			return err
+		}
 		if t.Kind == "log" {
 			id := streamList + "/" + t.Name
 			p.batch.putRecord(&table.Item{ID: id, Sets: map[string]string{p.req.Set: p.req.Source}})
@@ -117,6 +118,7 @@ var topicKind = define(kindOf[*api.TopicItem]{
 		}
 		return run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: t.Name})
 	},
+	loses: losses{onRemoval: lossOfTopic, onPut: lossOfTopicChange},
 })
 
 var queueKind = define(kindOf[*api.QueueItem]{
@@ -137,12 +139,13 @@ var queueKind = define(kindOf[*api.QueueItem]{
 		})
 	}),
 	put: putQueue,
-	caution: func(p *plan, q *api.QueueItem) error {
-		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", q.Name, "")
-	},
 	remove: func(p *plan, q *api.QueueItem, _ *object) error {
+		if err := p.keepEmpty("", q.Name); err != nil {
+			return err
+		}
 		return run(p, &mq.DeleteQueue, &mq.DeleteQueueRequest{Queue: q.Name})
 	},
+	loses: losses{onRemoval: lossOfQueue, onPut: lossOfQueueChange},
 })
 
 func putQueue(p *plan, q *api.QueueItem, old *object) error {
@@ -159,7 +162,7 @@ func putQueue(p *plan, q *api.QueueItem, old *object) error {
 		}
 	}
 
-	// The default group comes last, because a named one replaces it while it is unused.
+	// The default group comes last, because a named one replaces it in a new queue.
 	groups := slices.Sorted(slices.Values(q.Groups))
 	for _, group := range slices.Backward(groups) {
 		if err := run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Group: group}); err != nil {
@@ -206,6 +209,7 @@ var bindingKind = define(kindOf[*api.BindingItem]{
 	remove: func(p *plan, b *api.BindingItem, _ *object) error {
 		return run(p, &mq.Unbind, &mq.UnbindRequest{Binding: b.Binding})
 	},
+	loses: onlyDefinition,
 })
 
 var webhookKind = define(kindOf[*api.WebhookItem]{
@@ -243,6 +247,7 @@ var webhookKind = define(kindOf[*api.WebhookItem]{
 	remove: func(p *plan, w *api.WebhookItem, _ *object) error {
 		return run(p, &mq.DeleteWebhook, &mq.DeleteWebhookRequest{Queue: w.Queue, Group: w.Group})
 	},
+	loses: onlyDefinition, // its messages stay in the queue
 })
 
 var policyKind = define(kindOf[*api.PolicyItem]{
@@ -261,4 +266,5 @@ var policyKind = define(kindOf[*api.PolicyItem]{
 	remove: func(p *plan, policy *api.PolicyItem, _ *object) error {
 		return run(p, &mq.DeletePolicy, &mq.DeletePolicyRequest{PolicyID: policy.PolicyID})
 	},
+	loses: losses{onRemoval: lossOfPolicy, onPut: lossOfPolicy},
 })

@@ -8,7 +8,6 @@ import (
 	hostsservice "nekoq/hosts"
 	hosts "nekoq/hosts/api"
 	"nekoq/manifest/api"
-	mqservice "nekoq/mq"
 	namingservice "nekoq/naming"
 	naming "nekoq/naming/api"
 	numgen "nekoq/numgen/api"
@@ -29,15 +28,10 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 		})
 	},
 	put: putGenerator,
-	caution: func(_ *plan, g *numgen.CreateRequest) error {
-		if g.Options.Start == 0 {
-			return nil
-		}
-		return errs.New(errs.FailedPrecond, "it holds a counter, so a new generator would repeat its numbers")
-	},
 	remove: func(p *plan, g *numgen.CreateRequest, _ *object) error {
 		return run(p, &numgen.Delete, &numgen.DeleteRequest{Name: g.Name})
 	},
+	loses: losses{onRemoval: lossOfGenerator, onPut: losesNothing},
 })
 
 // putGenerator updates what can change. Creating the generator again then fails if anything else differs.
@@ -75,6 +69,7 @@ var serviceKind = define(kindOf[*api.ServiceItem]{
 	remove: func(p *plan, s *api.ServiceItem, _ *object) error {
 		return run(p, &naming.DeleteService, &naming.DeleteServiceRequest{Service: s.Name, Area: s.Area})
 	},
+	loses: onlyDefinition, // its instances stay
 })
 
 // readServices reads the state and checks the permissions itself, because naming.List responds from memory,
@@ -87,7 +82,7 @@ func readServices(d *draft, add func(object)) error {
 	for _, s := range peek(d, namingservice.Definitions) {
 		name := naming.ResourceOf(s.Area, strings.ToLower(s.Name))
 		read := auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", Name: name}}
-		if !auth.May(d.context(), d.deps.Auth, []auth.Demand{read}) {
+		if !d.may([]auth.Demand{read}) {
 			d.incomplete = hiddenByPermissions
 			continue
 		}
@@ -113,6 +108,7 @@ var calendarKind = define(kindOf[*api.CalendarItem]{
 	remove: func(p *plan, c *api.CalendarItem, _ *object) error {
 		return run(p, &jobs.DeleteCalendar, &jobs.CalendarRequest{Calendar: c.Name})
 	},
+	loses: onlyDefinition,
 })
 
 var limitKind = define(kindOf[*api.LimitItem]{
@@ -132,6 +128,7 @@ var limitKind = define(kindOf[*api.LimitItem]{
 	remove: func(p *plan, l *api.LimitItem, _ *object) error {
 		return run(p, &jobs.DeleteLimit, &jobs.LimitRequest{Limit: l.Name})
 	},
+	loses: onlyDefinition,
 })
 
 var jobKind = define(kindOf[*jobs.NamedSpec]{
@@ -155,6 +152,7 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 	remove: func(p *plan, j *jobs.NamedSpec, _ *object) error {
 		return run(p, &jobs.DeleteJob, &jobs.DeleteJobRequest{Area: j.Area, Job: j.Name})
 	},
+	loses: losses{onRemoval: lossOfJob, onPut: lossOfJobChange},
 })
 
 var pipelineKind = define(kindOf[*api.PipelineItem]{
@@ -166,6 +164,7 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 		return each(d, &pipelines.List, &pipelines.ListRequest{}, func(p *pipelines.Pipeline) {
 			add(object{
 				item:     &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec},
+				listed:   p,
 				revision: p.Revision,
 				owner:    &p.Owner,
 				inputs:   blocked(p.Reason),
@@ -174,26 +173,39 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 		})
 	},
 	put: putPipeline,
-	caution: func(p *plan, item *api.PipelineItem) error {
-		if item.Source.Topic == "" {
-			return nil
-		}
-		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", pipelines.SourceQueue(item.Name, &item.Source), "")
-	},
 	remove: func(p *plan, item *api.PipelineItem, _ *object) error {
+		if err := keepSourceQueueEmpty(p, item); err != nil {
+			return err
+		}
 		p.parts = append(p.parts, partsOf(item)...)
 		return run(p, &pipelines.Delete, &item.Ref)
 	},
+	loses: losses{onRemoval: lossOfPipeline, onPut: lossOfSourceQueue},
 })
 
+// keepSourceQueueEmpty precedes the end of a pipeline's source, which deletes the queue of a topic source.
+func keepSourceQueueEmpty(p *plan, item *api.PipelineItem) error {
+	if item.Source.Topic == "" {
+		return nil
+	}
+	return p.keepEmpty("", pipelines.SourceQueue(item.Name, &item.Source))
+}
+
 func putPipeline(p *plan, item *api.PipelineItem, old *object) error {
+	was, exists := old.item.(*api.PipelineItem)
+	if exists && pipelines.SourceQueue(item.Name, &item.Source) != pipelines.SourceQueue(was.Name, &was.Source) {
+		if err := keepSourceQueueEmpty(p, was); err != nil {
+			return err
+		}
+	}
+
 	stepsBefore := len(p.Steps)
 	err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
 
 	// Any command beside the pipeline's own has created one of its topics, its queue or its binding.
 	// That is a change even if the pipeline reads the same.
 	createdParts := len(p.Steps) > stepsBefore+1
-	if createdParts && old.exists() {
+	if createdParts && exists {
 		old.inputs["topology"] = "incomplete"
 	}
 	return err
@@ -226,6 +238,7 @@ var appKind = define(kindOf[*api.AppItem]{
 	},
 	put:    putApp,
 	remove: func(p *plan, a *api.AppItem, _ *object) error { return run(p, &hosts.DeleteApp, &a.AppRef) },
+	loses: losses{onRemoval: lossOfApp, onPut: losesNothing},
 })
 
 // putApp lets the draft have the packages that a dry run takes as uploaded, and then applies the app.
@@ -255,4 +268,5 @@ var alertKind = define(kindOf[*alerts.Rule]{
 		return run(p, &alerts.SetRule, r)
 	},
 	remove: func(p *plan, r *alerts.Rule, _ *object) error { return run(p, &alerts.DeleteRule, &r.Ref) },
+	loses: onlyDefinition,
 })

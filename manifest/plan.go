@@ -24,6 +24,7 @@ type plan struct {
 
 	entries map[string]*entry // the manifest's items, by ID
 	parts   []string          // IDs of the objects that belong to pruned ones
+	owned   map[string]int    // how much stored work each user owns after pruning
 
 	batch  *batch
 	report *report
@@ -33,6 +34,7 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 	return &plan{
 		req:     req,
 		entries: map[string]*entry{},
+		owned:   map[string]int{},
 		batch:   newBatch(req.Set),
 		report:  newReport(),
 	}
@@ -41,10 +43,11 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 // make tries the whole request on a draft, and fills the batch and the report.
 func (p *plan) make(d *draft) error {
 	p.draft = d
-	if version := peek(d, (*state.View).ClusterVersion); version < clusterversion.Batches {
-		return state.ErrVersionTooOld("manifests", clusterversion.Batches, version)
+	if d.version < clusterversion.Batches {
+		return state.ErrVersionTooOld("manifests", clusterversion.Batches, d.version)
 	}
-	base := peek(d, (*state.View).Revision)
+	before := d.View()
+	defer before.Release()
 
 	lists := maps.Collect(p.req.Lists())
 	for _, k := range kinds {
@@ -58,9 +61,16 @@ func (p *plan) make(d *draft) error {
 		}
 	}
 
+	if err := p.warnOfLosses(before); err != nil {
+		return err
+	}
+	if err := p.report.checkConfirmed(p.req); err != nil {
+		return err
+	}
+
 	// The effects of unchanged items run too, so that a repeated request completes them.
 	p.batch.effects = d.Deferred
-	if err := p.batch.finish(base); err != nil {
+	if err := p.batch.finish(before.Revision()); err != nil {
 		return err
 	}
 	return memory.FromContext(d.ctx).Cover(memory.SizeOf(&p.report.AppliedManifest))
@@ -174,6 +184,7 @@ func (p *plan) putJSON(e *entry, text string, old *object) error {
 	// What the operations have left in the draft is about this entry alone.
 	e.awaited = p.Awaited
 	e.drift = p.Drift
+	e.losses = p.takeLosses()
 	p.Awaited = nil
 	p.Drift = nil
 	return err

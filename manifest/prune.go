@@ -8,6 +8,7 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
+	mqservice "nekoq/mq"
 	mq "nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -48,10 +49,7 @@ func (p *plan) prune() error {
 			return err
 		}
 	}
-	if err := p.checkLoose(); err != nil {
-		return err
-	}
-	return p.report.checkConfirmed(p.req)
+	return p.checkLoose()
 }
 
 // droppedRecords returns, by list, the records of the set's items that the manifest no longer has.
@@ -146,6 +144,7 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) err
 			p.batch.putRecord(stored)
 		case deleteObject:
 			e := &entry{kind: k, name: name, index: notListed, item: o.item, old: o}
+			e.secretsFromFile = p.receipts().covers(stored, o)
 			entries = append(entries, e)
 			warnings[e] = rules.warning(stored, o)
 			p.batch.deleteRecord(stored.ID)
@@ -156,35 +155,41 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) err
 	return inAnyOrder(p.ctx, entries, func(e *entry) error { return p.remove(e, warnings[e]) })
 }
 
-// remove deletes the object of an entry. It reports that with warning, and with the caution of the entry's kind.
+// remove deletes the object of an entry, and reports that with warning.
 func (p *plan) remove(e *entry, warning string) error {
-	forced := p.req.Force && !p.req.DryRun
-	if e.kind.caution != nil && !forced {
-		err := e.kind.caution(p, e.item)
-		if errs.Has(err, errs.FailedPrecond) {
-			warning = appendWarning(warning, errs.From(err).Message)
-		} else if err != nil {
-			return err
-		}
-	}
-
-	if err := e.kind.remove(p, e.item, e.old); err != nil {
+	err := e.kind.remove(p, e.item, e.old)
+	e.losses = p.takeLosses()
+	if err != nil {
 		return err
 	}
 	p.report.add(e, api.Deleted, nil, warning)
 	return nil
 }
 
+// keepEmpty makes the batch fail if a topic or a queue that is empty now gets a message before the commit. One name
+// is given. One that has messages already gets a warning instead.
+func (p *plan) keepEmpty(topic, queue string) error {
+	if p.req.Force {
+		return nil
+	}
+	err := mqservice.RequireEmpty(p.ctx, p.deps.Replica, topic, queue, "")
+	if errs.Has(err, errs.FailedPrecond) {
+		return nil
+	}
+	return err
+}
+
 // removeStreams completes the deletions of an interrupted apply.
 func (p *plan) removeStreams(left []*table.Item) error {
 	for _, stored := range left {
-		e := &entry{kind: topicKind, name: strings.TrimPrefix(stored.ID, streamList+"/"), index: notListed}
+		e := &entry{kind: topicKind, name: strings.TrimPrefix(stored.ID, streamList+"/"), index: notListed, old: &object{}}
 		p.batch.deleteRecordAfterEffects(stored.ID)
 
 		// At revision 0 this always fails, but first schedules the deletion of a stream that has no log.
 		effectsBefore := len(p.Deferred)
 		err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)})
 		streamExists := len(p.Deferred) > effectsBefore
+		e.losses = p.takeLosses()
 
 		var action string
 		switch {

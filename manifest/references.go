@@ -23,21 +23,24 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 	if err != nil {
 		return err
 	}
+	for _, o := range after.objects {
+		if o.owner != nil {
+			p.owned[*o.owner]++
+		}
+	}
 
 	for _, name := range before.names() {
-		old := before.objects[name]
-		action, fields := changeBetween(old, after.objects[name])
+		e := &entry{kind: k, name: name, index: notListed, old: before.objects[name], now: after.objects[name]}
+		action, fields := changeBetween(e.old, e.now)
 		if action == "" {
 			continue
 		}
-
-		e := &entry{kind: k, name: name, index: notListed}
 		if listed := p.entries[e.id()]; listed != nil {
 			return listed.failure(errStillNeeded("an item"))
 		}
 
 		switch {
-		case old.implicit: // no item has made it
+		case e.old.implicit: // no item has made it
 		case slices.Contains(p.parts, e.id()):
 			p.report.add(e, action, fields, "")
 		default:

@@ -18,7 +18,8 @@ const (
 // report builds the response of an apply.
 type report struct {
 	api.AppliedManifest
-	diffBytes int // of the fields of all changes
+	entries   []*entry // parallel to Changes
+	diffBytes int      // of the fields of all changes
 }
 
 func newReport() *report {
@@ -33,6 +34,7 @@ func (r *report) add(e *entry, action string, fields []fielddiff.FieldChange, wa
 		fields = nil
 	}
 
+	r.entries = append(r.entries, e)
 	r.Changes = append(r.Changes, api.ItemChange{
 		List:    e.kind.list,
 		Name:    e.name,
@@ -78,11 +80,18 @@ func (r *report) checkConfirmed(req *api.ApplyManifestRequest) error {
 	}
 	for _, c := range r.Changes {
 		if c.Warning != "" && !confirmed[c.ID()] {
-			return errs.New(errs.FailedPrecond, "pruning needs a confirmation for %s %q: %s; nothing was changed", c.List, c.Name, c.Warning).
-				With(errs.Detail{Field: "force", Help: "review a dry run, and set force (nekoq apply --prune --yes)"})
+			return errs.New(errs.FailedPrecond, "%s needs a confirmation for %s %q: %s; nothing was changed", activity(c.Action), c.List, c.Name, c.Warning).
+				With(errs.Detail{Field: "force", Help: "review a dry run, and set force (nekoq apply --yes)"})
 		}
 	}
 	return nil
+}
+
+func activity(action string) string {
+	if action == api.Deleted {
+		return "pruning"
+	}
+	return "applying"
 }
 
 // appendWarning adds a reason to a warning, which may be empty.

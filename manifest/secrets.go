@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/auth"
@@ -44,9 +45,14 @@ func secretsOf(sent, shown any) (secrets string, hidden []fielddiff.FieldChange)
 //
 // A service does not tell whether a secret equals the stored one, because that would confirm a guess.
 // A receipt proves instead that the same user has sent the same secrets, and that nobody has replaced them since.
+//
+// After that digest, a receipt can have a second, of the object's salt alone. It shows without the secrets that they
+// are still those that were sent. It is zero if the item has kept some of the stored ones.
 type receipts struct {
 	keys *seal.Keyring
 	user string
+	// withSalt is set if all nodes know the second digest.
+	withSalt bool
 }
 
 func (r receipts) digest(o *object, secrets string) string {
@@ -55,23 +61,54 @@ func (r receipts) digest(o *object, secrets string) string {
 }
 
 // issue returns a receipt. It is encrypted, so that a backup allows no guessing either. Without a key it is empty.
-func (r receipts) issue(id string, o *object, secrets string) string {
-	sealed, _ := r.keys.SealText("manifest/"+id, r.digest(o, secrets), "")
+func (r receipts) issue(id string, o *object, secrets string, sentAll bool) string {
+	text := r.digest(o, secrets)
+	if r.withSalt {
+		var ofSalt [sha256.Size]byte
+		if sentAll {
+			ofSalt = sha256.Sum256(o.salt)
+		}
+		text += string(ofSalt[:])
+	}
+
+	sealed, _ := r.keys.SealText("manifest/"+id, text, "")
 	return sealed
+}
+
+// open returns the digests of a record's receipt. They are empty if it has none, or if its object has changed since.
+func (r receipts) open(stored *table.Item, o *object) (ofSecrets, ofSalt string) {
+	if !o.exists() || o.changedSince(stored) {
+		return "", ""
+	}
+	text, err := r.keys.OpenText("manifest/"+stored.ID, stored.Receipt)
+	if err != nil || len(text) < sha256.Size {
+		return "", ""
+	}
+	return text[:sha256.Size], text[sha256.Size:]
 }
 
 // verify reports whether a record proves that its object holds these secrets.
 func (r receipts) verify(stored *table.Item, o *object, secrets string) bool {
-	if !o.exists() || o.changedSince(stored) {
-		return false
+	ofSecrets, _ := r.open(stored, o)
+	return ofSecrets == r.digest(o, secrets)
+}
+
+// covers reports whether a record proves that a manifest, of any user, has supplied all secrets of its object.
+func (r receipts) covers(stored *table.Item, o *object) bool {
+	ofSecrets, ofSalt := r.open(stored, o)
+	if ofSalt == "" {
+		return ofSecrets != "" && len(o.salt) == 0
 	}
-	digest, err := r.keys.OpenText("manifest/"+stored.ID, stored.Receipt)
-	return err == nil && digest == r.digest(o, secrets)
+	current := sha256.Sum256(o.salt)
+	return ofSalt == string(current[:])
 }
 
 func (d *draft) receipts() receipts {
-	return receipts{keys: d.deps.Keys, user: auth.FromContext(d.ctx).Name}
+	return receipts{keys: d.deps.Keys, user: auth.FromContext(d.ctx).Name, withSalt: d.version >= clusterversion.ManifestSets}
 }
+
+// countHidden returns how many secrets an item hides.
+func countHidden(item any) int { return strings.Count(fielddiff.Text(item), outgoing.Hidden) }
 
 // hasReceipt reports whether an object is known to hold these secrets.
 func (d *draft) hasReceipt(id string, o *object, secrets string) bool {

@@ -10,6 +10,7 @@ import (
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/operation"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
@@ -27,6 +28,7 @@ type Deps struct {
 	Auth    auth.Authorizer
 	Owners  owner.Checker
 	Keys    *seal.Keyring
+	Clock   clock.Clock // defaults to the system's
 	// Operations returns the operations of all services. It is called once, at the first request.
 	Operations func() []*operation.Operation
 }
@@ -43,6 +45,9 @@ func Register(reg *state.Registry) { table.Register(reg) }
 
 // New returns a Service.
 func New(d Deps) *Service {
+	if d.Clock == nil {
+		d.Clock = clock.System()
+	}
 	indexOperations := func() map[string]*operation.Operation {
 		byName := map[string]*operation.Operation{}
 		for _, op := range d.Operations() {

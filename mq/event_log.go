@@ -2,6 +2,7 @@ package mq
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"time"
 
@@ -81,9 +82,13 @@ func (l *eventLogs) set(ctx context.Context, set *topology.SetTopic) (*api.Topic
 	if existed {
 		old = &stored.TopicSpec
 	}
-	if checker, ok := network.(logChecker); ok && replica.DraftOf(ctx) != nil {
+	draft := replica.DraftOf(ctx)
+	if checker, ok := network.(logChecker); ok && draft != nil {
 		next := toAPITopic(set.Name, &topology.Topic{TopicSpec: set.Spec})
-		if replica.DraftOf(ctx).Drift, err = checker.PlanLog(ctx, toAPITopic(set.Name, &stored), next, l.growth(prev, set)); err != nil {
+		if draft.Drift, err = checker.PlanLog(ctx, toAPITopic(set.Name, &stored), next, l.growth(prev, set)); err != nil {
+			return nil, err
+		}
+		if draft.Losses, err = checker.LogLosses(ctx, next); err != nil {
 			return nil, err
 		}
 	}
@@ -99,6 +104,8 @@ func (l *eventLogs) set(ctx context.Context, set *topology.SetTopic) (*api.Topic
 type logChecker interface {
 	PlanLog(ctx context.Context, old, topic *api.Topic, growth int64) ([]fielddiff.FieldChange, error)
 	HasLogStream(ctx context.Context, topic string) (bool, error)
+	LogLosses(ctx context.Context, topic *api.Topic) ([]string, error)
+	CountLog(ctx context.Context, topic string) (uint64, error)
 }
 
 // growth returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
@@ -175,6 +182,11 @@ func (l *eventLogs) delete(ctx context.Context, deletion *topology.Named) (isLog
 		if found, err := checker.HasLogStream(ctx, deletion.Name); err != nil || (onlyStream && !found) {
 			return false, err
 		}
+		messages, err := checker.CountLog(ctx, deletion.Name)
+		if err != nil {
+			return false, err
+		}
+		replica.DraftOf(ctx).Losses = []string{fmt.Sprintf("its stream has messages (%d)", messages)}
 	}
 
 	return true, replica.AfterCommit(ctx, func(ctx context.Context) error {

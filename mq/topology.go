@@ -449,9 +449,14 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 			return nil, err
 		}
 	}
+	keepDefault, err := s.consumers.keepsDefaultGroup(ctx, req.Queue, req.Group)
+	if err != nil {
+		return nil, err
+	}
+
 	to := replica.CreateOnly(s.replica, req.New, topology.GroupRow(topology.Groups, "consumer group", req.Queue, req.Group))
 	stored, _, err := replica.SubmitFor[topology.Group](ctx, to, topology.KindSetGroup,
-		&topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
+		&topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused, KeepDefault: keepDefault})
 	if err != nil {
 		return nil, err
 	}

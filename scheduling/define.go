@@ -169,7 +169,7 @@ func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) e
 	lost := parseEnum(&problems, "on_lost", spec.OnLost, "retry", "fail")
 	rules.FailLost = lost == 1
 	rules.LateAfter = boundedMillis(&problems, "late_after", spec.LateAfter, time.Minute, time.Millisecond, year)
-	rules.KeepRuns = boundedCount(&problems, "keep_runs", spec.KeepRuns, 100, 100_000)
+	rules.KeepRuns = boundedCount(&problems, "keep_runs", spec.KeepRuns, DefaultKeepRuns, 100_000)
 	rules.Missed = parseEnum(&problems, "misfire.policy", spec.Misfire.Policy, "once", "skip", "all")
 	rules.Grace = boundedMillis(&problems, "misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
 	rules.MissedWindow = boundedMillis(&problems, "misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)

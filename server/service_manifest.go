@@ -13,7 +13,8 @@ var manifestService = service{
 	register: func(reg *state.Registry, _ byType) { manifest.Register(reg) },
 	start: func(_ context.Context, n *node) (running, error) {
 		s := manifest.New(manifest.Deps{
-			Replica: n.replica, Gate: n.newGate(), Auth: n.auth, Owners: n.owners, Keys: n.keys, Operations: n.catalog.operations,
+			Replica: n.replica, Gate: n.newGate(), Auth: n.auth, Owners: n.owners, Keys: n.keys, Clock: n.clock,
+			Operations: n.catalog.operations,
 		})
 		return running{operations: s.Operations()}, nil
 	},

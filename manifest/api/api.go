@@ -34,7 +34,7 @@ type ApplyManifestRequest struct {
 	Source string `json:"source,omitempty" maxBytes:"4096" doc:"Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Return the changes without making them."`
 	Prune  bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
-	Force  bool   `json:"force,omitempty" doc:"Also make the deletions that have a warning, such as those of messages."`
+	Force  bool   `json:"force,omitempty" doc:"Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."`
 
 	Confirmed []string `json:"confirmed,omitempty" maxCount:"50000" maxBytes:"131072" doc:"Like force, for single items, each as LIST/NAME of a dry run's change."`
 	Uploads   []string `json:"uploads,omitempty" maxCount:"10000" maxBytes:"64" doc:"Hashes of the packages that a dry run takes as uploaded."`
@@ -61,7 +61,7 @@ type ItemChange struct {
 	Name    string                  `json:"name" doc:"What identifies the item in its list."`
 	Action  string                  `json:"action" enum:"created,changed,deleted" doc:"What happens to the item."`
 	Fields  []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that change. Absent once the response has 4 MiB of them."`
-	Warning string                  `json:"warning,omitempty" doc:"Why the change needs force."`
+	Warning string                  `json:"warning,omitempty" doc:"Why the change needs force: what it destroys, with the amounts, or why it may be a mistake."`
 }
 
 // ID returns the value for ApplyManifestRequest.Confirmed.

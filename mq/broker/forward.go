@@ -98,3 +98,13 @@ func (d *Door) PlanLog(ctx context.Context, old, topic *api.Topic, growth int64)
 func (d *Door) HasLogStream(ctx context.Context, topic string) (bool, error) {
 	return d.logs.HasStream(ctx, topic)
 }
+
+// LogLosses returns what SetLog would delete from an event log, each as a clause for a warning.
+func (d *Door) LogLosses(ctx context.Context, topic *api.Topic) ([]string, error) {
+	return d.logs.Losses(ctx, topic)
+}
+
+// CountLog returns the number of messages in an event log.
+func (d *Door) CountLog(ctx context.Context, topic string) (uint64, error) {
+	return d.logs.Count(ctx, topic)
+}

@@ -32,27 +32,41 @@ func applyRequireEmpty(tx *state.Tx, p RequireEmpty) ([]byte, error) {
 		return nil, requireEmptyHost(topo, vhost.Prefix(p.VirtualHost))
 	}
 
-	var messages uint64
-	for _, group := range topo.GroupsOf(p.Queue) {
-		count := queuetable.StoredCount(tx, group.Number)
-		messages += count.Messages + count.Delayed + count.Prepared + count.Dead
-	}
+	messages := MessagesOfQueue(tx, topo, p.Queue)
 	if topic, exists := topo.GetTopic(p.Topic); exists && p.Topic != "" {
 		if topic.Log {
 			return nil, errs.New(errs.FailedPrecond, "it is an event log, which may hold messages")
 		}
-		kept, err := queuetable.ReadLog(tx, topic.Number)
+		ofTopic, err := MessagesOfTopic(tx, &topic)
 		if err != nil {
 			return nil, err
 		}
-		count := queuetable.StoredCount(tx, topic.Number)
-		messages += kept.Messages + count.Delayed + count.Prepared
+		messages += ofTopic
 	}
 
 	if messages > 0 {
 		return nil, errs.New(errs.FailedPrecond, "it holds messages (%d)", messages)
 	}
 	return nil, nil
+}
+
+// MessagesOfQueue returns how many messages and dead letters the groups of a queue hold together.
+func MessagesOfQueue(r state.Reader, topo *topology.Topology, queue string) (messages uint64) {
+	for _, group := range topo.GroupsOf(queue) {
+		count := queuetable.StoredCount(r, group.Number)
+		messages += count.Messages + count.Delayed + count.Prepared + count.Dead
+	}
+	return messages
+}
+
+// MessagesOfTopic returns how many messages a topic holds in the state.
+func MessagesOfTopic(r state.Reader, topic *topology.Topic) (uint64, error) {
+	kept, err := queuetable.ReadLog(r, topic.Number)
+	if err != nil {
+		return 0, err
+	}
+	count := queuetable.StoredCount(r, topic.Number)
+	return kept.Messages + count.Delayed + count.Prepared, nil
 }
 
 func requireEmptyHost(topo *topology.Topology, prefix string) (err error) {

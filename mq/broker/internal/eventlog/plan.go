@@ -59,20 +59,38 @@ func (l *Logs) HasStream(ctx context.Context, topic string) (bool, error) {
 
 // storedConfig returns the zero value for a missing stream.
 func (l *Logs) storedConfig(ctx context.Context, topic string) (none jetstream.StreamConfig, err error) {
+	stream, err := l.storedStream(ctx, topic)
+	if stream == nil {
+		return none, err
+	}
+	return stream.CachedInfo().Config, nil
+}
+
+// storedStream returns nil for a missing stream, and with an error.
+func (l *Logs) storedStream(ctx context.Context, topic string) (jetstream.Stream, error) {
 	js, err := l.jetStream(topic)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
 
 	stream, err := js.Stream(ctx, topic)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return none, nil
+		return nil, nil
 	} else if err != nil {
-		return none, embedded.StreamError(err)
+		return nil, embedded.StreamError(err)
 	}
-	return stream.CachedInfo().Config, nil
+	return stream, nil
+}
+
+// maxAgeOf returns a stream's retention period, which takeOverAge may have moved, or 0 if it has none.
+func (l *Logs) maxAgeOf(c *jetstream.StreamConfig) time.Duration {
+	if l.external != nil || c.MaxAge != 0 {
+		return c.MaxAge
+	}
+	age, _ := time.ParseDuration(c.Metadata[keepAgeKey]) // 0 without the key
+	return age
 }
 
 // permanentFields are the fields of a stream that an update cannot change back.
@@ -102,9 +120,7 @@ func checkUpdate(actual, wanted *jetstream.StreamConfig) error {
 
 // compare returns the differences in the fields that setStream replaces, with the server's defaults filled in.
 func (l *Logs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.FieldChange {
-	if l.external == nil && actual.MaxAge == 0 {
-		actual.MaxAge, _ = time.ParseDuration(actual.Metadata[keepAgeKey]) // 0 without the key
-	}
+	actual.MaxAge = l.maxAgeOf(&actual)
 
 	before := map[string]any{"stream": normalize(actual)}
 	after := map[string]any{"stream": normalize(wanted)}

@@ -398,11 +398,16 @@ const (
 	Forever = math.MaxUint64
 )
 
-// deadOverLimit reports whether a group's dead letters exceed the queue's limits. These default to the
-// limits for live messages, but are counted separately.
+// deadLimits returns the limits of each group's dead letters. These default to the limits for live messages, but
+// are counted separately. maxBytes is 0 for no limit.
+func deadLimits(q *topology.Queue) (maxLetters, maxBytes uint64) {
+	return cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages), cmp.Or(q.DeadMaxBytes, q.MaxBytes)
+}
+
+// deadOverLimit reports whether a group's dead letters exceed the queue's limits.
 func deadOverLimit(q *topology.Queue, count *Count) bool {
-	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
-	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || (maxBytes > 0 && count.DeadBytes > maxBytes)
+	maxLetters, maxBytes := deadLimits(q)
+	return count.DeadListed > maxLetters || (maxBytes > 0 && count.DeadBytes > maxBytes)
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.

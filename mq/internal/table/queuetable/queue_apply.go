@@ -69,7 +69,7 @@ func applySetGroup(tx *state.Tx, cmd *command.Command, p topology.SetGroup) ([]b
 
 	// The default group serves consumers that name no group. If it is unused, a named group replaces it,
 	// because it would otherwise collect messages that are never consumed.
-	if defaultGroup, unused := UnusedDefaultGroup(tx, p.Queue); unused {
+	if defaultGroup, unused := UnusedDefaultGroup(tx, p.Queue); unused && !p.KeepDefault {
 		DropGroup(tx, p.Queue, topology.DefaultGroup, defaultGroup)
 	}
 	group = topology.PutGroup(tx, cmd, p.Queue, p.Name)

@@ -338,6 +338,7 @@ func (s *SetQueueV2) Fields(c *record.Codec) {
 type SetGroup struct {
 	Queue, Name string
 	Paused      *bool // nil leaves it as it is
+	KeepDefault bool  // a new group does not replace an unused default group
 }
 
 // Fields defines the stored encoding.
@@ -345,6 +346,9 @@ func (s *SetGroup) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Name)
 	record.Optional(c, &s.Paused, (*record.Codec).Bool)
+	if c.Since(clusterversion.KeptDefaultGroup, s.KeepDefault) {
+		c.Bool(&s.KeepDefault)
+	}
 }
 
 // Named is the payload of the commands that delete a topic, queue, group or webhook.

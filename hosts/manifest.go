@@ -1,0 +1,13 @@
+package hosts
+
+import (
+	"nekoq/hosts/api"
+	"nekoq/hosts/internal/table"
+	"nekoq/services/state"
+)
+
+// CountReleases returns how many releases an app has in a view.
+func CountReleases(v *state.View, app api.AppRef) (int, error) {
+	releases, err := table.Releases(v, app.String())
+	return len(releases), err
+}

@@ -1,0 +1,189 @@
+package manifest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	hostsservice "nekoq/hosts"
+	"nekoq/internal/vhost"
+	"nekoq/manifest/api"
+	mqservice "nekoq/mq"
+	mq "nekoq/mq/api"
+	numgenservice "nekoq/numgen"
+	numgen "nekoq/numgen/api"
+	pipelines "nekoq/pipelines/api"
+	"nekoq/scheduling"
+	jobs "nekoq/scheduling/api"
+	"nekoq/services/access/accesstable"
+	"nekoq/services/auth"
+	config "nekoq/warehouse/config/api"
+)
+
+// This file has the lossFuncs of all kinds.
+
+func lossOfRole(_ *assessment, e *entry) ([]string, error) {
+	if e.old.lacks == "" {
+		return nil, nil
+	}
+	return []string{"it has " + e.old.lacks}, nil
+}
+
+func lossOfUser(a *assessment, e *entry) ([]string, error) {
+	return slices.Concat(lostPassword(e), a.lossOfIdentity(e.name)), nil
+}
+
+func lossOfUserChange(_ *assessment, e *entry) ([]string, error) { return lostPassword(e), nil }
+
+func lostPassword(e *entry) []string {
+	hasPassword := func(o *object) bool { return o != nil && len(o.salt) > 0 }
+	if !hasPassword(e.old) || hasPassword(e.now) || e.secretsFromFile {
+		return nil
+	}
+	return []string{"it has a password that may be in no manifest"}
+}
+
+func lossOfAccount(a *assessment, e *entry) ([]string, error) {
+	return a.lossOfIdentity(accesstable.ServicePrefix + e.name), nil
+}
+
+// lossOfIdentity returns what ends with a user or a service account. A new one of the same name has none of it.
+func (a *assessment) lossOfIdentity(user string) (lost []string) {
+	if user == auth.FromContext(a.ctx).Name {
+		lost = []string{"it is your own user"}
+	}
+
+	accounts := directoryOf(a.Before)
+	if a.tokens == nil {
+		a.tokens = countTokens(accounts, a.Now)
+	}
+	keys := slices.DeleteFunc(accounts.AccountKeys(user), func(k *accesstable.AccountKey) bool { return hasExpired(k.Expires, a.Now) })
+
+	return slices.Concat(lost,
+		amount("it has keys", len(keys)),
+		amount("it has API tokens", a.tokens[user]),
+		amount("it owns jobs, webhooks, pipelines, apps or alert rules, which stop", a.owned[user]))
+}
+
+func lossOfGenerator(a *assessment, e *entry) ([]string, error) {
+	if e.old.item.(*numgen.CreateRequest).Options.Start == 0 {
+		return nil, nil
+	}
+	next, err := numgenservice.NextNumber(a.Before, e.name)
+	return []string{fmt.Sprintf("it holds a counter (at %d), so a new generator would repeat its numbers", next)}, err
+}
+
+// lossOfConfig leaves out the releases, which a rollback can restore.
+func lossOfConfig(_ *assessment, e *entry) (lost []string, _ error) {
+	was, existed := e.old.listed.(*config.Item)
+	if !existed {
+		return nil, nil
+	}
+	item := &config.Item{}
+	if e.now != nil {
+		item = e.now.listed.(*config.Item)
+	}
+
+	if was.Draft != nil && item.Draft == nil && !was.AwaitsValue() {
+		lost = append(lost, fmt.Sprintf("it has an unpublished draft (%d bytes)", was.Draft.Size))
+	}
+	if was.Scheduled != nil && item.Scheduled == nil {
+		lost = append(lost, fmt.Sprintf("it has a scheduled release (%d bytes)", was.Scheduled.Size))
+	}
+	return append(lost, amount("it has canary releases", len(was.Gray)-len(item.Gray))...), nil
+}
+
+func lossOfTopic(a *assessment, e *entry) ([]string, error) {
+	if e.old.item.(*api.TopicItem).Kind == "log" {
+		return []string{"it is an event log, which may hold messages"}, nil // no condition can keep its stream empty
+	}
+	messages, err := mqservice.MessagesOfTopic(a.Before, e.name)
+	return amount("it holds messages", messages), err
+}
+
+func lossOfTopicChange(a *assessment, e *entry) ([]string, error) { return a.TopicLosses(e.name) }
+
+func lossOfQueue(a *assessment, e *entry) ([]string, error) {
+	return amount("it holds messages", mqservice.MessagesOfQueue(a.Before, e.name)), nil
+}
+
+func lossOfQueueChange(a *assessment, e *entry) ([]string, error) { return a.QueueLosses(e.name) }
+
+// maxNamedQueues limits the queues that the warning of a policy describes.
+const maxNamedQueues = 10
+
+// lossOfPolicy is also for a removal, after which a policy of a lower priority may apply.
+func lossOfPolicy(a *assessment, e *entry) (lost []string, err error) {
+	policy := cmp.Or(e.now, e.old).item.(*api.PolicyItem)
+	host := cmp.Or(policy.VirtualHost, vhost.Default)
+	if _, known := a.policyLosses[host]; !known {
+		a.policyLosses[host], err = a.PolicyLosses(host)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	named, others := 0, 0
+	for _, queue := range a.policyLosses[host] {
+		causes := queue.Policies
+		if policy.Operator {
+			causes = queue.OperatorPolicies
+		}
+		if !slices.Contains(causes, policy.Name) {
+			continue
+		}
+
+		mayRead := a.may(mq.GetQueue.Needs(&mq.GetQueueRequest{Queue: queue.Queue}))
+		if !mayRead || named == maxNamedQueues {
+			others++
+			continue
+		}
+		named++
+		for _, loss := range queue.Losses {
+			lost = append(lost, fmt.Sprintf("it affects queue %q: %s", queue.Queue, loss))
+		}
+	}
+	return append(lost, amount("queues that are not named here lose messages", others)...), nil
+}
+
+func lossOfPipeline(a *assessment, e *entry) ([]string, error) {
+	pipeline := e.old.listed.(*pipelines.Pipeline)
+	if pipelines.SourceQueue(pipeline.Name, &pipeline.Spec.Source) != "" { // the queue is its position
+		return lossOfSourceQueue(a, e)
+	}
+	return amount("it has a position, so a new pipeline would start over; it has read records", pipeline.Counts.Read), nil
+}
+
+// lossOfSourceQueue is also for a change, because the queue of a topic source ends with that source.
+func lossOfSourceQueue(a *assessment, e *entry) ([]string, error) {
+	was, existed := e.old.item.(*api.PipelineItem)
+	if !existed || was.Source.Topic == "" {
+		return nil, nil
+	}
+	queue := pipelines.SourceQueue(was.Name, &was.Source)
+	if !a.DeletesQueue(queue) {
+		return nil, nil
+	}
+	return amount("its queue is deleted, and holds messages", mqservice.MessagesOfQueue(a.Before, queue)), nil
+}
+
+func lossOfApp(a *assessment, e *entry) ([]string, error) {
+	releases, err := hostsservice.CountReleases(a.Before, e.old.item.(*api.AppItem).AppRef)
+	return amount("it has earlier releases to roll back to", releases-1), err
+}
+
+func lossOfJob(a *assessment, e *entry) ([]string, error) {
+	job := e.old.item.(*jobs.NamedSpec)
+	unfinished, finished, err := scheduling.CountRuns(a.Before, job.Area, job.Name)
+	return slices.Concat(amount("it has unfinished runs", unfinished), amount("it has a history of runs", finished)), err
+}
+
+func lossOfJobChange(a *assessment, e *entry) ([]string, error) {
+	was, existed := e.old.item.(*jobs.NamedSpec)
+	keep := cmp.Or(e.now.item.(*jobs.NamedSpec).KeepRuns, scheduling.DefaultKeepRuns)
+	if !existed || keep >= cmp.Or(was.KeepRuns, scheduling.DefaultKeepRuns) {
+		return nil, nil
+	}
+	_, finished, err := scheduling.CountRuns(a.Before, was.Area, was.Name)
+	return amount("its new keep_runs drops runs from its history", finished-keep), err
+}

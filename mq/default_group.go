@@ -1,0 +1,39 @@
+package mq
+
+import (
+	"context"
+	"slices"
+
+	"nekoq/internal/clusterversion"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/replica"
+)
+
+// keepsDefaultGroup reports whether a queue's default group must stay when a named group is created. The applier
+// would replace one that has had no message, because it does not know the consumers that wait.
+func (d *consumerDirectory) keepsDefaultGroup(ctx context.Context, queue, group string) (bool, error) {
+	view, err := d.view(ctx, false /* stale */)
+	if err != nil {
+		return false, err
+	}
+	_, groupExists := topology.Read(view).GetGroup(queue, group)
+	_, hasWebhook := view.Get(topology.Webhooks, topology.GroupKey(queue, topology.DefaultGroup))
+	isSupported := view.ClusterVersion() >= clusterversion.KeptDefaultGroup
+	view.Release()
+
+	// This topology is never a draft's, so a queue that is created together with its groups gets only those.
+	_, hasDefault := d.topology().GetGroup(queue, topology.DefaultGroup)
+	if groupExists || !hasDefault || !isSupported {
+		return false, nil
+	}
+	if hasWebhook || replica.DraftOf(ctx) != nil { // a manifest deletes no group
+		return true, nil
+	}
+
+	list, err := d.list(ctx, &api.ListConsumersRequest{Queue: queue})
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(list.Consumers, func(c api.Consumer) bool { return c.Group == topology.DefaultGroup }), nil
+}

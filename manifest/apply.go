@@ -12,6 +12,7 @@ import (
 const maxPlans = 20
 
 func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	req.DryRun = req.DryRun || req.Check
 	if err := checkRequest(req); err != nil {
 		return nil, err
 	}

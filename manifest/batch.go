@@ -23,6 +23,8 @@ type batch struct {
 	steps   []state.Step
 	spent   int64                  // by the steps, in the draft
 	records map[string]*table.Item // those that change, by ID
+	applied *table.Set             // the new row of the set, or nil
+	forget  bool                   // the row of the set is deleted
 
 	effects  []func(context.Context) error // from replica.AfterCommit
 	obsolete []table.Item                  // the records to delete once the effects have succeeded
@@ -40,11 +42,15 @@ func (b *batch) deleteRecordAfterEffects(id string) {
 	b.obsolete = append(b.obsolete, table.Item{ID: id})
 }
 
+func (b *batch) isEmpty() bool {
+	return len(b.steps) == 0 && len(b.records) == 0 && b.applied == nil && !b.forget
+}
+
 // finish adds the last step, which stores the records and fails if another manifest was applied after the
 // revision base. An empty batch stays empty.
 func (b *batch) finish(base uint64) error {
-	if len(b.steps) > 0 || len(b.records) > 0 {
-		last := table.Record{Set: b.set, Base: base}
+	if !b.isEmpty() {
+		last := table.Record{Set: b.set, Base: base, Applied: b.applied, Forget: b.forget}
 		for _, id := range slices.Sorted(maps.Keys(b.records)) {
 			last.Items = append(last.Items, *b.records[id])
 		}

@@ -1,9 +1,9 @@
 package manifest
 
 import (
+	"maps"
 	"slices"
 
-	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
@@ -29,15 +29,17 @@ func (p *plan) compare(e *entry, now *object) error {
 	}
 
 	e.now = now
+	e.stored = stored
 	e.secretsFromFile = p.receipts().covers(stored, e.old)
 	c := newComparison(e, now, stored, p.receipts())
 	if err := c.checkUsable(p.req.Prune); err != nil {
 		return err
 	}
 	c.addTo(p.report)
+	p.nameKeptParts(e, c.changed)
 
 	// This follows the report, because a new owner alone is not shown as a change.
-	if now.owner != nil && e.wrote {
+	if now.owner != nil && e.wrote && !e.onlyReadable {
 		caller, err := p.deps.Owners.Caller(p.ctx)
 		if err != nil {
 			return err
@@ -46,7 +48,7 @@ func (p *plan) compare(e *entry, now *object) error {
 	}
 
 	e.changed = c.changed
-	if c.updateRecord(p.req.Set, p.req.Source) {
+	if c.updateRecord() {
 		p.batch.putRecord(stored)
 	}
 	return nil
@@ -56,13 +58,17 @@ func (p *plan) compare(e *entry, now *object) error {
 func (d *draft) recordOf(id string) (*table.Item, error) {
 	view := d.View()
 	defer view.Release()
+	return readRecord(view, id)
+}
 
-	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
-	item.ID = id
-	if item.Sets == nil {
-		item.Sets = map[string]string{}
+// nameKeptParts reports what an object has beyond its item. An ordinary apply does so only with a change.
+func (p *plan) nameKeptParts(e *entry, changed bool) {
+	if e.kind.keeps == nil || !(changed || p.namesKept()) {
+		return
 	}
-	return &item, err
+	for _, reason := range e.kind.keeps(p, e) {
+		p.report.keep(e.kind, e.name, reason)
+	}
 }
 
 // comparison decides what the put of one item amounts to. It neither reads nor writes the draft.
@@ -75,15 +81,19 @@ type comparison struct {
 	secrets string                  // see secretsOf
 	fields  []fielddiff.FieldChange // those that differ, and the secrets that may
 	changed bool                    // the item's commands must be committed
+
+	skipsSecrets bool // they were not compared, because the caller may only read the item
 }
 
 func newComparison(e *entry, now *object, stored *table.Item, r receipts) *comparison {
 	fields := fielddiff.Compare(e.old.item, now.item)
-	fields = append(fields, fielddiff.Compare(e.old.inputs, now.inputs)...)
+	fields = append(fields, compareInputs(e, now)...)
 
-	// Secrets do not read back, so without a receipt they count as replaced.
+	// Secrets do not read back, so without a receipt they count as replaced. Someone who may only read has no
+	// receipt, and often not the secrets either, but learns whether they still come from a manifest.
 	secrets, hidden := secretsOf(e.item, now.item)
-	if secrets != "" && !r.verify(stored, e.old, secrets) {
+	skipsSecrets := secrets != "" && e.onlyReadable && e.secretsFromFile
+	if secrets != "" && !skipsSecrets && !r.verify(stored, e.old, secrets) {
 		for _, field := range hidden {
 			if !hasPath(fields, field.Path) {
 				fields = append(fields, field)
@@ -98,8 +108,27 @@ func newComparison(e *entry, now *object, stored *table.Item, r receipts) *compa
 		receipts: r,
 		secrets:  secrets,
 		fields:   fields,
-		changed:  e.wrote && len(fields) > 0,
+		changed:  (e.wrote || e.onlyReadable) && len(fields) > 0,
+
+		skipsSecrets: skipsSecrets,
 	}
+}
+
+// compareInputs leaves out the differences that come from a check by someone who may only read.
+func compareInputs(e *entry, now *object) []fielddiff.FieldChange {
+	if !e.onlyReadable {
+		return fielddiff.Compare(e.old.inputs, now.inputs)
+	}
+	if e.refersToUnreadable() {
+		return nil
+	}
+
+	// In the draft, the caller has become the owner, and so has blocked the work.
+	was := maps.Clone(e.old.inputs)
+	is := maps.Clone(now.inputs)
+	delete(was, blockedInput)
+	delete(is, blockedInput)
+	return fielddiff.Compare(was, is)
 }
 
 func hasPath(fields []fielddiff.FieldChange, path string) bool {
@@ -115,7 +144,7 @@ func (c *comparison) checkUsable(pruning bool) error {
 
 	// Work that cannot run must not replace work that can. When pruning, a new item may be a renamed one.
 	mayReplace := e.old.exists() || pruning
-	if c.changed && mayReplace && !e.old.idle {
+	if c.changed && mayReplace && !e.old.idle && !e.refersToUnreadable() {
 		return e.awaited
 	}
 	return nil
@@ -139,7 +168,12 @@ func (c *comparison) addTo(r *report) {
 	if c.now.warning != "" {
 		r.notef("%s %s", e.id(), c.now.warning)
 	}
-	if e.awaited != nil {
+	if c.skipsSecrets {
+		r.notef("the secrets of %s were not compared, because you may only read it", e.id())
+	}
+	if e.refersToUnreadable() {
+		r.notef("%s was compared without the configuration that it refers to: %s", e.id(), errs.From(e.awaited).Message)
+	} else if e.awaited != nil {
 		r.notef("%s cannot run yet: %s, and apply it again", e.id(), errs.From(e.awaited).Message)
 	}
 }
@@ -165,20 +199,16 @@ func (c *comparison) takeOver(caller owner.Owner, r *report) {
 	c.stored.Owner = identity
 }
 
-// updateRecord renews the item's receipt and adds it to the set. It reports whether the record must be stored.
-func (c *comparison) updateRecord(set, source string) (dirty bool) {
+// updateRecord renews the item's receipt. It reports whether the record must be stored.
+func (c *comparison) updateRecord() (dirty bool) {
 	hasSecretsOrOwner := c.secrets != "" || c.stored.Owner != ""
-	if c.changed && hasSecretsOrOwner {
-		c.stored.Receipt = c.nextReceipt()
-		c.stored.Revision = 0 // stands for that of the commit
-		dirty = true
+	if !c.changed || !hasSecretsOrOwner {
+		return false
 	}
 
-	if _, listed := c.stored.Sets[set]; !listed && set != "" {
-		c.stored.Sets[set] = source
-		dirty = true
-	}
-	return dirty
+	c.stored.Receipt = c.nextReceipt()
+	c.stored.Revision = 0 // stands for that of the commit
+	return true
 }
 
 // nextReceipt returns the receipt that is true once the item's commands are committed.

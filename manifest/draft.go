@@ -1,7 +1,9 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -30,8 +32,12 @@ type draft struct {
 	areas    *areas.Tree
 	accounts *accesstable.Directory // as of the last read
 
-	incomplete string // why the kind that is being read may lack objects
+	incomplete     string      // why the kind that is being read may lack objects
+	trial          *auth.Trial // set while a check tries the change of one item
+	onlyAuthorizes bool        // operations return errAuthorized instead of running
 }
+
+var errAuthorized = errors.New("the operation is authorized")
 
 func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 	select {
@@ -40,6 +46,9 @@ func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 	case <-ctx.Done():
 		return errs.From(ctx.Err())
 	}
+
+	ctx, cancel := context.WithCancel(ctx) // operations may reserve something for as long as the draft lasts
+	defer cancel()
 
 	ctx = operation.WithBegin(ctx, func(*operation.Operation, []auth.Demand) error { return nil }) // the request has begun
 	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, copied *replica.Draft) error {
@@ -80,6 +89,7 @@ func (d *draft) context() context.Context {
 	}
 	caller := auth.FromContext(d.ctx)
 	caller.Areas = d.areas
+	caller.Trial = d.trial
 	return auth.NewContext(d.ctx, caller)
 }
 
@@ -99,6 +109,10 @@ func (d *draft) do(name string, req any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.onlyAuthorizes {
+		return nil, cmp.Or(d.deps.Gate.Allow(d.context(), op, req), errAuthorized)
+	}
+
 	resp, err := d.deps.Gate.Do(d.context(), op, req)
 	if strings.HasPrefix(name, "areas.") {
 		d.areas = nil

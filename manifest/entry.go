@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
@@ -25,6 +26,8 @@ type entry struct {
 	old   *object // before the apply; the zero object if there was none
 	now   *object // after it; nil if it is deleted
 
+	stored *table.Item // its record, if it is listed
+
 	// secretsFromFile is set if a manifest has supplied all the secrets of old, so that one can do it again.
 	secretsFromFile bool
 
@@ -34,6 +37,7 @@ type entry struct {
 	drift         []fielddiff.FieldChange // see replica.Draft
 	losses        []string                // see replica.Draft
 	missingSecret error                   // why it was created with outgoing.Unset
+	onlyReadable  bool                    // in a check: the caller lacks a permission to apply it
 	awaited       error                   // see replica.Awaits
 
 	// changed is the result of the comparison. Only the commands of a changed entry are committed.
@@ -72,6 +76,9 @@ func checkNoStatus(k *kind, item any) error {
 }
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
+
+// refersToUnreadable reports whether a check has put the item without the configuration that it refers to.
+func (e *entry) refersToUnreadable() bool { return errs.Has(e.awaited, errs.Forbidden) }
 
 func (e *entry) position() string { return fmt.Sprintf("%s[%d]", e.kind.list, e.index) }
 

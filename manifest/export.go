@@ -6,10 +6,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"nekoq/manifest/api"
-	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/operation"
 )
@@ -17,8 +15,8 @@ import (
 func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*api.ExportedManifest, error) {
 	x := newExporter()
 	for _, name := range req.Lists {
-		if _, known := x.lists[name]; !known {
-			return nil, errs.Invalid("lists", name, "one of "+strings.Join(slices.Sorted(maps.Keys(x.lists)), ", "))
+		if err := checkListName("lists", name); err != nil {
+			return nil, err
 		}
 	}
 

@@ -1,6 +1,12 @@
 package manifest
 
-import "nekoq/manifest/internal/table"
+import (
+	"slices"
+	"strings"
+
+	"nekoq/manifest/internal/table"
+	"nekoq/services/errs"
+)
 
 // kinds lists each kind after those that its items can refer to. Pruning takes the reverse order.
 //
@@ -10,6 +16,18 @@ var kinds = []*kind{
 	areaKind, virtualHostKind, roleKind, userKind, accountKind, generatorKind, configGroupKind, configKind,
 	topicKind, queueKind, policyKind, pipelineKind, bindingKind, webhookKind,
 	serviceKind, appKind, calendarKind, limitKind, jobKind, alertKind,
+}
+
+func checkListName(field, name string) error {
+	var lists []string
+	for _, k := range kinds {
+		lists = append(lists, k.list)
+	}
+	if slices.Contains(lists, name) {
+		return nil
+	}
+	slices.Sort(lists)
+	return errs.Invalid(field, name, "one of "+strings.Join(lists, ", "))
 }
 
 // kindOf connects a list of the manifest with the operations of its service. T points to an item.
@@ -24,6 +42,8 @@ type kindOf[T any] struct {
 
 	// loses declares what an apply can destroy with an object. Every kind sets it.
 	loses losses
+	// keeps, if set, returns what an object has after a put although its item does not list it.
+	keeps func(p *plan, e *entry) []string
 	// linked is set if items can refer to others of their list.
 	linked bool
 	// loose is set if the objects that an item needs can be deleted under it.
@@ -38,6 +58,7 @@ func define[T any](k kindOf[T]) *kind {
 		list:   k.list,
 		read:   k.read,
 		loses:  k.loses,
+		keeps:  k.keeps,
 		linked: k.linked,
 		loose:  k.loose,
 		name:   func(item any) string { return k.name(item.(T)) },
@@ -81,7 +102,9 @@ func (o *object) complete() error {
 }
 
 // blocked is the input of work that an apply resumes, by making the caller its owner.
-func blocked(reason string) map[string]any { return map[string]any{"blocked": reason != ""} }
+func blocked(reason string) map[string]any { return map[string]any{blockedInput: reason != ""} }
+
+const blockedInput = "blocked"
 
 // when returns text if the condition holds, and otherwise "".
 func when(condition bool, text string) string {

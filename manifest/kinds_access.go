@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -74,6 +75,24 @@ func accountOf(d *draft, name, description string, roles, networks []string, dis
 	return item
 }
 
+// keptOfAccount returns what a user or a service account has although its item does not list it.
+func keptOfAccount(p *plan, user string, item *api.AccountItem) (kept []string) {
+	stored, exists := p.accounts.User(user)
+	if !exists {
+		return nil
+	}
+	if stored.Disabled && item.Disabled == nil {
+		kept = append(kept, "it stays disabled; enable it with disabled: false")
+	}
+
+	_, grants := splitRoles(p.draft, stored.Roles())
+	unlisted := slices.DeleteFunc(grants, func(role string) bool { return slices.Contains(item.Roles, role) })
+	if len(unlisted) > 0 {
+		kept = append(kept, fmt.Sprintf("its permissions from RabbitMQ's API stay (%d); that API can remove them", len(unlisted)))
+	}
+	return kept
+}
+
 var roleKind = define(kindOf[*api.RoleItem]{
 	list: "roles",
 	name: func(r *api.RoleItem) string { return r.Name },
@@ -140,10 +159,23 @@ var userKind = define(kindOf[*api.UserItem]{
 		if password, _ := secretsOf(u, nil); password != "" && !p.hasReceipt("users/"+u.Name, old, password) {
 			req.Password = u.Password // setting it ends the user's sessions
 		}
+
+		// Hashing is costly, and a check by someone who may only read does not compare passwords.
+		if p.req.Check && p.may(access.SetUser.Needs(req)) && p.trial.IsExceeded() {
+			req.Password = nil
+		}
 		return run(p, &access.SetUser, req)
 	},
 	remove: func(p *plan, u *api.UserItem, _ *object) error {
 		return run(p, &access.DeleteUser, &access.UserRequest{User: u.Name})
+	},
+	keeps: func(p *plan, e *entry) []string {
+		user := e.item.(*api.UserItem)
+		kept := keptOfAccount(p, e.name, &user.AccountItem)
+		if user.Password == nil && e.secretsFromFile {
+			kept = append(kept, `its password stays, although the manifest no longer has it; remove it with password: ""`)
+		}
+		return kept
 	},
 	loses: losses{onRemoval: lossOfUser, onPut: lossOfUserChange},
 })
@@ -168,6 +200,9 @@ var accountKind = define(kindOf[*api.AccountItem]{
 	},
 	remove: func(p *plan, a *api.AccountItem, _ *object) error {
 		return run(p, &access.DeleteAccount, &access.AccountRequest{Service: a.Name})
+	},
+	keeps: func(p *plan, e *entry) []string {
+		return keptOfAccount(p, accesstable.ServicePrefix+e.name, e.item.(*api.AccountItem))
 	},
 	loses: losses{onRemoval: lossOfAccount, onPut: losesNothing},
 })

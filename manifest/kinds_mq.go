@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -145,6 +146,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 		}
 		return run(p, &mq.DeleteQueue, &mq.DeleteQueueRequest{Queue: q.Name})
 	},
+	keeps: unlistedGroups,
 	loses: losses{onRemoval: lossOfQueue, onPut: lossOfQueueChange},
 })
 
@@ -170,6 +172,23 @@ func putQueue(p *plan, q *api.QueueItem, old *object) error {
 		}
 	}
 	return nil
+}
+
+// unlistedGroups returns the consumer groups that a queue keeps. An item without groups lists the default one.
+func unlistedGroups(_ *plan, e *entry) (kept []string) {
+	listed := e.item.(*api.QueueItem).Groups
+	for _, group := range e.now.item.(*api.QueueItem).Groups {
+		if slices.Contains(listed, group) || (group == "" && len(listed) == 0) {
+			continue
+		}
+
+		name := fmt.Sprintf("consumer group %q", group)
+		if group == "" {
+			name = "default group"
+		}
+		kept = append(kept, "its "+name+` stays and collects messages, because an apply deletes no group; list it, or use "nekoq mq groups delete"`)
+	}
+	return kept
 }
 
 // word quotes a part of a name if it could be mistaken for several.

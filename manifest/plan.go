@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/manifest/api"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
@@ -20,11 +21,14 @@ import (
 // to commit, and the report for the caller.
 type plan struct {
 	*draft
-	req *api.ApplyManifestRequest
+	req     *api.ApplyManifestRequest
+	applier *applier
 
 	entries map[string]*entry // the manifest's items, by ID
 	parts   []string          // IDs of the objects that belong to pruned ones
 	owned   map[string]int    // how much stored work each user owns after pruning
+
+	staysInSet int // items of the set that the manifest does not list, and that stay in it
 
 	batch  *batch
 	report *report
@@ -43,6 +47,7 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 // make tries the whole request on a draft, and fills the batch and the report.
 func (p *plan) make(d *draft) error {
 	p.draft = d
+	p.applier = d.applierOf(p.req.Set, p.req.Source)
 	if d.version < clusterversion.Batches {
 		return state.ErrVersionTooOld("manifests", clusterversion.Batches, d.version)
 	}
@@ -55,16 +60,21 @@ func (p *plan) make(d *draft) error {
 			return err
 		}
 	}
-	if p.req.Prune {
-		if err := p.prune(); err != nil {
-			return err
-		}
+	p.joinSet(before)
+	if err := p.handleDropped(); err != nil {
+		return err
 	}
 
 	if err := p.warnOfLosses(before); err != nil {
 		return err
 	}
 	if err := p.report.checkConfirmed(p.req); err != nil {
+		return err
+	}
+	if err := p.nameOtherSets(before); err != nil {
+		return err
+	}
+	if err := p.recordApply(before); err != nil {
 		return err
 	}
 
@@ -179,13 +189,25 @@ func (p *plan) putJSON(e *entry, text string, old *object) error {
 	if err := json.Unmarshal([]byte(text), item); err != nil {
 		return err
 	}
-	err := e.kind.put(p, item, old)
+	err := p.try(e, func() error { return e.kind.put(p, item, old) })
 
 	// What the operations have left in the draft is about this entry alone.
 	e.awaited = p.Awaited
 	e.drift = p.Drift
-	e.losses = p.takeLosses()
 	p.Awaited = nil
 	p.Drift = nil
+	return err
+}
+
+// try runs the put or the removal of an entry. In a check, the permission to read suffices for it.
+func (p *plan) try(e *entry, change func() error) error {
+	if p.req.Check {
+		p.trial = &auth.Trial{}
+	}
+	err := change()
+
+	e.onlyReadable = e.onlyReadable || p.trial.IsExceeded()
+	e.losses = p.takeLosses()
+	p.trial = nil
 	return err
 }

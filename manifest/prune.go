@@ -2,10 +2,11 @@ package manifest
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
-	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	mqservice "nekoq/mq"
@@ -13,13 +14,51 @@ import (
 	"nekoq/services/errs"
 )
 
-// prune deletes what the set applied earlier, and no set lists any more.
-func (p *plan) prune() error {
-	dropped, err := p.droppedRecords()
+// namesKept reports whether the response must name all that stays although the manifest does not list it.
+func (p *plan) namesKept() bool { return p.req.Prune || p.req.DryRun }
+
+// handleDropped prunes or names the items that the set applied earlier, and that the manifest no longer has.
+func (p *plan) handleDropped() error {
+	if p.req.Set == "" || !p.namesKept() {
+		return nil
+	}
+	dropped, err := p.findRecords("", func(stored *table.Item) bool {
+		return isInSet(stored, p.req.Set) && p.entries[stored.ID] == nil
+	})
 	if err != nil || len(dropped) == 0 {
 		return err
 	}
 
+	if p.req.Prune {
+		return p.prune(dropped)
+	}
+	return p.nameDropped(dropped)
+}
+
+// nameDropped reports the dropped items of a dry run that does not prune.
+func (p *plan) nameDropped(dropped map[string][]*table.Item) error {
+	members, err := p.membersOf(dropped)
+	rules := newPruneRules(p.req)
+	for _, m := range members {
+		action, reason := rules.action(&m)
+		if action == deleteObject {
+			reason = "the manifest no longer lists it, but only pruning deletes it"
+		}
+		p.nameKept(&m, reason)
+	}
+	return err
+}
+
+func (p *plan) nameKept(m *member, reason string) {
+	if m.hidden {
+		p.report.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", m.kind.list)
+	} else if reason != "" {
+		p.report.keep(m.kind, m.name, reason)
+	}
+}
+
+// prune deletes the dropped items that no other set lists.
+func (p *plan) prune(dropped map[string][]*table.Item) (err error) {
 	// A deletion can affect objects of any kind. removeAll takes those that it means to delete out of this.
 	bystanders := map[*kind]listing{}
 	for _, k := range kinds {
@@ -52,79 +91,71 @@ func (p *plan) prune() error {
 	return p.checkLoose()
 }
 
-// droppedRecords returns, by list, the records of the set's items that the manifest no longer has.
-func (p *plan) droppedRecords() (map[string][]*table.Item, error) {
-	view := p.View()
-	defer view.Release()
-
-	dropped := map[string][]*table.Item{}
-	err := statetable.Scan(view, table.Items, nil, nil, func(_ []byte, item table.Item) bool {
-		if _, inSet := item.Sets[p.req.Set]; inSet && p.entries[item.ID] == nil {
-			list, _, _ := strings.Cut(item.ID, "/")
-			dropped[list] = append(dropped[list], &item)
-		}
-		return true
-	})
-	return dropped, err
-}
-
 // pruneAction is what becomes of an item that its set has dropped.
 type pruneAction int
 
 const (
-	keepInSet    pruneAction = iota // its object may exist unseen, so a later apply must decide
+	keepInSet    pruneAction = iota // a later apply must decide
+	markDropped                     // its object stays for another set, and each prune says so
 	leaveSet                        // its object stays, or is gone already
 	deleteObject                    // with its record
 )
 
 // pruneRules decides what becomes of the items that a request drops.
 type pruneRules struct {
-	set, source string
-	implied     []string // IDs of the parts of the manifest's items; an export lists them, but a file need not
+	set     string
+	implied map[string]string // by ID, the pipeline that an item is a part of; an export lists these, but a file need not
 }
 
 func newPruneRules(req *api.ApplyManifestRequest) pruneRules {
-	rules := pruneRules{set: req.Set, source: req.Source}
+	rules := pruneRules{set: req.Set, implied: map[string]string{}}
 	for i := range req.Pipelines {
-		rules.implied = append(rules.implied, partsOf(&req.Pipelines[i])...)
+		for _, id := range partsOf(&req.Pipelines[i]) {
+			rules.implied[id] = req.Pipelines[i].Name
+		}
 	}
 	return rules
 }
 
-// action decides on a record of the set. o is its object, or nil if the listing of its kind has none.
-func (r pruneRules) action(stored *table.Item, o *object, listingIsComplete bool) pruneAction {
-	inOtherSets := len(stored.Sets) > 1
+// action decides on an item of the set. reason says why an object that the caller can see stays.
+func (r pruneRules) action(m *member) (_ pruneAction, reason string) {
+	others := otherSets(m.Item, r.set)
 	switch {
-	case o == nil && !listingIsComplete:
-		return keepInSet
-	case o == nil:
-		return leaveSet
-	case o.builtIn, inOtherSets, slices.Contains(r.implied, stored.ID):
-		return leaveSet
+	case m.hidden:
+		return keepInSet, ""
+	case m.object == nil:
+		return leaveSet, ""
+	case m.object.builtIn:
+		return leaveSet, "it is built in, and keeps its settings"
+	case r.implied[m.ID] != "":
+		return leaveSet, "it is a part of pipelines/" + r.implied[m.ID]
+	case len(others) > 0:
+		return markDropped, fmt.Sprintf(`%s it too; prune it there, or end that set with "nekoq sets forget"`, setsList(others))
 	default:
-		return deleteObject
+		return deleteObject, ""
 	}
 }
 
-// warning returns why an item may be missing from the manifest by mistake, or "".
-func (r pruneRules) warning(stored *table.Item, o *object) string {
-	appliedFrom := stored.Sets[r.set]
-	switch {
-	case r.source != "" && appliedFrom != r.source:
-		return "it was applied from " + cmp.Or(appliedFrom, "another file") + ", under the same name of the set"
-	case o.foreign != "":
-		return "an export leaves it out"
-	default:
-		return ""
+// setsList returns the subject and the verb of a sentence about the sets that list an item.
+func setsList(sets []string) string {
+	quoted := make([]string, len(sets))
+	for i, set := range sets {
+		quoted[i] = strconv.Quote(set)
 	}
+	if len(sets) == 1 {
+		return "the set " + quoted[0] + " lists"
+	}
+	return "the sets " + strings.Join(quoted, ", ") + " list"
+}
+
+// doubt returns why an item may be missing from the manifest by mistake, or "".
+func (p *plan) doubt(m *member) string {
+	return cmp.Or(p.applier.otherFile(m.Item), when(m.object.foreign != "", "an export leaves it out"))
 }
 
 // removeAll prunes the dropped items of one kind. It takes the objects that it deletes out of bystanders.
 func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) error {
-	if len(dropped) == 0 {
-		return nil
-	}
-	current, err := p.read(k) // an earlier deletion may have taken some with it
+	members, err := p.membersOfKind(k, dropped) // an earlier deletion may have taken some with it
 	if err != nil {
 		return err
 	}
@@ -132,34 +163,56 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) err
 	rules := newPruneRules(p.req)
 	var entries []*entry
 	warnings := map[*entry]string{}
-	for _, stored := range dropped {
-		name := strings.TrimPrefix(stored.ID, k.list+"/")
-		o := current.objects[name]
-
-		switch rules.action(stored, o, current.incomplete == "") {
-		case keepInSet:
-			p.report.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", k.list)
-		case leaveSet:
-			delete(stored.Sets, p.req.Set)
-			p.batch.putRecord(stored)
-		case deleteObject:
-			e := &entry{kind: k, name: name, index: notListed, item: o.item, old: o}
-			e.secretsFromFile = p.receipts().covers(stored, o)
-			entries = append(entries, e)
-			warnings[e] = rules.warning(stored, o)
-			p.batch.deleteRecord(stored.ID)
-			delete(bystanders.objects, name)
+	for _, m := range members {
+		action, reason := rules.action(&m)
+		if action != deleteObject {
+			if err := p.keep(&m, action, reason); err != nil {
+				return err
+			}
+			continue
 		}
+
+		e := &entry{kind: k, name: m.name, index: notListed, item: m.object.item, old: m.object}
+		e.secretsFromFile = p.receipts().covers(m.Item, m.object)
+		entries = append(entries, e)
+		warnings[e] = p.doubt(&m)
+		p.batch.deleteRecord(m.ID)
+		delete(bystanders.objects, m.name)
 	}
 
 	return inAnyOrder(p.ctx, entries, func(e *entry) error { return p.remove(e, warnings[e]) })
 }
 
+// keep updates the record of a dropped item that is not deleted, and reports it.
+func (p *plan) keep(m *member, action pruneAction, reason string) error {
+	if action != keepInSet && !p.req.Check {
+		err := p.checkMayRelease(m)
+		if errs.Has(err, errs.Forbidden) {
+			action = keepInSet
+		} else if err != nil {
+			return err
+		}
+	}
+	p.nameKept(m, reason)
+
+	switch action {
+	case leaveSet:
+		leave(m.Item, p.req.Set)
+		p.batch.putRecord(m.Item)
+	case markDropped:
+		p.staysInSet++
+		if p.applier.drop(m.Item) {
+			p.batch.putRecord(m.Item)
+		}
+	default:
+		p.staysInSet++
+	}
+	return nil
+}
+
 // remove deletes the object of an entry, and reports that with warning.
 func (p *plan) remove(e *entry, warning string) error {
-	err := e.kind.remove(p, e.item, e.old)
-	e.losses = p.takeLosses()
-	if err != nil {
+	if err := p.try(e, func() error { return e.kind.remove(p, e.item, e.old) }); err != nil {
 		return err
 	}
 	p.report.add(e, api.Deleted, nil, warning)
@@ -187,9 +240,10 @@ func (p *plan) removeStreams(left []*table.Item) error {
 
 		// At revision 0 this always fails, but first schedules the deletion of a stream that has no log.
 		effectsBefore := len(p.Deferred)
-		err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)})
+		err := p.try(e, func() error {
+			return run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)})
+		})
 		streamExists := len(p.Deferred) > effectsBefore
-		e.losses = p.takeLosses()
 
 		var action string
 		switch {

@@ -13,6 +13,7 @@ import (
 const (
 	maxDiffBytes = 4 << 20
 	maxNotes     = 100
+	maxKept      = 1000
 )
 
 // report builds the response of an apply.
@@ -42,6 +43,15 @@ func (r *report) add(e *entry, action string, fields []fielddiff.FieldChange, wa
 		Fields:  fields,
 		Warning: warning,
 	})
+}
+
+// keep reports something that stays although the manifest does not list it.
+func (r *report) keep(k *kind, name, reason string) {
+	if len(r.Kept) == maxKept {
+		r.notef(`more than %d things stay although the manifest does not list them; "nekoq sets list" shows the items of the set`, maxKept)
+		return
+	}
+	r.Kept = append(r.Kept, api.KeptItem{List: k.list, Name: name, Reason: reason})
 }
 
 // notef adds a note, unless the report has it already.

@@ -64,5 +64,10 @@ func New(d Deps) *Service {
 
 // Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {
-	return []*operation.Operation{api.Apply.Do(s.apply).BodyUpTo(api.MaxBytes), api.Export.Do(s.export)}
+	return []*operation.Operation{
+		api.Apply.Do(s.apply).BodyUpTo(api.MaxBytes),
+		api.Export.Do(s.export),
+		api.ListSets.Do(s.listSets),
+		api.ForgetSet.Do(s.forgetSet),
+	}
 }

@@ -18,7 +18,8 @@ var (
 	Apply = operation.Call[ApplyManifestRequest, AppliedManifest]{
 		Name: "system.apply", Method: 0x0e80, Effect: operation.Repeat, Long: true, Route: "POST /v1/apply", Summary: "Apply a manifest",
 		Text: "Creates and updates the items of a manifest in one atomic change, in whatever order they are listed. It is idempotent. " +
-			"Each item needs the permissions to read it and to set it, also in a dry run. A manifest has up to 50,000 items and 15 MiB.",
+			"Each item needs the permissions to read it and to set it, also in a dry run. A change that destroys something needs force. " +
+			"A manifest has up to 50,000 items and 15 MiB.",
 		Needs: operation.LoggedIn[ApplyManifestRequest],
 	}
 	Export = operation.Call[ExportManifestRequest, ExportedManifest]{
@@ -33,6 +34,7 @@ type ApplyManifestRequest struct {
 	Manifest
 	Source string `json:"source,omitempty" maxBytes:"4096" doc:"Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Return the changes without making them."`
+	Check  bool   `json:"check,omitempty" doc:"Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."`
 	Prune  bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
 	Force  bool   `json:"force,omitempty" doc:"Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."`
 
@@ -44,6 +46,7 @@ type ApplyManifestRequest struct {
 type AppliedManifest struct {
 	Changes   []ItemChange `json:"changes" doc:"The items that change, in the order in which they do."`
 	Unchanged int          `json:"unchanged" doc:"Number of items that are already as described."`
+	Kept      []KeptItem   `json:"kept,omitempty" doc:"What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."`
 	Notes     []string     `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value."`
 	Revision  uint64       `json:"revision,omitempty" doc:"Store revision after the change. Absent if nothing was written."`
 }
@@ -62,10 +65,22 @@ type ItemChange struct {
 	Action  string                  `json:"action" enum:"created,changed,deleted" doc:"What happens to the item."`
 	Fields  []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that change. Absent once the response has 4 MiB of them."`
 	Warning string                  `json:"warning,omitempty" doc:"Why the change needs force: what it destroys, with the amounts, or why it may be a mistake."`
+
+	OtherSets []string `json:"other_sets,omitempty" doc:"Other sets that list the item. Their next apply may undo the change."`
 }
 
 // ID returns the value for ApplyManifestRequest.Confirmed.
 func (c *ItemChange) ID() string { return c.List + "/" + c.Name }
+
+// KeptItem is an item of the set, or a part of one, that stays although the manifest does not list it.
+type KeptItem struct {
+	List   string `json:"list" doc:"List of the item, such as users."`
+	Name   string `json:"name" doc:"What identifies the item in its list."`
+	Reason string `json:"reason" doc:"What stays, why, and how to delete it."`
+}
+
+// ID returns LIST/NAME.
+func (k *KeptItem) ID() string { return k.List + "/" + k.Name }
 
 // ExportManifestRequest is the request of [Export].
 type ExportManifestRequest struct {

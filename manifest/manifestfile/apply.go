@@ -27,6 +27,7 @@ func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManife
 
 	req.Manifest = f.Manifest
 	req.Source = f.Source
+	req.DryRun = req.DryRun || req.Check
 	trial := req
 	trial.DryRun = true
 	err := f.resolvePackages(ctx, func(_ context.Context, _ hosts.AppRef, path string) (hosts.Package, error) {
@@ -62,6 +63,11 @@ func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	applied, err := client.Call(ctx, c, &api.Apply, req)
+	if req.Check && isUnknownField(err, "check") { // an earlier release, where a check needs the permission to write
+		dryRun := *req
+		dryRun.Check = false
+		applied, err = client.Call(ctx, c, &api.Apply, &dryRun)
+	}
 	if err != nil {
 		return nil, f.locate(f.values.HideError(err))
 	}
@@ -70,6 +76,10 @@ func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManife
 		f.values.HideChanges(change.Fields)
 	}
 	return applied, nil
+}
+
+func isUnknownField(err error, name string) bool {
+	return errs.Has(err, errs.InvalidArgument) && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == name })
 }
 
 // resolvePackages puts hashes in place of the paths of packages. An export has hashes already.

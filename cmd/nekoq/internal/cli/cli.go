@@ -65,6 +65,7 @@ var commands = []struct {
 	{connect.Command, serverGroup, true},
 	{apply.Command, serviceGroup, true},
 	{apply.ExportCommand, serviceGroup, true},
+	{apply.SetsCommand, serviceGroup, true},
 	{id.Command, serviceGroup, true},
 	{kv.Command, serviceGroup, true},
 	{lock.Command, serviceGroup, true},

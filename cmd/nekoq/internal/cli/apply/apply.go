@@ -27,18 +27,20 @@ func Command(s *invocation.State) *cobra.Command {
 pipeline and app files work too. All changes take effect, or none. See docs/manifests.md.
 
 The cluster remembers which set has applied an item. The set is named by --set, or by the field "set" of
-a file, or else after the only file or directory. --prune deletes what that set no longer lists, and
-asks before it deletes messages.`,
+a file, or else after the only file or directory. --prune deletes what that set no longer lists.
+
+A change that destroys something, such as messages, keys or the history of a job, is named with its amount,
+and needs a confirmation or --yes.`,
 		Example: "  nekoq apply -f shop.yaml --dry-run\n  nekoq apply -f shop/ --prune\n  nekoq apply -f shop.yaml --check",
 	}
 	var req api.ApplyManifestRequest
 	f := cmd.Flags()
 	paths := f.StringArrayP("file", "f", nil, "manifest `FILE` or directory; - is standard input (repeatable)")
 	set := f.String("set", "", "`NAME` under which the cluster remembers the items")
-	check := f.Bool("check", false, "like --dry-run, but exit with 4 if anything would change")
+	f.BoolVar(&req.Check, "check", false, "like --dry-run, but exit with 4 if anything would change; the permission to read suffices")
 	f.BoolVar(&req.DryRun, "dry-run", false, "show the changes without making them")
 	f.BoolVar(&req.Prune, "prune", false, "delete the items that the set applied earlier and no longer lists")
-	f.BoolVarP(&req.Force, "yes", "y", false, "with --prune, do not ask for confirmation")
+	f.BoolVarP(&req.Force, "yes", "y", false, "do not ask before a change that destroys something")
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
@@ -54,10 +56,10 @@ asks before it deletes messages.`,
 			return errs.New(errs.InvalidArgument, `--prune needs the name of a set; pass --set NAME, or add "set: NAME" to a file`)
 		}
 
-		req.DryRun = req.DryRun || *check
+		req.DryRun = req.DryRun || req.Check
 		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			changes, err := Run(ctx, s, c, files, req)
-			if err == nil && *check && changes > 0 {
+			if err == nil && req.Check && changes > 0 {
 				return exit.Status(exit.Conflict)
 			}
 			return err
@@ -69,44 +71,60 @@ asks before it deletes messages.`,
 // Run applies files, prints the changes and returns their number.
 func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
 	s.Warn(files.Warnings())
-	if req.Prune && !req.Force && !req.DryRun {
-		planned, err := files.Apply(ctx, c, api.ApplyManifestRequest{Prune: true, DryRun: true})
-		if err == nil {
-			req.Confirmed, err = confirm(s, planned.Changes)
-		}
+	applied, err := files.Apply(ctx, c, req)
+	if needsConfirmation(err) {
+		req.Confirmed, err = confirm(ctx, s, c, files, req)
 		if err != nil {
 			return 0, err
 		}
+		applied, err = files.Apply(ctx, c, req)
 	}
-
-	applied, err := files.Apply(ctx, c, req)
 	if err != nil {
 		return 0, err
 	}
+
 	defer printNotes(s, applied.Notes)
-	return len(applied.Changes), s.Print(applied, func(t *output.Table) {
-		changes := output.Changes{Table: t, DryRun: req.DryRun, Unchanged: applied.Unchanged}
-		for _, c := range applied.Changes {
-			changes.Add(c.Action, c.ID(), manifestfile.FieldsWithUnits(c))
-			if c.Warning != "" && req.DryRun {
-				t.Text("  warning: " + output.Neutralize(c.Warning) + "\n")
-			}
+	return len(applied.Changes), s.Print(applied, func(t *output.Table) { printApplied(t, files, applied, req.DryRun) })
+}
+
+func printApplied(t *output.Table, files *manifestfile.Files, applied *api.AppliedManifest, dryRun bool) {
+	changes := output.Changes{Table: t, DryRun: dryRun, Unchanged: applied.Unchanged}
+	for _, c := range applied.Changes {
+		changes.Add(c.Action, c.ID(), manifestfile.FieldsWithUnits(c))
+		if c.Warning != "" {
+			t.Text("  warning: " + output.Neutralize(c.Warning) + "\n")
 		}
-		changes.ExplainNumbers(files.BareNumbers())
-		changes.Summarize("no items")
-	})
+		for _, set := range c.OtherSets {
+			t.Text(fmt.Sprintf("  the set %q lists it too, and its next apply may undo this\n", set))
+		}
+	}
+	for _, kept := range applied.Kept {
+		t.Text(output.Neutralize("kept "+kept.ID()+": "+kept.Reason) + "\n")
+	}
+	changes.ExplainNumbers(files.BareNumbers())
+	changes.Summarize("no items")
+}
+
+func needsConfirmation(err error) bool {
+	return errs.Has(err, errs.FailedPrecond) && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == "force" })
 }
 
 // confirm asks about the changes that have a warning, and returns their IDs.
-func confirm(s *invocation.State, changes []api.ItemChange) (ids []string, err error) {
-	for _, c := range changes {
-		if c.Warning != "" {
-			ids = append(ids, c.ID())
-			fmt.Fprintln(s.Stderr, output.Neutralize(c.ID()+" will be "+c.Action+", although "+c.Warning))
+func confirm(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (ids []string, _ error) {
+	req.DryRun = true
+	planned, err := files.Apply(ctx, c, req)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, change := range planned.Changes {
+		if change.Warning != "" {
+			ids = append(ids, change.ID())
+			fmt.Fprintln(s.Stderr, output.Neutralize(change.ID()+" will be "+change.Action+", although "+change.Warning))
 		}
 	}
 	if len(ids) > 0 && !s.Confirm(`Type "yes" to continue: `, "yes") {
-		return nil, errs.New(errs.FailedPrecond, "not confirmed, so nothing was changed; --yes prunes without asking")
+		return nil, errs.New(errs.FailedPrecond, "not confirmed, so nothing was changed; --yes applies without asking")
 	}
 	return ids, nil
 }

@@ -33,7 +33,10 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 				return err
 			}
 		}
-		return nil
+		if len(req.Lists) > 0 {
+			return nil
+		}
+		return x.noteUnlisted(d)
 	})
 	return x.out, err
 }
@@ -56,20 +59,25 @@ func (x *exporter) addList(ctx context.Context, list string, found listing) erro
 		x.notef("%s: %s", list, found.incomplete)
 	}
 
-	foreign := map[string]int{} // by reason
+	foreign := map[string]int{}    // by reason
+	omitted := map[string]uint64{} // by what it is
 	for _, name := range found.names() {
 		o := found.objects[name]
-		if o.implicit {
+		if o.foreign != "" && !o.implicit {
+			foreign[o.foreign]++
 			continue
 		}
-		if o.foreign != "" {
-			foreign[o.foreign]++
+		for _, part := range o.omits {
+			omitted[part.what] += part.amount
+		}
+		if o.implicit {
 			continue
 		}
 
 		if err := x.addItem(ctx, x.lists[list], o); err != nil {
 			return err
 		}
+		omitted["the values of secrets"] += uint64(countHidden(o.item))
 		if o.lacks != "" {
 			x.notef("%s/%s: left out %s", list, name, o.lacks)
 		}
@@ -77,6 +85,9 @@ func (x *exporter) addList(ctx context.Context, list string, found listing) erro
 
 	for _, reason := range slices.Sorted(maps.Keys(foreign)) {
 		x.notef("%s: left out %d %s", list, foreign[reason], reason)
+	}
+	if text := describeOmitted(omitted); text != "" {
+		x.notef("%s: left out %s", list, text)
 	}
 	return nil
 }

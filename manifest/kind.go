@@ -13,9 +13,10 @@ import (
 // Virtual hosts precede all accounts, because their command names the revision of the accounts, and a
 // draft's would include the commands that are left out as unchanged. Queues precede policies for a like reason.
 var kinds = []*kind{
-	areaKind, virtualHostKind, roleKind, userKind, accountKind, generatorKind, configGroupKind, configKind,
+	areaKind, virtualHostKind, roleKind, userKind, accountKind, userGroupKind,
+	quotaKind, generatorKind, configGroupKind, configKind, scopeKind,
 	topicKind, queueKind, policyKind, pipelineKind, bindingKind, webhookKind,
-	serviceKind, appKind, calendarKind, limitKind, jobKind, alertKind,
+	serviceKind, instanceKind, appKind, calendarKind, limitKind, jobKind, alertKind, samplingKind,
 }
 
 func checkListName(field, name string) error {
@@ -78,6 +79,9 @@ type object struct {
 
 	// inputs holds what changes the object although it is no field of its item.
 	inputs map[string]any
+
+	// omits is the data and state beside its definition, which an export counts.
+	omits []omission
 
 	builtIn  bool   // pruning leaves it
 	implicit bool   // an export leaves it out, because it exists without an item

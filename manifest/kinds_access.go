@@ -28,7 +28,9 @@ func countTokens(accounts *accesstable.Directory, now time.Time) map[string]int 
 	return tokens
 }
 
-func hasExpired(unixNano int64, now time.Time) bool { return unixNano != 0 && unixNano <= now.UnixNano() }
+func hasExpired(unixNano int64, now time.Time) bool {
+	return unixNano != 0 && unixNano <= now.UnixNano()
+}
 
 // splitRoles separates the roles that hold permissions in virtual hosts, which RabbitMQ's API manages.
 func splitRoles(d *draft, roles []string) (plain, grants []string) {
@@ -141,6 +143,7 @@ var userKind = define(kindOf[*api.UserItem]{
 			add(object{
 				item:     &api.UserItem{AccountItem: accountOf(d, u.Name, u.Description, u.Roles, u.Networks, u.Disabled)},
 				salt:     stored.Hash,
+				omits:    []omission{oneIf(u.Password, "passwords"), oneIf(u.Name == accesstable.Root, "the user root")},
 				builtIn:  u.Name == accesstable.Root,
 				implicit: u.Name == accesstable.Root || strings.HasPrefix(u.Name, accesstable.ServicePrefix),
 				foreign:  when(stored.Confined, ofAMQP),
@@ -185,7 +188,10 @@ var accountKind = define(kindOf[*api.AccountItem]{
 	name: func(a *api.AccountItem) string { return a.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListAccounts, &operation.Empty{}, func(a *access.Account) {
-			add(object{item: new(accountOf(d, a.Service, a.Description, a.Roles, a.Networks, a.Disabled))})
+			add(object{
+				item:  new(accountOf(d, a.Service, a.Description, a.Roles, a.Networks, a.Disabled)),
+				omits: []omission{{"keys", uint64(len(a.Keys))}},
+			})
 		})
 	},
 	put: func(p *plan, a *api.AccountItem, old *object) error {
@@ -205,4 +211,21 @@ var accountKind = define(kindOf[*api.AccountItem]{
 		return keptOfAccount(p, accesstable.ServicePrefix+e.name, e.item.(*api.AccountItem))
 	},
 	loses: losses{onRemoval: lossOfAccount, onPut: losesNothing},
+})
+
+var userGroupKind = define(kindOf[*api.UserGroupItem]{
+	list: "user_groups",
+	name: func(g *api.UserGroupItem) string { return g.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &access.ListGroups, &operation.Empty{}, func(g *access.UserGroup) {
+			add(object{item: &api.UserGroupItem{Name: g.Name, Description: g.Description, Members: g.Members, Roles: g.Roles}})
+		})
+	},
+	put: func(p *plan, g *api.UserGroupItem, _ *object) error {
+		return run(p, &access.SetGroup, &access.SetUserGroupRequest{Group: g.Name, Description: &g.Description, Members: &g.Members, Roles: &g.Roles})
+	},
+	remove: func(p *plan, g *api.UserGroupItem, _ *object) error {
+		return run(p, &access.DeleteGroup, &access.UserGroupRequest{Group: g.Name})
+	},
+	loses: onlyDefinition,
 })

@@ -64,6 +64,23 @@ var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
 	loses: onlyDefinition,
 })
 
+var scopeKind = define(kindOf[*api.ScopeItem]{
+	list: "scopes",
+	name: func(s *api.ScopeItem) string { return s.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &config.ListScopes, &config.ListRequest{}, func(s *config.Scope) {
+			add(object{item: &api.ScopeItem{Name: s.Name, Priority: s.Priority, Rule: s.Rule, Area: s.Area}})
+		})
+	},
+	put: func(p *plan, s *api.ScopeItem, _ *object) error {
+		return run(p, &config.PutScope, &config.Scope{Name: s.Name, Priority: s.Priority, Rule: s.Rule, Area: s.Area})
+	},
+	remove: func(p *plan, s *api.ScopeItem, _ *object) error {
+		return run(p, &config.DeleteScope, &config.NameRequest{Name: s.Name})
+	},
+	loses: onlyDefinition,
+})
+
 var configKind = define(kindOf[*api.ConfigItem]{
 	list:   "config",
 	name:   configName,
@@ -74,7 +91,7 @@ var configKind = define(kindOf[*api.ConfigItem]{
 	},
 	put:    putConfig,
 	remove: removeConfig,
-	loses: losses{onRemoval: lossOfConfig, onPut: lossOfConfig},
+	loses:  losses{onRemoval: lossOfConfig, onPut: lossOfConfig},
 })
 
 func configName(c *api.ConfigItem) string {
@@ -104,6 +121,12 @@ func configObject(d *draft, i *config.Item) object {
 		load:     func() error { return loadConfig(d, i, item) },
 		revision: i.Revision,
 		inputs:   map[string]any{"published": i.Release != nil},
+		omits: []omission{
+			oneIf(i.Draft != nil && !i.AwaitsValue(), "drafts"),
+			oneIf(i.Scheduled != nil, "scheduled releases"),
+			{"canary releases", uint64(len(i.Gray))},
+			oneIf(i.Release != nil && i.Release.Number > 1, "histories of releases"),
+		},
 	}
 
 	switch {

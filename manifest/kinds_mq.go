@@ -102,6 +102,7 @@ var topicKind = define(kindOf[*api.TopicItem]{
 				revision: t.Revision,
 				foreign:  originOf(d, t.Name, ""),
 				implicit: predeclared && t.KeepAge == 0 && t.KeepBytes == 0 && t.KeepMessages == 0,
+				omits:    omissionsOfTopic(t),
 			})
 		})
 	}),
@@ -122,6 +123,12 @@ var topicKind = define(kindOf[*api.TopicItem]{
 	loses: losses{onRemoval: lossOfTopic, onPut: lossOfTopicChange},
 })
 
+func omissionsOfTopic(t *mq.Topic) []omission {
+	kept := cmp.Or(t.Kept, &mq.Kept{})
+	pending := cmp.Or(t.Pending, &mq.Pending{})
+	return []omission{{"messages", kept.Messages + pending.Delayed + pending.Prepared}, oneIf(t.Kind == "log", "the streams of event logs")}
+}
+
 var queueKind = define(kindOf[*api.QueueItem]{
 	list: "queues",
 	name: func(q *api.QueueItem) string { return q.Name },
@@ -136,7 +143,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 					item.Groups = append(item.Groups, group.Name)
 				}
 			}
-			add(object{item: item, revision: q.Revision, foreign: originOf(d, "", q.Name)})
+			add(object{item: item, revision: q.Revision, foreign: originOf(d, "", q.Name), omits: omissionsOfQueue(q)})
 		})
 	}),
 	put: putQueue,
@@ -149,6 +156,17 @@ var queueKind = define(kindOf[*api.QueueItem]{
 	keeps: unlistedGroups,
 	loses: losses{onRemoval: lossOfQueue, onPut: lossOfQueueChange},
 })
+
+func omissionsOfQueue(q *mq.Queue) []omission {
+	var messages, paused uint64
+	for _, group := range q.Groups {
+		messages += group.Waiting + group.Held + group.Delayed + group.Prepared + group.Dead
+		if group.Paused {
+			paused++
+		}
+	}
+	return []omission{{"messages", messages}, {"pauses of consumer groups", paused}}
+}
 
 func putQueue(p *plan, q *api.QueueItem, old *object) error {
 	if err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision}); err != nil {

@@ -3,18 +3,14 @@ package manifest
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	hostsservice "nekoq/hosts"
 	hosts "nekoq/hosts/api"
 	"nekoq/manifest/api"
-	namingservice "nekoq/naming"
-	naming "nekoq/naming/api"
 	numgen "nekoq/numgen/api"
 	pipelines "nekoq/pipelines/api"
 	jobs "nekoq/scheduling/api"
 	alerts "nekoq/services/alerts/api"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -24,7 +20,10 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 	name: func(g *numgen.CreateRequest) string { return g.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &numgen.List, &numgen.ListRequest{}, func(g *numgen.Generator) {
-			add(object{item: &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options}})
+			add(object{
+				item:  &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options},
+				omits: []omission{oneIf(g.Options.Start != 0, "counters")},
+			})
 		})
 	},
 	put: putGenerator,
@@ -52,46 +51,6 @@ func putGenerator(p *plan, g *numgen.CreateRequest, old *object) error {
 		return err
 	}
 	return run(p, &numgen.Create, g)
-}
-
-var serviceKind = define(kindOf[*api.ServiceItem]{
-	list: "services",
-	name: func(s *api.ServiceItem) string { return inArea(s.Area, strings.ToLower(s.Name)) },
-	read: readServices,
-	put: func(p *plan, s *api.ServiceItem, old *object) error {
-		return run(p, &naming.SetService, &naming.SetServiceRequest{
-			Service:     s.Name,
-			Area:        s.Area,
-			ServiceSpec: s.ServiceSpec,
-			IfRevision:  &old.revision,
-		})
-	},
-	remove: func(p *plan, s *api.ServiceItem, _ *object) error {
-		return run(p, &naming.DeleteService, &naming.DeleteServiceRequest{Service: s.Name, Area: s.Area})
-	},
-	loses: onlyDefinition, // its instances stay
-})
-
-// readServices reads the state and checks the permissions itself, because naming.List responds from memory,
-// which knows no draft.
-func readServices(d *draft, add func(object)) error {
-	if _, err := d.operation(naming.List.Name); err != nil {
-		return err
-	}
-
-	for _, s := range peek(d, namingservice.Definitions) {
-		name := naming.ResourceOf(s.Area, strings.ToLower(s.Name))
-		read := auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", Name: name}}
-		if !d.may([]auth.Demand{read}) {
-			d.incomplete = hiddenByPermissions
-			continue
-		}
-		add(object{
-			item:     &api.ServiceItem{Name: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec},
-			revision: s.Revision,
-		})
-	}
-	return nil
 }
 
 var calendarKind = define(kindOf[*api.CalendarItem]{
@@ -143,6 +102,7 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 				revision: j.Revision,
 				owner:    &j.State.Owner,
 				inputs:   blocked(j.State.Blocked),
+				omits:    []omission{oneIf(j.State.Paused, "pauses"), oneIf(j.State.LastRun != "" || j.State.Running > 0, "histories of runs")},
 			})
 		})
 	},
@@ -169,6 +129,11 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 				owner:    &p.Owner,
 				inputs:   blocked(p.Reason),
 				idle:     p.Reason != "",
+				omits: []omission{
+					oneIf(p.Desired == pipelines.Stopped, "stops"),
+					oneIf(p.Counts.Read > 0, "positions"),
+					oneIf(p.ConvertsAMQP, "conversions of AMQP messages, which only pipelines of an earlier release have"),
+				},
 			})
 		})
 	},
@@ -233,12 +198,17 @@ var appKind = define(kindOf[*api.AppItem]{
 				owner:  &a.Owner,
 				inputs: inputs,
 				idle:   a.Blocked != "" && a.Current == 0,
+				omits: []omission{
+					{"packages", uint64(len(a.Latest.Spec.Package))},
+					oneIf(a.State == hosts.AppStopped, "stops"),
+					oneIf(a.Latest.Number > 1, "histories of releases"),
+				},
 			})
 		})
 	},
 	put:    putApp,
 	remove: func(p *plan, a *api.AppItem, _ *object) error { return run(p, &hosts.DeleteApp, &a.AppRef) },
-	loses: losses{onRemoval: lossOfApp, onPut: losesNothing},
+	loses:  losses{onRemoval: lossOfApp, onPut: losesNothing},
 })
 
 // putApp lets the draft have the packages that a dry run takes as uploaded, and then applies the app.
@@ -268,5 +238,5 @@ var alertKind = define(kindOf[*alerts.Rule]{
 		return run(p, &alerts.SetRule, r)
 	},
 	remove: func(p *plan, r *alerts.Rule, _ *object) error { return run(p, &alerts.DeleteRule, &r.Ref) },
-	loses: onlyDefinition,
+	loses:  onlyDefinition,
 })

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 )
 
 // instanceLimit enforces naming.max_instances, which the top areas share. It counts the instances of both stores.
@@ -168,7 +169,14 @@ func (s *Service) admitInstances(ctx context.Context, list []registry.Registrati
 	if s.isSelf(ctx, list) || ctx.Value(replacingKey{}) != nil {
 		return func() {}, nil
 	}
-	return s.instanceLimit.admit(instanceChange{register: list})
+
+	release, err = s.instanceLimit.admit(instanceChange{register: list})
+	if err == nil && replica.DraftOf(ctx) != nil {
+		// The limit does not see a draft's instances, so they stay reserved until it ends.
+		context.AfterFunc(ctx, release)
+		return func() {}, nil
+	}
+	return release, err
 }
 
 // isSelf reports whether this node is registering itself.

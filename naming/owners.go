@@ -16,6 +16,9 @@ import (
 // token that may write the service can register, report and deregister.
 const consulClientPrefix = "consul/"
 
+// consulDataPrefix begins the data of an instance that the Consul listener has registered.
+const consulDataPrefix = `{"consul":`
+
 // isUpgraded reports whether every node can read owners and encrypted checks.
 func (s *Service) isUpgraded() bool { return hasVersion(s.deps.Replica, clusterversion.InstanceOwners) }
 
@@ -80,7 +83,7 @@ func (s *Service) authorizeRegistration(ctx context.Context, client string, x *r
 	lower := strings.ToLower(x.Service)
 	namesAgent := strings.HasPrefix(client, consulClientPrefix)
 	_, err := s.authorizeInstance(ctx, x.Area, lower, x.Spec.ID)
-	if err != nil || (!namesAgent && !strings.HasPrefix(x.Spec.Data, `{"consul":`)) || auth.FromContext(ctx).Door == "consul" {
+	if err != nil || (!namesAgent && !strings.HasPrefix(x.Spec.Data, consulDataPrefix)) || auth.FromContext(ctx).Door == "consul" {
 		return err
 	}
 

@@ -34,7 +34,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		}
 	}
 
-	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
+	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times, areas: auth.FromContext(ctx).Areas}
 	list := make([]registry.Registration, len(req.Instances))
 	owner := s.ownerFor(ctx, client)
 	persistent := 0

@@ -25,8 +25,8 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	area, drafted := cmp.Or(req.Area, rootArea), auth.FromContext(ctx).Areas
-	if _, err := s.checkArea("area", area); err != nil && (drafted == nil || drafted.Levels(area) == nil) {
+	area, err := s.checkAreaOrDrafted(auth.FromContext(ctx).Areas, "area", req.Area)
+	if err != nil {
 		return nil, err
 	}
 	if !(req.Protect >= 0 && req.Protect <= 1) {
@@ -68,14 +68,6 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		return nil, err
 	}
 	return &api.Defined{Name: row.Title, Area: area, ServiceSpec: apiSpec(&row.Spec), Revision: row.Revision}, nil
-}
-
-// Definitions returns the service definitions of a view, with their secrets hidden.
-func Definitions(v *state.View) (all []api.Defined) {
-	v.Frozen(table.IndexName).(*table.Directory).AllServices(func(area, _ string, x *table.Service) {
-		all = append(all, api.Defined{Name: x.Title, Area: area, ServiceSpec: apiSpec(&x.Spec), Revision: x.Revision})
-	})
-	return all
 }
 
 // DeleteService deletes a service definition. Its instances remain.

@@ -48,6 +48,14 @@ func (s *Service) checkArea(field, area string) (string, error) {
 	return area, nil
 }
 
+// checkAreaOrDrafted is checkArea for a request that may be part of a draft, which has a tree of its own.
+func (s *Service) checkAreaOrDrafted(drafted auth.AreaTree, field, area string) (string, error) {
+	if drafted != nil && area != "" && drafted.Levels(area) != nil {
+		return area, nil
+	}
+	return s.checkArea(field, area)
+}
+
 // callerIP returns the IP address in given, or the caller's if given is empty. It is the default address
 // of an instance.
 func callerIP(ctx context.Context, given string) string {
@@ -68,6 +76,7 @@ type normalizer struct {
 	cfg    *Config
 	caller string
 	times  api.Times
+	areas  auth.AreaTree // of a draft, or nil
 }
 
 // CheckInstance returns an error if no node would accept an instance, whatever its settings.
@@ -81,7 +90,7 @@ func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry
 	if err := api.CheckService(prefix+"service", r.Service); err != nil {
 		return out, err
 	}
-	if out.Area, err = n.s.checkArea(prefix+"area", r.Area); err != nil {
+	if out.Area, err = n.s.checkAreaOrDrafted(n.areas, prefix+"area", r.Area); err != nil {
 		return out, err
 	}
 	in := r.InstanceSpec // copy, so that the request is not modified
@@ -166,10 +175,18 @@ func (n *normalizer) normalizeEndpoint(prefix string, in *api.InstanceSpec) erro
 	return checkID(prefix+"id", in.ID)
 }
 
+// IsWildcard reports whether an address of a registration stands for that of the caller.
+func IsWildcard(address string) bool {
+	switch address {
+	case "", "*", "0.0.0.0", "::", "[::]":
+		return true
+	}
+	return false
+}
+
 // normalizeAddress returns the canonical form of an address. A wildcard is replaced by the caller's address.
 func (n *normalizer) normalizeAddress(given string) (address string, ok bool) {
-	switch given {
-	case "", "*", "0.0.0.0", "::", "[::]":
+	if IsWildcard(given) {
 		return n.caller, true
 	}
 

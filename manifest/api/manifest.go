@@ -15,6 +15,7 @@ import (
 	jobs "nekoq/scheduling/api"
 	alerts "nekoq/services/alerts/api"
 	areas "nekoq/warehouse/areas/api"
+	config "nekoq/warehouse/config/api"
 )
 
 // Manifest describes definitions. An item has its name and the fields of the request that sets it. A field
@@ -26,6 +27,8 @@ type Manifest struct {
 	Roles           []RoleItem             `json:"roles,omitempty" maxCount:"50000" doc:"Roles."`
 	Users           []UserItem             `json:"users,omitempty" maxCount:"50000" doc:"Users."`
 	ServiceAccounts []AccountItem          `json:"service_accounts,omitempty" maxCount:"50000" doc:"Service accounts, without their keys."`
+	UserGroups      []UserGroupItem        `json:"user_groups,omitempty" maxCount:"50000" doc:"Groups of users and service accounts."`
+	Quotas          []QuotaItem            `json:"quotas,omitempty" maxCount:"50000" doc:"Quotas of key prefixes."`
 	Generators      []numgen.CreateRequest `json:"generators,omitempty" maxCount:"50000" doc:"ID generators."`
 	VirtualHosts    []VirtualHostItem      `json:"virtual_hosts,omitempty" maxCount:"50000" doc:"Virtual hosts."`
 	Topics          []TopicItem            `json:"topics,omitempty" maxCount:"50000" doc:"Topics."`
@@ -35,13 +38,16 @@ type Manifest struct {
 	Policies        []PolicyItem           `json:"policies,omitempty" maxCount:"50000" doc:"Policies of queues and exchanges."`
 	ConfigGroups    []ConfigGroupItem      `json:"config_groups,omitempty" maxCount:"50000" doc:"Settings of configuration groups."`
 	Config          []ConfigItem           `json:"config,omitempty" maxCount:"50000" doc:"Published configuration items."`
+	Scopes          []ScopeItem            `json:"scopes,omitempty" maxCount:"50000" doc:"Scopes, which select the area of a configuration client."`
 	Services        []ServiceItem          `json:"services,omitempty" maxCount:"50000" doc:"Service definitions, without their instances."`
+	Instances       []InstanceItem         `json:"instances,omitempty" maxCount:"50000" doc:"Persistent instances of services."`
 	Calendars       []CalendarItem         `json:"calendars,omitempty" maxCount:"50000" doc:"Calendars of jobs."`
 	Limits          []LimitItem            `json:"limits,omitempty" maxCount:"50000" doc:"Concurrency limits of jobs."`
 	Jobs            []jobs.NamedSpec       `json:"jobs,omitempty" maxCount:"50000" doc:"Jobs."`
 	Pipelines       []PipelineItem         `json:"pipelines,omitempty" maxCount:"50000" doc:"Pipelines."`
 	Apps            []AppItem              `json:"apps,omitempty" maxCount:"50000" doc:"Apps."`
 	Alerts          []alerts.Rule          `json:"alerts,omitempty" maxCount:"50000" doc:"Alert rules."`
+	Sampling        []SamplingItem         `json:"sampling,omitempty" maxCount:"50000" doc:"Sampling rates of traces."`
 }
 
 // Lists yields the name and the slice of each list.
@@ -99,6 +105,23 @@ type AccountItem struct {
 type UserItem struct {
 	AccountItem
 	Password *string `json:"password,omitempty" maxBytes:"1024" secret:"true" doc:"Password; an empty one removes it. Without this field, the user keeps the password."`
+}
+
+// UserGroupItem describes a user group.
+type UserGroupItem struct {
+	Name        string   `json:"name" maxBytes:"1024" doc:"Name of the group."`
+	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the group."`
+	Members     []string `json:"members,omitempty" maxCount:"10000" maxBytes:"1024" doc:"Complete list of its members: users, and service accounts as service/NAME."`
+	Roles       []string `json:"roles,omitempty" maxCount:"1000" maxBytes:"1024" doc:"Complete list of the roles that its members get."`
+}
+
+// QuotaItem describes the quota of a key prefix, which identifies it. It has at least one limit.
+type QuotaItem struct {
+	Prefix     string `json:"prefix" maxBytes:"8192" doc:"Key prefix that the quota applies to. Empty means all keys."`
+	MaxBytes   uint64 `json:"max_bytes,omitempty" doc:"Maximum total size of the keys and their current values, in bytes. Default: no limit."`
+	MaxKeys    uint64 `json:"max_keys,omitempty" doc:"Maximum number of keys. Default: no limit."`
+	MaxWatches uint64 `json:"max_watches,omitempty" doc:"Maximum open watches per node. Default: no limit."`
+	WriteRate  uint64 `json:"write_rate,omitempty" doc:"Maximum puts per second. Default: no limit."`
 }
 
 // VirtualHostItem describes a virtual host.
@@ -161,11 +184,25 @@ type ConfigItem struct {
 	Schema      string  `json:"schema,omitempty" maxBytes:"262144" doc:"JSON Schema, as text, that the content must match."`
 }
 
+// ScopeItem describes a scope of the configuration.
+type ScopeItem struct {
+	Name     string      `json:"name" maxBytes:"128" doc:"Name of the scope."`
+	Priority int         `json:"priority,omitempty" doc:"Evaluation order: highest priority first, then by name. Default: 0."`
+	Rule     config.Rule `json:"rule" doc:"Rule that selects the clients of the scope."`
+	Area     string      `json:"area" maxBytes:"128" doc:"Area assigned to matching clients that specify none."`
+}
+
 // ServiceItem describes a service of the discovery.
 type ServiceItem struct {
 	Name string `json:"name" maxBytes:"255" doc:"Service name."`
 	Area string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	naming.ServiceSpec
+}
+
+// InstanceItem describes a persistent instance, which its area, service and ID identify. It is persistent without
+// the field of that name, and needs an address that is no wildcard.
+type InstanceItem struct {
+	naming.Registration
 }
 
 // CalendarItem describes a calendar.
@@ -192,4 +229,10 @@ type PipelineItem struct {
 type AppItem struct {
 	hosts.AppRef
 	hosts.AppSpec
+}
+
+// SamplingItem describes the sampling rate of a service, which identifies it.
+type SamplingItem struct {
+	Service string   `json:"service,omitempty" maxBytes:"256" doc:"Name of the service. Omit it for the default of all services."`
+	Rate    *float64 `json:"rate" minimum:"0" maximum:"1" doc:"Probability with which a trace is recorded, from 0 to 1."`
 }

@@ -63,7 +63,7 @@ func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	applied, err := client.Call(ctx, c, &api.Apply, req)
-	if req.Check && isUnknownField(err, "check") { // an earlier release, where a check needs the permission to write
+	if req.Check && errs.Has(err, errs.UnknownField) { // an earlier release, where a check needs the permission to write
 		dryRun := *req
 		dryRun.Check = false
 		applied, err = client.Call(ctx, c, &api.Apply, &dryRun)
@@ -76,10 +76,6 @@ func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManife
 		f.values.HideChanges(change.Fields)
 	}
 	return applied, nil
-}
-
-func isUnknownField(err error, name string) bool {
-	return errs.Has(err, errs.InvalidArgument) && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == name })
 }
 
 // resolvePackages puts hashes in place of the paths of packages. An export has hashes already.

@@ -140,7 +140,8 @@ func ExportCommand(s *invocation.State) *cobra.Command {
 	return &cobra.Command{
 		Use: "export [LIST...]", Short: "Print the definitions of all services as a manifest",
 		Long: `Print the definitions that you may read, as a file for "nekoq apply". It has no data, such as keys or
-messages. Secrets appear as (hidden), which keeps the stored value when it is applied.`,
+messages, and names on standard error all that it leaves out. Secrets appear as (hidden), which keeps the
+stored value when it is applied.`,
 		Example: "  nekoq export > shop.yaml\n  nekoq export topics queues bindings -o json",
 		Args:    cobra.ArbitraryArgs, ValidArgs: slices.Sorted(maps.Keys(maps.Collect(new(api.Manifest).Lists()))),
 		RunE: s.RunWithLongTimeout(func(ctx context.Context, c *client.Client, lists []string) error {

@@ -33,7 +33,7 @@ func compareHook(user string, old *object, sent hook, stored table.Item) *compar
 
 func TestASecretIsUnchangedOnlyWithItsReceipt(t *testing.T) {
 	first := compareHook("ann", &object{}, hook{URL: "a", Secret: "right"}, table.Item{})
-	require.True(t, first.updateRecord("", ""))
+	require.True(t, first.updateRecord())
 	stored := table.Item{Receipt: first.stored.Receipt, Revision: 5}
 
 	for name, c := range map[string]struct {
@@ -73,7 +73,7 @@ func TestUnchangedWorkIsCommittedForANewOwner(t *testing.T) {
 		got := compareHook(c.caller.User, storedHook("a", c.revision), hook{URL: "a", Secret: outgoing.Hidden}, stored)
 		got.takeOver(c.caller, r)
 		require.Equal(t, c.changed, got.changed, name)
-		require.Equal(t, c.changed, got.updateRecord("", ""), name)
+		require.Equal(t, c.changed, got.updateRecord(), name)
 		require.Equal(t, c.receipt, got.stored.Receipt, name)
 		require.Len(t, r.Notes, c.notes, name)
 	}
@@ -95,5 +95,33 @@ func TestWorkThatCannotRunReplacesNoneThatCan(t *testing.T) {
 		got := compareHook("ann", c.old, hook{URL: "a", Secret: outgoing.Hidden}, table.Item{})
 		got.entry.awaited = replica.ErrAwaited
 		require.Equal(t, c.rejected, got.checkUsable(c.pruning) != nil, name)
+	}
+}
+
+func TestAReceiptShowsThatAManifestHasSuppliedTheSecrets(t *testing.T) {
+	keys := seal.NewKeyring(seal.Key{1})
+	current := receipts{keys: keys, user: "ann", withSalt: true}
+	earlier := receipts{keys: keys, user: "ann"}
+	hook := &object{item: "hook", revision: 5}
+	user := &object{item: "user", salt: []byte("hash")}
+
+	for name, c := range map[string]struct {
+		issuer    receipts
+		then, now *object
+		sentAll   bool
+		want      bool
+	}{
+		"all secrets":                  {current, hook, hook, true, true},
+		"only some":                    {current, hook, hook, false, false},
+		"changed since":                {current, hook, &object{item: "hook", revision: 6}, true, false},
+		"a password":                   {current, user, user, true, true},
+		"a password that was replaced": {current, user, &object{item: "user", salt: []byte("other")}, true, false},
+		"of an earlier release":        {earlier, hook, hook, true, true},
+		"its password":                 {earlier, user, user, true, false},
+	} {
+		stored := &table.Item{ID: "list/name", Revision: 5}
+		stored.Receipt = c.issuer.issue(stored.ID, c.then, "secrets", c.sentAll)
+		require.Equal(t, c.want, receipts{keys: keys, user: "bob"}.covers(stored, c.now), name)
+		require.True(t, current.verify(stored, c.then, "secrets"), name)
 	}
 }

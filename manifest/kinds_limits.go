@@ -1,6 +1,8 @@
 package manifest
 
 import (
+	"math"
+	"slices"
 	"unicode/utf8"
 
 	"nekoq/manifest/api"
@@ -22,24 +24,46 @@ var quotaKind = define(kindOf[*api.QuotaItem]{
 	list: "quotas",
 	name: func(q *api.QuotaItem) string { return nameOrAll(q.Prefix) },
 	read: func(d *draft, add func(object)) error {
-		return each(d, &kv.ListQuotas, &operation.Empty{}, func(q *kv.QuotaUse) {
-			add(object{
-				item:    &api.QuotaItem{Prefix: q.Prefix, MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate},
-				foreign: when(!utf8.ValidString(q.Prefix), "whose prefix is not UTF-8"),
-			})
-		})
+		return each(d, &kv.ListQuotas, &operation.Empty{}, func(q *kv.QuotaUse) { add(quotaObject(&q.Quota)) })
 	},
-	put: func(p *plan, q *api.QuotaItem, _ *object) error {
-		if *q == (api.QuotaItem{Prefix: q.Prefix}) { // the operation would delete the quota
-			return errs.New(errs.InvalidArgument, "it has no limit; set max_bytes, max_keys, max_watches or write_rate, or remove the item")
-		}
-		return run(p, &kv.SetQuota, &kv.Quota{Prefix: q.Prefix, MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate})
-	},
+	put: putQuota,
 	remove: func(p *plan, q *api.QuotaItem, _ *object) error {
 		return run(p, &kv.SetQuota, &kv.Quota{Prefix: q.Prefix})
 	},
 	loses: onlyDefinition, // a lower quota only rejects writes
 })
+
+func quotaObject(q *kv.Quota) object {
+	limit := func(n uint64) int64 { return int64(min(n, math.MaxInt64)) }
+	return object{
+		item: &api.QuotaItem{
+			Prefix:     q.Prefix,
+			MaxBytes:   limit(q.MaxBytes),
+			MaxKeys:    limit(q.MaxKeys),
+			MaxWatches: limit(q.MaxWatches),
+			WriteRate:  limit(q.WriteRate),
+		},
+		foreign: when(!utf8.ValidString(q.Prefix), "whose prefix is not UTF-8"),
+	}
+}
+
+func putQuota(p *plan, q *api.QuotaItem, _ *object) error {
+	limits := []int64{q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate}
+	if slices.Min(limits) < 0 {
+		return errs.New(errs.InvalidArgument, "it has the negative limit %d; leave out a limit that is not wanted", slices.Min(limits))
+	}
+	if slices.Max(limits) == 0 { // the operation would delete the quota
+		return errs.New(errs.InvalidArgument, "it has no limit; set max_bytes, max_keys, max_watches or write_rate, or remove the item")
+	}
+
+	return run(p, &kv.SetQuota, &kv.Quota{
+		Prefix:     q.Prefix,
+		MaxBytes:   uint64(q.MaxBytes),
+		MaxKeys:    uint64(q.MaxKeys),
+		MaxWatches: uint64(q.MaxWatches),
+		WriteRate:  uint64(q.WriteRate),
+	})
+}
 
 var samplingKind = define(kindOf[*api.SamplingItem]{
 	list: "sampling",

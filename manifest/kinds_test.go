@@ -21,6 +21,14 @@ func TestEveryListHasOneKind(t *testing.T) {
 	require.ElementsMatch(t, lists, ofKinds)
 }
 
+// TestManifestLosses of package server tries what these declare.
+func TestEveryKindDeclaresItsLosses(t *testing.T) {
+	for _, k := range kinds {
+		require.NotNil(t, k.loses.onRemoval, k.list)
+		require.NotNil(t, k.loses.onPut, k.list)
+	}
+}
+
 func TestAConfigItemHasOneFormOfAddress(t *testing.T) {
 	for _, c := range []api.ConfigItem{
 		{Name: "default/shop/db/url"},

@@ -139,38 +139,25 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 	},
 	put: putPipeline,
 	remove: func(p *plan, item *api.PipelineItem, _ *object) error {
-		if err := keepSourceQueueEmpty(p, item); err != nil {
-			return err
+		if item.Source.Topic != "" {
+			if err := p.keepEmpty("", pipelines.SourceQueue(item.Name, &item.Source)); err != nil {
+				return err
+			}
 		}
 		p.parts = append(p.parts, partsOf(item)...)
 		return run(p, &pipelines.Delete, &item.Ref)
 	},
-	loses: losses{onRemoval: lossOfPipeline, onPut: lossOfSourceQueue},
+	loses: losses{onRemoval: lossOfPipeline, onPut: losesNothing}, // another source needs a reset, which no item has
 })
 
-// keepSourceQueueEmpty precedes the end of a pipeline's source, which deletes the queue of a topic source.
-func keepSourceQueueEmpty(p *plan, item *api.PipelineItem) error {
-	if item.Source.Topic == "" {
-		return nil
-	}
-	return p.keepEmpty("", pipelines.SourceQueue(item.Name, &item.Source))
-}
-
 func putPipeline(p *plan, item *api.PipelineItem, old *object) error {
-	was, exists := old.item.(*api.PipelineItem)
-	if exists && pipelines.SourceQueue(item.Name, &item.Source) != pipelines.SourceQueue(was.Name, &was.Source) {
-		if err := keepSourceQueueEmpty(p, was); err != nil {
-			return err
-		}
-	}
-
 	stepsBefore := len(p.Steps)
 	err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
 
 	// Any command beside the pipeline's own has created one of its topics, its queue or its binding.
 	// That is a change even if the pipeline reads the same.
 	createdParts := len(p.Steps) > stepsBefore+1
-	if createdParts && exists {
+	if createdParts && old.exists() {
 		old.inputs["topology"] = "incomplete"
 	}
 	return err

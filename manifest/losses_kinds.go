@@ -148,23 +148,17 @@ func lossOfPolicy(a *assessment, e *entry) (lost []string, err error) {
 
 func lossOfPipeline(a *assessment, e *entry) ([]string, error) {
 	pipeline := e.old.listed.(*pipelines.Pipeline)
-	if pipelines.SourceQueue(pipeline.Name, &pipeline.Spec.Source) != "" { // the queue is its position
-		return lossOfSourceQueue(a, e)
-	}
-	return amount("it has a position, so a new pipeline would start over; it has read records", pipeline.Counts.Read), nil
-}
-
-// lossOfSourceQueue is also for a change, because the queue of a topic source ends with that source.
-func lossOfSourceQueue(a *assessment, e *entry) ([]string, error) {
-	was, existed := e.old.item.(*api.PipelineItem)
-	if !existed || was.Source.Topic == "" {
+	source := &pipeline.Spec.Source
+	switch {
+	case source.Topic != "":
+		return amount("its queue holds messages", mqservice.MessagesOfQueue(a.Before, pipelines.SourceQueue(pipeline.Name, source))), nil
+	case source.Queue != "": // that queue stays, and is its position
+		return nil, nil
+	case pipeline.Counts.Read > 0:
+		return []string{fmt.Sprintf("it has a position (after %d records), so a new pipeline would start over", pipeline.Counts.Read)}, nil
+	default:
 		return nil, nil
 	}
-	queue := pipelines.SourceQueue(was.Name, &was.Source)
-	if !a.DeletesQueue(queue) {
-		return nil, nil
-	}
-	return amount("its queue is deleted, and holds messages", mqservice.MessagesOfQueue(a.Before, queue)), nil
 }
 
 func lossOfApp(a *assessment, e *entry) ([]string, error) {

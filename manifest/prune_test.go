@@ -25,29 +25,39 @@ func TestWhatBecomesOfADroppedItem(t *testing.T) {
 	rules := newPruneRules(&api.ApplyManifestRequest{Manifest: api.Manifest{Set: "shop", Pipelines: []api.PipelineItem{pipeline}}})
 
 	own := recordIn("queues/work", "shop")
+	shared := recordIn("queues/work", "shop", "billing")
+	droppedByBoth := recordIn("queues/work", "shop", "billing")
+	setMembership(droppedByBoth, "billing", table.Membership{Dropped: true})
+
 	for name, c := range map[string]struct {
-		stored   *table.Item
-		object   *object
-		complete bool
-		want     pruneAction
+		member member
+		want   pruneAction
+		reason string
 	}{
-		"only in this set":        {own, &object{}, true, deleteObject},
-		"beside hidden ones":      {own, &object{}, false, deleteObject},
-		"gone":                    {own, nil, true, leaveSet},
-		"gone or hidden":          {own, nil, false, keepInSet},
-		"built in":                {own, &object{builtIn: true}, true, leaveSet},
-		"also in another set":     {recordIn("queues/work", "shop", "billing"), &object{}, true, leaveSet},
-		"a listed pipeline's own": {recordIn(partsOf(&pipeline)[0], "shop"), &object{}, true, leaveSet},
+		"only in this set":        {member{Item: own, object: &object{}}, deleteObject, ""},
+		"gone":                    {member{Item: own}, leaveSet, ""},
+		"gone or hidden":          {member{Item: own, hidden: true}, keepInSet, ""},
+		"built in":                {member{Item: own, object: &object{builtIn: true}}, leaveSet, "built in"},
+		"also in another set":     {member{Item: shared, object: &object{}}, markDropped, `the set "billing" lists it too`},
+		"dropped by that set too": {member{Item: droppedByBoth, object: &object{}}, deleteObject, ""},
+		"a listed pipeline's own": {member{Item: recordIn(partsOf(&pipeline)[0], "shop"), object: &object{}}, leaveSet, "pipelines/copy"},
 	} {
-		require.Equal(t, c.want, rules.action(c.stored, c.object, c.complete), name)
+		action, reason := rules.action(&c.member)
+		require.Equal(t, c.want, action, name)
+		require.Contains(t, reason, c.reason, name)
+		require.Equal(t, c.reason == "", reason == "", name)
 	}
 }
 
 func TestAnItemThatMayBeMissingByMistakeHasAWarning(t *testing.T) {
 	stored := recordIn("queues/work", "shop")
-	require.Contains(t, pruneRules{set: "shop", source: "/home/shop.yaml"}.warning(stored, &object{}), "applied from /srv/shop.yaml")
-	require.Contains(t, pruneRules{set: "shop"}.warning(stored, &object{foreign: ofAMQP}), "an export leaves it out")
-	require.Empty(t, pruneRules{set: "shop"}.warning(stored, &object{}))
+	doubt := func(source string, o *object) string {
+		p := &plan{applier: &applier{set: "shop", source: source}}
+		return p.doubt(&member{Item: stored, object: o})
+	}
+	require.Contains(t, doubt("/home/shop.yaml", &object{}), "applied from /srv/shop.yaml")
+	require.Contains(t, doubt("", &object{foreign: ofAMQP}), "an export leaves it out")
+	require.Empty(t, doubt("", &object{}))
 }
 
 func TestADeletionNamesTheFirstObjectThatNeedsIt(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -142,6 +143,24 @@ func TestApplyWritesOnlyWhatDiffers(t *testing.T) {
 	require.Equal(t, []string{"changed areas/eu"}, actionsOf(out))
 	require.Equal(t, []fielddiff.FieldChange{{Path: "description", After: `"Europe"`}}, out.Changes[0].Fields)
 	require.Equal(t, "Europe", f.export().Areas[0].Description)
+}
+
+// laterClock is ahead of the clock that stamps the commands.
+type laterClock struct {
+	clock.Clock
+	by time.Duration
+}
+
+func (c laterClock) Now() time.Time { return c.Clock.Now().Add(c.by) }
+
+func TestAnApplyThatChangesNothingIsRecordedOnceAnHour(t *testing.T) {
+	f := newFixture(t)
+	req := withAreas("shop", area{Name: "eu"})
+	f.apply(req)
+	require.Zero(t, f.apply(req).Revision)
+
+	f.service.deps.Clock = laterClock{clock.System(), idleApplyInterval}
+	require.NotZero(t, f.apply(req).Revision)
 }
 
 func TestADryRunWritesNothing(t *testing.T) {

@@ -32,13 +32,6 @@ func MessagesOfTopic(v *state.View, name string) (uint64, error) {
 	return table.MessagesOfTopic(v, &topic)
 }
 
-// DeletesQueue reports whether a queue exists before the change, and not after it.
-func (c Change) DeletesQueue(name string) bool {
-	_, existed := topology.Read(c.Before).GetQueue(name)
-	_, exists := topology.Read(c.After).GetQueue(name)
-	return existed && !exists
-}
-
 // TopicLosses returns the retained messages that a topic's new limits drop.
 func (c Change) TopicLosses(name string) ([]string, error) {
 	old, existed := topology.Read(c.Before).GetTopic(name)

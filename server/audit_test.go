@@ -52,6 +52,7 @@ var audited = []struct {
 	{"warehouse.put", "PUT", "/v1/warehouse/kv/leased?lease=7", "x", []string{"create key leased"}},
 	{"warehouse.lease_revoke", "DELETE", "/v1/warehouse/leases/7", "", []string{"delete key leased"}},
 	{"system.apply", "POST", "/v1/apply", `{"set":"shop","areas":[{"name":"applied"}]}`, []string{"create area applied", "change system manifest (shop)"}},
+	{"system.set_forget", "DELETE", "/v1/sets?set=shop", "", []string{"delete system manifest (shop)"}},
 	{"system.txn", "POST", "/v1/txn", `{"steps":[{"do":"areas.create","with":{"name":"us"}},{"do":"numgen.create","with":{"name":"both"}}]}`, []string{"create area us", "create id both"}},
 
 	{"config.publish", "POST", "/v1/warehouse/config/items/eu/shop/prices/publish", `{"content":"a=1","comment":"first"}`, []string{"publish config eu/shop/prices (first)"}},

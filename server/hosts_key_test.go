@@ -32,7 +32,7 @@ var hostKeyOperations = []string{
 	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list", "mq.vhost_list",
 
 	// These authorize each item.
-	"system.apply", "system.export",
+	"system.apply", "system.export", "system.set_list", "system.set_forget",
 
 	// Any caller may use these.
 	"system.ping", "hosts.agent_endpoints", "hosts.agent_enrol",

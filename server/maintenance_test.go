@@ -82,7 +82,7 @@ func TestMaintenanceRejectsAllNewWork(t *testing.T) {
 
 // An operator can always inspect the cluster and end the maintenance.
 func TestAdministrationIsServedInMaintenance(t *testing.T) {
-	newWork := []string{"system.txn", "system.apply", "system.export", "auth.import", "auth.import_digests"}
+	newWork := []string{"system.txn", "system.apply", "system.export", "system.set_list", "system.set_forget", "auth.import", "auth.import_digests"}
 	for _, o := range inProcess(t, nil).Operations() {
 		service, _, _ := strings.Cut(o.Name, ".")
 		if slices.Contains([]string{"system", "auth", "audit", "backup"}, service) {

@@ -277,6 +277,8 @@ func TestManifestItemsHaveTheFieldsOfTheirRequests(t *testing.T) {
 		"naming.service_set": "services service", "scheduling.calendar_set": "calendars calendar revision updated actor",
 		"scheduling.limit_set": "limits limit running revision updated actor", "scheduling.job_set": "jobs job",
 		"pipelines.apply": "pipelines dry_run reset", "apps.apply": "apps", "alerts.rule_set": "alerts",
+		"auth.group_set": "user_groups group add remove if_roles", "warehouse.quota_set": "quotas if_limits",
+		"config.scope_put": "scopes changed", "traces.sampling_set": "sampling",
 	}
 	fieldsOf := func(t reflect.Type) (names []string) {
 		for _, f := range reflect.VisibleFields(t) {

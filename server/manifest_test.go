@@ -270,6 +270,7 @@ queues: [{name: q}]
 webhooks: [{queue: q, url: "http://127.0.0.1:1/", secret: VALUE-of-the-webhook, headers: {authorization: VALUE}}]
 pipelines: [{name: p, source: {queue: q}, sink: {http: {url: "http://u:VALUE@127.0.0.1:1/"}}}]
 services: [{name: s, check: {type: http, target: /, headers: {Authorization: [VALUE]}}}]
+instances: [{service: i, addresses: [127.0.0.1], port: 1, checks: [{type: http, target: /, headers: {Authorization: [VALUE]}}]}]
 jobs: [{name: j, target: {http: {url: "http://127.0.0.1:1/", secret: VALUE}}}]
 alerts: [{name: a, on: host_offline, url: "http://127.0.0.1:1/", secret: VALUE}]`
 
@@ -283,7 +284,7 @@ func TestManifestSecrets(t *testing.T) {
 		m.apply(text, applyOptions{})
 		again, err := m.try(text, applyOptions{})
 		require.NoError(t, err)
-		assert.Equal(t, api.AppliedManifest{Changes: []api.ItemChange{}, Unchanged: 8}, *again)
+		assert.Equal(t, api.AppliedManifest{Changes: []api.ItemChange{}, Unchanged: 9}, *again)
 		assert.NotContains(t, m.export(), "VALUE")
 		assert.Empty(t, m.apply(m.export(), applyOptions{}))
 		assert.Contains(t, guesser.apply(text, applyOptions{DryRun: true}), "changed users/ann password", "a right guess is not confirmed")
@@ -313,7 +314,7 @@ func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
 		m.rejects("{name: j, description: (hidden), target: {http: {url: 'http://127.0.0.1:1', secret: (hidden)}}}", applyOptions{}, "send the secret again")
 		applied, err := m.try(exported, applyOptions{})
 		require.NoError(t, err)
-		assert.Len(t, applied.Notes, 6)
+		assert.Len(t, applied.Notes, 7)
 		assert.Equal(t, exported, m.export())
 		assert.Empty(t, m.apply(exported, applyOptions{}))
 
@@ -336,10 +337,11 @@ func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
 			call(t, m.Client, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{}),
 			call(t, m.Client, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "p"}),
 			call(t, m.Client, &namingapi.Query, &namingapi.QueryRequest{Service: "s"}),
+			call(t, m.Client, &namingapi.Query, &namingapi.QueryRequest{Service: "i"}),
 		} {
 			assert.Contains(t, fielddiff.Text(status), reason)
 		}
-		assert.Len(t, m.apply(withSecrets, applyOptions{DryRun: true}), 7)
+		assert.Len(t, m.apply(withSecrets, applyOptions{DryRun: true}), 8)
 	})
 }
 

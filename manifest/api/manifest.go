@@ -118,10 +118,10 @@ type UserGroupItem struct {
 // QuotaItem describes the quota of a key prefix, which identifies it. It has at least one limit.
 type QuotaItem struct {
 	Prefix     string `json:"prefix" maxBytes:"8192" doc:"Key prefix that the quota applies to. Empty means all keys."`
-	MaxBytes   uint64 `json:"max_bytes,omitempty" doc:"Maximum total size of the keys and their current values, in bytes. Default: no limit."`
-	MaxKeys    uint64 `json:"max_keys,omitempty" doc:"Maximum number of keys. Default: no limit."`
-	MaxWatches uint64 `json:"max_watches,omitempty" doc:"Maximum open watches per node. Default: no limit."`
-	WriteRate  uint64 `json:"write_rate,omitempty" doc:"Maximum puts per second. Default: no limit."`
+	MaxBytes   int64  `json:"max_bytes,omitempty" minimum:"0" doc:"Maximum total size of the keys and their current values, in bytes. Default: no limit."`
+	MaxKeys    int64  `json:"max_keys,omitempty" minimum:"0" doc:"Maximum number of keys. Default: no limit."`
+	MaxWatches int64  `json:"max_watches,omitempty" minimum:"0" doc:"Maximum open watches per node. Default: no limit."`
+	WriteRate  int64  `json:"write_rate,omitempty" minimum:"0" doc:"Maximum puts per second. Default: no limit."`
 }
 
 // VirtualHostItem describes a virtual host.

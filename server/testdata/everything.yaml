@@ -1,5 +1,18 @@
 # Every list, with each item before those that it refers to.
 set: shop
+sampling:
+  - {rate: 0.5}
+  - {service: checkout, rate: 0}
+instances:
+  - {service: Checkout, area: eu-west, addresses: [10.0.0.7], ports: [{name: http, port: 80}], tags: [old], checks: [{type: static}]}
+  - {service: db, id: main, addresses: [db.internal], port: 5432}
+scopes:
+  - {name: paris, priority: 2, area: eu-west, rule: {labels: {site: [paris]}}}
+quotas:
+  - {prefix: shop/, max_keys: 1000}
+  - {prefix: "", max_bytes: 1000000}
+user_groups:
+  - {name: packers, members: [service/checkout, ann], roles: [packer]}
 alerts:
   - {name: backlog, on: backlog, target: work, above: 20, topic: orders}
 apps:

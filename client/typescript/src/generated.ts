@@ -601,6 +601,8 @@ export interface AppliedApp {
 export interface AppliedManifest {
   /** The items that change, in the order in which they do. */
   changes: ItemChange[];
+  /** What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run. */
+  kept?: KeptItem[];
   /** What is left to do, such as secrets that have no value. */
   notes?: string[];
   /** Store revision after the change. Absent if nothing was written. */
@@ -620,6 +622,8 @@ export interface ApplyManifestRequest {
   bindings?: BindingItem[];
   /** Calendars of jobs. */
   calendars?: CalendarItem[];
+  /** Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared. */
+  check?: boolean;
   /** Published configuration items. */
   config?: ConfigItem[];
   /** Settings of configuration groups. */
@@ -628,10 +632,12 @@ export interface ApplyManifestRequest {
   confirmed?: string[];
   /** Return the changes without making them. */
   dry_run?: boolean;
-  /** Also make the deletions that have a warning, such as those of messages. */
+  /** Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys. */
   force?: boolean;
   /** ID generators. */
   generators?: CreateRequest[];
+  /** Persistent instances of services. */
+  instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
   /** Concurrency limits of jobs. */
@@ -644,8 +650,14 @@ export interface ApplyManifestRequest {
   prune?: boolean;
   /** Queues. */
   queues?: QueueItem[];
+  /** Quotas of key prefixes. */
+  quotas?: QuotaItem[];
   /** Roles. */
   roles?: RoleItem[];
+  /** Sampling rates of traces. */
+  sampling?: SamplingItem[];
+  /** Scopes, which select the area of a configuration client. */
+  scopes?: ScopeItem[];
   /** Service accounts, without their keys. */
   service_accounts?: AccountItem[];
   /** Service definitions, without their instances. */
@@ -658,6 +670,8 @@ export interface ApplyManifestRequest {
   topics?: TopicItem[];
   /** Hashes of the packages that a dry run takes as uploaded. */
   uploads?: string[];
+  /** Groups of users and service accounts. */
+  user_groups?: UserGroupItem[];
   /** Users. */
   users?: UserItem[];
   /** Virtual hosts. */
@@ -3085,6 +3099,39 @@ export interface Instance {
   zone?: string;
 }
 
+export interface InstanceItem {
+  /** IPv4 or IPv6 addresses or host names, the preferred one first. An empty list, 0.0.0.0, :: and * mean the caller's address. */
+  addresses?: string[];
+  /** Area of the service. Default: the area named default. */
+  area?: string;
+  /** Health checks, up to 64. The worst result determines the instance's status. */
+  checks?: Check[];
+  /** Opaque application data, up to 64 KiB. */
+  data?: string;
+  /** Keep the instance registered but send it no requests. */
+  disabled?: boolean;
+  /** Instance ID, unique within the service and area. Default: the first address and the port. */
+  id?: string;
+  /** Key-value metadata, up to 16 KiB in total (naming.max_metadata_bytes). */
+  metadata?: Record<string, string>;
+  /** Keep the instance until it is deregistered, regardless of its client. Changing it requires a leader, and health checks determine its status. */
+  persistent?: boolean;
+  /** Main port of the instance. Default: the first entry of ports. */
+  port?: number;
+  /** Named ports, up to 64. */
+  ports?: Port[];
+  /** Service name: 1 to 255 letters, digits, . _ - : or $; case-insensitive. */
+  service: string;
+  /** Tags: up to 1,024, each up to 16 KiB, and 256 KiB in total. */
+  tags?: string[];
+  /** Version of the application, such as 1.4.2. */
+  version?: string;
+  /** Share of requests relative to other instances. Default: 1. An instance with weight 0 gets no requests. */
+  weight?: number;
+  /** Zone in which the instance runs; callers in the same zone prefer it. */
+  zone?: string;
+}
+
 export interface Instances {
   /** Area that the instances come from: the requested area or an ancestor. */
   area: string;
@@ -3188,7 +3235,9 @@ export interface ItemChange {
   list: string;
   /** What identifies the item in its list. */
   name: string;
-  /** Why the change needs force. */
+  /** Other sets that list the item. Their next apply may undo the change. */
+  other_sets?: string[];
+  /** Why the change needs force: what it destroys, with the amounts, or why it may be a mistake. */
   warning?: string;
 }
 
@@ -3454,6 +3503,15 @@ export interface Kept {
   last?: string;
   /** Number of retained messages. */
   messages: number;
+}
+
+export interface KeptItem {
+  /** List of the item, such as users. */
+  list: string;
+  /** What identifies the item in its list. */
+  name: string;
+  /** What stays, why, and how to delete it. */
+  reason: string;
 }
 
 export interface Key {
@@ -4149,6 +4207,8 @@ export interface ManifestManifest {
   config_groups?: ConfigGroupItem[];
   /** ID generators. */
   generators?: CreateRequest[];
+  /** Persistent instances of services. */
+  instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
   /** Concurrency limits of jobs. */
@@ -4159,8 +4219,14 @@ export interface ManifestManifest {
   policies?: PolicyItem[];
   /** Queues. */
   queues?: QueueItem[];
+  /** Quotas of key prefixes. */
+  quotas?: QuotaItem[];
   /** Roles. */
   roles?: RoleItem[];
+  /** Sampling rates of traces. */
+  sampling?: SamplingItem[];
+  /** Scopes, which select the area of a configuration client. */
+  scopes?: ScopeItem[];
   /** Service accounts, without their keys. */
   service_accounts?: AccountItem[];
   /** Service definitions, without their instances. */
@@ -4169,12 +4235,41 @@ export interface ManifestManifest {
   set?: string;
   /** Topics. */
   topics?: TopicItem[];
+  /** Groups of users and service accounts. */
+  user_groups?: UserGroupItem[];
   /** Users. */
   users?: UserItem[];
   /** Virtual hosts. */
   virtual_hosts?: VirtualHostItem[];
   /** Webhooks of queues. */
   webhooks?: WebhookItem[];
+}
+
+export interface ManifestSet {
+  /** When it was last applied. An apply that changes nothing is recorded at most once an hour. */
+  applied?: string;
+  /** Its items, by list and name. */
+  items: ManifestSetItem[];
+  /** Name of the set. */
+  name: string;
+  /** Path from which its last apply derived the name, if it did. */
+  source?: string;
+  /** User who applied it last. Absent if only an earlier release has applied it. */
+  user?: string;
+}
+
+export interface ManifestSetItem {
+  /** List of the item, such as queues. */
+  list: string;
+  /** What identifies the item in its list. */
+  name: string;
+  /** listed: the set manages it. dropped: the set has pruned it, but it stayed for another set. missing: it was deleted in another way. */
+  state: "listed" | "dropped" | "missing";
+}
+
+export interface ManifestSetList {
+  /** Sets, by name. */
+  sets: ManifestSet[];
 }
 
 export interface Many {
@@ -5792,6 +5887,19 @@ export interface Quota {
   write_rate?: number;
 }
 
+export interface QuotaItem {
+  /** Maximum total size of the keys and their current values, in bytes. Default: no limit. */
+  max_bytes?: number;
+  /** Maximum number of keys. Default: no limit. */
+  max_keys?: number;
+  /** Maximum open watches per node. Default: no limit. */
+  max_watches?: number;
+  /** Key prefix that the quota applies to. Empty means all keys. */
+  prefix: string;
+  /** Maximum puts per second. Default: no limit. */
+  write_rate?: number;
+}
+
 export interface QuotaList {
   /** Quotas, sorted by prefix. */
   quotas: QuotaUse[];
@@ -6419,6 +6527,13 @@ export interface Sampling {
   service?: string;
 }
 
+export interface SamplingItem {
+  /** Probability with which a trace is recorded, from 0 to 1. */
+  rate: number | null;
+  /** Name of the service. Omit it for the default of all services. */
+  service?: string;
+}
+
 export interface SamplingList {
   /** Rate of the services that are not listed. */
   default: number;
@@ -6745,6 +6860,17 @@ export interface Scope {
   /** Fail if the scope already exists. */
   new?: boolean;
   /** Evaluation order: highest priority first, then by name. */
+  priority?: number;
+  /** Rule that selects the clients of the scope. */
+  rule: Rule;
+}
+
+export interface ScopeItem {
+  /** Area assigned to matching clients that specify none. */
+  area: string;
+  /** Name of the scope. */
+  name: string;
+  /** Evaluation order: highest priority first, then by name. Default: 0. */
   priority?: number;
   /** Rule that selects the clients of the scope. */
   rule: Rule;
@@ -7753,6 +7879,17 @@ export interface UserGroup {
   name: string;
   /** Roles that every member inherits. */
   roles: string[];
+}
+
+export interface UserGroupItem {
+  /** Description of the group. */
+  description?: string;
+  /** Complete list of its members: users, and service accounts as service/NAME. */
+  members?: string[];
+  /** Name of the group. */
+  name: string;
+  /** Complete list of the roles that its members get. */
+  roles?: string[];
 }
 
 export interface UserGroupList {
@@ -12321,6 +12458,8 @@ export interface SystemApplyInput {
   bindings?: BindingItem[];
   /** Calendars of jobs. */
   calendars?: CalendarItem[];
+  /** Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared. */
+  check?: boolean;
   /** Published configuration items. */
   config?: ConfigItem[];
   /** Settings of configuration groups. */
@@ -12329,10 +12468,12 @@ export interface SystemApplyInput {
   confirmed?: string[];
   /** Return the changes without making them. */
   dry_run?: boolean;
-  /** Also make the deletions that have a warning, such as those of messages. */
+  /** Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys. */
   force?: boolean;
   /** ID generators. */
   generators?: CreateRequest[];
+  /** Persistent instances of services. */
+  instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
   /** Concurrency limits of jobs. */
@@ -12345,8 +12486,14 @@ export interface SystemApplyInput {
   prune?: boolean;
   /** Queues. */
   queues?: QueueItem[];
+  /** Quotas of key prefixes. */
+  quotas?: QuotaItem[];
   /** Roles. */
   roles?: RoleItem[];
+  /** Sampling rates of traces. */
+  sampling?: SamplingItem[];
+  /** Scopes, which select the area of a configuration client. */
+  scopes?: ScopeItem[];
   /** Service accounts, without their keys. */
   service_accounts?: AccountItem[];
   /** Service definitions, without their instances. */
@@ -12359,6 +12506,8 @@ export interface SystemApplyInput {
   topics?: TopicItem[];
   /** Hashes of the packages that a dry run takes as uploaded. */
   uploads?: string[];
+  /** Groups of users and service accounts. */
+  user_groups?: UserGroupItem[];
   /** Users. */
   users?: UserItem[];
   /** Virtual hosts. */
@@ -12590,6 +12739,26 @@ export interface SystemServicesInput {
 }
 
 export type SystemServicesOutput = Services;
+
+/** Forget a set of manifests. */
+export interface SystemSetForgetInput {
+  /** Name of the set. */
+  set?: string;
+}
+
+export type SystemSetForgetOutput = ManifestSet;
+
+/** List the sets of manifests. */
+export interface SystemSetListInput {
+  /** Only this set. */
+  set?: string;
+  /** Only the items of this list, such as queues. */
+  list?: string;
+  /** Only the item of this name in the list. */
+  name?: string;
+}
+
+export type SystemSetListOutput = ManifestSetList;
 
 /** List a node's effective settings and their origins. */
 export interface SystemSettingsInput {
@@ -13593,6 +13762,8 @@ export interface Operations {
   "system-security": { request: SystemSecurityInput; response: SystemSecurityOutput };
   "system-security-change": { request: SystemSecurityChangeInput; response: SystemSecurityChangeOutput };
   "system-services": { request: SystemServicesInput; response: SystemServicesOutput };
+  "system-set-forget": { request: SystemSetForgetInput; response: SystemSetForgetOutput };
+  "system-set-list": { request: SystemSetListInput; response: SystemSetListOutput };
   "system-settings": { request: SystemSettingsInput; response: SystemSettingsOutput };
   "system-task": { request: SystemTaskInput; response: SystemTaskOutput };
   "system-task-cancel": { request: SystemTaskCancelInput; response: SystemTaskCancelOutput };
@@ -13964,6 +14135,8 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-security": { method: "GET", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-security-change": { method: "POST", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-services": { method: "GET", path: "/v1/system/services", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
+  "system-set-forget": { method: "DELETE", path: "/v1/sets", pathParams: [], queryParams: ["set"], body: null, idempotencyKey: true, streams: false },
+  "system-set-list": { method: "GET", path: "/v1/sets", pathParams: [], queryParams: ["set", "list", "name"], body: null, idempotencyKey: false, streams: false },
   "system-settings": { method: "GET", path: "/v1/system/settings", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-task": { method: "GET", path: "/v1/system/tasks/{id}", pathParams: ["id"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-task-cancel": { method: "DELETE", path: "/v1/system/tasks/{id}", pathParams: ["id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
@@ -14384,18 +14557,23 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "ConfigItem": { "area": "", "comment": "", "content": "", "content_type": "", "description": "", "group": "", "key": "", "name": "", "read_only": "", "schema": "", "secret": "" },
   "ConfigGroupItem": { "description": "", "name": "", "quotes": "" },
   "CreateRequest": { "description": "", "kind": "", "name": "", "options": "Options" },
+  "InstanceItem": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
   "LimitItem": { "description": "", "most": "", "name": "" },
   "PipelineItem": { "accept": "", "labels": "", "mode": "", "name": "", "on_error": "OnError", "parallel": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
   "PolicyItem": { "apply_to": "", "definition": "", "name": "", "operator": "", "pattern": "", "priority": "", "vhost": "" },
   "QueueItem": { "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "name": "", "settings": "", "ttl": "", "when_full": "" },
+  "QuotaItem": { "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },
   "RoleItem": { "description": "", "name": "", "rules": "" },
+  "SamplingItem": { "rate": "", "service": "" },
+  "ScopeItem": { "area": "", "name": "", "priority": "", "rule": "Rule" },
   "AccountItem": { "description": "", "disabled": "", "name": "", "networks": "", "roles": "" },
   "ServiceItem": { "area": "", "balance": "", "check": "Check", "description": "", "name": "", "owner": "", "protect": "" },
   "TopicItem": { "alternate": "", "dedupe_window": "", "description": "", "keep_age": "", "keep_bytes": "", "keep_messages": "", "kind": "", "level": "", "max_message_bytes": "", "name": "", "order_by": "", "producers": "" },
+  "UserGroupItem": { "description": "", "members": "", "name": "", "roles": "" },
   "UserItem": { "description": "", "disabled": "", "name": "", "networks": "", "password": "", "roles": "" },
   "VirtualHostItem": { "default_queue_type": "", "description": "", "max_bytes": "", "max_connections": "", "max_queues": "", "name": "", "tags": "" },
   "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
-  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "roles": "RoleItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
+  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },
   "system-clients": { "node": "" },
   "system-clients-redirect": { "address": "", "name": "", "node": "" },
@@ -14418,6 +14596,8 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-security": {  },
   "system-security-change": { "by_hand": "", "certificate": "", "change": "", "keep_old": "", "key": "", "self_signed": "" },
   "system-services": { "node": "" },
+  "system-set-forget": { "set": "" },
+  "system-set-list": { "set": "", "list": "", "name": "" },
   "system-settings": { "node": "" },
   "system-task": { "id": "" },
   "system-task-cancel": { "id": "" },

@@ -31,6 +31,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Meta, "manifest_meta")
 	reg.Table(Sets, "manifest_sets")
 	reg.Handle(KindRecord, "manifest_record", clusterversion.Batches, statetable.WithCommand(applyRecord))
+	state.Payload[Record](reg, KindRecord)
 	reg.Audited(KindRecord)
 	reg.Essential(KindRecord) // the other steps of its batch decide
 }

@@ -21,7 +21,6 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "shop", Base: 1, Items: []Item{item}})},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "late", Base: 1}), Refused: true},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "shop", Base: 2, Items: []Item{{ID: item.ID}}})},
-		{Kind: KindRecord, Payload: record.Encode(&applied), Refused: true},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.ManifestSets).Payload},
 		{Kind: KindRecord, Payload: record.Encode(&applied)},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "shop", Base: 100, Items: []Item{{ID: item.ID}}, Forget: true})},

@@ -102,7 +102,7 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
-	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples()))
+	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -233,5 +233,12 @@ func virtualHostSamples() []formats.Command {
 		{Kind: amqptable.KindImportDefinitions, Payload: record.Encode(&amqptable.ImportDefinitions{ // goes on after importSamples
 			Fence: migrationtable.Fence{System: amqptable.ImportSystem, Token: 69, Batch: 4}, Queues: []amqptable.QueueImport{{Name: "unclaimed"}},
 		})},
+	}
+}
+
+func keptDefaultGroupSamples() []formats.Command {
+	return []formats.Command{
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "awaited"})},
+		{Kind: topology.KindSetGroup, Payload: record.Encode(&topology.SetGroup{Queue: "awaited", Name: "reports", KeepDefault: true})},
 	}
 }

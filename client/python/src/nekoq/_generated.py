@@ -577,6 +577,8 @@ class AppliedApp(TypedDict):
 class AppliedManifest(TypedDict):
     changes: list[ItemChange]
     """The items that change, in the order in which they do."""
+    kept: NotRequired[list[KeptItem]]
+    """What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."""
     notes: NotRequired[list[str]]
     """What is left to do, such as secrets that have no value."""
     revision: NotRequired[int]
@@ -596,6 +598,8 @@ class ApplyManifestRequest(TypedDict):
     """Bindings of topics to queues."""
     calendars: NotRequired[list[CalendarItem]]
     """Calendars of jobs."""
+    check: NotRequired[bool]
+    """Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."""
     config: NotRequired[list[ConfigItem]]
     """Published configuration items."""
     config_groups: NotRequired[list[ConfigGroupItem]]
@@ -605,9 +609,11 @@ class ApplyManifestRequest(TypedDict):
     dry_run: NotRequired[bool]
     """Return the changes without making them."""
     force: NotRequired[bool]
-    """Also make the deletions that have a warning, such as those of messages."""
+    """Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."""
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
+    instances: NotRequired[list[InstanceItem]]
+    """Persistent instances of services."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -620,8 +626,14 @@ class ApplyManifestRequest(TypedDict):
     """Delete the items that this set applied earlier, and that no set lists any more."""
     queues: NotRequired[list[QueueItem]]
     """Queues."""
+    quotas: NotRequired[list[QuotaItem]]
+    """Quotas of key prefixes."""
     roles: NotRequired[list[RoleItem]]
     """Roles."""
+    sampling: NotRequired[list[SamplingItem]]
+    """Sampling rates of traces."""
+    scopes: NotRequired[list[ScopeItem]]
+    """Scopes, which select the area of a configuration client."""
     service_accounts: NotRequired[list[AccountItem]]
     """Service accounts, without their keys."""
     services: NotRequired[list[ServiceItem]]
@@ -634,6 +646,8 @@ class ApplyManifestRequest(TypedDict):
     """Topics."""
     uploads: NotRequired[list[str]]
     """Hashes of the packages that a dry run takes as uploaded."""
+    user_groups: NotRequired[list[UserGroupItem]]
+    """Groups of users and service accounts."""
     users: NotRequired[list[UserItem]]
     """Users."""
     virtual_hosts: NotRequired[list[VirtualHostItem]]
@@ -2985,6 +2999,39 @@ class Instance(TypedDict):
     """Zone in which the instance runs; callers in the same zone prefer it."""
 
 
+class InstanceItem(TypedDict):
+    addresses: NotRequired[list[str]]
+    """IPv4 or IPv6 addresses or host names, the preferred one first. An empty list, 0.0.0.0, :: and * mean the caller's address."""
+    area: NotRequired[str]
+    """Area of the service. Default: the area named default."""
+    checks: NotRequired[list[Check]]
+    """Health checks, up to 64. The worst result determines the instance's status."""
+    data: NotRequired[str]
+    """Opaque application data, up to 64 KiB."""
+    disabled: NotRequired[bool]
+    """Keep the instance registered but send it no requests."""
+    id: NotRequired[str]
+    """Instance ID, unique within the service and area. Default: the first address and the port."""
+    metadata: NotRequired[dict[str, str]]
+    """Key-value metadata, up to 16 KiB in total (naming.max_metadata_bytes)."""
+    persistent: NotRequired[bool]
+    """Keep the instance until it is deregistered, regardless of its client. Changing it requires a leader, and health checks determine its status."""
+    port: NotRequired[int]
+    """Main port of the instance. Default: the first entry of ports."""
+    ports: NotRequired[list[Port]]
+    """Named ports, up to 64."""
+    service: str
+    """Service name: 1 to 255 letters, digits, . _ - : or $; case-insensitive."""
+    tags: NotRequired[list[str]]
+    """Tags: up to 1,024, each up to 16 KiB, and 256 KiB in total."""
+    version: NotRequired[str]
+    """Version of the application, such as 1.4.2."""
+    weight: NotRequired[float]
+    """Share of requests relative to other instances. Default: 1. An instance with weight 0 gets no requests."""
+    zone: NotRequired[str]
+    """Zone in which the instance runs; callers in the same zone prefer it."""
+
+
 class Instances(TypedDict):
     area: str
     """Area that the instances come from: the requested area or an ancestor."""
@@ -3084,6 +3131,7 @@ ItemChange = TypedDict("ItemChange", {  # noqa: RUF100, UP013
     "fields": "NotRequired[list[FieldChange]]",
     "list": "str",
     "name": "str",
+    "other_sets": "NotRequired[list[str]]",
     "warning": "NotRequired[str]",
 })
 
@@ -3346,6 +3394,13 @@ Kept = TypedDict("Kept", {  # noqa: RUF100, UP013
     "first": "NotRequired[str]",
     "last": "NotRequired[str]",
     "messages": "int",
+})
+
+
+KeptItem = TypedDict("KeptItem", {  # noqa: RUF100, UP013
+    "list": "str",
+    "name": "str",
+    "reason": "str",
 })
 
 
@@ -4032,6 +4087,8 @@ class ManifestManifest(TypedDict):
     """Settings of configuration groups."""
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
+    instances: NotRequired[list[InstanceItem]]
+    """Persistent instances of services."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -4042,8 +4099,14 @@ class ManifestManifest(TypedDict):
     """Policies of queues and exchanges."""
     queues: NotRequired[list[QueueItem]]
     """Queues."""
+    quotas: NotRequired[list[QuotaItem]]
+    """Quotas of key prefixes."""
     roles: NotRequired[list[RoleItem]]
     """Roles."""
+    sampling: NotRequired[list[SamplingItem]]
+    """Sampling rates of traces."""
+    scopes: NotRequired[list[ScopeItem]]
+    """Scopes, which select the area of a configuration client."""
     service_accounts: NotRequired[list[AccountItem]]
     """Service accounts, without their keys."""
     services: NotRequired[list[ServiceItem]]
@@ -4052,12 +4115,39 @@ class ManifestManifest(TypedDict):
     """Name under which the cluster remembers the items, for pruning."""
     topics: NotRequired[list[TopicItem]]
     """Topics."""
+    user_groups: NotRequired[list[UserGroupItem]]
+    """Groups of users and service accounts."""
     users: NotRequired[list[UserItem]]
     """Users."""
     virtual_hosts: NotRequired[list[VirtualHostItem]]
     """Virtual hosts."""
     webhooks: NotRequired[list[WebhookItem]]
     """Webhooks of queues."""
+
+
+class ManifestSet(TypedDict):
+    applied: NotRequired[str]
+    """When it was last applied. An apply that changes nothing is recorded at most once an hour."""
+    items: list[ManifestSetItem]
+    """Its items, by list and name."""
+    name: str
+    """Name of the set."""
+    source: NotRequired[str]
+    """Path from which its last apply derived the name, if it did."""
+    user: NotRequired[str]
+    """User who applied it last. Absent if only an earlier release has applied it."""
+
+
+ManifestSetItem = TypedDict("ManifestSetItem", {  # noqa: RUF100, UP013
+    "list": "str",
+    "name": "str",
+    "state": "Literal['listed', 'dropped', 'missing']",
+})
+
+
+class ManifestSetList(TypedDict):
+    sets: list[ManifestSet]
+    """Sets, by name."""
 
 
 class Many(TypedDict):
@@ -5632,6 +5722,19 @@ class Quota(TypedDict):
     """Maximum puts per second."""
 
 
+class QuotaItem(TypedDict):
+    max_bytes: NotRequired[int]
+    """Maximum total size of the keys and their current values, in bytes. Default: no limit."""
+    max_keys: NotRequired[int]
+    """Maximum number of keys. Default: no limit."""
+    max_watches: NotRequired[int]
+    """Maximum open watches per node. Default: no limit."""
+    prefix: str
+    """Key prefix that the quota applies to. Empty means all keys."""
+    write_rate: NotRequired[int]
+    """Maximum puts per second. Default: no limit."""
+
+
 class QuotaList(TypedDict):
     quotas: list[QuotaUse]
     """Quotas, sorted by prefix."""
@@ -6224,6 +6327,13 @@ class Sampling(TypedDict):
     """Name of the service. Omit it for the default of all services."""
 
 
+class SamplingItem(TypedDict):
+    rate: float | None
+    """Probability with which a trace is recorded, from 0 to 1."""
+    service: NotRequired[str]
+    """Name of the service. Omit it for the default of all services."""
+
+
 class SamplingList(TypedDict):
     default: float
     """Rate of the services that are not listed."""
@@ -6548,6 +6658,17 @@ class Scope(TypedDict):
     """Fail if the scope already exists."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first, then by name."""
+    rule: Rule
+    """Rule that selects the clients of the scope."""
+
+
+class ScopeItem(TypedDict):
+    area: str
+    """Area assigned to matching clients that specify none."""
+    name: str
+    """Name of the scope."""
+    priority: NotRequired[int]
+    """Evaluation order: highest priority first, then by name. Default: 0."""
     rule: Rule
     """Rule that selects the clients of the scope."""
 
@@ -7538,6 +7659,17 @@ class UserGroup(TypedDict):
     """Group name."""
     roles: list[str]
     """Roles that every member inherits."""
+
+
+class UserGroupItem(TypedDict):
+    description: NotRequired[str]
+    """Description of the group."""
+    members: NotRequired[list[str]]
+    """Complete list of its members: users, and service accounts as service/NAME."""
+    name: str
+    """Name of the group."""
+    roles: NotRequired[list[str]]
+    """Complete list of the roles that its members get."""
 
 
 class UserGroupList(TypedDict):
@@ -12306,6 +12438,8 @@ class SystemApplyInput(TypedDict):
     """Bindings of topics to queues."""
     calendars: NotRequired[list[CalendarItem]]
     """Calendars of jobs."""
+    check: NotRequired[bool]
+    """Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."""
     config: NotRequired[list[ConfigItem]]
     """Published configuration items."""
     config_groups: NotRequired[list[ConfigGroupItem]]
@@ -12315,9 +12449,11 @@ class SystemApplyInput(TypedDict):
     dry_run: NotRequired[bool]
     """Return the changes without making them."""
     force: NotRequired[bool]
-    """Also make the deletions that have a warning, such as those of messages."""
+    """Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."""
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
+    instances: NotRequired[list[InstanceItem]]
+    """Persistent instances of services."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -12330,8 +12466,14 @@ class SystemApplyInput(TypedDict):
     """Delete the items that this set applied earlier, and that no set lists any more."""
     queues: NotRequired[list[QueueItem]]
     """Queues."""
+    quotas: NotRequired[list[QuotaItem]]
+    """Quotas of key prefixes."""
     roles: NotRequired[list[RoleItem]]
     """Roles."""
+    sampling: NotRequired[list[SamplingItem]]
+    """Sampling rates of traces."""
+    scopes: NotRequired[list[ScopeItem]]
+    """Scopes, which select the area of a configuration client."""
     service_accounts: NotRequired[list[AccountItem]]
     """Service accounts, without their keys."""
     services: NotRequired[list[ServiceItem]]
@@ -12344,6 +12486,8 @@ class SystemApplyInput(TypedDict):
     """Topics."""
     uploads: NotRequired[list[str]]
     """Hashes of the packages that a dry run takes as uploaded."""
+    user_groups: NotRequired[list[UserGroupItem]]
+    """Groups of users and service accounts."""
     users: NotRequired[list[UserItem]]
     """Users."""
     virtual_hosts: NotRequired[list[VirtualHostItem]]
@@ -12597,6 +12741,25 @@ class SystemServicesInput(TypedDict):
 
 
 SystemServicesOutput: TypeAlias = Services
+
+
+class SystemSetForgetInput(TypedDict):
+    """Forget a set of manifests."""
+    set: NotRequired[str]
+    """Name of the set."""
+
+
+SystemSetForgetOutput: TypeAlias = ManifestSet
+
+
+SystemSetListInput = TypedDict("SystemSetListInput", {  # noqa: RUF100, UP013
+    "set": "NotRequired[str]",
+    "list": "NotRequired[str]",
+    "name": "NotRequired[str]",
+})
+
+
+SystemSetListOutput: TypeAlias = ManifestSetList
 
 
 class SystemSettingsInput(TypedDict):
@@ -13616,6 +13779,8 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-security": OperationInfo("GET", "/v1/system/cluster/security", (), (), None, False, False),
     "system-security-change": OperationInfo("POST", "/v1/system/cluster/security", (), (), "json", True, False),
     "system-services": OperationInfo("GET", "/v1/system/services", (), ("node",), None, False, False),
+    "system-set-forget": OperationInfo("DELETE", "/v1/sets", (), ("set",), None, True, False),
+    "system-set-list": OperationInfo("GET", "/v1/sets", (), ("set", "list", "name"), None, False, False),
     "system-settings": OperationInfo("GET", "/v1/system/settings", (), ("node",), None, False, False),
     "system-task": OperationInfo("GET", "/v1/system/tasks/{id}", ("id",), (), None, False, False),
     "system-task-cancel": OperationInfo("DELETE", "/v1/system/tasks/{id}", ("id",), (), None, True, False),

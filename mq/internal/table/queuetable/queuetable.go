@@ -168,6 +168,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", clusterversion.QueueOptions, statetable.WithCommand(applySetQueueV2))
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", topology.KindSetQueueV2)
 	reg.Handle(topology.KindSetGroup, "mq_set_group", 1, statetable.WithCommand(applySetGroup))
+	state.Payload[topology.SetGroup](reg, topology.KindSetGroup)
 	reg.Handle(KindRedrive, "mq_redrive", 1, statetable.WithCommand(applyRedrive))
 	reg.Handle(KindPurge, "mq_purge", 1, statetable.Decoded(applyPurge))
 	reg.Handle(KindSeek, "mq_seek", 1, statetable.WithCommand(applySeek))

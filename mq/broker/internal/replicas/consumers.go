@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 )
 
@@ -73,21 +74,38 @@ type consumerWatch struct {
 	total   int
 }
 
-func (w *consumerWatch) refresh(srv *Server, now time.Time) {
+// refresh returns the servers that have reported.
+func (w *consumerWatch) refresh(srv *Server, now time.Time) (reported map[string]bool) {
 	if w.reports == nil {
 		w.reports = map[string]consumerReport{}
 	}
 	w.taken = now
 	w.total = 0
 
+	reported = map[string]bool{}
 	responses, _ := srv.AskAll(ConsumersSubject, nil, requestTimeout)
 	for _, data := range responses {
 		var report consumerReport
 		if json.Unmarshal(data, &report) == nil {
 			w.reports[report.Server] = report
 			w.total += report.Total
+			reported[report.Server] = true
 		}
 	}
+	return reported
+}
+
+// checkReported returns an error if a running server may have an unreplicated consumer that it has not reported.
+func (s *survey) checkReported(reported map[string]bool) error {
+	for _, copies := range s.copies {
+		for _, c := range copies {
+			if c.Config.Replicas > 1 && !reported[c.server] {
+				return errs.New(errs.Unavailable, "node %s did not report its consumers in time, and may have the only copy of one; try again, or use force",
+					nodeOf(c.server))
+			}
+		}
+	}
+	return nil
 }
 
 // addTo names a stream's unreplicated consumers. With one, the stream tolerates no failure.

@@ -52,7 +52,8 @@ func interval(items int) time.Duration {
 	return time.Second + time.Duration(items)*2*time.Millisecond
 }
 
-// Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey.
+// Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey and
+// older reports of consumers.
 func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,7 +68,10 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 	// A silent server would make the status wait a second time.
 	isDue := m.last.now.Sub(m.consumers.taken).Abs() >= interval(m.consumers.total) && !m.last.hasSilentPeer()
 	if srv := m.Server(); srv != nil && srv.NumRemotes() > 0 && (fresh || isDue) {
-		m.consumers.refresh(srv, m.last.now)
+		reported := m.consumers.refresh(srv, m.last.now)
+		if err := m.last.checkReported(reported); err != nil && fresh {
+			return nil, err
+		}
 	}
 
 	out := make([]api.Stream, len(m.streams))

@@ -39,6 +39,9 @@ func TestChartCluster(t *testing.T) {
 	r.loseFirstVolume()
 	r.scale()
 	r.scrape()
+	r.checkForCopies()
+	r.replaceRevokedRootToken()
+	r.recoverFromThirdPod()
 	r.get("greeting")
 }
 
@@ -135,7 +138,7 @@ func (r *release) checkScale(values string) error {
 	c := job.set.Spec.Template.Spec.Containers[0]
 	job.write(c.Mounts[0].Path+"/"+caKey.Key, r.secret(caKey))
 	for i, e := range c.Env {
-		if e.Value == "" {
+		if e.ValueFrom.Secret.Name != "" {
 			c.Env[i].Value = r.secret(e.ValueFrom.Secret)
 		}
 	}

@@ -453,10 +453,13 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
+	set := &topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused}
+	if keepDefault {
+		set.Spared = []string{topology.DefaultGroup}
+	}
 
 	to := replica.CreateOnly(s.replica, req.New, topology.GroupRow(topology.Groups, "consumer group", req.Queue, req.Group))
-	stored, _, err := replica.SubmitFor[topology.Group](ctx, to, topology.KindSetGroup,
-		&topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused, KeepDefault: keepDefault})
+	stored, _, err := replica.SubmitFor[topology.Group](ctx, to, topology.KindSetGroup, set)
 	if err != nil {
 		return nil, err
 	}

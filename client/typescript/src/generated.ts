@@ -6377,7 +6377,7 @@ export interface Rule {
   ips?: string[];
   /** Required labels. For each label, the client must have one of the listed values. */
   labels?: Record<string, string[]>;
-  /** Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name. */
+  /** Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name. Default: all that match the other fields. */
   percent?: number;
 }
 

@@ -239,6 +239,6 @@ func virtualHostSamples() []formats.Command {
 func keptDefaultGroupSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "awaited"})},
-		{Kind: topology.KindSetGroup, Payload: record.Encode(&topology.SetGroup{Queue: "awaited", Name: "reports", KeepDefault: true})},
+		{Kind: topology.KindSetGroup, Payload: record.Encode(&topology.SetGroup{Queue: "awaited", Name: "reports", Spared: []string{topology.DefaultGroup}})},
 	}
 }

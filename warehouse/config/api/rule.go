@@ -17,7 +17,7 @@ import (
 type Rule struct {
 	IPs     []string            `json:"ips,omitempty" maxCount:"256" maxBytes:"128" doc:"Client addresses or ranges, such as 10.1.2.3, 10.0.0.0/8 or 10.0.0.1-10.0.0.9. The client must match one of them."`
 	Labels  map[string][]string `json:"labels,omitempty" maxCount:"256" maxKeyBytes:"128" maxBytes:"256" doc:"Required labels. For each label, the client must have one of the listed values."`
-	Percent float64             `json:"percent,omitempty" doc:"Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name."`
+	Percent float64             `json:"percent,omitempty" doc:"Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name. Default: all that match the other fields."`
 }
 
 // Check validates the rule. field names the request field in the error.

@@ -6178,7 +6178,7 @@ class Rule(TypedDict):
     labels: NotRequired[dict[str, list[str]]]
     """Required labels. For each label, the client must have one of the listed values."""
     percent: NotRequired[float]
-    """Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name."""
+    """Percentage of clients to select, from 0.01 to 100, by a stable hash of the client name. Default: all that match the other fields."""
 
 
 class RuleList(TypedDict):

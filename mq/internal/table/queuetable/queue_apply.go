@@ -3,6 +3,7 @@ package queuetable
 import (
 	"encoding/binary"
 	"reflect"
+	"slices"
 
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
@@ -69,7 +70,8 @@ func applySetGroup(tx *state.Tx, cmd *command.Command, p topology.SetGroup) ([]b
 
 	// The default group serves consumers that name no group. If it is unused, a named group replaces it,
 	// because it would otherwise collect messages that are never consumed.
-	if defaultGroup, unused := UnusedDefaultGroup(tx, p.Queue); unused && !p.KeepDefault {
+	isSpared := slices.Contains(p.Spared, topology.DefaultGroup)
+	if defaultGroup, unused := UnusedDefaultGroup(tx, p.Queue); unused && !isSpared {
 		DropGroup(tx, p.Queue, topology.DefaultGroup, defaultGroup)
 	}
 	group = topology.PutGroup(tx, cmd, p.Queue, p.Name)

@@ -337,8 +337,8 @@ func (s *SetQueueV2) Fields(c *record.Codec) {
 // SetGroup is the payload of KindSetGroup.
 type SetGroup struct {
 	Queue, Name string
-	Paused      *bool // nil leaves it as it is
-	KeepDefault bool  // a new group does not replace an unused default group
+	Paused      *bool    // nil leaves it as it is
+	Spared      []string // the groups that a new one must not replace, even if they are unused
 }
 
 // Fields defines the stored encoding.
@@ -346,8 +346,8 @@ func (s *SetGroup) Fields(c *record.Codec) {
 	c.String(&s.Queue)
 	c.String(&s.Name)
 	record.Optional(c, &s.Paused, (*record.Codec).Bool)
-	if c.Since(clusterversion.KeptDefaultGroup, s.KeepDefault) {
-		c.Bool(&s.KeepDefault)
+	if c.Since(clusterversion.KeptDefaultGroup, len(s.Spared) > 0) {
+		record.List(c, &s.Spared, (*record.Codec).String)
 	}
 }
 

@@ -25,7 +25,8 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	area, err := s.checkAreaOrDrafted(auth.FromContext(ctx).Areas, "area", req.Area)
+	n := normalizer{s: s, areas: auth.FromContext(ctx).Areas}
+	area, err := n.checkArea("area", req.Area)
 	if err != nil {
 		return nil, err
 	}

@@ -48,14 +48,6 @@ func (s *Service) checkArea(field, area string) (string, error) {
 	return area, nil
 }
 
-// checkAreaOrDrafted is checkArea for a request that may be part of a draft, which has a tree of its own.
-func (s *Service) checkAreaOrDrafted(drafted auth.AreaTree, field, area string) (string, error) {
-	if drafted != nil && area != "" && drafted.Levels(area) != nil {
-		return area, nil
-	}
-	return s.checkArea(field, area)
-}
-
 // callerIP returns the IP address in given, or the caller's if given is empty. It is the default address
 // of an instance.
 func callerIP(ctx context.Context, given string) string {
@@ -79,6 +71,14 @@ type normalizer struct {
 	areas  auth.AreaTree // of a draft, or nil
 }
 
+// checkArea is Service.checkArea for a request that may be part of a draft, which has a tree of its own.
+func (n *normalizer) checkArea(field, area string) (string, error) {
+	if n.areas != nil && area != "" && n.areas.Levels(area) != nil {
+		return area, nil
+	}
+	return n.s.checkArea(field, area)
+}
+
 // CheckInstance returns an error if no node would accept an instance, whatever its settings.
 func CheckInstance(service string, spec api.InstanceSpec) error {
 	n := normalizer{cfg: &Config{MaxMetadata: math.MaxInt}, times: api.Times{Forever: true}}
@@ -90,7 +90,7 @@ func (n *normalizer) normalize(prefix string, r *api.Registration) (out registry
 	if err := api.CheckService(prefix+"service", r.Service); err != nil {
 		return out, err
 	}
-	if out.Area, err = n.s.checkAreaOrDrafted(n.areas, prefix+"area", r.Area); err != nil {
+	if out.Area, err = n.checkArea(prefix+"area", r.Area); err != nil {
 		return out, err
 	}
 	in := r.InstanceSpec // copy, so that the request is not modified

@@ -36,7 +36,7 @@ var detailPages = []string{
 	"services/payments?area=default", "messages/queues/receipts", "messages/topics/paid-orders", "pipelines/large-orders",
 	"pipelines/large-orders?show=edit", "pipelines?show=new",
 	"jobs/default/export-stock", "jobs/new", "hosts/hosts/shop-1", "hosts/apps/default/recommendations",
-	"traces/service?name=checkout", "ids/generators/order-numbers", "cluster/local", "trace", "run", "command",
+	"traces/service?name=checkout", "ids/generators/order-numbers", "cluster/local", "sets?set=demo", "trace", "run", "command",
 }
 
 // TestPictures is "make pictures". It follows the navigation and all tabs, so it finds most new pages by itself.

@@ -2,6 +2,7 @@
 // Service accounts and their keys. The server returns a key's secret only once, when it creates the key.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Badge, Confirm, Dialog, Field, Form, Problem, Table, When} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -31,7 +32,8 @@ export function Accounts({url}) {
 	/** @type {{name: string, head: unknown, value: (account: Account) => string, cell?: (account: Account) => unknown}[]} */
 	const columns = [
 		{name: 'name', head: t`Service account`, value: (account) => account.service,
-			cell: (account) => html`<span class="mono">${account.service}</span>${account.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`}`},
+			cell: (account) => html`<span class="mono">${account.service}</span>${account.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`}
+				${' '}<${Managed} list="service_accounts" item=${account} />`},
 		{name: 'roles', head: t`Roles`, value: (account) => account.roles.join(' ')},
 		{name: 'keys', head: t`Access keys`, value: (account) => account.keys.map(({key}) => key).join(' '),
 			cell: (account) => account.keys.map(({key}) => html`<span class="mono">${key}</span> `)},
@@ -97,6 +99,7 @@ function EditAccount({account: stored, showSecret, close}) {
 	const change = (fields) => setChanges({...changes, ...fields});
 
 	return html`<${Form} title=${t`Service account ${account.service}`} verb=${t`Save`} submit=${save} close=${close}>
+		<${Managed} list="service_accounts" item=${account} explain />
 		<${AccountFields} account=${account} change=${change} />
 		<label class="row"><input type="checkbox" checked=${account.disabled} onChange=${(/** @type {InputEvent} */ e) => change({disabled: e.target.checked})} />
 			${t`Disabled: deny all requests`}</label>

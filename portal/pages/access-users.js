@@ -1,6 +1,7 @@
 // Users, groups and roles.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Badge, Confirm, Dialog, Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -30,7 +31,7 @@ export function Choices({legend, kind, chosen, choose}) {
 
 export function Users({url}) {
 	const columns = [
-		{name: 'name', head: t`User`, value: (u) => u.name, cell: (u) => html`<span class="mono">${u.name}</span>${u.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`}`},
+		{name: 'name', head: t`User`, value: (u) => u.name, cell: (u) => html`<span class="mono">${u.name}</span>${u.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`} <${Managed} list="users" item=${u} />`},
 		{name: 'roles', head: t`Roles`, value: (u) => u.roles.join(' ')},
 		{name: 'password', head: t`Login method`, value: (u) => u.password ? t`password` : t`tokens only`},
 		{name: 'description', head: t`Description`, value: (u) => u.description ?? ''},
@@ -53,6 +54,7 @@ function EditUser({old, close}) {
 	});
 
 	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} creates=${!old.name} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
+		${old.name && html`<${Managed} list="users" item=${old} explain />`}
 		${!old.name && html`<${NameField} name="user name"><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Field} name="password" label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Leave empty to keep the current password.` : t`Leave empty to allow only tokens.`}>
 			<input type="password" autocomplete="new-password" value=${user.password} onInput=${(e) => change({password: e.target.value})} /><//>
@@ -63,7 +65,7 @@ function EditUser({old, close}) {
 
 export function Groups({url}) {
 	const columns = [
-		{name: 'name', head: t`Group`, value: (g) => g.name, cell: (g) => html`<span class="mono">${g.name}</span>`},
+		{name: 'name', head: t`Group`, value: (g) => g.name, cell: (g) => html`<span class="mono">${g.name}</span> <${Managed} list="user_groups" item=${g} />`},
 		{name: 'roles', head: t`Roles`, value: (g) => g.roles.join(' ')},
 		{name: 'members', head: t`Members`, value: (g) => g.members.join(' ')},
 		{name: 'description', head: t`Description`, value: (g) => g.description ?? ''},
@@ -81,6 +83,7 @@ function EditGroup({old, close}) {
 	});
 
 	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} creates=${!old.name} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
+		${old.name && html`<${Managed} list="user_groups" item=${old} explain />`}
 		${!old.name && html`<${NameField} name="group name"><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${group.roles} choose=${(roles) => change({roles})} />
 		<${Choices} legend=${t`Members`} kind="users" chosen=${group.members} choose=${(members) => change({members})} />
@@ -89,7 +92,7 @@ function EditGroup({old, close}) {
 
 export function Roles({url}) {
 	const columns = [
-		{name: 'name', head: t`Role`, value: (r) => r.name, cell: (r) => html`<span class="mono">${r.name}</span>${r.built_in && html` <${Badge}>${t`built-in`}<//>`}`},
+		{name: 'name', head: t`Role`, value: (r) => r.name, cell: (r) => html`<span class="mono">${r.name}</span>${r.built_in && html` <${Badge}>${t`built-in`}<//>`} <${Managed} list="roles" item=${r} />`},
 		{name: 'rules', head: t`Rules`, value: (r) => r.rules.join(' '), cell: (r) => html`<pre class="plain">${r.rules.join('\n')}</pre>`},
 		{name: 'description', head: t`Description`, value: (r) => r.description ?? ''},
 	];
@@ -108,6 +111,7 @@ function EditRole({old, close}) {
 		${warnings.map((warning) => html`<p class="note warn">${warning}</p>`)}
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
 	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${finish}>
+		${old.name && html`<${Managed} list="roles" item=${old} explain />`}
 		${old.built_in && html`<p class="note">${t`Built-in roles cannot be changed.`}</p>`}
 		${!old.name && html`<${NameField} name="role name"><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} name="rules" label=${t`Rules`} hint=${t`One per line, for example: allow read,write key/shop/*`}>

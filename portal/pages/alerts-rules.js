@@ -2,6 +2,7 @@
 // Alert rules: list, create, edit, test and delete.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Confirm, Field, Form, NameField, Owner, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -70,7 +71,7 @@ export function Rules({url}) {
 
 	/** @type {ListColumn<Rule>[]} */
 	const columns = [
-		monoColumn('name', t`Rule`, (rule) => rule.name),
+		{name: 'name', head: t`Rule`, value: (rule) => rule.name, cell: (rule) => html`<span class="mono one-line">${rule.name}</span><${Managed} list="alerts" item=${rule} />`},
 		{name: 'condition', head: t`Condition`, value: describe},
 		monoColumn('target', t`Watched item`, (rule) => [rule.target ?? t`(each)`, rule.operation].filter(Boolean).join(' ')),
 		monoColumn('notifies', t`Notifies`, (rule) => rule.url ?? rule.topic ?? rule.email ?? ''),
@@ -108,7 +109,8 @@ function RuleForm({rule, saved, close}) {
 		saved();
 	};
 
-	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
+	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} verb=${t`Save`} submit=${submit} close=${close}>
+		${rule && html`<${Managed} list="alerts" item=${rule} explain />`}<div class="fields">
 		<${NameField}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
 		<${Field} name="on" label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
 			${Object.entries(conditions()).map(([on, {name}]) => html`<option value=${on}>${name}</option>`)}</select><//>

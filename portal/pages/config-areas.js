@@ -1,5 +1,6 @@
 // Areas: the tree in which configuration is inherited.
 import {html, useState} from '../lib/preact.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Field} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -34,7 +35,7 @@ function flatten(areas) {
 }
 
 const Area = ({area, depth, chosen, ask}) => html`<li style=${{paddingLeft: depth * 24 + 'px'}} aria-current=${chosen ? 'true' : undefined}>
-	<span class="mono">${area.name}</span><span class="soft about">${area.description}</span>
+	<span class="mono">${area.name}</span><${Managed} list="areas" item=${area} /><span class="soft about">${area.description}</span>
 	<span class="row acts">
 		<button data-writes class="bare" aria-label=${t`Add child to ${area.name}`} onClick=${ask(Make, area)}>${t`Add child …`}</button>
 		${area.parent && html`
@@ -62,6 +63,7 @@ function Change({area, areas, done, close}) {
 	const end = rows.findIndex((r, i) => i > at && r.depth <= rows[at].depth), size = (end < 0 ? rows.length : end) - at - 1;
 	const parents = rows.toSpliced(at, size + 1).map((r) => r.area.name);
 	return html`<${Confirm} title=${t`Edit ${area.name}`} verb=${t`Save`} action=${save} close=${close}>
+		<${Managed} list="areas" item=${area} explain />
 		<${Field} name="parent" label=${t`Parent area`}><select value=${now.parent} onChange=${change('parent')}>
 			${parents.map((name) => html`<option value=${name}>${name}</option>`)}</select><//>
 		${now.parent !== area.parent && html`<div class="note warn">

@@ -1,6 +1,7 @@
 // What a client in an area gets of a group, and from which level each value comes.
 import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Dialog, Table} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
@@ -28,7 +29,7 @@ export default function Group({group, area, url}) {
 			<button class="bare" onClick=${() => show('deleted')}>${t`Deleted items …`}</button>
 			<button class="bare" onClick=${() => show('settings')}>${t`Settings …`}</button>
 			<button data-writes class="main" onClick=${() => show('new')}>${t`New item`}</button></div>
-		<p class="soft">${t`The value of the nearest area applies.`} <${Reached} group=${group} area=${area} /></p>
+		<p class="soft">${t`The value of the nearest area applies.`} <${Reached} group=${group} area=${area} /> <${Managed} list="config_groups" item=${{name: group}} /></p>
 		${drafts.length > 0 && html`<div class="note row">${many(drafts.length, '1 draft is not published yet.', '{} drafts are not published yet.')}
 			<button data-writes onClick=${() => show('drafts')}>${t`Review and publish …`}</button></div>`}
 		<section class="levels"><${Answer} of=${given} none=${() => !keys.length}

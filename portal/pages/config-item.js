@@ -2,6 +2,7 @@
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {useMay} from '../ui/login.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -50,7 +51,7 @@ function Value({at, url, levels, item, reload}) {
 	const [left, right] = [url.searchParams.get('left'), url.searchParams.get('right')], mayReveal = useMay('reads', 'secret');
 	return html`<div class="soft"><a href="/portal/config">${t`Configuration`}</a> / <a href=${groupLink(group, area)}>${group}</a></div>
 		<h1>${t`${html`<span class="mono">${key}</span>`} in ${html`<${PickArea} at=${at} />`}`}</h1>
-		<p class="soft"><${Standing} ...${{at, item, own, above}} /> ${own?.release && html`<${Reached} group=${group} />`}</p>
+		<p class="soft"><${Standing} ...${{at, item, own, above}} /> ${own?.release && html`<${Reached} group=${group} />`} <${Managed} list="config" item=${at} explain /></p>
 		${own?.description && html`<p>${own.description}</p>`}
 		${!revealed && (live.data?.secret || drafted.data?.secret) && html`<div class="note">${t`This value is secret and is not shown. Anything you enter replaces it.`}
 			${' '}${mayReveal && html`<button class="bare" onClick=${() => reveal(true)}>${t`Reveal`}</button>`}</div>`}

@@ -1,5 +1,6 @@
 // Scopes: rules that put programs which name no area into one.
 import {html, useState} from '../lib/preact.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Field, Table} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -11,7 +12,7 @@ const path = (name) => `${api}/scopes/${encodeURIComponent(name)}`;
 export default function Scopes({areas}) {
 	const scopes = useGet(`${api}/scopes`, {of: 'config:'}), [making, make] = useState(false), [doomed, doom] = useState(null);
 	const columns = [
-		[t`Name`, (s) => html`<span class="mono">${s.name}</span>`], [t`Clients`, (s) => whoGets(s.rule)], [t`Area`, (s) => s.area],
+		[t`Name`, (s) => html`<span class="mono">${s.name}</span> <${Managed} list="scopes" item=${s} />`], [t`Clients`, (s) => whoGets(s.rule)], [t`Area`, (s) => s.area],
 		['', (s) => html`<button data-writes class="bare" aria-label=${t`Delete ${s.name}`} onClick=${() => doom(s)}>${t`Delete …`}</button>`, 'num'],
 	];
 	const remove = () => call('DELETE', path(doomed.name)).then(scopes.reload);

@@ -1,5 +1,6 @@
 // What a value says beside its contents, and what belongs to a group in every area.
 import {html, useState} from '../lib/preact.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Field} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -24,6 +25,7 @@ function ItemFields({at, own, schema, reload, close}) {
 	const change = (name) => (e) => set({...now, [name]: e.target.value});
 
 	return html`<${Confirm} title=${t`Settings`} verb=${t`Save`} action=${save} close=${close}><p class="mono soft">${nameOf(at)}</p>
+		<${Managed} list="config" item=${at} explain />
 		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
 		<${Field} name="schema" label=${t`JSON Schema`} hint=${t`Content that does not match the schema is rejected.`}>
 			<textarea class="mono" rows="8" spellcheck="false" value=${now.schema} onInput=${change('schema')} /><//>
@@ -40,6 +42,7 @@ export default function GroupSettings({group, close}) {
 	const link = html`<a href="${api}/export?group=${name}" download>${t`export the group as a zip file`}</a>`;
 
 	return html`<${Confirm} title=${t`Group ${group.name}`} verb=${t`Save`} action=${save} close=${close}>
+		<${Managed} list="config_groups" item=${group} explain />
 		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
 		<${Field} name="quotes" label=${t`Included groups`}
 			hint=${t`Keys that this group does not define come from the first included group that does. Every group includes global.`}>

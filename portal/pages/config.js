@@ -1,6 +1,7 @@
 // Configuration: what there is, what waits, and the ways to a group, an item, an area and who listens.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Badge, Dialog, Tabs} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -57,7 +58,7 @@ function sentence({items, drafts, scheduled, gray}) {
 
 function Groups({url, empty}) {
 	if (empty) return html`<${Welcome} />`;
-	const link = (g) => html`<a class="mono" href=${groupLink(g.name, g.areas[0] ?? 'default')}>${g.name}</a>`;
+	const link = (g) => html`<a class="mono" href=${groupLink(g.name, g.areas[0] ?? 'default')}>${g.name}</a> <${Managed} list="config_groups" item=${g} />`;
 	const about = (g) => [g.description, g.quotes?.length && t`includes ${g.quotes.join(', ')}`].filter(Boolean).join('; ');
 	const columns = [
 		{name: 'name', head: t`Group`, value: (g) => g.name, cell: link},

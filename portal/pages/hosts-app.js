@@ -1,6 +1,7 @@
 // @ts-check
 // One app: its rollout, instances, releases and logs.
 import {html, useState} from '../lib/preact.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Table, Tabs, When} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
@@ -25,7 +26,7 @@ export function AppPage({area, name, url}) {
 	const current = tabs.find((tab) => tab.href === `${link}?show=${url.searchParams.get('show')}`) ?? tabs[0];
 
 	return html`<${Up} href="${base}/apps">${t`Apps`}<//><${Answer} of=${response}>${(/** @type {App} */ app) => html`
-		<div class="row"><h1 class="mono">${appName(app)}</h1><${Actions} app=${app} reload=${response.reload} /></div>
+		<div class="row"><h1 class="mono">${appName(app)}</h1><${Managed} list="apps" item=${app} explain /><${Actions} app=${app} reload=${response.reload} /></div>
 		<p class="row lead"><${State} look=${appLook(app)} /><span class="soft">
 			${app.current && t`Release ${app.current}` + ' · '}${t`healthy on ${num(app.healthy)} of ${many(app.hosts, '1 host', '{} hosts')}`}
 			${app.owner && ' · ' + t`acts as ${app.owner}`}</span></p>

@@ -3,6 +3,7 @@
 import {html} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Badge, When} from '../ui/parts.js';
 import {num, t} from '../ui/text.js';
 import {api, base, formatLabels, LabelList, refreshMs, State} from './hosts-parts.js';
@@ -60,7 +61,7 @@ export function appLook({state, hosts, healthy, blocked}) {
 
 /** @returns {ListColumn<App>[]} */
 export const appColumns = () => [
-	{name: 'name', head: t`App`, value: appName, cell: (app) => html`<a class="mono" href=${appLink(app)}>${appName(app)}</a>`},
+	{name: 'name', head: t`App`, value: appName, cell: (app) => html`<a class="mono" href=${appLink(app)}>${appName(app)}</a> <${Managed} list="apps" item=${app} />`},
 	{name: 'state', head: t`State`, value: (app) => appLook(app)[1], cell: (app) => html`<${State} look=${appLook(app)} />`},
 	{name: 'release', head: t`Release number`, value: (app) => app.current ?? 0, cell: (app) => html`${app.current ?? '–'}
 		${app.rollout && app.rollout.release !== app.current && ` → ${app.rollout.release}`}

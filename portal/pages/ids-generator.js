@@ -1,6 +1,7 @@
 // One generator: get ids from it, change what can be changed, see how it is set.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -10,7 +11,7 @@ export const pathOfGenerator = (name) => '/v1/numgen/generators/' + encodeURICom
 export function Generator({name}) {
 	const generator = useGet(pathOfGenerator(name) + '?stale=true', {of: 'generators'}), [asked, ask] = useState('');
 	return html`<p class="up"><a href="/portal/ids">${t`All generators`}</a></p>
-		<div class="row"><h1 class="mono">${name}</h1>${generator.data && html`
+		<div class="row"><h1 class="mono">${name}</h1><${Managed} list="generators" item=${{name}} explain />${generator.data && html`
 			<button data-writes class="push" onClick=${() => ask('change')}>${t`Edit …`}</button>
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button>`}</div>
 		<${Answer} of=${generator}>${(g) => html`<p class="soft"><${Badge}>${g.kind}<//> ${g.description}</p>

@@ -3,6 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Chart} from '../ui/chart.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Badge, Tabs, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
@@ -26,7 +27,7 @@ function Generators({url}) {
 	const [asked, ask] = useState(null);
 	const columns = [
 		{name: 'name', head: t`Generator`, value: (g) => g.name,
-			cell: (g) => html`<a class="mono" href=${'/portal/ids/generators/' + encodeURIComponent(g.name)}>${g.name}</a>`},
+			cell: (g) => html`<a class="mono" href=${'/portal/ids/generators/' + encodeURIComponent(g.name)}>${g.name}</a> <${Managed} list="generators" item=${g} />`},
 		{name: 'kind', head: t`Type`, value: (g) => g.kind},
 		{name: 'looks', head: t`Example`, value: (g) => g.options.template ?? sampleOf(g.kind), cell: (g) =>
 			html`<span class="mono soft">${g.options.template ?? sampleOf(g.kind)}</span>`},

@@ -3,6 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
 import {Diff} from '../ui/diff.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
@@ -18,7 +19,7 @@ export function Job({area, name, url}) {
 	const tab = ['bad', 'skipped'].includes(show) ? '' : show, close = () => ask('');
 	return html`<div class="soft"><a href=${base}>${t`Jobs`}</a>${area !== 'default' && ` / ${area}`}</div>
 		<${Answer} of=${job}>${(j) => html`
-			<div class="row"><h1 class="mono">${name}</h1>${j.state.paused && html`<${Badge} is="warn">${t`paused`}<//>`}
+			<div class="row"><h1 class="mono">${name}</h1>${j.state.paused && html`<${Badge} is="warn">${t`paused`}<//>`}<${Managed} list="jobs" item=${at} explain />
 				<span class="push row"><button data-writes class="main" onClick=${() => ask('run')}>${t`Run now …`}</button><${Pause} job=${j} reload=${job.reload} />
 					${j.schedule && html`<button data-writes onClick=${() => ask('backfill')}>${t`Backfill …`}</button>`}
 					<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span></div>

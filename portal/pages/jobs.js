@@ -2,6 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Tabs, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -46,7 +47,7 @@ const choices = () => [['', t`All jobs`], ['failing', t`Failing`], ['running', t
 function All({url}) {
 	const only = url.searchParams.get('only') ?? '', [doomed, doom] = useState(null);
 	const columns = [
-		{name: 'name', head: t`Job`, value: fullName, cell: (job) => html`<a class="mono" href=${jobLink(job)}>${fullName(job)}</a>`},
+		{name: 'name', head: t`Job`, value: fullName, cell: (job) => html`<a class="mono" href=${jobLink(job)}>${fullName(job)}</a> <${Managed} list="jobs" item=${job} />`},
 		{name: 'status', head: t`Status`, value: (job) => statusOf(job.state), cell: (job) => html`<${Status} of=${job.state} />`},
 		{name: 'due', head: t`Schedule`, value: (job) => job.schedule?.cron ?? '', cell: dueText},
 		{name: 'zone', head: t`Time zone`, value: zoneOf, cell: (job) => zoneOf(job) || '–'},

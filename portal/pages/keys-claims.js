@@ -1,6 +1,7 @@
 // What stands beside the keys: locks and elections with their holders, leases, quotas.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Dialog, Field, Problem, Table, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
@@ -72,7 +73,7 @@ const shareOf = (used, most, format = num) => most ? t`${format(used)} of ${form
 export function Quotas() {
 	const quotas = useGet('/v1/warehouse/quotas', {of: 'keys:', every: 5000}), [edited, edit] = useState(null);
 	const columns = [
-		[t`Prefix`, (q) => html`<span class="mono">${q.prefix || t`all keys`}</span>`],
+		[t`Prefix`, (q) => html`<span class="mono">${q.prefix || t`all keys`}</span> <${Managed} list="quotas" item=${q} />`],
 		[t`Keys`, (q) => shareOf(q.keys, q.max_keys), 'num'],
 		[t`Size`, (q) => shareOf(q.bytes, q.max_bytes, bytes), 'num'],
 		[t`History`, (q) => bytes(q.history_bytes), 'num'],
@@ -113,6 +114,7 @@ function Quota({quota, all, close}) {
 	const limit = (name, label, hint) => html`<${Field} name=${name} label=${label} hint=${hint}>
 		<input type="number" min="0" value=${now[name] || ''} placeholder="–" onInput=${change(name)} /><//>`;
 	return html`<${Dialog} kind="box" label=${t`Quota`} close=${close}><form onSubmit=${submit}><h1>${t`Quota`}</h1>
+		${!quota.isNew && html`<${Managed} list="quotas" item=${quota} explain />`}
 		<${Field} name="prefix" label=${t`Prefix`} hint=${t`For example, tenant-a/. Leave empty for all keys.`}>
 			<input class="mono" value=${now.prefix} disabled=${!quota.isNew} onInput=${change('prefix')} /><//>
 		<div class="fields">${limit('max_keys', t`Maximum keys`)}${limit('max_bytes', t`Maximum bytes`, now.max_bytes > 1023 && bytes(now.max_bytes))}

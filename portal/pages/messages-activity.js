@@ -3,6 +3,7 @@
 import {html, useMemo} from '../lib/preact.js';
 import {segmentOf} from '../ui/address.js';
 import {Chart} from '../ui/chart.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Table} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
@@ -93,7 +94,8 @@ function Bindings({queue}) {
 
 	/** @type {Column<Binding>[]} */
 	const columns = [
-		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${segmentOf(binding.topic)}">${localName(binding.topic)}</a>`],
+		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${segmentOf(binding.topic)}">${localName(binding.topic)}</a>
+			${' '}<${Managed} list="bindings" item=${binding} />`],
 		[t`Routing key`, bindingKey],
 		[t`Headers`, bindingHeaders],
 	];

@@ -2,6 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {segmentOf, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Field, Form, NameField, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
@@ -21,7 +22,7 @@ function statusOf(w) {
 export function Webhooks({url}) {
 	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [enabling, confirmEnable] = useState(null), [round, begin] = useState(0);
 	const columns = [
-		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${localName(w.queue)}</a>`},
+		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${localName(w.queue)}</a> <${Managed} list="webhooks" item=${w} />`},
 		{name: 'group', head: t`Consumer group`, value: (w) => w.group ?? ''},
 		{name: 'url', head: t`URL`, value: (w) => w.url, cell: (w) => html`<span class="mono">${w.url}</span>`},
 		{name: 'signed', head: t`Signed`, value: (w) => w.signed ? t`yes` : t`no`},

@@ -2,6 +2,7 @@
 // The policies of a virtual host.
 import {html} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {t} from '../ui/text.js';
 import {Fields} from './messages-amqp.js';
 import {inHost} from './messages-vhosts.js';
@@ -12,7 +13,8 @@ import {inHost} from './messages-vhosts.js';
 export function Policies({url}) {
 	/** @type {{name: string, head: unknown, value: (p: Policy) => unknown, cell?: (p: Policy) => unknown, num?: boolean}[]} */
 	const columns = [
-		{name: 'name', head: t`Policy`, value: (p) => p.name, cell: (p) => html`<span class="mono">${p.name}</span> ${p.operator && t`(operator policy)`}`},
+		{name: 'name', head: t`Policy`, value: (p) => p.name, cell: (p) => html`<span class="mono">${p.name}</span> ${p.operator && t`(operator policy)`}
+			${' '}<${Managed} list="policies" item=${p} />`},
 		{name: 'pattern', head: t`Pattern`, value: (p) => p.pattern, cell: (p) => html`<span class="mono">${p.pattern}</span>`},
 		{name: 'apply_to', head: t`Applies to`, value: (p) => p.apply_to},
 		{name: 'priority', head: t`Priority`, value: (p) => p.priority ?? 0, num: true},

@@ -2,6 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go, segmentOf, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Dialog, Field, Form, Table, Tabs, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
@@ -25,7 +26,7 @@ export function Queue({name, url}) {
 	const show = url.searchParams.get('show') ?? '', here = '/portal/messages/queues/' + segmentOf(name);
 	const named = url.searchParams.get('group'), tab = (view) => `${here}?${new URLSearchParams({...named && {group: named}, ...view && {show: view}})}`.replace(/\?$/, '');
 	return html`<div class="soft"><a href=${inHost('/portal/messages')}>${t`Messages`}</a><${HostCrumb} /> / ${t`queues`}</div>
-		<div class="row"><h1 class="mono">${localName(name)}</h1>${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
+		<div class="row"><h1 class="mono">${localName(name)}</h1><${Managed} list="queues" item=${{name}} explain />${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask('seek')}>${t`Replay …`}</button>
 			<button data-writes onClick=${() => ask('purge')}>${t`Purge …`}</button>
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span>`}</div>

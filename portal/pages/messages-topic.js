@@ -1,6 +1,7 @@
 // A topic: who gets its messages.
 import {html, useState} from '../lib/preact.js';
 import {go, segmentOf} from '../ui/address.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Field, Form, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -12,7 +13,7 @@ import {HostCrumb, inHost, localName} from './messages-vhosts.js';
 export function Topic({name}) {
 	const topic = useGet('/v1/mq/topics/' + segmentOf(name), {of: 'messages', every: 5000}), bindings = useGet('/v1/mq/bindings?topic=' + encodeURIComponent(name), {of: 'messages'}), [asked, ask] = useState(null);
 	return html`<div class="soft"><a href=${inHost('/portal/messages')}>${t`Messages`}</a><${HostCrumb} /> / <a href=${inHost('/portal/messages/topics')}>${t`topics`}</a></div>
-		<div class="row"><h1 class="mono">${localName(name)}</h1>${topic.data && html`<span class="push row"><button data-writes onClick=${() => ask({what: 'publish'})}>${t`Publish …`}</button>
+		<div class="row"><h1 class="mono">${localName(name)}</h1><${Managed} list="topics" item=${{name}} explain />${topic.data && html`<span class="push row"><button data-writes onClick=${() => ask({what: 'publish'})}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask({what: 'bind'})}>${t`Bind a queue …`}</button><button data-writes class="danger" onClick=${() => ask({what: 'delete'})}>${t`Delete …`}</button></span>`}</div>
 		<${Answer} of=${topic}>${(d) => html`<p class="soft">${d.description && d.description + ' · '}${t`Changed`} <${When} at=${d.updated} /> ${t`by`} ${d.actor}.${' '}
 			${d.kept && many(d.kept.messages, '1 message is retained for replay.', '{} messages are retained for replay.')}</p>`}<//>
@@ -30,7 +31,7 @@ const Unrouted = ({of: {messages, last, key}}) => html`<div class="note warn">${
 
 const Bindings = ({all, ask}) => html`<${Table} label=${t`Bindings`} rows=${all} columns=${[
 	[t`Queue`, (b) => b.destination ? html`${t`Topic`} <a class="mono" href="/portal/messages/topics/${segmentOf(b.destination)}">${localName(b.destination)}</a>`
-		: html`<a class="mono" href="/portal/messages/queues/${segmentOf(b.queue)}">${localName(b.queue)}</a>`],
+		: html`<a class="mono" href="/portal/messages/queues/${segmentOf(b.queue)}">${localName(b.queue)}</a> <${Managed} list="bindings" item=${b} />`],
 	[t`Routing key`, bindingKey], [t`Headers`, bindingHeaders],
 	['', (b) => html`<button data-writes class="bare" onClick=${() => ask({what: 'unbind', binding: b})}>${t`Unbind …`}</button>`, 'num']]} />`;
 

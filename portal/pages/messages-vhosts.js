@@ -4,6 +4,7 @@ import {html, useState} from '../lib/preact.js';
 import {go, segmentOf} from '../ui/address.js';
 import {numberOf} from '../ui/field-errors.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Confirm, Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
@@ -53,7 +54,7 @@ export function VirtualHosts({url}) {
 	/** @type {{name: string, head: unknown, value: (host: VirtualHost) => string | number, cell?: (host: VirtualHost) => unknown}[]} */
 	const columns = [
 		{name: 'name', head: t`Virtual host`, value: (host) => host.name,
-			cell: (host) => html`<a class="mono" href=${inHost('/portal/messages', host.name)}>${host.name}</a>`},
+			cell: (host) => html`<a class="mono" href=${inHost('/portal/messages', host.name)}>${host.name}</a> <${Managed} list="virtual_hosts" item=${host} />`},
 		{name: 'bytes', head: t`Size`, value: (host) => host.usage?.bytes ?? 0, cell: (host) => ofLimit(bytes, host.usage?.bytes, host.max_bytes)},
 		{name: 'queues', head: t`Queues`, value: (host) => host.usage?.queues ?? 0, cell: (host) => ofLimit(num, host.usage?.queues, host.max_queues)},
 		{name: 'connections', head: t`Connections`, value: (host) => host.usage?.connections ?? 0,
@@ -103,6 +104,7 @@ function HostLimits({host, close}) {
 	const input = (/** @type {string} */ value, /** @type {(text: string) => void} */ set) => html`
 		<input inputmode="decimal" placeholder=${t`no limit`} value=${value} onInput=${(/** @type {InputEvent} */ e) => set(e.target.value)} />`;
 	return html`<${Form} title=${t`Limits of virtual host ${host.name}`} verb=${t`Save`} close=${close} submit=${save}>
+		<${Managed} list="virtual_hosts" item=${host} explain />
 		<${Field} name="max_bytes" label=${t`Maximum size in MiB`} hint=${t`Messages and dead letters. A full virtual host rejects publishes.`}>${input(size, setSize)}<//>
 		<${Field} name="max_queues" label=${t`Maximum queues`} hint=${t`0 allows none.`}>${input(queues, setQueues)}<//>
 		<${Field} name="max_connections" label=${t`Maximum connections on each node`} hint=${t`0 allows none.`}>${input(connections, setConnections)}<//><//>`;

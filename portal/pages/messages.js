@@ -2,6 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go, segmentOf} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Tabs, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
@@ -54,7 +55,7 @@ function Queues({url}) {
 	const sum = (q, figure) => sumOf(q.groups)[figure];
 	const deadGroup = (q) => q.groups.length > 1 ? `group=${q.groups.find((g) => g.dead).name}&` : '';
 	const columns = [
-		{name: 'name', head: t`Queue`, value: (q) => localName(q.name), cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${localName(q.name)}</a>
+		{name: 'name', head: t`Queue`, value: (q) => localName(q.name), cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${localName(q.name)}</a> <${Managed} list="queues" item=${q} />
 			${q.groups.some((g) => g.paused) && html` <${Badge} is="warn">${t`paused`}<//>`}`},
 		consumersColumn(),
 		{name: 'waiting', head: t`Ready`, value: (q) => sum(q, 'waiting'), num: true},
@@ -76,7 +77,7 @@ const levelNames = () => ({at_least_once: t`at least once`, at_most_once: t`at m
 
 function Topics({url}) {
 	const columns = [
-		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a>`},
+		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a> <${Managed} list="topics" item=${topic} />`},
 		{name: 'level', head: t`Delivery guarantee`, value: (topic) => topic.kind === 'log' ? t`event log` : levelNames()[topic.level]},
 		{name: 'exchange', head: t`Exchange type`, value: (topic) => topic.exchange?.type ?? ''},
 		{name: 'kept', head: t`Retained messages`, value: (topic) => topic.kept?.messages ?? 0, num: true,

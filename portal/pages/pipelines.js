@@ -3,6 +3,7 @@
 import {html} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Tabs, When} from '../ui/parts.js';
 import {t} from '../ui/text.js';
 import {formatLabels, LabelList, refreshMs, State} from './hosts-parts.js';
@@ -36,7 +37,7 @@ export default function Section({url, rest: [name]}) {
 function Pipelines({url}) {
 	/** @type {ListColumn<Pipeline>[]} */
 	const columns = [
-		{name: 'name', head: t`Pipeline`, value: (p) => p.name, cell: (p) => html`<a class="mono" href=${pipelineLink(p.name)}>${p.name}</a>`},
+		{name: 'name', head: t`Pipeline`, value: (p) => p.name, cell: (p) => html`<a class="mono" href=${pipelineLink(p.name)}>${p.name}</a> <${Managed} list="pipelines" item=${p} />`},
 		{name: 'state', head: t`State`, value: (p) => stateLook(p)[1], cell: (p) => html`<${State} look=${stateLook(p)} />`},
 		{name: 'source', head: t`Source`, value: (p) => connectorOf(p.spec.source)},
 		{name: 'sink', head: t`Sink`, value: (p) => connectorOf(p.spec.sink)},

@@ -1,5 +1,6 @@
 // An instance, in a drawer: what it says of itself, what is decided about it, its checks and its past.
 import {html, useState} from '../lib/preact.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Dialog, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -12,6 +13,7 @@ export function Instance({list, path, of, id, decide, close}) {
 		<${Answer} of=${instances} none=${(d) => !find(d)} empty=${t`The instance is not registered any more.`}>${(d) => {
 			const i = find(d), out = i.draining || i.edited?.offline, run = (what) => () => decide(what)([i], () => {});
 			return html`<p class="lead"><${Status} of=${i} /> <${Decided} instance=${i} /> <span class="soft">${i.reason}</span></p>
+				<${Managed} list="instances" item=${i} explain />
 				<p class="row actions">${out ? html`<button data-writes onClick=${run('online')}>${t`Bring online`}</button>` : html`<button data-writes onClick=${run('drain')}>${t`Drain …`}</button>
 					<button data-writes onClick=${run('offline')}>${t`Take offline …`}</button>`}<button data-writes onClick=${run('weight')}>${t`Weight …`}</button>
 					${i.persistent && html`<button data-writes class="danger push" onClick=${() => ask(true)}>${t`Deregister …`}</button>`}</p>

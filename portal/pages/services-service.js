@@ -1,6 +1,7 @@
 // A service: its instances, what became of them, who uses it, and what is said of it.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Dot, Tabs} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
@@ -16,7 +17,7 @@ export function Service({name, url}) {
 	const [path, of] = pathOfService(name, area), list = `${path}/instances?${of}&exact=true&disabled=true&subscriber=portal`;
 	const here = `/portal/services/${encodeURIComponent(name)}?area=${encodeURIComponent(area)}`, instances = useGet(list, {of: 'services'});
 	return html`<div class="soft"><a href="/portal/services">${t`Services`}</a> / ${area}</div>
-		<div class="row"><h1 class="mono">${name}</h1><button data-writes class="push" onClick=${() => ask(true)}>${t`Register an instance …`}</button></div>
+		<div class="row"><h1 class="mono">${name}</h1><${Managed} list="services" item=${{area, name}} explain /><button data-writes class="push" onClick=${() => ask(true)}>${t`Register an instance …`}</button></div>
 		<${Answer} of=${instances}>${(d) => html`<${Sentence} instances=${d.instances ?? []} isProtected=${d.protected} />`}<//>
 		<${Tabs} label=${t`Service`} at=${show ? `${here}&show=${show}` : here} tabs=${[[t`Instances`, here], [t`History`, here + '&show=history'],
 			[t`Subscribers`, here + '&show=callers'], [t`Settings`, here + '&show=settings']]} />
@@ -41,7 +42,7 @@ function Sentence({instances, isProtected}) {
 function Instances({url, list, path, of}) {
 	const [open, show] = useState(''), [asked, ask] = useState(null);
 	const columns = [
-		{name: 'id', head: t`Instance`, value: (i) => i.id, cell: (i) => html`<span class="mono">${i.id}</span>`},
+		{name: 'id', head: t`Instance`, value: (i) => i.id, cell: (i) => html`<span class="mono">${i.id}</span> <${Managed} list="instances" item=${i} />`},
 		{name: 'status', head: t`Status`, value: (i) => i.status, cell: (i) => html`<${Status} of=${i} /> <${Decided} instance=${i} />
 			${i.reason && html`<div class="soft reason">${i.reason}</div>`}`},
 		{name: 'address', head: t`Address`, value: hostPort, cell: (i) => html`<span class="mono">${hostPort(i)}</span>`},

@@ -3,6 +3,7 @@ import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {isService} from '../ui/health.js';
 import {List} from '../ui/list.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Dot, Tabs} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
@@ -48,7 +49,7 @@ function health(services, more, filtered) {
 
 function All({url}) {
 	const columns = [
-		{name: 'name', head: t`Service`, value: (s) => s.name, cell: (s) => html`<a class="mono" href=${addressOf(s)}>${s.name}</a>`},
+		{name: 'name', head: t`Service`, value: (s) => s.name, cell: (s) => html`<a class="mono" href=${addressOf(s)}>${s.name}</a> <${Managed} list="services" item=${s} />`},
 		{name: 'healthy', head: t`Healthy`, value: (s) => s.instances ? s.healthy / s.instances : 0, cell: (s) => html`<${Marks} healthy=${s.healthy} all=${s.instances} />
 			${s.offline > 0 && html` <span class="soft">${t`(${num(s.offline)} offline)`}</span>`}`},
 		{name: 'area', head: t`Area`, value: (s) => s.area},

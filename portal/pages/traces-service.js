@@ -2,6 +2,7 @@
 // One service: its charts, operations, traces and sampling rate.
 import {html, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
+import {Managed} from '../ui/managed.js';
 import {Answer, Field, Form, Table} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -82,6 +83,7 @@ function Sampling({service}) {
 
 	const own = list.services?.find((entry) => entry.service === service)?.rate;
 	return html`<span class="soft">${own === undefined ? t`Sampling: ${percentOf(list.default)} % (default)` : t`Sampling: ${percentOf(own)} %`}</span>
+		<${Managed} list="sampling" item=${{service: own === undefined ? '' : service}} />
 		<button data-writes onClick=${() => setEditing(true)}>${t`Set sampling …`}</button>
 		${editing && html`<${SamplingForm} service=${service} rate=${own} saved=${response.reload} close=${() => setEditing(false)} />`}`;
 }
@@ -96,6 +98,7 @@ function SamplingForm({service, rate, saved, close}) {
 	};
 
 	return html`<${Form} title=${t`Sampling rate`} verb=${t`Save`} submit=${submit} close=${close}>
+		<${Managed} list="sampling" item=${{service}} explain />
 		<p class="soft">${t`The service applies the rate, so its SDK needs a remote sampler. NekoQ stores every span that it receives.`}</p>
 		<${Field} name="rate" label=${t`Percentage of traces to record`} hint=${t`Leave empty for the default rate.`}>
 			<input type="number" min="0" max="100" step="any" ...${input('percent')} /><//><//>`;

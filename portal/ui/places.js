@@ -14,6 +14,8 @@ export const places = [
 	{path: 'traces', changes: 'telemetry', file: 'traces', key: 't', name: () => t`Traces and logs`, load: () => import('../pages/traces.js')},
 	{path: 'alerts', changes: 'alert', file: 'alerts', key: 'l', name: () => t`Alerts`, load: () => import('../pages/alerts.js')},
 	{path: 'ids', changes: 'id', file: 'ids', key: 'i', name: () => t`IDs`, load: () => import('../pages/ids.js')},
+	{path: 'sets', changes: 'key config area service topic queue vhost pipeline job app telemetry alert id auth system', file: 'sets', key: 'f',
+		name: () => t`Manifest sets`, load: () => import('../pages/sets.js')},
 	{path: 'access', changes: 'auth', file: 'access', key: 'a', name: () => t`Access control`, load: () => import('../pages/access.js')},
 	{path: 'cluster', changes: 'system', file: 'cluster', key: 'm', name: () => t`Cluster`, load: () => import('../pages/cluster.js')},
 ];

@@ -38,6 +38,16 @@ export async function callExact(method, path, body, headers = {}, signal = undef
 	return {data, text};
 }
 
+// getQuietly is a GET for what a page can do without. It returns null for any failure, and never asks for a login.
+export async function getQuietly(path, signal) {
+	try {
+		const res = await fetch(path, {signal: AbortSignal.any([AbortSignal.timeout(patience.GET), signal])});
+		return res.ok ? await res.json() : null;
+	} catch {
+		return null;
+	}
+}
+
 // logIns are the requests that wait until somebody has logged in (login.js). others want to know of each log-in.
 // Who goes on without one, as the user anonymous, is asked again only for a change.
 export const logIns = {

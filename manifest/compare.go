@@ -63,7 +63,14 @@ func (d *draft) recordOf(id string) (*table.Item, error) {
 
 // nameKeptParts reports what an object has beyond its item. An ordinary apply does so only with a change.
 func (p *plan) nameKeptParts(e *entry, changed bool) {
-	if e.kind.keeps == nil || !(changed || p.namesKept()) {
+	if !changed && !p.namesKept() {
+		return
+	}
+
+	if e.now.deviation != "" {
+		p.report.keep(e.kind, e.name, e.now.deviation)
+	}
+	if e.kind.keeps == nil {
 		return
 	}
 	for _, reason := range e.kind.keeps(p, e) {

@@ -82,6 +82,8 @@ type object struct {
 
 	// omits is the data and state beside its definition, which an export counts.
 	omits []omission
+	// deviation says why it does not act as its item does, although an apply leaves it alone, or is "".
+	deviation string
 
 	builtIn  bool   // pruning leaves it
 	implicit bool   // an export leaves it out, because it exists without an item

@@ -129,6 +129,10 @@ func configObject(d *draft, i *config.Item) object {
 		},
 	}
 
+	if len(i.Gray) > 0 || i.Scheduled != nil {
+		o.deviation = `its canary or scheduled releases stay, so clients may get other content; see "nekoq config get --info"`
+	}
+
 	switch {
 	case i.Release != nil && !i.Release.Secret:
 		item.Type = i.Release.Type

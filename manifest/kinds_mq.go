@@ -143,7 +143,14 @@ var queueKind = define(kindOf[*api.QueueItem]{
 					item.Groups = append(item.Groups, group.Name)
 				}
 			}
-			add(object{item: item, revision: q.Revision, foreign: originOf(d, "", q.Name), omits: omissionsOfQueue(q)})
+			isPaused := slices.ContainsFunc(q.Groups, func(g mq.Group) bool { return g.Paused })
+			add(object{
+				item:      item,
+				revision:  q.Revision,
+				foreign:   originOf(d, "", q.Name),
+				omits:     omissionsOfQueue(q),
+				deviation: when(isPaused, `a consumer group stays paused; use "nekoq mq groups resume"`),
+			})
 		})
 	}),
 	put: putQueue,

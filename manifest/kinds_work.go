@@ -103,6 +103,8 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 				owner:    &j.State.Owner,
 				inputs:   blocked(j.State.Blocked),
 				omits:    []omission{oneIf(j.State.Paused, "pauses"), oneIf(j.State.LastRun != "" || j.State.Running > 0, "histories of runs")},
+
+				deviation: when(j.State.Paused, `it stays paused; use "nekoq job resume"`),
 			})
 		})
 	},
@@ -134,6 +136,7 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 					oneIf(p.Counts.Read > 0, "positions"),
 					oneIf(p.ConvertsAMQP, "conversions of AMQP messages, which only pipelines of an earlier release have"),
 				},
+				deviation: when(p.Desired == pipelines.Stopped, `it stays stopped; use "nekoq pipeline start"`),
 			})
 		})
 	},
@@ -190,6 +193,7 @@ var appKind = define(kindOf[*api.AppItem]{
 					oneIf(a.State == hosts.AppStopped, "stops"),
 					oneIf(a.Latest.Number > 1, "histories of releases"),
 				},
+				deviation: when(a.State == hosts.AppStopped, `it stays stopped; use "nekoq app restart"`),
 			})
 		})
 	},

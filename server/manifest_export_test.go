@@ -61,6 +61,11 @@ func TestAnExportNamesAllThatItLeavesOut(t *testing.T) {
 			"left out alert rules for jobs (1)",
 			"left out silences of alerts (1)",
 		}, call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes)
+
+		kept := m.kept(everything(t), applyOptions{Check: true})
+		for _, want := range []string{"queues/work: a consumer group stays paused", "jobs/eu-west/first: it stays paused", "pipelines/large: it stays stopped"} {
+			assert.Contains(t, kept, want)
+		}
 	})
 }
 

@@ -49,14 +49,28 @@ func (b *batch) isEmpty() bool {
 // finish adds the last step, which stores the records and fails if another manifest was applied after the
 // revision base. An empty batch stays empty.
 func (b *batch) finish(base uint64) error {
-	if !b.isEmpty() {
-		last := table.Record{Set: b.set, Base: base, Applied: b.applied, Forget: b.forget}
-		for _, id := range slices.Sorted(maps.Keys(b.records)) {
-			last.Items = append(last.Items, *b.records[id])
-		}
-		b.steps = append(b.steps, state.Step{Kind: table.KindRecord, Payload: record.Encode(&last)})
+	if b.isEmpty() {
+		return b.checkSize()
 	}
 
+	last := table.Record{Set: b.set, Base: base, Applied: b.applied, Forget: b.forget}
+	for _, id := range slices.Sorted(maps.Keys(b.records)) {
+		last.Items = append(last.Items, *b.records[id])
+	}
+	b.steps = append(b.steps, state.Step{Kind: table.KindRecord, Payload: record.Encode(&last)})
+	if b.checkSize() == nil {
+		return nil
+	}
+
+	// What fits without the origins of its items must not be rejected. The next apply records them.
+	for _, item := range last.Items {
+		maps.DeleteFunc(item.Memberships, func(set string, m table.Membership) bool { return set == b.set && m.Lineage == 0 && !m.Dropped })
+	}
+	b.steps[len(b.steps)-1].Payload = record.Encode(&last)
+	return b.checkSize()
+}
+
+func (b *batch) checkSize() error {
 	size := len(state.Steps(b.steps))
 	if size > replica.MaxBatchBytes || b.spent > state.MaxAtomicBytes {
 		return errs.New(errs.TooLarge, "the changes take %d bytes in the log and %d in the state, and the limits are %d and %d; apply fewer at a time",

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -17,47 +18,62 @@ import (
 // writes the draft.
 //
 // A name that is derived from a path is not unique, because CI systems check every repository out at the same one.
-// The user and the lineage of an item then show that it came from another file.
+// The user, the repository and the lineage of an item then show that it came from another file.
 type applier struct {
-	set, source, user string
+	set, source      string
+	user, repository string
 
-	hasMemberships bool     // the cluster can store a table.Membership
-	lineages       []uint64 // those of the request's items, sorted
+	hasMemberships bool            // the cluster can store a table.Membership
+	continued      map[uint64]bool // the lineages of which the request is a later version
 }
 
-func (d *draft) applierOf(set, source string) *applier {
+func (d *draft) applierOf(req *api.ApplyManifestRequest) *applier {
 	return &applier{
-		set:            set,
-		source:         source,
+		set:            req.Set,
+		source:         req.Source,
 		user:           auth.FromContext(d.ctx).Name,
+		repository:     req.Repository,
 		hasMemberships: d.version >= clusterversion.ManifestSets,
 	}
 }
 
-// joinAll adds the items of a request to the set, and returns the records that it has changed. If none of them has a
-// lineage yet, they begin the lineage fresh.
-func (a *applier) joinAll(listed []*table.Item, fresh uint64) (changed []*table.Item) {
-	lineages := map[uint64]bool{}
-	for _, stored := range listed {
-		if lineage := stored.Memberships[a.set].Lineage; lineage != 0 {
-			lineages[lineage] = true
+// findLineage decides which lineages a request continues: those of which it lists most items, and one to which it
+// adds nothing. Two teams may well share a few items, such as an area. It returns the lineage of the request's items,
+// which is fresh if it continues none.
+func (a *applier) findLineage(listed, unlisted []*table.Item, fresh uint64) uint64 {
+	inRequest, inSet := map[uint64]int{}, map[uint64]int{}
+	for i, stored := range slices.Concat(listed, unlisted) {
+		if !isInSet(stored, a.set) {
+			continue
+		}
+		lineage := stored.Memberships[a.set].Lineage
+		inSet[lineage]++
+		if i < len(listed) {
+			inRequest[lineage]++
 		}
 	}
-	if len(lineages) == 0 && len(listed) > 0 {
-		lineages[fresh] = true
-	}
-	a.lineages = slices.Sorted(maps.Keys(lineages))
 
-	for _, stored := range listed {
-		if a.join(stored) {
-			changed = append(changed, stored)
+	a.continued = map[uint64]bool{}
+	for lineage, size := range inSet {
+		if 2*inRequest[lineage] > size || inRequest[lineage] == len(listed) {
+			a.continued[lineage] = true
 		}
 	}
-	return changed
+
+	switch {
+	case len(a.continued) > 0:
+		return slices.Min(slices.Collect(maps.Keys(a.continued)))
+	case len(inSet) > 0:
+		return fresh
+	default:
+		return 0
+	}
 }
 
-func (a *applier) join(stored *table.Item) (changed bool) {
-	if _, isMember := stored.Sets[a.set]; !isMember {
+// join adds an item of the request to the set. It reports whether the record has changed.
+func (a *applier) join(stored *table.Item, lineage uint64) (changed bool) {
+	wasMember := isInSet(stored, a.set)
+	if !wasMember {
 		stored.Sets[a.set] = a.source
 		changed = true
 	}
@@ -71,9 +87,15 @@ func (a *applier) join(stored *table.Item) (changed bool) {
 	}
 
 	was := stored.Memberships[a.set]
-	m := table.Membership{User: was.User, Lineage: was.Lineage}
-	if m.Lineage == 0 && a.source != "" && a.hasMemberships {
-		m = table.Membership{User: a.user, Lineage: a.lineages[0]}
+	m := was
+	m.Dropped = false
+
+	// An item that another file has added stays that file's.
+	isOwn := !wasMember || (a.continued[was.Lineage] && a.otherFile(stored) == "")
+	if isOwn && a.source != "" && a.hasMemberships {
+		m.User = cmp.Or(was.User, a.user)
+		m.Repository = cmp.Or(was.Repository, a.repository)
+		m.Lineage = lineage
 	}
 	setMembership(stored, a.set, m)
 	return changed || m != was
@@ -98,7 +120,7 @@ func (a *applier) otherFile(stored *table.Item) string {
 	appliedFrom, isMember := stored.Sets[a.set]
 	m := stored.Memberships[a.set]
 	hasUser := m.User != "" && m.User != auth.Anonymous
-	_, hasSameLineage := slices.BinarySearch(a.lineages, m.Lineage)
+	hasRepositories := m.Repository != "" && a.repository != ""
 
 	switch {
 	case a.source == "" || !isMember:
@@ -107,10 +129,12 @@ func (a *applier) otherFile(stored *table.Item) string {
 		return "it was applied from another file, under the same name of the set"
 	case appliedFrom != a.source:
 		return "it was applied from " + appliedFrom + ", under the same name of the set"
+	case hasRepositories && m.Repository != a.repository:
+		return "it was applied from the repository " + m.Repository + ", at the same path; " + nameTheSet
 	case hasUser && m.User != a.user:
 		return "it was applied by " + m.User + ", perhaps from another file of the same path; " + nameTheSet
-	case m.Lineage != 0 && len(a.lineages) > 0 && !hasSameLineage:
-		return "it was applied from a file of the same path that has no item in common with this one; " + nameTheSet
+	case !hasRepositories && !a.continued[m.Lineage]:
+		return "it was applied from a file of the same path that has little in common with this one; " + nameTheSet
 	default:
 		return ""
 	}
@@ -145,18 +169,18 @@ func otherSets(stored *table.Item, except string) (sets []string) {
 	return sets
 }
 
-// joinSet adds the manifest's items to its set.
-func (p *plan) joinSet(before *state.View) {
-	if p.req.Set == "" {
-		return
-	}
-
+// joinSet adds the manifest's items to its set. dropped are the set's other items, by list.
+func (p *plan) joinSet(dropped map[string][]*table.Item, before *state.View) {
 	var listed []*table.Item
 	for _, e := range p.entries {
 		listed = append(listed, e.stored)
 	}
-	for _, stored := range p.applier.joinAll(listed, before.Revision()+1) {
-		p.batch.putRecord(stored)
+
+	lineage := p.applier.findLineage(listed, slices.Concat(slices.Collect(maps.Values(dropped))...), before.Revision())
+	for _, stored := range listed {
+		if p.applier.join(stored, lineage) {
+			p.batch.putRecord(stored)
+		}
 	}
 }
 

@@ -47,7 +47,7 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 // make tries the whole request on a draft, and fills the batch and the report.
 func (p *plan) make(d *draft) error {
 	p.draft = d
-	p.applier = d.applierOf(p.req.Set, p.req.Source)
+	p.applier = d.applierOf(p.req)
 	if d.version < clusterversion.Batches {
 		return state.ErrVersionTooOld("manifests", clusterversion.Batches, d.version)
 	}
@@ -60,8 +60,7 @@ func (p *plan) make(d *draft) error {
 			return err
 		}
 	}
-	p.joinSet(before)
-	if err := p.handleDropped(); err != nil {
+	if err := p.updateSet(before); err != nil {
 		return err
 	}
 

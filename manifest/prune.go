@@ -12,27 +12,33 @@ import (
 	mqservice "nekoq/mq"
 	mq "nekoq/mq/api"
 	"nekoq/services/errs"
+	"nekoq/services/state"
 )
 
 // namesKept reports whether the response must name all that stays although the manifest does not list it.
 func (p *plan) namesKept() bool { return p.req.Prune || p.req.DryRun }
 
-// handleDropped prunes or names the items that the set applied earlier, and that the manifest no longer has.
-func (p *plan) handleDropped() error {
-	if p.req.Set == "" || !p.namesKept() {
+// updateSet adds the manifest's items to the set, and prunes or names those that it no longer has.
+func (p *plan) updateSet(before *state.View) error {
+	if p.req.Set == "" {
 		return nil
 	}
 	dropped, err := p.findRecords("", func(stored *table.Item) bool {
 		return isInSet(stored, p.req.Set) && p.entries[stored.ID] == nil
 	})
-	if err != nil || len(dropped) == 0 {
+	if err != nil {
 		return err
 	}
+	p.joinSet(dropped, before)
 
-	if p.req.Prune {
+	switch {
+	case len(dropped) == 0 || !p.namesKept():
+		return nil
+	case p.req.Prune:
 		return p.prune(dropped)
+	default:
+		return p.nameDropped(dropped)
 	}
-	return p.nameDropped(dropped)
 }
 
 // nameDropped reports the dropped items of a dry run that does not prune.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
@@ -228,7 +229,7 @@ func (d *draft) planToForget(b *batch) (none api.ManifestSet, _ error) {
 		b.putRecord(m.Item)
 	}
 
-	b.forget = d.applierOf(b.set, "").hasMemberships
+	b.forget = d.version >= clusterversion.ManifestSets
 	if err := b.finish(peek(d, (*state.View).Revision)); err != nil {
 		return none, err
 	}

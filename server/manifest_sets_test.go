@@ -63,11 +63,25 @@ func TestTwoFilesOfOnePathDoNotPruneEachOther(t *testing.T) {
 		search.rejects(file("shared", "index"), prune, "it was applied by billing")
 
 		// One user for both, as a CI system may have.
-		billing.rejects(file("index"), prune, "has no item in common with this one")
-		billing.apply(file("index"), derived)
-		billing.rejects(file("index"), prune, "has no item in common with this one")
+		const differs = "has little in common with this one"
+		billing.rejects(file("index"), prune, differs)
+		billing.rejects(file("shared", "index"), prune, differs)
+		billing.apply(file("shared", "index"), derived)
+		billing.rejects(file("shared", "index"), prune, differs)
+		billing.rejects(file("shared", "invoices", "old"), prune, `queues "index"`)
+
+		// The two files become one, which then loses and renames items.
 		billing.apply(file("index", "shared", "invoices", "old"), derived)
-		assert.Equal(t, []string{"deleted queues/old"}, billing.apply(file("index", "shared", "invoices"), prune))
+		assert.Equal(t, []string{"created queues/new", "deleted queues/index"}, billing.apply(file("shared", "invoices", "old", "new"), prune))
+		assert.Len(t, billing.apply(file("shared"), prune), 3)
+
+		// Repositories tell files apart however alike they are, and vouch for a file that has changed much.
+		inRepository := func(name string) applyOptions {
+			return applyOptions{Source: derived.Source, Repository: name, Prune: true}
+		}
+		billing.apply(file("shared", "x", "y", "invoices"), inRepository("shop/billing"))
+		billing.rejects(file("shared", "x", "y", "index"), inRepository("shop/search"), "from the repository shop/billing")
+		assert.Len(t, billing.apply(file("z"), inRepository("shop/billing")), 5)
 
 		// A name that was given says that it is one set.
 		billing.apply("{set: named, queues: [{name: a}]}", applyOptions{})

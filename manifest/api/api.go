@@ -32,11 +32,12 @@ var (
 // ApplyManifestRequest is the request of [Apply].
 type ApplyManifestRequest struct {
 	Manifest
-	Source string `json:"source,omitempty" maxBytes:"4096" doc:"Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."`
-	DryRun bool   `json:"dry_run,omitempty" doc:"Return the changes without making them."`
-	Check  bool   `json:"check,omitempty" doc:"Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."`
-	Prune  bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
-	Force  bool   `json:"force,omitempty" doc:"Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."`
+	Source     string `json:"source,omitempty" maxBytes:"4096" doc:"Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."`
+	Repository string `json:"repository,omitempty" maxBytes:"255" doc:"With source: the repository that holds that path. Pruning what came from another needs force."`
+	DryRun     bool   `json:"dry_run,omitempty" doc:"Return the changes without making them."`
+	Check      bool   `json:"check,omitempty" doc:"Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."`
+	Prune      bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
+	Force      bool   `json:"force,omitempty" doc:"Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."`
 
 	Confirmed []string `json:"confirmed,omitempty" maxCount:"50000" maxBytes:"131072" doc:"Like force, for single items, each as LIST/NAME of a dry run's change."`
 	Uploads   []string `json:"uploads,omitempty" maxCount:"10000" maxBytes:"64" doc:"Hashes of the packages that a dry run takes as uploaded."`

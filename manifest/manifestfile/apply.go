@@ -27,6 +27,9 @@ func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManife
 
 	req.Manifest = f.Manifest
 	req.Source = f.Source
+	if f.Source != "" && req.Repository == "" {
+		req.Repository = repositoryOf(f.Source)
+	}
 	req.DryRun = req.DryRun || req.Check
 	trial := req
 	trial.DryRun = true
@@ -63,10 +66,12 @@ func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	applied, err := client.Call(ctx, c, &api.Apply, req)
-	if req.Check && errs.Has(err, errs.UnknownField) { // an earlier release, where a check needs the permission to write
-		dryRun := *req
-		dryRun.Check = false
-		applied, err = client.Call(ctx, c, &api.Apply, &dryRun)
+	if (req.Check || req.Repository != "") && errs.Has(err, errs.UnknownField) {
+		// An earlier release knows neither field. There, a check is a dry run that needs the permission to write.
+		older := *req
+		older.Check = false
+		older.Repository = ""
+		applied, err = client.Call(ctx, c, &api.Apply, &older)
 	}
 	if err != nil {
 		return nil, f.locate(f.values.HideError(err))

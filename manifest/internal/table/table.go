@@ -69,8 +69,9 @@ func firstFields(c *record.Codec, i *Item) {
 type Membership struct {
 	// Two files of the same path give their sets the same name. These fields tell them apart, and are zero if the
 	// name was given.
-	User    string // who added the item
-	Lineage uint64 // the same for all items that were applied together, or beside an item of that lineage
+	User       string // who added the item
+	Repository string // that held the file, if known
+	Lineage    uint64 // the same for the items of one file through all its versions; 0 for the set's first file
 
 	Dropped bool // the set has pruned it, but it stayed for another set
 }
@@ -78,6 +79,7 @@ type Membership struct {
 // Fields defines the stored encoding.
 func (m *Membership) Fields(c *record.Codec) {
 	c.String(&m.User)
+	c.String(&m.Repository)
 	c.Uint(&m.Lineage)
 	c.Bool(&m.Dropped)
 }

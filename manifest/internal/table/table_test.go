@@ -13,7 +13,7 @@ func TestFormats(t *testing.T) {
 	session := state.OpenSession(0)
 	item := Item{ID: "queues/work", Sets: map[string]string{"shop": "/srv/shop.yaml"}, Receipt: "sealed"}
 	member := item
-	member.Memberships = map[string]Membership{"shop": {User: "ann", Lineage: 7, Dropped: true}}
+	member.Memberships = map[string]Membership{"shop": {User: "ann", Repository: "shop/billing", Lineage: 7, Dropped: true}}
 	applied := Record{Set: "shop", Base: 100, Items: []Item{member, {ID: "queues/gone"}}, Applied: &Set{User: "ann", Source: "/srv/shop.yaml"}}
 	formats.Check(t, Register, []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload},

@@ -291,7 +291,7 @@ var webhookKind = define(kindOf[*api.WebhookItem]{
 	remove: func(p *plan, w *api.WebhookItem, _ *object) error {
 		return run(p, &mq.DeleteWebhook, &mq.DeleteWebhookRequest{Queue: w.Queue, Group: w.Group})
 	},
-	loses: onlyDefinition, // its messages stay in the queue
+	loses: losses{onRemoval: losesNothing, onPut: lossOfWebhookChange}, // its messages stay in the queue
 })
 
 var policyKind = define(kindOf[*api.PolicyItem]{

@@ -99,6 +99,7 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 		return each(d, &jobs.ListJobs, &jobs.ListJobsRequest{}, func(j *jobs.Job) {
 			add(object{
 				item:     &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec},
+				listed:   new(j.State),
 				revision: j.Revision,
 				owner:    &j.State.Owner,
 				inputs:   blocked(j.State.Blocked),

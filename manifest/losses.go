@@ -78,7 +78,7 @@ func lostSecrets(e *entry) []string {
 	if e.now != nil {
 		item = e.now.item
 	}
-	if e.secretsFromFile || countHidden(item) >= countHidden(e.old.item) {
+	if e.secretsFromFile || countHidden(e.old.item) == 0 {
 		return nil
 	}
 
@@ -87,6 +87,9 @@ func lostSecrets(e *entry) []string {
 		if strings.Count(field.Before, outgoing.Hidden) > strings.Count(field.After, outgoing.Hidden) {
 			paths = append(paths, field.Path)
 		}
+	}
+	if len(paths) == 0 {
+		return nil
 	}
 	return []string{fmt.Sprintf("it has secrets that may be in no manifest (%s)", strings.Join(paths, ", "))}
 }

@@ -109,6 +109,19 @@ func lossOfQueue(a *assessment, e *entry) ([]string, error) {
 
 func lossOfQueueChange(a *assessment, e *entry) ([]string, error) { return a.QueueLosses(e.name) }
 
+func lossOfWebhookChange(a *assessment, e *entry) ([]string, error) {
+	hook := e.now.item.(*api.WebhookItem)
+	had, err := mqservice.HasPreviousSecret(a.Before, hook.Queue, hook.Group)
+	if err != nil || !had || e.secretsFromFile {
+		return nil, err
+	}
+	has, err := mqservice.HasPreviousSecret(a.After, hook.Queue, hook.Group)
+	if err != nil || has {
+		return nil, err
+	}
+	return []string{"it has a previous_secret that may be in no manifest"}, nil
+}
+
 // maxNamedQueues limits the queues that the warning of a policy describes.
 const maxNamedQueues = 10
 
@@ -143,7 +156,7 @@ func lossOfPolicy(a *assessment, e *entry) (lost []string, err error) {
 			lost = append(lost, fmt.Sprintf("it affects queue %q: %s", queue.Queue, loss))
 		}
 	}
-	return append(lost, amount("queues that are not named here lose messages", others)...), nil
+	return append(lost, amount("it makes further queues lose messages or webhooks", others)...), nil
 }
 
 func lossOfPipeline(a *assessment, e *entry) ([]string, error) {
@@ -172,12 +185,23 @@ func lossOfJob(a *assessment, e *entry) ([]string, error) {
 	return slices.Concat(amount("it has unfinished runs", unfinished), amount("it has a history of runs", finished)), err
 }
 
-func lossOfJobChange(a *assessment, e *entry) ([]string, error) {
+func lossOfJobChange(a *assessment, e *entry) (lost []string, _ error) {
 	was, existed := e.old.item.(*jobs.NamedSpec)
-	keep := cmp.Or(e.now.item.(*jobs.NamedSpec).KeepRuns, scheduling.DefaultKeepRuns)
-	if !existed || keep >= cmp.Or(was.KeepRuns, scheduling.DefaultKeepRuns) {
+	if !existed {
 		return nil, nil
 	}
+	job := e.now.item.(*jobs.NamedSpec)
+
+	hasEarlierDeadline := job.StartWithin != 0 && (was.StartWithin == 0 || job.StartWithin < was.StartWithin)
+	mayDropMore := job.Misfire != was.Misfire && job.Misfire != (jobs.Misfire{}) && job.Misfire != (jobs.Misfire{Policy: "all"})
+	if hasEarlierDeadline || mayDropMore {
+		lost = amount("its new start_within or misfire may drop the runs that wait", e.old.listed.(*jobs.JobState).Waiting)
+	}
+
+	keep := cmp.Or(job.KeepRuns, scheduling.DefaultKeepRuns)
+	if keep >= cmp.Or(was.KeepRuns, scheduling.DefaultKeepRuns) {
+		return lost, nil
+	}
 	_, finished, err := scheduling.CountRuns(a.Before, was.Area, was.Name)
-	return amount("its new keep_runs drops runs from its history", finished-keep), err
+	return append(lost, amount("its new keep_runs drops runs from its history", finished-keep)...), err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -36,4 +37,20 @@ func VirtualHostNames(v *state.View) (names []string) {
 		}
 	}
 	return names
+}
+
+// HasPreviousSecret reports whether the webhook of a consumer group has a second signing key, which no response shows.
+func HasPreviousSecret(v *state.View, queue, group string) (bool, error) {
+	hook, _, err := statetable.Read[topology.Webhook](v, topology.Webhooks, topology.GroupKey(queue, group))
+	return hook.PreviousSecret != "", err
+}
+
+// CountEventLogs returns the number of topics that are event logs.
+func CountEventLogs(v *state.View) (n uint64) {
+	for _, topic := range topology.Read(v).Topics() {
+		if topic.Log {
+			n++
+		}
+	}
+	return n
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
 )
@@ -75,7 +77,7 @@ type PolicyLoss struct {
 // PolicyLosses returns the losses of the queues in a virtual host whose policies change.
 func (c Change) PolicyLosses(host string) (all []PolicyLoss, _ error) {
 	for name, old := range topology.Read(c.Before).QueuesIn(host) {
-		if MessagesOfQueue(c.Before, name) == 0 {
+		if MessagesOfQueue(c.Before, name) == 0 && c.countWebhooks(name) == 0 {
 			continue // before the policies are matched, which costs more
 		}
 		queue, exists, err := c.effectiveQueue(name)
@@ -118,11 +120,22 @@ func (c Change) lossesByLimits(name string, old, queue *topology.Queue) []string
 	losses := append(describeGrowth("messages", wasLive, live), describeGrowth("dead letters", wasDead, dead)...)
 
 	expiresSooner := queue.Expires() != 0 && (old.Expires() == 0 || queue.Expires() < old.Expires())
-	if messages := MessagesOfQueue(c.Before, name); expiresSooner && messages > 0 {
-		unused := time.Duration(queue.Expires()) * time.Millisecond
+	if !expiresSooner {
+		return losses
+	}
+	unused := time.Duration(queue.Expires()) * time.Millisecond
+	if messages := MessagesOfQueue(c.Before, name); messages > 0 {
 		losses = append(losses, fmt.Sprintf("it will be deleted with its messages (%d) once it is unused for %s", messages, unused))
 	}
+	if webhooks := c.countWebhooks(name); webhooks > 0 {
+		losses = append(losses, fmt.Sprintf("it will be deleted with its webhooks (%d) once it is unused for %s", webhooks, unused))
+	}
 	return losses
+}
+
+func (c Change) countWebhooks(queue string) int {
+	prefix := topology.GroupKey(queue, "")
+	return statetable.Count(c.Before, topology.Webhooks, prefix, stored.PrefixEnd(prefix))
 }
 
 // excessOf returns what the groups of a queue would drop under a definition.

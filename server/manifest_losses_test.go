@@ -188,6 +188,32 @@ var lossCases = []lossCase{
 		id: "webhooks/q", warning: "it has secrets that may be in no manifest (secret)",
 	},
 	{
+		name: "a signing key beside a new secret", first: aWebhook, use: signWebhook,
+		second: strings.Replace(aWebhook, "disabled:", "headers: {authorization: new}, disabled:", 1),
+		id:     "webhooks/q", warning: "it has secrets that may be in no manifest (secret)",
+	},
+	{
+		name: "a previous signing key", first: aWebhook, second: strings.Replace(aWebhook, "disabled:", "secret: the-new-key, disabled:", 1),
+		use: func(m manifests) {
+			hook := &mqapi.Webhook{Queue: "q", URL: "http://127.0.0.1:1/", Secret: "the-new-key", PreviousSecret: "the-old-key", Disabled: true}
+			call(m.t, m.Client, &mqapi.SetWebhook, hook)
+		},
+		id: "webhooks/q", warning: "it has a previous_secret that may be in no manifest",
+	},
+	{
+		name: "the webhook of a queue that expires", first: amqpQueue, use: signWebhook,
+		second: amqpQueue + "policies: [{name: e, pattern: q, definition: {expires: 1h}}]",
+		id:     "policies/e in /", warning: `it affects queue "q": it will be deleted with its webhooks (1) once it is unused for 1h0m0s`,
+	},
+	{
+		name: "runs that wait", first: fmt.Sprintf(aJob, 9), second: strings.Replace(fmt.Sprintf(aJob, 9), "keep_runs", "start_within: 1s, keep_runs", 1),
+		use: func(m manifests) {
+			call(m.t, m.Client, &jobsapi.RunJob, &jobsapi.RunJobRequest{Job: "j"})
+			time.Sleep(2 * time.Second)
+		},
+		id: "jobs/default/j", warning: "its new start_within or misfire may drop the runs that wait (1)",
+	},
+	{
 		name: "the queue of a pipeline", first: aPipeline, use: publishThree, second: "topics: [{name: t}, {name: out}]",
 		id: "pipelines/p", warning: "its queue holds messages (3)",
 	},

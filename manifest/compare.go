@@ -89,6 +89,7 @@ type comparison struct {
 	fields  []fielddiff.FieldChange // those that differ, and the secrets that may
 	changed bool                    // the item's commands must be committed
 
+	hasReceipt   bool // for the same secrets
 	skipsSecrets bool // they were not compared, because the caller may only read the item
 }
 
@@ -100,7 +101,8 @@ func newComparison(e *entry, now *object, stored *table.Item, r receipts) *compa
 	// receipt, and often not the secrets either, but learns whether they still come from a manifest.
 	secrets, hidden := secretsOf(e.item, now.item)
 	skipsSecrets := secrets != "" && e.onlyReadable && e.secretsFromFile
-	if secrets != "" && !skipsSecrets && !r.verify(stored, e.old, secrets) {
+	hasReceipt := secrets != "" && r.verify(stored, e.old, secrets)
+	if secrets != "" && !skipsSecrets && !hasReceipt {
 		for _, field := range hidden {
 			if !hasPath(fields, field.Path) {
 				fields = append(fields, field)
@@ -117,6 +119,7 @@ func newComparison(e *entry, now *object, stored *table.Item, r receipts) *compa
 		fields:   fields,
 		changed:  (e.wrote || e.onlyReadable) && len(fields) > 0,
 
+		hasReceipt:   hasReceipt,
 		skipsSecrets: skipsSecrets,
 	}
 }
@@ -130,12 +133,12 @@ func compareInputs(e *entry, now *object) []fielddiff.FieldChange {
 		return nil
 	}
 
-	// In the draft, the caller has become the owner, and so has blocked the work.
-	was := maps.Clone(e.old.inputs)
-	is := maps.Clone(now.inputs)
-	delete(was, blockedInput)
-	delete(is, blockedInput)
-	return fielddiff.Compare(was, is)
+	// In the draft, the caller has become the owner, and so has blocked the work. A real apply would resume it.
+	inputs := maps.Clone(now.inputs)
+	if was, isWork := e.old.inputs[blockedInput]; isWork {
+		inputs[blockedInput] = was == true && !e.old.lacksOwner()
+	}
+	return fielddiff.Compare(e.old.inputs, inputs)
 }
 
 func hasPath(fields []fielddiff.FieldChange, path string) bool {
@@ -208,6 +211,13 @@ func (c *comparison) takeOver(caller owner.Owner, r *report) {
 
 // updateRecord renews the item's receipt. It reports whether the record must be stored.
 func (c *comparison) updateRecord() (dirty bool) {
+	// A password's receipt from an earlier release lacks the digest of the salt.
+	lacksSalt := c.receipts.withSalt && len(c.now.salt) > 0 && !c.entry.secretsFromFile
+	if !c.changed && c.hasReceipt && lacksSalt {
+		c.stored.Receipt = c.nextReceipt()
+		return true
+	}
+
 	hasSecretsOrOwner := c.secrets != "" || c.stored.Owner != ""
 	if !c.changed || !hasSecretsOrOwner {
 		return false

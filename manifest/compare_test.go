@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
@@ -123,5 +124,23 @@ func TestAReceiptShowsThatAManifestHasSuppliedTheSecrets(t *testing.T) {
 		stored.Receipt = c.issuer.issue(stored.ID, c.then, "secrets", c.sentAll)
 		require.Equal(t, c.want, receipts{keys: keys, user: "bob"}.covers(stored, c.now), name)
 		require.True(t, current.verify(stored, c.then, "secrets"), name)
+	}
+}
+
+func TestTheReceiptOfAPasswordFromAnEarlierReleaseIsRenewed(t *testing.T) {
+	keys := seal.NewKeyring(seal.Key{1})
+	user := &object{item: &api.UserItem{}, salt: []byte("hash")}
+	sent := &api.UserItem{Password: new("secret")}
+	secrets, _ := secretsOf(sent, nil)
+	stored := &table.Item{ID: "users/ann", Revision: 5}
+	stored.Receipt = receipts{keys: keys}.issue(stored.ID, user, secrets, true)
+
+	current := receipts{keys: keys, withSalt: true}
+	for _, wantDirty := range []bool{true, false} {
+		e := &entry{kind: userKind, item: sent, old: user, secretsFromFile: current.covers(stored, user)}
+		c := newComparison(e, user, stored, current)
+		require.False(t, c.changed)
+		require.Equal(t, wantDirty, c.updateRecord())
+		require.True(t, current.covers(stored, user))
 	}
 }

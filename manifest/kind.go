@@ -90,6 +90,7 @@ type object struct {
 	foreign  string // why no item can describe it
 	lacks    string // what its item cannot describe
 	warning  string // for whoever applies it
+	blocked  string // why work does not run, as its service says
 	idle     bool   // it is work that cannot run
 }
 
@@ -97,6 +98,9 @@ func (o *object) exists() bool { return o.item != nil }
 
 // changedSince reports whether the object was changed after an apply wrote its record.
 func (o *object) changedSince(stored *table.Item) bool { return o.revision > stored.Revision }
+
+// lacksOwner reports whether it is work that waits for a permitted owner. Services give only the text of owner.Reason.
+func (o *object) lacksOwner() bool { return strings.Contains(o.blocked, "its owner ") }
 
 // complete calls load, at most once.
 func (o *object) complete() error {

@@ -175,8 +175,8 @@ var userKind = define(kindOf[*api.UserItem]{
 	keeps: func(p *plan, e *entry) []string {
 		user := e.item.(*api.UserItem)
 		kept := keptOfAccount(p, e.name, &user.AccountItem)
-		if user.Password == nil && e.secretsFromFile {
-			kept = append(kept, `its password stays, although the manifest no longer has it; remove it with password: ""`)
+		if user.Password == nil && e.secretsFromFile && isInSet(e.stored, p.req.Set) {
+			kept = append(kept, `its password from an earlier manifest stays; only password: "" removes one`)
 		}
 		return kept
 	},

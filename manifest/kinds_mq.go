@@ -269,6 +269,7 @@ var webhookKind = define(kindOf[*api.WebhookItem]{
 				revision: w.Revision,
 				owner:    &w.Owner,
 				inputs:   blocked(w.Blocked),
+				blocked:  w.Blocked,
 				foreign:  originOf(d, "", w.Queue),
 			})
 		})

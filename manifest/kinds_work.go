@@ -103,6 +103,7 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 				revision: j.Revision,
 				owner:    &j.State.Owner,
 				inputs:   blocked(j.State.Blocked),
+				blocked:  j.State.Blocked,
 				omits:    []omission{oneIf(j.State.Paused, "pauses"), oneIf(j.State.LastRun != "" || j.State.Running > 0, "histories of runs")},
 
 				deviation: when(j.State.Paused, `it stays paused; use "nekoq job resume"`),
@@ -131,6 +132,7 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 				revision: p.Revision,
 				owner:    &p.Owner,
 				inputs:   blocked(p.Reason),
+				blocked:  p.Reason,
 				idle:     p.Reason != "",
 				omits: []omission{
 					oneIf(p.Desired == pipelines.Stopped, "stops"),
@@ -185,10 +187,11 @@ var appKind = define(kindOf[*api.AppItem]{
 			inputs := blocked(a.Blocked)
 			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
 			add(object{
-				item:   &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec},
-				owner:  &a.Owner,
-				inputs: inputs,
-				idle:   a.Blocked != "" && a.Current == 0,
+				item:    &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec},
+				owner:   &a.Owner,
+				inputs:  inputs,
+				blocked: a.Blocked,
+				idle:    a.Blocked != "" && a.Current == 0,
 				omits: []omission{
 					{"packages", uint64(len(a.Latest.Spec.Package))},
 					oneIf(a.State == hosts.AppStopped, "stops"),
@@ -222,7 +225,7 @@ var alertKind = define(kindOf[*alerts.Rule]{
 	loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &alerts.ListRules, &operation.Empty{}, func(r *alerts.Rule) {
-			add(object{item: r, revision: r.Revision, owner: new(r.Owner), inputs: blocked(r.Blocked)})
+			add(object{item: r, revision: r.Revision, owner: new(r.Owner), inputs: blocked(r.Blocked), blocked: r.Blocked})
 		})
 	},
 	put: func(p *plan, r *alerts.Rule, old *object) error {

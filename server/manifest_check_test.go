@@ -3,6 +3,7 @@ package server_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -90,5 +91,27 @@ func TestACheckNeedsThePermissionToRead(t *testing.T) {
 			_, err := reader.try(text, applyOptions{Check: true})
 			assert.Equal(t, errs.Forbidden, errs.CodeOf(err), "%s: %v", text, err)
 		}
+	})
+}
+
+func TestACheckByAReaderFindsWorkThatAnApplyWouldResume(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		enableAuth(t, a)
+		root, reader := manifests{t, dial(t, a, basic("root", "secret"))}, manifestsOf(t, a, "ci", "system:reader")
+		const work = aWebhook + `
+topics: [{name: t}]
+jobs: [{name: j, target: {worker: {queue: w}}}]
+pipelines: [{name: p, source: {queue: q}, sink: {topic: t}}]
+alerts: [{name: a, on: host_offline, topic: t}]
+apps: [{name: a, command: [/bin/true]}]`
+		manifestsOf(t, a, "leaver", "root").apply(work, applyOptions{})
+		assert.Empty(t, reader.apply(work, applyOptions{Check: true}))
+
+		call(t, root.Client, &accessapi.DeleteUser, &accessapi.UserRequest{User: "leaver"})
+		time.Sleep(5 * time.Second)
+		blocked := reader.apply(work, applyOptions{Check: true})
+		assert.GreaterOrEqual(t, len(blocked), 4, "%v", blocked)
+		assert.Subset(t, blocked, root.apply(work, applyOptions{Check: true}))
 	})
 }

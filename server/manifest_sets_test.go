@@ -125,7 +125,7 @@ users: [{name: u, password: from-the-file, disabled: true}]
 queues: [{name: q, groups: [a, b]}]`, applyOptions{})
 
 		kept := m.kept("{set: s, users: [{name: u}], queues: [{name: q, groups: [a]}]}", applyOptions{Check: true, Prune: true})
-		for _, want := range []string{"users/u: it stays disabled", "users/u: its password stays", `queues/q: its consumer group "b" stays`, "areas/default: it is built in"} {
+		for _, want := range []string{"users/u: it stays disabled", "users/u: its password from an earlier manifest stays", `queues/q: its consumer group "b" stays`, "areas/default: it is built in"} {
 			assert.Contains(t, kept, want)
 		}
 	})

@@ -60,6 +60,9 @@ func (a *app) reportError(cmd *cobra.Command, err error) int {
 	}
 
 	code := exit.For(e.Code)
+	if override, ok := errors.AsType[*exit.Override](err); ok {
+		code = override.Code
+	}
 	if a.Offline && code != exit.Usage {
 		return exit.Error // the other codes describe a server's response
 	}

@@ -59,10 +59,16 @@ and needs a confirmation or --yes.`,
 		req.DryRun = req.DryRun || req.Check
 		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			changes, err := Run(ctx, s, c, files, req)
-			if err == nil && req.Check && changes > 0 {
+			switch {
+			case !req.Check:
+				return err
+			case err == nil && changes > 0:
 				return exit.Status(exit.Conflict)
+			case err != nil && exit.For(errs.CodeOf(err)) == exit.Conflict: // that status must mean only that the cluster differs
+				return &exit.Override{Code: exit.Error, Err: err}
+			default:
+				return err
 			}
-			return err
 		})
 	}
 	return cmd

@@ -42,6 +42,16 @@ type Status int
 
 func (s Status) Error() string { return fmt.Sprintf("command exited with code %d", int(s)) }
 
+// Override is an error that is reported as Err is, but ends the process with another exit code.
+type Override struct {
+	Code int
+	Err  error
+}
+
+func (o *Override) Error() string { return o.Err.Error() }
+
+func (o *Override) Unwrap() error { return o.Err }
+
 // For returns the exit code for an error code.
 func For(code errs.Code) int {
 	switch code {

@@ -17,10 +17,15 @@ func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*ap
 		return nil, err
 	}
 
+	inDraft := s.inDraft
+	if req.DryRun {
+		inDraft = s.inReadersDraft
+	}
+
 	for attempt := 1; ; attempt++ {
 		p := newPlan(req)
 		out := &p.report.AppliedManifest
-		err := s.inDraft(ctx, p.make)
+		err := inDraft(ctx, p.make)
 		if err != nil {
 			return out, err
 		}

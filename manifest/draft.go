@@ -39,6 +39,17 @@ type draft struct {
 
 var errAuthorized = errors.New("the operation is authorized")
 
+// inReadersDraft is inDraft for a request that changes nothing. Such requests leave one draft to the others.
+func (s *Service) inReadersDraft(ctx context.Context, fn func(*draft) error) error {
+	select {
+	case s.readers <- struct{}{}:
+		defer func() { <-s.readers }()
+	case <-ctx.Done():
+		return errs.From(ctx.Err())
+	}
+	return s.inDraft(ctx, fn)
+}
+
 func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 	select {
 	case s.drafts <- struct{}{}:
@@ -94,7 +105,9 @@ func (d *draft) context() context.Context {
 }
 
 // may reports whether the caller has permissions. A denial is not audited.
-func (d *draft) may(demands []auth.Demand) bool { return auth.May(d.context(), d.deps.Auth, demands) }
+func (d *draft) may(demands []auth.Demand) bool {
+	return auth.AllowsAll(d.deps.Auth) || auth.May(d.context(), d.deps.Auth, demands)
+}
 
 func (d *draft) operation(name string) (*operation.Operation, error) {
 	if op := d.operations()[name]; op != nil {

@@ -20,7 +20,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 		}
 	}
 
-	err := s.inDraft(ctx, func(d *draft) error {
+	err := s.inReadersDraft(ctx, func(d *draft) error {
 		for _, k := range kinds {
 			if len(req.Lists) > 0 && !slices.Contains(req.Lists, k.list) {
 				continue

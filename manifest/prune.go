@@ -191,6 +191,10 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) err
 
 // keep updates the record of a dropped item that is not deleted, and reports it.
 func (p *plan) keep(m *member, action pruneAction, reason string) error {
+	showsNoPermission := m.object == nil && len(p.entries) == 0
+	if showsNoPermission && !p.isTrustedWith(p.req.Set) {
+		action = keepInSet
+	}
 	if action != keepInSet && !p.req.Check {
 		err := p.checkMayRelease(m)
 		if errs.Has(err, errs.Forbidden) {

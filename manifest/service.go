@@ -38,6 +38,7 @@ type Service struct {
 	deps       Deps
 	operations func() map[string]*operation.Operation
 	drafts     chan struct{} // a semaphore
+	readers    chan struct{} // a semaphore for the drafts that are not committed
 }
 
 // Register declares the tables and appliers.
@@ -59,6 +60,7 @@ func New(d Deps) *Service {
 		deps:       d,
 		operations: sync.OnceValue(indexOperations),
 		drafts:     make(chan struct{}, maxDrafts),
+		readers:    make(chan struct{}, maxDrafts-1),
 	}
 }
 

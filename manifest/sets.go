@@ -12,6 +12,7 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
@@ -128,7 +129,7 @@ func (s *Service) listSets(ctx context.Context, req *api.ListManifestSetsRequest
 	}
 
 	out := &api.ManifestSetList{Sets: []api.ManifestSet{}}
-	err := s.inDraft(ctx, func(d *draft) error {
+	err := s.inReadersDraft(ctx, func(d *draft) error {
 		items, err := d.itemsBySet(prefix, req)
 		if err != nil {
 			return err
@@ -219,6 +220,10 @@ func (d *draft) planToForget(b *batch) (none api.ManifestSet, _ error) {
 		return none, err
 	}
 
+	if !slices.ContainsFunc(members, func(m member) bool { return m.object != nil }) && !d.isTrustedWith(b.set) {
+		return none, errs.New(errs.Forbidden, "cannot forget set %q: you can see none of its items, so it needs the user who applied it last, or admin on system/manifest", b.set)
+	}
+
 	var items []api.ManifestSetItem
 	for _, m := range members {
 		if err := d.checkMayRelease(&m); err != nil {
@@ -259,4 +264,12 @@ func (d *draft) checkMayRelease(m *member) error {
 		return nil
 	}
 	return err
+}
+
+// isTrustedWith reports whether the caller may change a set without an item that shows a permission, because all
+// are gone.
+func (d *draft) isTrustedWith(name string) bool {
+	set, err := d.describeSet(name, nil)
+	isLastUser := err == nil && set.User == auth.FromContext(d.ctx).Name
+	return isLastUser || d.may([]auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "system", Kind: "manifest"}}})
 }

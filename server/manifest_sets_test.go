@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/manifest/api"
 	mqapi "nekoq/mq/api"
+	jobsapi "nekoq/scheduling/api"
 	"nekoq/server"
 	accessapi "nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -180,7 +181,14 @@ func TestSetsNeedThePermissionsOfTheirItems(t *testing.T) {
 		root.apply("{set: hidden, queues: [{name: private}]}", applyOptions{})
 		root.apply("{set: readable, queues: [{name: public}]}", applyOptions{})
 		root.apply("{set: second, queues: [{name: public}]}", applyOptions{})
+		root.apply("{set: gone, calendars: [{name: c, days: [sat]}]}", applyOptions{})
+		call(t, root.Client, &jobsapi.DeleteCalendar, &jobsapi.CalendarRequest{Calendar: "c"})
 		before := root.sets(api.ListManifestSetsRequest{})
+
+		reader := manifestsOf(t, a, "reader", "system:reader")
+		_, err := client.Call(t.Context(), reader.Client, &api.ForgetSet, &api.ForgetManifestSetRequest{Set: "gone"})
+		require.Equal(t, errs.Forbidden, errs.CodeOf(err))
+		reader.apply("set: gone", applyOptions{Prune: true})
 
 		m := manifestsOf(t, a, "ann", "team")
 		visible := strings.Join(m.sets(api.ListManifestSetsRequest{}), "\n")
@@ -200,5 +208,6 @@ func TestSetsNeedThePermissionsOfTheirItems(t *testing.T) {
 		call(t, m.Client, &api.ForgetSet, &api.ForgetManifestSetRequest{Set: "own"})
 		assert.Empty(t, root.sets(api.ListManifestSetsRequest{Set: "own"}))
 		assert.Contains(t, root.export(), "team-a")
+		call(t, manifestsOf(t, a, "operator", "system:operator").Client, &api.ForgetSet, &api.ForgetManifestSetRequest{Set: "gone"})
 	})
 }

@@ -33,10 +33,10 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 				return err
 			}
 		}
-		if len(req.Lists) > 0 {
-			return nil
+		if len(req.Lists) == 0 {
+			x.noteUnlisted(d)
 		}
-		return x.noteUnlisted(d)
+		return nil
 	})
 	return x.out, err
 }

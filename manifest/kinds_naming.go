@@ -93,9 +93,10 @@ func readInstances(d *draft, add func(object)) error {
 		}
 		i.Persistent = false // the list says so
 		add(object{
-			item:     &api.InstanceItem{Registration: i.Registration},
-			revision: i.Revision,
-			foreign:  when(i.OfConsul, "of Consul's catalog"),
+			item:      &api.InstanceItem{Registration: i.Registration},
+			revision:  i.Revision,
+			foreign:   when(i.OfConsul, "of Consul's catalog"),
+			deviation: when(i.HasOverride, "its override stays, and takes precedence"),
 		})
 	}
 	return nil

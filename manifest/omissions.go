@@ -1,11 +1,13 @@
 package manifest
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 
 	hosts "nekoq/hosts/api"
+	mqservice "nekoq/mq"
 	mq "nekoq/mq/api"
 	namingservice "nekoq/naming"
 	naming "nekoq/naming/api"
@@ -63,6 +65,7 @@ var unlisted = []struct {
 	{"alert rules for jobs", countEntries(&jobs.ListAlarms)},
 	{"silences of alerts", countEntries(&alerts.ListSilences)},
 	{"hosts", countEntries(&hosts.ListHosts)},
+	{"JetStream streams and buckets", countStreams},
 	{"MQTT sessions and retained messages", func(d *draft) (uint64, error) {
 		totals, err := call(d, &mq.GetMQTT, &mq.MQTTRequest{})
 		if err != nil {
@@ -72,28 +75,24 @@ var unlisted = []struct {
 	}},
 }
 
-// noteUnlisted names what a whole export leaves out beside its lists.
-func (x *exporter) noteUnlisted(d *draft) error {
+// noteUnlisted names what a whole export leaves out beside its lists. A count that fails does not fail the export.
+func (x *exporter) noteUnlisted(d *draft) {
 	var unknown []string
 	for _, u := range unlisted {
 		d.incomplete = ""
 		n, err := u.count(d)
-		isDenied := errs.Has(err, errs.Forbidden)
-		if err != nil && !isDenied && !errs.Has(err, errs.ServiceOff) {
-			return err
-		}
-
-		if n > 0 {
+		switch {
+		case n > 0:
 			x.notef("left out %s (%d)", u.what, n)
-		} else if isDenied || d.incomplete != "" {
+		case errs.Has(err, errs.ServiceOff):
+		case err != nil || d.incomplete != "":
 			unknown = append(unknown, u.what)
 		}
 	}
 
 	if len(unknown) > 0 {
-		x.notef("left out what you may not read of: %s", strings.Join(unknown, ", "))
+		x.notef("left out, if there are any that you cannot read now: %s", strings.Join(unknown, ", "))
 	}
-	return nil
 }
 
 // countEntries returns the function that counts the entries of a list.
@@ -113,6 +112,25 @@ func countSpaceLimit(d *draft) (uint64, error) {
 
 	isSet, err := warehouse.HasOwnSpaceLimit(view)
 	return countIf(isSet), err
+}
+
+// countStreams asks JetStream, because the state learns of a stream only later. It leaves out those of event logs.
+func countStreams(d *draft) (uint64, error) {
+	reply, err := call(d, &mq.ReadJetStream, &mq.JetStreamRequest{Subject: "$JS.API.STREAM.NAMES"})
+	if err != nil {
+		return 0, err
+	}
+	var names struct {
+		Total uint64
+		Error *struct{ Description string }
+	}
+	if err := json.Unmarshal(reply.Data, &names); err != nil {
+		return 0, err
+	}
+	if names.Error != nil {
+		return 0, errs.New(errs.Unavailable, "JetStream: %s", names.Error.Description)
+	}
+	return names.Total - min(names.Total, peek(d, mqservice.CountEventLogs)), nil
 }
 
 func countOverrides(d *draft) (n uint64, _ error) {

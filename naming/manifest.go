@@ -25,11 +25,14 @@ type PersistentInstance struct {
 	api.Registration
 	Revision uint64
 	OfConsul bool // it is an external node or service of the Consul API
+
+	HasOverride bool
 }
 
 // PersistentInstances returns the persistent instances of a view.
 func PersistentInstances(v *state.View) (all []PersistentInstance) {
-	directoryOf(v).AllInstances(func(area, lower string, x *table.Instance) {
+	d := directoryOf(v)
+	d.AllInstances(func(area, lower string, x *table.Instance) {
 		spec := apiInstance(area, x).InstanceSpec
 		for i := range spec.Checks {
 			spec.Checks[i] = redactCheck(spec.Checks[i])
@@ -39,6 +42,7 @@ func PersistentInstances(v *state.View) (all []PersistentInstance) {
 			Registration: api.Registration{Service: x.Service, Area: area, InstanceSpec: spec},
 			Revision:     x.Revision,
 			OfConsul:     lower == consulNodes || strings.HasPrefix(x.Data, consulDataPrefix),
+			HasOverride:  d.Edit(area, lower, x.ID) != nil,
 		})
 	})
 	return all

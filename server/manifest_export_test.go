@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/assert"
 
 	"nekoq/manifest/api"
@@ -63,7 +64,7 @@ func TestAnExportNamesAllThatItLeavesOut(t *testing.T) {
 		}, call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes)
 
 		kept := m.kept(everything(t), applyOptions{Check: true})
-		for _, want := range []string{"queues/work: a consumer group stays paused", "jobs/eu-west/first: it stays paused", "pipelines/large: it stays stopped"} {
+		for _, want := range []string{"queues/work: a consumer group stays paused", "jobs/eu-west/first: it stays paused", "pipelines/large: it stays stopped", "db/main: its override stays"} {
 			assert.Contains(t, kept, want)
 		}
 	})
@@ -96,4 +97,14 @@ func TestAnExportAccountsForEveryOperationThatDefinesSomething(t *testing.T) {
 			assert.True(t, known[o.Name], "give %s a list or a note in package manifest, and add it to exportedAs", o.Name)
 		}
 	}
+}
+
+func TestAnExportNamesTheStreamsOfJetStream(t *testing.T) {
+	m := newLogManifests(t)
+	m.apply("topics: [{name: events, kind: log}]", applyOptions{})
+	_, err := m.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"})
+	assert.NoError(t, err)
+
+	assert.Equal(t, []string{"topics: left out the streams of event logs (1)", "left out JetStream streams and buckets (1)"},
+		call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes)
 }

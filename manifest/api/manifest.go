@@ -40,7 +40,7 @@ type Manifest struct {
 	Config          []ConfigItem           `json:"config,omitempty" maxCount:"50000" doc:"Published configuration items."`
 	Scopes          []ScopeItem            `json:"scopes,omitempty" maxCount:"50000" doc:"Scopes, which select the area of a configuration client."`
 	Services        []ServiceItem          `json:"services,omitempty" maxCount:"50000" doc:"Service definitions, without their instances."`
-	Instances       []InstanceItem         `json:"instances,omitempty" maxCount:"50000" doc:"Persistent instances of services."`
+	Instances       []InstanceItem         `json:"instances,omitempty" maxCount:"50000" doc:"Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard."`
 	Calendars       []CalendarItem         `json:"calendars,omitempty" maxCount:"50000" doc:"Calendars of jobs."`
 	Limits          []LimitItem            `json:"limits,omitempty" maxCount:"50000" doc:"Concurrency limits of jobs."`
 	Jobs            []jobs.NamedSpec       `json:"jobs,omitempty" maxCount:"50000" doc:"Jobs."`

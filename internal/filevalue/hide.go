@@ -27,8 +27,12 @@ func (s *secrets) add(text string) {
 		s.texts = map[string]bool{}
 	}
 	s.texts[text] = true
-	s.redactor.Add(text)
+	s.redactor.Add(text[:min(len(text), maxRedactedBytes)])
 }
+
+// maxRedactedBytes limits the part of a value that is searched for in messages, because the index takes about a
+// hundred times its size. Only configuration is much larger, and the cluster quotes none that is secret.
+const maxRedactedBytes = 256 << 10
 
 // hasJSON reports whether a JSON string is one of the secrets.
 func (s *secrets) hasJSON(literal string) bool {

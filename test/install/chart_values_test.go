@@ -140,6 +140,7 @@ func TestChartRejectsValuesThatItCannotHonour(t *testing.T) {
 		"enabled=false":                             "condition: nekoq.enabled",
 		"fullnameOverride=Queue":                    `the name "Queue" must start with a letter`,
 		"image.digest=latest":                       "digest",
+		"manifest.content.alerts[0].true=p99":       "write the content as text",
 		"manifest.prune=true":                       "manifest.prune needs manifest.content",
 		`podLabels.app\.kubernetes\.io/component=x`: "remove app.kubernetes.io/component",
 		"service.type=NodePort,service.loadBalancerSourceRanges={192.0.2.0/24}": "does not restrict a NodePort",

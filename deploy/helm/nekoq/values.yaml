@@ -65,7 +65,8 @@ backup:
 
 # A hook applies this manifest as root after each installation, upgrade and rollback; see docs/manifests.md.
 manifest:
-  # The manifest, as a map or as text in YAML. It is stored in a ConfigMap, so take passwords from Secrets.
+  # The manifest, as text in YAML. It is stored in a ConfigMap, so take passwords from Secrets.
+  # A map works too, but Helm rounds its numbers above 2^53, and needs quotes around the key "on".
   content:
   # A ConfigMap with more files, whose keys end in .yaml, .json or .toml.
   existingConfigMap: ""

@@ -57,6 +57,9 @@
 {{- end }}
 
 {{- with .Values.manifest }}
+{{- if and (kindIs "map" .content) (regexMatch `[{,]"true":` (toJson .content)) }}
+{{- fail "manifest.content has a key that Helm reads as true, such as on; write the content as text, with \"content: |\"" }}
+{{- end }}
 {{- if and .prune (not .content) (not .existingConfigMap) }}
 {{- fail "manifest.prune needs manifest.content or manifest.existingConfigMap; to delete all items, make the content an empty list such as \"topics: []\"" }}
 {{- end }}

@@ -636,7 +636,7 @@ export interface ApplyManifestRequest {
   force?: boolean;
   /** ID generators. */
   generators?: CreateRequest[];
-  /** Persistent instances of services. */
+  /** Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard. */
   instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
@@ -652,6 +652,8 @@ export interface ApplyManifestRequest {
   queues?: QueueItem[];
   /** Quotas of key prefixes. */
   quotas?: QuotaItem[];
+  /** With source: the repository that holds that path. Pruning what came from another needs force. */
+  repository?: string;
   /** Roles. */
   roles?: RoleItem[];
   /** Sampling rates of traces. */
@@ -4207,7 +4209,7 @@ export interface ManifestManifest {
   config_groups?: ConfigGroupItem[];
   /** ID generators. */
   generators?: CreateRequest[];
-  /** Persistent instances of services. */
+  /** Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard. */
   instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
@@ -12472,7 +12474,7 @@ export interface SystemApplyInput {
   force?: boolean;
   /** ID generators. */
   generators?: CreateRequest[];
-  /** Persistent instances of services. */
+  /** Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard. */
   instances?: InstanceItem[];
   /** Jobs. */
   jobs?: NamedSpec[];
@@ -12488,6 +12490,8 @@ export interface SystemApplyInput {
   queues?: QueueItem[];
   /** Quotas of key prefixes. */
   quotas?: QuotaItem[];
+  /** With source: the repository that holds that path. Pruning what came from another needs force. */
+  repository?: string;
   /** Roles. */
   roles?: RoleItem[];
   /** Sampling rates of traces. */
@@ -14573,7 +14577,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "UserItem": { "description": "", "disabled": "", "name": "", "networks": "", "password": "", "roles": "" },
   "VirtualHostItem": { "default_queue_type": "", "description": "", "max_bytes": "", "max_connections": "", "max_queues": "", "name": "", "tags": "" },
   "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
-  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
+  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "repository": "", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },
   "system-clients": { "node": "" },
   "system-clients-redirect": { "address": "", "name": "", "node": "" },

@@ -613,7 +613,7 @@ class ApplyManifestRequest(TypedDict):
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
     instances: NotRequired[list[InstanceItem]]
-    """Persistent instances of services."""
+    """Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -628,6 +628,8 @@ class ApplyManifestRequest(TypedDict):
     """Queues."""
     quotas: NotRequired[list[QuotaItem]]
     """Quotas of key prefixes."""
+    repository: NotRequired[str]
+    """With source: the repository that holds that path. Pruning what came from another needs force."""
     roles: NotRequired[list[RoleItem]]
     """Roles."""
     sampling: NotRequired[list[SamplingItem]]
@@ -4088,7 +4090,7 @@ class ManifestManifest(TypedDict):
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
     instances: NotRequired[list[InstanceItem]]
-    """Persistent instances of services."""
+    """Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -12453,7 +12455,7 @@ class SystemApplyInput(TypedDict):
     generators: NotRequired[list[CreateRequest]]
     """ID generators."""
     instances: NotRequired[list[InstanceItem]]
-    """Persistent instances of services."""
+    """Persistent instances of services. Unlike a registration, each needs addresses, and none may be a wildcard."""
     jobs: NotRequired[list[NamedSpec]]
     """Jobs."""
     limits: NotRequired[list[LimitItem]]
@@ -12468,6 +12470,8 @@ class SystemApplyInput(TypedDict):
     """Queues."""
     quotas: NotRequired[list[QuotaItem]]
     """Quotas of key prefixes."""
+    repository: NotRequired[str]
+    """With source: the repository that holds that path. Pruning what came from another needs force."""
     roles: NotRequired[list[RoleItem]]
     """Roles."""
     sampling: NotRequired[list[SamplingItem]]

@@ -63,3 +63,20 @@ func TestApplyWarnsWhenItUndoesAHotfix(t *testing.T) {
 	require.NotContains(t, apply("one"), "undoes")
 	require.NotContains(t, apply("two"), "undoes")
 }
+
+func TestApplyAsksWithoutPruningAndACheckTellsAConflictFromADifference(t *testing.T) {
+	s := newTerminal(t)
+	s.ok(t, "topics: [{name: t, keep_messages: 5}]", "apply -f -")
+	s.ok(t, "", "mq pub t one")
+	s.ok(t, "", "mq pub t two")
+
+	const lower = "topics: [{name: t, keep_messages: 1}]"
+	refused := s.run(lower, "apply", "-f", "-")
+	require.Equal(t, exit.Conflict, refused.code)
+	require.Contains(t, refused.errOut, "topics/t will be changed, although its new limit drops retained messages (1)")
+	require.Contains(t, s.run(lower, "apply", "-f", "-", "--yes").out, "warning: its new limit drops retained messages (1)")
+
+	conflict := s.run("topics: [{name: t, kind: log}]", "apply", "-f", "-", "--check")
+	require.Equal(t, exit.Error, conflict.code, conflict.errOut)
+	require.Contains(t, conflict.errOut, `topics "t"`)
+}

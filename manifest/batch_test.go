@@ -2,12 +2,14 @@ package manifest
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -56,4 +58,18 @@ func TestABatchMustFitOneCommand(t *testing.T) {
 	b := newBatch("shop")
 	b.spent = state.MaxAtomicBytes + 1
 	require.Equal(t, errs.TooLarge, errs.CodeOf(b.finish(0)))
+}
+
+func TestABatchGivesUpTheOriginsOfItsItemsToFit(t *testing.T) {
+	stored := recordIn("queues/work", "shop")
+	setMembership(stored, "shop", table.Membership{User: strings.Repeat("u", 1000)})
+
+	b := newBatch("shop")
+	b.steps = []state.Step{{Kind: table.KindRecord, Payload: make([]byte, replica.MaxBatchBytes-500)}}
+	b.putRecord(stored)
+	require.NoError(t, b.finish(0))
+
+	last, err := record.Decode[table.Record](b.steps[1].Payload)
+	require.NoError(t, err)
+	require.Equal(t, []table.Item{*recordIn("queues/work", "shop")}, last.Items)
 }

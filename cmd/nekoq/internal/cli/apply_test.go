@@ -76,7 +76,8 @@ func TestApplyAsksWithoutPruningAndACheckTellsAConflictFromADifference(t *testin
 	require.Contains(t, refused.errOut, "topics/t will be changed, although its new limit drops retained messages (1)")
 	require.Contains(t, s.run(lower, "apply", "-f", "-", "--yes").out, "warning: its new limit drops retained messages (1)")
 
-	conflict := s.run("topics: [{name: t, kind: log}]", "apply", "-f", "-", "--check")
+	s.ok(t, "generators: [{name: g, kind: sequence}]", "apply -f -")
+	conflict := s.run("generators: [{name: g, kind: ulid}]", "apply", "-f", "-", "--check")
 	require.Equal(t, exit.Error, conflict.code, conflict.errOut)
-	require.Contains(t, conflict.errOut, `topics "t"`)
+	require.Contains(t, conflict.errOut, `generators "g"`)
 }

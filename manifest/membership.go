@@ -14,12 +14,12 @@ import (
 	"nekoq/services/state"
 )
 
-// applier is who applies a request under the name of a set. It changes the records of items, but neither reads nor
+// requester is who applies a request under the name of a set. It changes the records of items, but neither reads nor
 // writes the draft.
 //
 // A name that is derived from a path is not unique, because CI systems check every repository out at the same one.
 // The user, the repository and the lineage of an item then show that it came from another file.
-type applier struct {
+type requester struct {
 	set, source      string
 	user, repository string
 
@@ -27,8 +27,8 @@ type applier struct {
 	continued      map[uint64]bool // the lineages of which the request is a later version
 }
 
-func (d *draft) applierOf(req *api.ApplyManifestRequest) *applier {
-	return &applier{
+func (d *draft) requesterOf(req *api.ApplyManifestRequest) *requester {
+	return &requester{
 		set:            req.Set,
 		source:         req.Source,
 		user:           auth.FromContext(d.ctx).Name,
@@ -40,29 +40,29 @@ func (d *draft) applierOf(req *api.ApplyManifestRequest) *applier {
 // findLineage decides which lineages a request continues: those of which it lists most items, and one to which it
 // adds nothing. Two teams may well share a few items, such as an area. It returns the lineage of the request's items,
 // which is fresh if it continues none.
-func (a *applier) findLineage(listed, unlisted []*table.Item, fresh uint64) uint64 {
+func (r *requester) findLineage(listed, unlisted []*table.Item, fresh uint64) uint64 {
 	inRequest, inSet := map[uint64]int{}, map[uint64]int{}
 	for i, stored := range slices.Concat(listed, unlisted) {
-		if !isInSet(stored, a.set) {
+		if !isInSet(stored, r.set) {
 			continue
 		}
-		lineage := stored.Memberships[a.set].Lineage
+		lineage := stored.Memberships[r.set].Lineage
 		inSet[lineage]++
 		if i < len(listed) {
 			inRequest[lineage]++
 		}
 	}
 
-	a.continued = map[uint64]bool{}
+	r.continued = map[uint64]bool{}
 	for lineage, size := range inSet {
 		if 2*inRequest[lineage] > size || inRequest[lineage] == len(listed) {
-			a.continued[lineage] = true
+			r.continued[lineage] = true
 		}
 	}
 
 	switch {
-	case len(a.continued) > 0:
-		return slices.Min(slices.Collect(maps.Keys(a.continued)))
+	case len(r.continued) > 0:
+		return slices.Min(slices.Collect(maps.Keys(r.continued)))
 	case len(inSet) > 0:
 		return fresh
 	default:
@@ -71,69 +71,69 @@ func (a *applier) findLineage(listed, unlisted []*table.Item, fresh uint64) uint
 }
 
 // join adds an item of the request to the set. It reports whether the record has changed.
-func (a *applier) join(stored *table.Item, lineage uint64) (changed bool) {
-	wasMember := isInSet(stored, a.set)
+func (r *requester) join(stored *table.Item, lineage uint64) (changed bool) {
+	wasMember := isInSet(stored, r.set)
 	if !wasMember {
-		stored.Sets[a.set] = a.source
+		stored.Sets[r.set] = r.source
 		changed = true
 	}
 
 	// The item has moved to this set, so those that have dropped it need not name it any longer.
 	for set, m := range stored.Memberships {
-		if m.Dropped && set != a.set {
+		if m.Dropped && set != r.set {
 			leave(stored, set)
 			changed = true
 		}
 	}
 
-	was := stored.Memberships[a.set]
+	was := stored.Memberships[r.set]
 	m := was
 	m.Dropped = false
 
 	// An item that another file has added stays that file's.
-	isOwn := !wasMember || (a.continued[was.Lineage] && a.otherFile(stored) == "")
-	if isOwn && a.source != "" && a.hasMemberships {
-		m.User = cmp.Or(was.User, a.user)
-		m.Repository = cmp.Or(was.Repository, a.repository)
+	isOwn := !wasMember || (r.continued[was.Lineage] && r.otherFile(stored) == "")
+	if isOwn && r.source != "" && r.hasMemberships {
+		m.User = cmp.Or(was.User, r.user)
+		m.Repository = cmp.Or(was.Repository, r.repository)
 		m.Lineage = lineage
 	}
-	setMembership(stored, a.set, m)
+	setMembership(stored, r.set, m)
 	return changed || m != was
 }
 
 // drop records that the set has pruned an item that stays for another set. It reports whether that is new.
-func (a *applier) drop(stored *table.Item) (changed bool) {
-	if !a.hasMemberships {
-		leave(stored, a.set)
+func (r *requester) drop(stored *table.Item) (changed bool) {
+	if !r.hasMemberships {
+		leave(stored, r.set)
 		return true
 	}
 
-	m := stored.Memberships[a.set]
+	m := stored.Memberships[r.set]
 	changed = !m.Dropped
 	m.Dropped = true
-	setMembership(stored, a.set, m)
+	setMembership(stored, r.set, m)
 	return changed
 }
 
 // otherFile returns why an item of the set seems to come from another file than the request does, or "".
-func (a *applier) otherFile(stored *table.Item) string {
-	appliedFrom, isMember := stored.Sets[a.set]
-	m := stored.Memberships[a.set]
+func (r *requester) otherFile(stored *table.Item) string {
+	appliedFrom, isMember := stored.Sets[r.set]
+	m := stored.Memberships[r.set]
 	hasUser := m.User != "" && m.User != auth.Anonymous
-	hasRepositories := m.Repository != "" && a.repository != ""
+	hasRepositories := m.Repository != "" && r.repository != ""
 
 	switch {
-	case a.source == "" || !isMember:
+	case r.source == "" || !isMember:
 		return ""
 	case appliedFrom == "":
 		return "it was applied from another file, under the same name of the set"
-	case appliedFrom != a.source:
+	case appliedFrom != r.source:
 		return "it was applied from " + appliedFrom + ", under the same name of the set"
-	case hasRepositories && m.Repository != a.repository:
+	case hasRepositories && m.Repository != r.repository:
 		return "it was applied from the repository " + m.Repository + ", at the same path; " + nameTheSet
-	case hasUser && m.User != a.user:
+	case hasUser && m.User != r.user:
 		return "it was applied by " + m.User + ", perhaps from another file of the same path; " + nameTheSet
-	case !hasRepositories && !a.continued[m.Lineage]:
+	case !hasRepositories && !r.continued[m.Lineage]:
 		return "it was applied from a file of the same path that has little in common with this one; " + nameTheSet
 	default:
 		return ""
@@ -176,9 +176,9 @@ func (p *plan) joinSet(dropped map[string][]*table.Item, before *state.View) {
 		listed = append(listed, e.stored)
 	}
 
-	lineage := p.applier.findLineage(listed, slices.Concat(slices.Collect(maps.Values(dropped))...), before.Revision())
+	lineage := p.requester.findLineage(listed, slices.Concat(slices.Collect(maps.Values(dropped))...), before.Revision())
 	for _, stored := range listed {
-		if p.applier.join(stored, lineage) {
+		if p.requester.join(stored, lineage) {
 			p.batch.putRecord(stored)
 		}
 	}
@@ -190,7 +190,7 @@ const idleApplyInterval = time.Hour
 
 // recordApply adds the set's new row to the batch, or deletes the row if the set has lost its last item.
 func (p *plan) recordApply(before *state.View) error {
-	if p.req.Set == "" || !p.applier.hasMemberships {
+	if p.req.Set == "" || !p.requester.hasMemberships {
 		return nil
 	}
 	last, exists, err := statetable.Read[table.Set](before, table.Sets, []byte(p.req.Set))
@@ -208,9 +208,9 @@ func (p *plan) recordApply(before *state.View) error {
 	}
 
 	isRecent := p.deps.Clock.Now().Sub(time.Unix(0, last.Time)) < idleApplyInterval
-	isSame := last.User == p.applier.user && last.Source == p.req.Source
+	isSame := last.User == p.requester.user && last.Source == p.req.Source
 	if !p.batch.isEmpty() || !isRecent || !isSame {
-		p.batch.applied = &table.Set{User: p.applier.user, Source: p.req.Source}
+		p.batch.applied = &table.Set{User: p.requester.user, Source: p.req.Source}
 	}
 	return nil
 }
@@ -225,7 +225,7 @@ func (p *plan) nameOtherSets(before *state.View) error {
 		}
 
 		change.OtherSets = otherSets(stored, p.req.Set)
-		if reason := p.applier.otherFile(stored); reason != "" && change.Action == api.Changed {
+		if reason := p.requester.otherFile(stored); reason != "" && change.Action == api.Changed {
 			p.report.notef("%s may belong to another set of the same name: %s", change.ID(), reason)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // to commit, and the report for the caller.
 type plan struct {
 	*draft
-	req     *api.ApplyManifestRequest
-	applier *applier
+	req       *api.ApplyManifestRequest
+	requester *requester
 
 	entries map[string]*entry // the manifest's items, by ID
 	parts   []string          // IDs of the objects that belong to pruned ones
@@ -47,7 +47,7 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 // make tries the whole request on a draft, and fills the batch and the report.
 func (p *plan) make(d *draft) error {
 	p.draft = d
-	p.applier = d.applierOf(p.req)
+	p.requester = d.requesterOf(p.req)
 	if d.version < clusterversion.Batches {
 		return state.ErrVersionTooOld("manifests", clusterversion.Batches, d.version)
 	}

@@ -156,7 +156,7 @@ func setsList(sets []string) string {
 
 // doubt returns why an item may be missing from the manifest by mistake, or "".
 func (p *plan) doubt(m *member) string {
-	return cmp.Or(p.applier.otherFile(m.Item), when(m.object.foreign != "", "an export leaves it out"))
+	return cmp.Or(p.requester.otherFile(m.Item), when(m.object.foreign != "", "an export leaves it out"))
 }
 
 // removeAll prunes the dropped items of one kind. It takes the objects that it deletes out of bystanders.
@@ -211,7 +211,7 @@ func (p *plan) keep(m *member, action pruneAction, reason string) error {
 		p.batch.putRecord(m.Item)
 	case markDropped:
 		p.staysInSet++
-		if p.applier.drop(m.Item) {
+		if p.requester.drop(m.Item) {
 			p.batch.putRecord(m.Item)
 		}
 	default:

@@ -52,7 +52,7 @@ func TestWhatBecomesOfADroppedItem(t *testing.T) {
 func TestAnItemThatMayBeMissingByMistakeHasAWarning(t *testing.T) {
 	stored := recordIn("queues/work", "shop")
 	doubt := func(source string, o *object) string {
-		p := &plan{applier: &applier{set: "shop", source: source, continued: map[uint64]bool{0: true}}}
+		p := &plan{requester: &requester{set: "shop", source: source, continued: map[uint64]bool{0: true}}}
 		return p.doubt(&member{Item: stored, object: o})
 	}
 	require.Contains(t, doubt("/home/shop.yaml", &object{}), "applied from /srv/shop.yaml")

@@ -23,6 +23,7 @@ func (s *Service) Rules(node string) []console.Rule {
 			return d.TokenUsage(s.clock.Now())
 		},
 	}
+
 	proofs := console.SharedLimit{
 		Name:   "key proofs",
 		Items:  "recent logins with key proofs",
@@ -31,6 +32,7 @@ func (s *Service) Rules(node string) []console.Rule {
 		Link:   console.Link("access", "") + "?show=accounts",
 		Usage:  func(context.Context) share.Usage { return s.accessTokens.proofs.Usage(s.clock.Now()) },
 	}
+
 	stored := console.Rule{
 		Code:  "stored_token_unusable",
 		Judge: func(context.Context) []console.Notice { return s.judgeStoredTokens(storedtoken.Path) },

@@ -107,6 +107,7 @@ var permissionVariants = map[string][][]string{
 	"mq.queue_set":         {{"if_revision", "ttl"}},
 	"scheduling.job_set":   {{"target.message"}},
 	"scheduling.apply":     {{"prune.area"}},
+	"packages.match":       {{"as_reader"}},
 	"scheduling.pause":     {{"job"}},
 	"scheduling.alarm_set": {{"topic"}},
 	"auth.can":             {{"user"}},

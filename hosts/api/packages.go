@@ -54,7 +54,12 @@ var (
 	MatchPackage = operation.Call[MatchPackageRequest, PackageMatch]{
 		Name: "packages.match", Method: 0x0869, Long: true, NativeOnly: "only the CLI compresses directories; other clients upload finished archives",
 		Summary: "Find the deployed package that has the same content in another compression",
-		Needs:   func(r *MatchPackageRequest) []auth.Demand { return r.need(auth.Write) },
+		Needs: func(r *MatchPackageRequest) []auth.Demand {
+			if r.AsReader { // who may download the package can compare it anyway
+				return need(auth.Read, PackageResource(cmp.Or(r.Area, DefaultArea), r.Name))
+			}
+			return r.need(auth.Write)
+		},
 	}
 	DownloadAsHost = operation.Stream[PackageRange, PackageChunk]{
 		Name: "packages.agent_download", Method: 0x0865, NativeOnly: forAgents,
@@ -156,6 +161,7 @@ type MatchPackageRequest struct {
 	PackageRef
 	Platform string         `json:"platform" maxBytes:"256" doc:"Key of the package in the app's definition."`
 	Content  PackageContent `json:"content" doc:"The archive before its compression."`
+	AsReader bool           `json:"as_reader,omitempty" doc:"Ask with the permission to download the app's packages, in place of that to deploy it."`
 }
 
 // PackageContent identifies the uncompressed bytes of a package. Unlike the package's hash, it does not depend on

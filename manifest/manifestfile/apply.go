@@ -57,7 +57,13 @@ func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManife
 func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 	return func(ctx context.Context, req *hosts.MatchPackageRequest) (string, error) {
 		hash, err := c.Packages().Match(ctx, req)
-		if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.InvalidArgument) {
+		if errs.Has(err, errs.Forbidden) { // as in a check by someone who may only read
+			asReader := *req
+			asReader.AsReader = true
+			hash, err = c.Packages().Match(ctx, &asReader)
+		}
+
+		if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.UnknownField) {
 			return "", nil
 		}
 		return hash, err

@@ -92,6 +92,12 @@ func TestOnlyChangedFilesMakeARelease(t *testing.T) {
 	failWith(t, errs.InvalidArgument, "6 GiB", deployer, &api.MatchPackage, &tooLarge)
 	failWith(t, errs.Forbidden, "shop", s.grant("reader", "allow read app/default/shop"), &api.MatchPackage, &sent)
 
+	asReader := sent
+	asReader.AsReader = true
+	failWith(t, errs.Forbidden, "shop", s.grant("lister", "allow read app/default/shop"), &api.MatchPackage, &asReader)
+	downloader := s.grant("downloader", "allow read package/default/shop")
+	require.Equal(t, succeed(t, deployer, &api.MatchPackage, &sent), succeed(t, downloader, &api.MatchPackage, &asReader))
+
 	files.writeProgram("version 2")
 	require.True(t, files.apply(deployer, match, "dist"), "other content of the same size")
 }

@@ -69,6 +69,8 @@ func checkRequest(req *api.ApplyManifestRequest) error {
 		return errs.New(errs.TooLarge, "the manifest has %d items, and the limit is %d; split it into several sets", items, api.MaxItems)
 	case req.Prune && req.Set == "":
 		return errs.Invalid("set", "", "the name of the set to prune")
+	case req.Repository != "" && req.Source == "":
+		return errs.Invalid("repository", req.Repository, "none without source, because a set with a name of its own needs none")
 	case len(req.Uploads) > 0 && !req.DryRun:
 		return errs.Invalid("uploads", req.Uploads[0], "none outside a dry run; upload the packages first")
 	}

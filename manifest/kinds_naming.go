@@ -91,7 +91,6 @@ func readInstances(d *draft, add func(object)) error {
 			d.incomplete = hiddenByPermissions
 			continue
 		}
-		i.Persistent = false // the list says so
 		add(object{
 			item:      &api.InstanceItem{Registration: i.Registration},
 			revision:  i.Revision,
@@ -108,7 +107,11 @@ func putInstance(p *plan, i *api.InstanceItem, _ *object) error {
 		return errs.Invalid("addresses", strings.Join(i.Addresses, ", "), "the addresses of the instance, and no wildcard")
 	}
 
+	if i.Persistent != nil && !*i.Persistent {
+		return errs.Invalid("persistent", false, "true, because an ephemeral instance ends with its client; remove the field")
+	}
+
 	i.ID = instanceID(i)
-	i.Persistent = true
+	i.Registration.Persistent = true
 	return run(p, &naming.Register, &naming.RegisterRequest{Instances: []naming.Registration{i.Registration}})
 }

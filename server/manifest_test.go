@@ -544,3 +544,17 @@ func TestTheDeepestPipelineCanBeExportedAndApplied(t *testing.T) {
 		assert.Empty(t, m.apply(m.export(), applyOptions{}))
 	})
 }
+
+func TestManifestRejectsOptionsThatItCannotHonour(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		const instance = "instances: [{service: s, addresses: [%s], port: 1, persistent: %t}]"
+		m.rejects(fmt.Sprintf(instance, "10.0.0.1", false), applyOptions{}, "an ephemeral instance ends with its client")
+		m.rejects(fmt.Sprintf(instance, "0.0.0.0", true), applyOptions{}, "no wildcard")
+		m.rejects("quotas: [{prefix: a}]", applyOptions{}, "it has no limit")
+		m.rejects("set: s", applyOptions{Repository: "shop/billing"}, "none without source")
+
+		m.apply(fmt.Sprintf(instance, "10.0.0.1", true), applyOptions{})
+		assert.Empty(t, m.apply(m.export(), applyOptions{}))
+	})
+}

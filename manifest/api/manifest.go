@@ -199,10 +199,11 @@ type ServiceItem struct {
 	naming.ServiceSpec
 }
 
-// InstanceItem describes a persistent instance, which its area, service and ID identify. It is persistent without
-// the field of that name, and needs an address that is no wildcard.
+// InstanceItem describes a persistent instance, which its area, service and ID identify. It needs an address that
+// is no wildcard.
 type InstanceItem struct {
 	naming.Registration
+	Persistent *bool `json:"persistent,omitempty" doc:"Must be true, which is the default. An ephemeral instance ends with its client, so no manifest has one."`
 }
 
 // CalendarItem describes a calendar.

@@ -3116,7 +3116,7 @@ export interface InstanceItem {
   id?: string;
   /** Key-value metadata, up to 16 KiB in total (naming.max_metadata_bytes). */
   metadata?: Record<string, string>;
-  /** Keep the instance until it is deregistered, regardless of its client. Changing it requires a leader, and health checks determine its status. */
+  /** Must be true, which is the default. An ephemeral instance ends with its client, so no manifest has one. */
   persistent?: boolean;
   /** Main port of the instance. Default: the first entry of ports. */
   port?: number;

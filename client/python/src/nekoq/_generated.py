@@ -3017,7 +3017,7 @@ class InstanceItem(TypedDict):
     metadata: NotRequired[dict[str, str]]
     """Key-value metadata, up to 16 KiB in total (naming.max_metadata_bytes)."""
     persistent: NotRequired[bool]
-    """Keep the instance until it is deregistered, regardless of its client. Changing it requires a leader, and health checks determine its status."""
+    """Must be true, which is the default. An ephemeral instance ends with its client, so no manifest has one."""
     port: NotRequired[int]
     """Main port of the instance. Default: the first entry of ports."""
     ports: NotRequired[list[Port]]

@@ -1,4 +1,4 @@
-// Package manual tests README.md and docs/: it runs the examples and checks sizes, links, names and terms. Test code only.
+// Package manual tests README.md and docs/: it runs the examples and checks links, names and terms. Test code only.
 //
 // TestExamples runs each page against a new LocalSwitch on the default ports, in a network namespace of its own.
 // It also runs all pages forward and backward, with one server, HOME and working directory, so that each page

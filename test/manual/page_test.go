@@ -16,7 +16,6 @@ var generatedPages = []string{"settings", "cli", "errors", "permissions", "manif
 
 type page struct {
 	path   string // relative to the repository
-	size   int
 	prose  []line // the lines outside fenced blocks
 	blocks []block
 }
@@ -66,7 +65,7 @@ func readPage(t *testing.T, path string) page {
 }
 
 func parsePage(path, text string) page {
-	p := page{path: path, size: len(text)}
+	p := page{path: path}
 
 	var open *block
 	var indent string // of the open block, which may be in a list item

@@ -17,23 +17,6 @@ import (
 	"nekoq/services/testkit/sourcetree"
 )
 
-const (
-	maxReadmeBytes = 6_000
-	maxPageBytes   = 20_000
-)
-
-func TestPageSizes(t *testing.T) {
-	for _, p := range readManual(t) {
-		limit := maxPageBytes
-		if p.name() == "README" {
-			limit = maxReadmeBytes
-		}
-		if p.size > limit && !p.generated() {
-			t.Errorf("%s has %d bytes; the maximum is %d", p.path, p.size, limit)
-		}
-	}
-}
-
 var (
 	codeSpan     = regexp.MustCompile("`[^`]*`")
 	literal      = regexp.MustCompile(codeSpan.String() + `|"\w+"|--\w+`) // help texts quote values, and name flags

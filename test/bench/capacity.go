@@ -38,7 +38,28 @@ type capacityCluster struct {
 	// clients runs the watchers, heartbeats and agents until clientsCtx ends. An error ends the benchmark.
 	clients     *errgroup.Group
 	clientsCtx  context.Context
+	stopClients context.CancelFunc
 	watchEvents atomic.Int64
+}
+
+// startCapacityCluster starts an empty cluster with default settings.
+func startCapacityCluster(ctx context.Context, s *settings, kind capacityKind) (*capacityCluster, error) {
+	neko, err := s.startCluster(ctx, "capacity-"+kind.name, 3, defaultReadyAfter)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &capacityCluster{nekoqSide: neko, settings: s, kind: kind}
+	ctx, c.stopClients = context.WithCancel(ctx)
+	c.clients, c.clientsCtx = errgroup.WithContext(ctx)
+	return c, nil
+}
+
+// stop ends the clients and the nodes, and returns the first error of a client.
+func (c *capacityCluster) stop() error {
+	defer c.close()
+	c.stopClients()
+	return c.clients.Wait()
 }
 
 // measureCapacity prints what each kind of item that -match selects costs at its usual size, and at ten times that.
@@ -60,8 +81,8 @@ func (s *settings) checkCapacity() error {
 	switch {
 	case !(s.capacityScale >= 0.01 && s.capacityScale <= 10):
 		return errors.New("-capacity-scale must be 0.01 to 10")
-	case s.capacityScale != 1 && !s.parts["capacity"] && !s.parts["agents"] && !s.parts["replicas"]:
-		return errors.New("-capacity-scale needs the part capacity, agents or replicas: add it to -parts")
+	case s.capacityScale != 1 && !s.parts["capacity"] && !s.parts["agents"] && !s.parts["replicas"] && !s.parts["idle"]:
+		return errors.New("-capacity-scale needs the part capacity, agents, replicas or idle: add it to -parts")
 	case s.parts["capacity"] && len(s.parts) == 1 && len(s.selectedKinds()) == 0:
 		return fmt.Errorf("no kind of the part capacity passes -match; the kinds are %v", capacityKinds())
 	}
@@ -104,19 +125,12 @@ func (s *settings) printCapacity(ctx context.Context, kinds ...capacityKind) err
 
 // growCluster starts a cluster, fills it to each of the ascending sizes, and prints a row for each.
 func (s *settings) growCluster(ctx context.Context, kind capacityKind, emptyCores float64, sizes ...int) (rows []capacityRow, err error) {
-	neko, err := s.startCluster(ctx, "capacity-"+kind.name, 3, defaultReadyAfter)
+	c, err := startCapacityCluster(ctx, s, kind)
 	if err != nil {
 		return nil, err
 	}
-	defer neko.close()
-
-	ctx, cancel := context.WithCancel(ctx)
-	c := &capacityCluster{nekoqSide: neko, settings: s, kind: kind, emptyCores: emptyCores}
-	c.clients, c.clientsCtx = errgroup.WithContext(ctx)
-	defer func() {
-		cancel()
-		err = errors.Join(c.clients.Wait(), err)
-	}()
+	defer func() { err = errors.Join(c.stop(), err) }()
+	c.emptyCores = emptyCores
 
 	for _, size := range sizes {
 		row, err := c.measure(c.clientsCtx, size)

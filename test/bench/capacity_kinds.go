@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/sleep"
 	namingapi "nekoq/naming/api"
 	jobsapi "nekoq/scheduling/api"
+	"nekoq/services/testkit/process"
 )
 
 // capacityKind is something that a cluster holds many of.
@@ -42,14 +43,17 @@ const (
 var (
 	emptyKind = capacityKind{"empty", 0, 1, 5, (*capacityCluster).addKeys, (*capacityCluster).countKeys}
 	hostsKind = capacityKind{"hosts", 100, 1, 6, (*capacityCluster).addAgents, (*capacityCluster).countAgents}
+
+	watchersKind = capacityKind{"watchers", 10_000, watchesPerClient, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches}
+	// A connection has one watch, so that it reconnects by itself and can be checked.
+	connectionsKind = capacityKind{"connections", 1000, 1, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches}
 )
 
 func capacityKinds() []capacityKind {
 	return []capacityKind{
 		{"keys", 100_000, keysPerTxn, 5, (*capacityCluster).addKeys, (*capacityCluster).countKeys},
-		{"watchers", 10_000, watchesPerClient, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
-		// A connection has one watch, so that it reconnects by itself and can be checked.
-		{"connections", 1000, 1, 10, (*capacityCluster).addWatches, (*capacityCluster).countWatches},
+		watchersKind,
+		connectionsKind,
 		{"instances", 10_000, instancesPerService, 5, (*capacityCluster).addInstances, (*capacityCluster).countInstances},
 		{"queues", 1000, 1, 5, (*capacityCluster).addQueues, (*capacityCluster).countQueues},
 		{"backlog", 100_000, 100, 5, (*capacityCluster).addMessages, (*capacityCluster).countMessages},
@@ -109,7 +113,7 @@ func (c *capacityCluster) countKeys(ctx context.Context, node *client.Client) (i
 // node after a restart.
 func (c *capacityCluster) addWatches(ctx context.Context, from, to int) error {
 	batch := c.kind.batch
-	return parallelForN(ctx, 64, from/batch, to/batch, func(_ context.Context, n int) error {
+	return parallelForN(ctx, 64, from/batch, to/batch, func(ctx context.Context, n int) error {
 		conn, err := dialNode(c.nodes[n%len(c.nodes)])
 		if err != nil {
 			return err
@@ -120,18 +124,30 @@ func (c *capacityCluster) addWatches(ctx context.Context, from, to int) error {
 		})
 
 		for i := range batch {
-			watch, err := conn.KV().WatchKey(c.clientsCtx, key(0, (n*batch+i)%watchedKeys))
+			// On a busy machine the load can cost the cluster its leader for a moment.
+			err := process.Until(ctx, time.Minute, func(context.Context) error {
+				return c.addWatch(conn, key(0, (n*batch+i)%watchedKeys))
+			})
 			if err != nil {
 				return err
 			}
-			c.repeat(func(ctx context.Context) error {
-				events, err := watch.Next(ctx)
-				c.watchEvents.Add(int64(len(events)))
-				return err
-			})
 		}
 		return nil
 	})
+}
+
+// addWatch counts the events of a key until the cluster is closed.
+func (c *capacityCluster) addWatch(conn *client.Client, key string) error {
+	watch, err := conn.KV().WatchKey(c.clientsCtx, key)
+	if err != nil {
+		return err
+	}
+	c.repeat(func(ctx context.Context) error {
+		events, err := watch.Next(ctx)
+		c.watchEvents.Add(int64(len(events)))
+		return err
+	})
+	return nil
 }
 
 // countWatches writes each watched key once, and counts the events that arrive.

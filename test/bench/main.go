@@ -49,6 +49,7 @@ type settings struct {
 	steadyDuration             time.Duration
 
 	capacityScale float64
+	idleInterval  time.Duration
 
 	rows, transactionRows int
 	spanCount             int
@@ -115,7 +116,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -139,7 +140,8 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
 	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
-	flag.Float64Var(&s.capacityScale, "capacity-scale", 1, "factor for all sizes of the parts capacity, agents and replicas (0.01 to 10)")
+	flag.Float64Var(&s.capacityScale, "capacity-scale", 1, "factor for all sizes of the parts capacity, agents, replicas and idle (0.01 to 10)")
+	flag.DurationVar(&s.idleInterval, "idle-interval", defaultIdleInterval, "measured time of each row of the part idle (a multiple of 10s, up to 1h)")
 	flag.IntVar(&s.spanCount, "spans", 1_000_000,
 		"spans of a round of the part spans; the parts trace and span-search store up to ten times so many (10000 to 5000000)")
 
@@ -228,7 +230,7 @@ func parseFlags() (*settings, error) {
 	if err := s.selectParts(*parts); err != nil {
 		return nil, err
 	}
-	for _, check := range []func() error{s.checkBase, s.checkClients, s.checkCapacity, s.checkOnly, s.checkMQTT} {
+	for _, check := range []func() error{s.checkBase, s.checkClients, s.checkCapacity, idlePart{&s}.check, s.checkOnly, s.checkMQTT} {
 		if err := check(); err != nil {
 			return nil, err
 		}

@@ -37,6 +37,7 @@ func (s *settings) allParts() []part {
 		{"million", s.measureManyKeys, []string{"nekoq", "etcd"}},
 		{"replicas", s.measureReplicas, nil},
 		{"capacity", s.measureCapacity, []string{"nekoq"}},
+		{"idle", idlePart{s}.measure, nil},
 		{"expiry", s.measureExpiry, []string{"nekoq", "etcd"}},
 		{"mq", s.compareWithJetStream, []string{"nekoq", "jetstream"}},
 		{"nats", s.measureCoreNATS, []string{"nekoq", "nats"}},

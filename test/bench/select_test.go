@@ -24,6 +24,12 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		"-capacity-scale NaN":            "-capacity-scale must be",
 		"-parts kv -capacity-scale 2":    "needs the part capacity",
 
+		"-parts idle -match watchers -capacity-scale 0.1 -idle-interval 20s": "",
+
+		"-parts idle -match nothing":   "no row of the part idle",
+		"-idle-interval 15s":           "-idle-interval must be",
+		"-parts kv -idle-interval 20s": "needs the part idle",
+
 		"-parts mqtt -devices 100 -subscribers 10": "",
 		"-parts mqtt -only nats -match devices":    "no row of the part mqtt",
 		"-devices 0":                               "-devices 1 to",

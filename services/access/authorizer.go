@@ -2,6 +2,7 @@ package access
 
 import (
 	"sync/atomic"
+	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
@@ -193,11 +194,15 @@ func (az *authorizer) buildQuestion(perms *accesstable.Rights, p *auth.Principal
 
 // permissionsOf revalidates the caller's credential and address against d, and returns the caller's permissions.
 func (az *authorizer) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*accesstable.Rights, error) {
+	return az.permissionsAt(d, p, az.clock.Now())
+}
+
+// permissionsAt is permissionsOf at a given time.
+func (az *authorizer) permissionsAt(d *accesstable.Directory, p *auth.Principal, now time.Time) (*accesstable.Rights, error) {
 	if az.isHost(p) {
 		return nil, errs.New(errs.Forbidden, "%s is a host, and this operation is for users", p.Name)
 	}
 
-	now := az.clock.Now()
 	if p.Name == "" || p.Name == auth.Anonymous {
 		// A user named "anonymous" defines the permissions of unauthenticated clients, such as DNS lookups.
 		if perms, ok := d.Who(auth.Anonymous, "" /* token */, now); ok && perms.MayComeFrom(p.Addr) {

@@ -59,6 +59,11 @@ func (k *sessionKey) get(d *accesstable.Directory) []byte {
 	return key
 }
 
+// isFallback reports whether get returns the fallback.
+func (k *sessionKey) isFallback(d *accesstable.Directory) bool {
+	return bytes.Equal(k.get(d), k.fallback)
+}
+
 func (k *sessionKey) encrypt(key []byte) ([]byte, error) {
 	keyring, err := k.clusterKeys.require()
 	if err != nil {

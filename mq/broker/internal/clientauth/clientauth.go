@@ -298,8 +298,8 @@ func (a *Control) admit(client *clientState) {
 
 	client.applier()()
 	if f := client.origin.Filter; f != nil {
-		login := auth.NewPermit(auth.NewContext(context.Background(), client.principal), a.policy, []auth.Demand{auth.LoggedIn()})
-		f.Admit(embedded.NewLocalClient(client.conn, client.origin.Addr, client.principal), client.grant, client.holder, login)
+		local := embedded.NewLocalClient(client.conn, client.origin.Addr, client.principal)
+		f.Admit(local, client.grant, client.holder, a.loginCheck(client.principal))
 	}
 	if a.allowAll {
 		return

@@ -24,8 +24,6 @@ import (
 	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
-	"nekoq/services/auth"
-	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
 
@@ -52,7 +50,7 @@ type Filter struct {
 	// the check of deliveries until the filter can insert one.
 	applyGrant atomic.Pointer[func()]
 	admitted   chan struct{}         // closed when CONNECT was accepted
-	login      *auth.Permit          // set before admitted is closed
+	isLoggedIn func() bool           // set before admitted is closed
 	client     *embedded.LocalClient // likewise
 	closed     chan struct{}
 	closing    sync.Once
@@ -125,12 +123,12 @@ func (l *Listener) newFilter(source io.Reader) *Filter {
 
 // Admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *Filter) Admit(client *embedded.LocalClient, g *grant.Grant, holder string, login *auth.Permit) {
+func (f *Filter) Admit(client *embedded.LocalClient, g *grant.Grant, holder string, isLoggedIn func() bool) {
 	if !f.IsAdmitted() {
 		f.client = client
 		f.handoff = f.deps.NewHandoff(client, f.proxied)
 		f.inboxes.SetHolder(holder)
-		f.login = login
+		f.isLoggedIn = isLoggedIn
 		f.grant.Store(g)
 		close(f.admitted)
 	}
@@ -173,7 +171,7 @@ func (f *Filter) checkAccess() error {
 	if !f.revoked.Load() {
 		f.deps.CatchUp()
 	}
-	if f.revoked.Load() || f.deps.IsStopped() || errs.Has(f.login.Check(), errs.Unauthenticated) {
+	if f.revoked.Load() || f.deps.IsStopped() || !f.isLoggedIn() {
 		return net.ErrClosed
 	}
 	return nil

@@ -58,7 +58,7 @@ func admitted(t *testing.T, input io.Reader, handoff Handoff) *Filter {
 	t.Cleanup(f.close)
 
 	g := &grant.Grant{User: "alice", Publish: &server.SubjectPermission{Allow: []string{"orders", "news"}}}
-	f.Admit(&embedded.LocalClient{}, g, "alice", nil /* login */)
+	f.Admit(&embedded.LocalClient{}, g, "alice", func() bool { return true })
 	return f
 }
 

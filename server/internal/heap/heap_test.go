@@ -21,6 +21,9 @@ func TestCollectorPace(t *testing.T) {
 	require.Equal(t, defaultPercent, cycle(time.Minute, 16<<20, 16<<20), "idle")
 	require.Equal(t, 400, cycle(20*time.Millisecond, 16<<20, 16<<20), "busy and small")
 	require.Equal(t, 400, cycle(20*time.Millisecond, 17<<20, 64<<20), "about the same")
+	require.Equal(t, 400, cycle(3*time.Second, 16<<20, 64<<20), "as busy, with the rarer collections of the larger heap")
+	require.Equal(t, defaultPercent, cycle(2*time.Minute, 16<<20, 64<<20), "idle again")
+	require.Equal(t, 400, cycle(2*time.Second, 16<<20, 16<<20), "a steady load")
 	require.Equal(t, defaultPercent, cycle(20*time.Millisecond, 500<<20, 64<<20), "busy and large")
 	require.Equal(t, maxPercent, cycle(20*time.Millisecond, 1<<20, 64<<20), "busy and next to nothing")
 	require.Equal(t, defaultPercent, cycle(time.Millisecond, 16<<20, 1<<10), "two collections in turn, "+

@@ -20,9 +20,10 @@ const (
 	defaultPercent = 100  // the default of GOGC
 	maxPercent     = 1000 // bounds the garbage when the live heap grows suddenly
 
-	// The node is busy if two collections are less than busyWithin and more than busyBytes of allocations apart.
-	busyWithin = time.Second
-	busyBytes  = 2 << 20
+	// The node is busy if it has allocated more than busyBytes since the last collection, at more than
+	// busyBytesPerSecond. The time alone would not do: the larger heap itself makes collections rare.
+	busyBytes          = 2 << 20
+	busyBytesPerSecond = 2 << 20
 )
 
 // Pace adjusts the GC percentage after each collection, until done is closed. It returns immediately, and does
@@ -59,7 +60,8 @@ type pacer struct {
 // adapt calls set if the GC percentage should change by more than about a quarter. live is the number of bytes
 // that survived the last collection, and allocated the total since the process started.
 func (p *pacer) adapt(now time.Time, live, allocated uint64, set func(percent int) int) {
-	busy := now.Sub(p.last) < busyWithin && allocated-p.allocated > busyBytes
+	bytes := float64(allocated - p.allocated)
+	busy := bytes > busyBytes && bytes > busyBytesPerSecond*now.Sub(p.last).Seconds()
 	p.last, p.allocated = now, allocated
 
 	want := defaultPercent

@@ -27,9 +27,10 @@ const (
 	// maxWriteBytes limits one system call, so that a large frame on a slow link shows progress (see Stalled).
 	maxWriteBytes = 256 << 10
 	// A buffer of up to smallBufferBytes is always reused. A buffer of up to maxRetainedBytes is reused
-	// only while writes fill more than an eighth of it.
+	// until maxSparseWrites writes in a row have filled no more than an eighth of their buffers.
 	smallBufferBytes = 64 << 10
 	maxRetainedBytes = 1 << 20
+	maxSparseWrites  = 16
 )
 
 // Writer combines the frames of many senders into few system calls. A sender calls Begin, appends its
@@ -47,6 +48,7 @@ type Writer struct {
 	inflight        int    // size of the write in progress
 	waiting         int    // bytes of responses whose senders are blocked
 	spare           []byte // the other buffer, nil while it is being written
+	sparseWrites    int    // see maxSparseWrites
 	submitted       int64  // total bytes passed to writes
 	submittedAtTrim int64
 	unwritten       int64 // submitted bytes that a failed write did not send
@@ -257,9 +259,22 @@ func (w *Writer) writeOnce() {
 		w.broken = true
 		w.err = cmp.Or(w.err, err)
 	}
+	w.recycle(out)
+}
 
-	// Drop a buffer that grew during a burst once it is mostly unused.
-	if cap(out) <= smallBufferBytes || (cap(out) <= maxRetainedBytes && len(out) > cap(out)/8) {
+// recycle keeps a written buffer for reuse. One that grew during a burst is dropped once it stays mostly
+// unused. A single small write does not show that: a consumer's large and small responses alternate.
+func (w *Writer) recycle(out []byte) {
+	if cap(out) <= smallBufferBytes {
+		w.spare = out
+		return
+	}
+
+	w.sparseWrites++
+	if len(out) > cap(out)/8 {
+		w.sparseWrites = 0
+	}
+	if cap(out) <= maxRetainedBytes && w.sparseWrites < maxSparseWrites {
 		w.spare = out
 	}
 }

@@ -44,6 +44,35 @@ func TestIdleWritersKeepNoBuffers(t *testing.T) {
 	})
 }
 
+func TestALargeBufferOutlastsOnlyAFewSmallWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const large = 4 * smallBufferBytes
+		ours, theirs := net.Pipe()
+		w := NewWriter(ours, func(err error) { t.Error(err) })
+		go w.Run()
+		go func() { _, _ = io.Copy(io.Discard, theirs) }()
+		keptAfter := func(size int) int {
+			require.NoError(t, w.Begin(nil, nil, false))
+			w.Buf = append(w.Buf, make([]byte, size)...)
+			w.End(false /* lone */)
+			synctest.Wait()
+			return max(cap(w.Buf), cap(w.spare))
+		}
+
+		keptAfter(large)
+		for range maxSparseWrites {
+			require.GreaterOrEqual(t, keptAfter(10), large)
+		}
+		for range maxSparseWrites { // the two buffers take turns
+			keptAfter(10)
+		}
+		require.Less(t, keptAfter(10), smallBufferBytes)
+
+		w.Stop(net.ErrClosed)
+		require.NoError(t, ours.Close())
+	})
+}
+
 func TestALargeFrameLeavesRoomForUrgentOnes(t *testing.T) {
 	w := NewWriter(nil, func(error) {})
 	w.Buf = make([]byte, maxBufferedBytes+1)

@@ -89,6 +89,12 @@ func (t *Taken) Fields(c *record.Codec) {
 	})
 }
 
+// encode is record.Encode with a buffer that rarely has to grow.
+func (t *Taken) encode() []byte {
+	const headBytes, usualSlotBytes = 32, 12
+	return record.Append(make([]byte, 0, headBytes+usualSlotBytes*len(t.Slots)), t)
+}
+
 func rankOfPriority(p uint64) byte { return byte(255 - p) }
 
 func applyTake(tx *state.Tx, cmd *command.Command, p Take) ([]byte, error) {
@@ -116,7 +122,7 @@ func applyTake(tx *state.Tx, cmd *command.Command, p Take) ([]byte, error) {
 		return nil, err
 	}
 	p.Turn.apply(tx, &t.taken)
-	return record.Encode(&t.taken), nil
+	return t.taken.encode(), nil
 }
 
 // takeOp is the state of one take or sweep. It merges two sources: the free set of the work index, and a
@@ -188,11 +194,16 @@ func (t *takeOp) serveInOrder(workers []Worker) error {
 		return err
 	}
 
+	var wanted uint64
+	for i := range workers {
+		wanted += min(workers[i].MaxMessages, MaxTake)
+	}
+	t.taken.Slots = slices.Grow(t.taken.Slots, int(min(wanted, t.count.Messages-t.count.Held, MaxTake)))
+
 	for i := range workers {
 		t.worker = &workers[i]
 		t.workerKeys = map[uint64]bool{}
 		t.bytes = 0
-		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
 		if t.consumer != nil {
 			t.consumer.resume = nil
 		}

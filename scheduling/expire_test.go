@@ -128,17 +128,19 @@ func TestRunsThatWaitedAreJudgedByTheMisfirePolicy(t *testing.T) {
 	}
 }
 
-func TestAnOlderJobIsJudgedOnlyByAPolicyThatItNames(t *testing.T) {
+func TestTheMisfirePolicyOfAnOlderJobLeavesItsWaitingRuns(t *testing.T) {
+	every := []int{60, 120, 180, 240}
 	for name, c := range map[string]struct {
 		spec    api.JobSpec
 		waiting []int
 	}{
-		"allow":         {api.JobSpec{Concurrency: api.Allow}, []int{60, 120, 180, 240}},
-		"forbid":        {api.JobSpec{}, []int{60}},
-		"other options": {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Most: 1}}, []int{60, 120, 180, 240}},
-		"once":          {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "once"}}, []int{240}},
-		"once, queued":  {api.JobSpec{Concurrency: api.Queue, QueueMost: 9, Misfire: api.Misfire{Policy: "once"}}, []int{240}},
-		"skip":          {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}}, nil},
+		"allow":        {api.JobSpec{Concurrency: api.Allow}, every},
+		"forbid":       {api.JobSpec{}, []int{60}},
+		"once":         {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "once"}}, every},
+		"skip":         {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}}, every},
+		"skip, queued": {api.JobSpec{Concurrency: api.Queue, QueueMost: 9, Misfire: api.Misfire{Policy: "skip"}}, every},
+		"all, limited": {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "all", Most: 1, Window: seconds(30)}}, every},
+		"all, forbid":  {api.JobSpec{Misfire: api.Misfire{Policy: "all"}}, []int{60}},
 	} {
 		b := newDeadlineBench(t)
 		b.setMinutely(c.spec)
@@ -152,6 +154,19 @@ func TestAnOlderJobIsJudgedOnlyByAPolicyThatItNames(t *testing.T) {
 		b.pass(70)
 		require.Equal(t, c.waiting, b.dueIn(api.Waiting), name)
 	}
+}
+
+func TestStartWithinDropsTheWaitingRunsOfAnOlderJob(t *testing.T) {
+	b := newDeadlineBench(t)
+	spec := api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}}
+	b.setMinutely(spec)
+	b.pass(130)
+
+	spec.StartWithin = seconds(30)
+	b.upgrade().setMinutely(spec)
+	b.pass(1)
+	require.Equal(t, []int{60}, b.dueIn(api.Skipped))
+	require.Equal(t, []int{120}, b.dueIn(api.Waiting))
 }
 
 func TestThePolicyAllKeepsEveryTimeThatComesWhileRunsWait(t *testing.T) {

@@ -249,9 +249,6 @@ func (rt *runTx) inheritPlace(head *Head, job uint32, place uint64) error {
 
 // isStalled reports whether the oldest open run of a job still waits for its start.
 func (rt *runTx) isStalled(job uint32) (stalled bool, err error) {
-	if !rt.hasDeadlines() {
-		return false, nil
-	}
 	err = statetable.Scan(rt.tx, Runs, key32(job), keyAfter(job), func(_ []byte, oldest Run) bool {
 		stalled = !oldest.hasStarted()
 		return false

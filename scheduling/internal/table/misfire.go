@@ -6,8 +6,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Misfire options that a job names always apply to its waiting runs. Their defaults are meant for outages, and
-// must not drop runs that the job has asked to keep, or that it kept when it was created.
+// Misfire options that a job names apply to its waiting runs. Their defaults are meant for outages, and must not drop
+// runs that the job has asked to keep. A job without Head.StrictDefaults has named its options for outages alone.
 
 // bytesPerRow converts the size of a definition that was read into rows, for MaxScanned.
 const bytesPerRow = 64
@@ -35,7 +35,11 @@ func ReadNamedMisfire(r state.Reader, job uint32, head *Head) (named NamedMisfir
 
 // WaitingRules returns the rules that judge a job's waiting runs, and the cost of reading them in rows.
 func WaitingRules(r state.Reader, job uint32, head *Head) (rules Rules, scanned int, err error) {
-	runsLatest := head.Rules.Missed == MissedOnce && head.StrictDefaults && head.Rules.Concurrency != Queue
+	if !head.StrictDefaults {
+		return head.Rules.withoutMisfireDefaults(NamedMisfire{}), 0, nil
+	}
+
+	runsLatest := head.Rules.Missed == MissedOnce && head.Rules.Concurrency != Queue
 	if runsLatest || head.Rules.Missed == MissedSkip {
 		return head.Rules, 0, nil
 	}

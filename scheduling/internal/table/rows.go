@@ -141,7 +141,7 @@ type Head struct {
 	Rules      Rules
 	SendsEmail bool // each finished run gets a row in Emails
 
-	// StrictDefaults applies the default misfire policy to waiting runs, and the timeout and concurrency policy to
+	// StrictDefaults applies the misfire policy to waiting runs, and the timeout and concurrency policy to
 	// commands on hosts. Jobs from before clusterversion.StartDeadlines never get it.
 	StrictDefaults bool
 }

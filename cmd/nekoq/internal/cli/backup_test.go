@@ -85,9 +85,29 @@ func TestAMistypedSubcommandNamesNoFile(t *testing.T) {
 		require.Contains(t, r.errOut, want, line)
 	}
 
-	cmd, _, err := newApp(invocation.Env{}).root().Find([]string{"backup"})
+	cmd, _, err := newApp(invocation.Env{Terminal: true}).root().Find([]string{"backup"})
 	require.NoError(t, err)
 	for _, file := range strings.Fields("monday saturday latest last first daily full test stage cluster save1 ./stauts status.nqb -") {
 		require.NoError(t, cmd.ValidateArgs([]string{file}), file)
+	}
+}
+
+func TestAScriptMayNameItsBackupLikeASubcommand(t *testing.T) {
+	devNull, err := os.Open(os.DevNull)
+	require.NoError(t, err)
+	defer devNull.Close()
+
+	for name, env := range map[string]invocation.Env{
+		"output to a pipe":          {},
+		"cron, output to /dev/null": {Stdin: devNull, Terminal: true},
+	} {
+		var errOut strings.Builder
+		env.Stderr = &errOut
+		cmd, _, err := newApp(env).root().Find([]string{"backup"})
+		require.NoError(t, err)
+
+		require.NoError(t, cmd.ValidateArgs([]string{"now"}), name)
+		require.Contains(t, errOut.String(), "warning: now is taken as a file", name)
+		require.ErrorContains(t, cmd.ValidateArgs([]string{"verfy", "monday.nqb"}), "did you mean nekoq backup verify?", name)
 	}
 }

@@ -186,7 +186,7 @@ func (a *app) root() *cobra.Command {
 	root.PersistentFlags().StringVarP(&a.Output, "output", "o", a.Getenv("NEKOQ_OUTPUT", "table"),
 		"output format: table or json (env NEKOQ_OUTPUT)")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
-	addSuggestions(root)
+	a.addSuggestions(root)
 	addCommonFlags(root)
 	return root
 }

@@ -23,20 +23,33 @@ var likelyFiles = []string{"cluster", "extra", "last", "safe", "saved"}
 
 var bareWord = regexp.MustCompile(`^[a-zA-Z]+$`)
 
-// guardFileArgument makes c reject an argument that was probably meant as a subcommand.
-func guardFileArgument(c *cobra.Command) {
+// guardFileArgument makes c reject an argument that was probably meant as a subcommand. A script only gets a warning,
+// because it may have named its file so before the subcommand or this guard existed.
+func (a *app) guardFileArgument(c *cobra.Command) {
 	check := c.Args
+	if check == nil {
+		check = cobra.ArbitraryArgs
+	}
+
 	c.Args = func(c *cobra.Command, args []string) error {
-		if err := rejectMistypedCommand(c, args); err != nil || check == nil {
-			return err
+		invalid := check(c, args)
+		help, isMistyped := guessCommand(c, args)
+		if !isMistyped {
+			return invalid
 		}
-		return check(c, args)
+		if invalid != nil || a.IsInteractive() {
+			return errMistypedCommand(c, args[0], help)
+		}
+
+		a.Notef("warning: %s is taken as a file, not as a subcommand (to avoid this warning, write ./%[1]s); %s", args[0], help)
+		return nil
 	}
 }
 
-func rejectMistypedCommand(c *cobra.Command, args []string) error {
+// guessCommand reports whether the first argument was probably meant as a subcommand, and what to try instead.
+func guessCommand(c *cobra.Command, args []string) (help string, isMistyped bool) {
 	if len(args) == 0 || c.ArgsLenAtDash() == 0 || !bareWord.MatchString(args[0]) {
-		return nil
+		return "", false
 	}
 
 	word := strings.ToLower(args[0])
@@ -47,17 +60,19 @@ func rejectMistypedCommand(c *cobra.Command, args []string) error {
 		}
 	}
 
-	help := "see " + c.CommandPath() + " --help"
 	switch {
 	case len(meant) > 0:
-		help = "did you mean " + strings.Join(meant, ", or ") + "?"
+		return "did you mean " + strings.Join(meant, ", or ") + "?", true
 	case resembles(word, "restore"):
-		help = "did you mean nekoq restore?"
-	case !slices.Contains(guessedVerbs, word):
-		return nil
+		return "did you mean nekoq restore?", true
+	default:
+		return "see " + c.CommandPath() + " --help", slices.Contains(guessedVerbs, word)
 	}
-	return errs.New(errs.InvalidArgument, "unknown command \"%s %s\" (for a file of that name, write ./%[2]s); %s", c.CommandPath(), args[0], help).
-		With(errs.Detail{Field: "command", Value: args[0], Help: help})
+}
+
+func errMistypedCommand(c *cobra.Command, word, help string) error {
+	return errs.New(errs.InvalidArgument, "unknown command \"%s %s\" (for a file of that name, write ./%[2]s); %s", c.CommandPath(), word, help).
+		With(errs.Detail{Field: "command", Value: word, Help: help})
 }
 
 // resembles reports whether word is a typo, an abbreviation or a synonym of a command's name. It is stricter than

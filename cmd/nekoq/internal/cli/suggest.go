@@ -53,16 +53,16 @@ var topLevelGuesses = map[string]string{
 }
 
 // addSuggestions adds aliases and "did you mean" errors to c and all its subcommands.
-func addSuggestions(c *cobra.Command) {
+func (a *app) addSuggestions(c *cobra.Command) {
 	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
 	c.SetFlagErrorFunc(suggestFlag)
 	if isGroup(c) {
 		c.Args = rejectUnknownCommand
 	} else if c.HasSubCommands() {
-		guardFileArgument(c)
+		a.guardFileArgument(c)
 	}
 	for _, sub := range c.Commands() {
-		addSuggestions(sub)
+		a.addSuggestions(sub)
 	}
 }
 
@@ -134,8 +134,8 @@ func suggestFlag(c *cobra.Command, err error) error {
 	if isGroup(c) && len(args) > 0 {
 		return rejectUnknownCommand(c, args)
 	}
-	if err := rejectMistypedCommand(c, args); err != nil && c.HasSubCommands() {
-		return err
+	if help, isMistyped := guessCommand(c, args); isMistyped && c.HasSubCommands() {
+		return errMistypedCommand(c, args[0], help)
 	}
 
 	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")

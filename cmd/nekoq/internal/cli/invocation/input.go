@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/mattn/go-isatty"
 	"golang.org/x/term"
 
 	"nekoq/services/errs"
@@ -92,6 +93,12 @@ func (s *State) ReadPassword(prompt string) (string, error) {
 		return "", errs.New(errs.InvalidArgument, "%s: missing on standard input", prompt).Wrap(err)
 	}
 	return line, nil
+}
+
+// IsInteractive reports whether a person runs the command. Terminal alone is also true for output to /dev/null.
+func (s *State) IsInteractive() bool {
+	f, isFile := s.Stdin.(*os.File)
+	return s.Terminal && (!isFile || isatty.IsTerminal(f.Fd()))
 }
 
 func (s *State) readHiddenLine(prompt string) (string, error) {

@@ -4,10 +4,8 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
-	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
@@ -108,7 +106,7 @@ func (a *app) withConfirmation(question string, cmd *cobra.Command) *cobra.Comma
 	run := cmd.RunE
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		if !*yes && a.isInteractive() {
+		if !*yes && a.IsInteractive() {
 			fmt.Fprintf(a.Stderr, question+" [y/N] ", strings.Join(names, ", "))
 			if !a.readYes(cmd.Context()) {
 				return errs.New(errs.FailedPrecond, "nothing was changed; --yes skips the confirmation")
@@ -117,11 +115,6 @@ func (a *app) withConfirmation(question string, cmd *cobra.Command) *cobra.Comma
 		return run(cmd, names)
 	}
 	return cmd
-}
-
-func (a *app) isInteractive() bool {
-	f, isFile := a.Stdin.(*os.File)
-	return a.Terminal && (!isFile || isatty.IsTerminal(f.Fd()))
 }
 
 // readYes reads a line from standard input and reports whether it confirms. An interrupt means no.

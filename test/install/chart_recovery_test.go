@@ -19,7 +19,7 @@ func (r *release) replaceRevokedRootToken() {
 	id := strings.Split(r.secret(rootTokenKey), "_")[1]
 	r.await("nekoq", "auth", "token", "revoke", id)
 	r.await("sh", "-c", "nekoq cluster attention | grep 'root-token of the Secret nekoq-cluster was revoked'")
-	require.ErrorContains(r.t, r.checkScale("replicas=3"), "the token or session is not valid")
+	require.ErrorContains(r.t, r.checkScale("replicas=1"), "the token or session is not valid")
 
 	r.run("kubectl", "patch", "secret", rootTokenKey.Name, "-p", `{"stringData": {"root-token": "`+lasting+`"}}`)
 	r.await("sh", "-c", "nekoq cluster attention -o json >/run/notices; grep -q notices /run/notices && ! grep stored_token /run/notices")

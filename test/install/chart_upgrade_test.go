@@ -26,6 +26,7 @@ func TestChartUpgrades(t *testing.T) {
 	released := releasedChart(t)
 	operator, _ := newNetwork(t, 0)
 	startAPIServer(operator)
+	addRestrictedUser(operator)
 
 	for version, helm := range helms(t) {
 		t.Run(version, func(t *testing.T) {
@@ -40,6 +41,17 @@ func TestChartUpgrades(t *testing.T) {
 			d.switchDNSOnBehindALoadBalancer(prefix + "-external")
 		})
 	}
+}
+
+// asRestrictedUser makes Helm act as a user who has only the permissions that the last release's chart needs.
+const asRestrictedUser = "--kube-as-user=restricted"
+
+func addRestrictedUser(operator *host) {
+	operator.sh(`kubectl create role objects --verb get,create,update,patch,delete \
+			--resource statefulsets,services,secrets,serviceaccounts,roles,rolebindings,poddisruptionbudgets
+		kubectl create role releases --verb list --resource secrets
+		kubectl create rolebinding objects --role objects --user restricted
+		kubectl create rolebinding releases --role releases --user restricted`)
 }
 
 // releasedChart returns the directory of the last release's chart.
@@ -57,12 +69,12 @@ func (d deployer) upgradeFrom(released, name string) {
 		return d.run("kubectl", "get", "statefulsets,services,secrets,serviceaccounts,roles,rolebindings,poddisruptionbudgets",
 			"--selector", "app.kubernetes.io/instance="+name, "--output", "custom-columns=NAME:metadata.name,UID:metadata.uid")
 	}
-	d.upgrade(name, released, "--set", "readReplicas=1")
+	d.upgrade(name, released, "--set", "readReplicas=1", asRestrictedUser)
 	before := objects()
 	require.Contains(d.t, before, name+"-replica")
 
 	d.rejectRenaming(name)
-	d.upgrade(name, d.chart, "--reuse-values")
+	d.upgrade(name, d.chart, "--reuse-values", asRestrictedUser)
 	d.upgrade(name, d.chart, "--reuse-values", "--set", "podLabels.team=shop,"+withManifest)
 	d.upgrade(name, d.chart, "--set", "readReplicas=1")
 	d.rejectRenaming(name)

@@ -34,6 +34,22 @@ labels:
 {{ .Release.Name }}/{{ .Chart.Name }}
 {{- end }}
 
+{{/* Takes the root context and StatefulSets. For those with this cluster's voters, it maps the name to the selector's app. */}}
+{{- define "nekoq.ownVoters" -}}
+{{- $voters := dict }}
+{{- range .sets }}
+{{- $labels := .spec.selector.matchLabels | default dict }}
+{{- $app := get $labels "app.kubernetes.io/name" }}
+{{- $owner := dig "metadata" "annotations" "nekoq/owner" "" . }}
+{{- $predatesOwners := and (not $owner) (eq $app "nekoq") (eq .metadata.name $.root.Release.Name) }}
+{{- $isOurs := or $predatesOwners (eq $owner (include "nekoq.owner" $.root)) }}
+{{- if and $isOurs (eq (get $labels "app.kubernetes.io/component") "voter") }}
+{{- $_ := set $voters .metadata.name $app }}
+{{- end }}
+{{- end }}
+{{- toJson $voters }}
+{{- end }}
+
 {{/* Each group of nodes has a StatefulSet and a Service. */}}
 {{- define "nekoq.groups" -}}
 voter: { name: "{{ include "nekoq.clusterName" . }}", replicas: {{ .Values.replicas }} }

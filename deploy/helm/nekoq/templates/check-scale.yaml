@@ -57,7 +57,7 @@ spec:
             - name: NEKOQ_TOKEN
               valueFrom: { secretKeyRef: { name: {{ include "nekoq.clusterName" . }}-cluster, key: root-token, optional: true } }
             - name: RECORDED_PODS
-              valueFrom: { configMapKeyRef: { name: {{ include "nekoq.clusterName" . }}-pods, key: pods, optional: true } }
+              valueFrom: { secretKeyRef: { name: {{ include "nekoq.clusterName" . }}-pods, key: pods, optional: true } }
             - { name: UNRECORDED_PODS, value: {{ include "nekoq.unrecordedPods" . | quote }} }
           volumeMounts:
             - { name: cluster, mountPath: /run/nekoq, readOnly: true }

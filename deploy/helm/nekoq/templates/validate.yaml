@@ -19,16 +19,12 @@
 {{- $_ := set .Release $claim .Chart.Name }}
 
 {{- /* Under another name, the pods would get new claims and create an empty cluster. */}}
-{{- $voters := dict }}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
-{{- $labels := .spec.selector.matchLabels | default dict }}
-{{- $app := get $labels "app.kubernetes.io/name" }}
-{{- $owner := dig "metadata" "annotations" "nekoq/owner" "" . }}
-{{- $predatesOwners := and (not $owner) (eq $app "nekoq") (eq .metadata.name $.Release.Name) }}
-{{- $isOurs := or $predatesOwners (eq $owner (include "nekoq.owner" $)) }}
-{{- if and $isOurs (eq (get $labels "app.kubernetes.io/component") "voter") }}
-{{- $_ := set $voters .metadata.name $app }}
-{{- end }}
+{{- $namesake := lookup "apps/v1" "StatefulSet" .Release.Namespace $cluster }}
+{{- $voters := include "nekoq.ownVoters" (dict "root" . "sets" (compact (list $namesake))) | fromJson }}
+{{- /* An upgrade that keeps the name needs no permission to list. */}}
+{{- if not $voters }}
+{{- $all := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+{{- $voters = include "nekoq.ownVoters" (dict "root" . "sets" $all.items) | fromJson }}
 {{- end }}
 {{- if and $voters (ne (get $voters $cluster) (get $selector "app.kubernetes.io/name")) }}
 {{- $problem := printf "the cluster %s cannot be renamed, because its volumes and its selector would stay behind" (keys $voters | sortAlpha | first) }}

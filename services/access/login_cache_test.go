@@ -21,10 +21,12 @@ func TestACachedLoginEndsWithItsToken(t *testing.T) {
 		holds := f.service.CacheLogin(auth.FromContext(f.logIn("", token.Text)))
 
 		for age := time.Duration(0); age <= ttl+loginHorizon; age += time.Second {
-			if age < ttl-loginHorizon {
-				require.True(t, holds(), "at %s", age)
-			} else if result := holds(); age >= ttl {
-				require.False(t, result, "at %s", age)
+			isConfirmed := holds() // also between the two cases, when a proof could reach beyond the expiry
+			switch {
+			case age < ttl-loginHorizon:
+				require.True(t, isConfirmed, "at %s", age)
+			case age >= ttl:
+				require.False(t, isConfirmed, "at %s", age)
 			}
 			time.Sleep(time.Second)
 		}

@@ -24,7 +24,8 @@ import (
 // Each node saves the instances that need no heartbeats to a file, and loads it at startup. The file's
 // modification time is when the node's registry was last known to be complete. If that is longer ago than
 // naming.ends_kept, peers may have dropped the tombstones of its instances, so the file is used only if
-// no peer can supply a copy.
+// no peer can supply a copy. A file that could not be updated is backdated that far, because peers also drop
+// tombstones once this node has them in memory.
 
 const (
 	instancesFile  = "instances"
@@ -154,15 +155,19 @@ func (x *instanceSaver) run(ctx context.Context, checkReady func() error, mergeD
 				x.log.Warn("cannot save the instances that need no heartbeats; they will be lost if all nodes restart", "file", path, "error", err)
 			}
 			failed = err != nil
+			touched = time.Time{}
 			if !failed {
 				written = changes
-				touched = time.Time{}
 			}
 			next = now.Add(savePauseFactor * x.clock.Now().Sub(now))
 		}
 		if now.Sub(touched) > time.Minute {
 			touched = now
-			_ = os.Chtimes(path, lastComplete, lastComplete) // the file may not exist
+			modified := lastComplete
+			if failed {
+				modified = lastComplete.Add(-x.tombstoneRetention - time.Second)
+			}
+			_ = os.Chtimes(path, modified, modified) // the file may not exist
 		}
 	}
 }

@@ -75,6 +75,26 @@ func TestAFileThatIsOlderThanTombstonesIsMergedOnlyOnDemand(t *testing.T) {
 	})
 }
 
+// Peers drop tombstones early once this node has them in memory, whether or not it could save them.
+func TestAFileThatCouldNotBeUpdatedIsMergedOnlyOnDemand(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		dir := savedDir(t)
+		require.NoError(t, os.Mkdir(filepath.Join(dir, instancesFile+".new"), 0o700)) // makes every save fail
+
+		x := newTestSaver(dir)
+		x.load()
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		time.AfterFunc(time.Second, func() { x.registry.Deregister(rootArea, "web", "forever") })
+		x.run(ctx, func() error { return nil }, false /* mergeDeferred */, time.Now())
+
+		restarted := newTestSaver(dir)
+		deferredMerge, _ := restarted.load()
+		require.NotNil(t, deferredMerge)
+		require.Zero(t, restarted.registry.Counts().Instances)
+	})
+}
+
 func TestAFileWithAWrongChecksumIsIgnored(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		x := newTestSaver(savedDir(t))

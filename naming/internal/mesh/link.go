@@ -34,6 +34,7 @@ type link struct {
 	roundDeadline time.Time // when digests are next compared
 	prevDigests   digests   // from the previous round
 	mismatches    [registry.Buckets]uint8
+	agreement     agreement
 	copying       atomic.Bool // a copy is in progress
 	restored      atomic.Bool // a copy has succeeded after the peer was restored; see Options.IsRestored
 }
@@ -171,6 +172,7 @@ func (l *link) compareDigests(ctx context.Context) {
 		return
 	}
 
+	asked := l.m.uptime()
 	remote, err := l.m.fetchDigest(ctx, l.peer)
 	if err != nil {
 		return
@@ -180,6 +182,10 @@ func (l *link) compareDigests(ctx context.Context) {
 
 	incomplete := !l.m.isComplete() // the copy will mark the table complete, so it must cover every difference
 	current := digests{l.m.reg.Digest(), remote.digest}
+	if remote.state == stateComplete {
+		l.agreement.record(&current, asked)
+	}
+
 	wanted, anyWanted, forced := &[registry.Buckets]bool{}, false, 0
 	for i := range wanted {
 		if current.local[i] == current.remote[i] {

@@ -181,7 +181,7 @@ func (m *Mesh) isReadReplica(node string) bool {
 
 // areAllRestored reports whether this node has all that any node knew before they restarted. m.mu must be held.
 func (m *Mesh) areAllRestored(others []string) bool {
-	uptime := m.opts.Clock.Now().Sub(m.started)
+	uptime := m.uptime()
 	return m.isRestored() && !slices.ContainsFunc(others, func(id string) bool {
 		isLostReplica := m.isReadReplica(id) && min(m.opts.Peers.Silence(id), uptime) >= livenessTimeout
 		return !m.links[id].restored.Load() && !isLostReplica
@@ -284,7 +284,7 @@ func (m *Mesh) withAnyVoter(f func(peer string) error) (err error) {
 // Others returns the current liveness of the peers, in the form that the registry needs.
 func (m *Mesh) Others() registry.ClusterView {
 	// Cap silence at the uptime, so that a node that has just started considers no peer lost.
-	uptime := m.opts.Clock.Now().Sub(m.started)
+	uptime := m.uptime()
 	silence := map[string]time.Duration{}
 	for _, id := range m.opts.Peers.Others() {
 		silence[id] = min(m.opts.Peers.Silence(id), uptime)
@@ -299,9 +299,10 @@ func (m *Mesh) Others() registry.ClusterView {
 			}
 			return min(m.opts.Peers.Silence(node), uptime) // the node was removed from the cluster
 		},
-		LostAfter: m.opts.LostAfter,
-		Owns:      owns,
-		LiveHash:  live,
+		LostAfter:      m.opts.LostAfter,
+		Owns:           owns,
+		LiveHash:       live,
+		SinceAgreement: m.sinceAgreement(),
 	}
 }
 

@@ -24,6 +24,8 @@ func (p *digestPeer) Call(context.Context, string, wire.Method, []byte) ([]byte,
 	return digestResponse{state: stateComplete, digest: p.digest}.append(nil), nil
 }
 
+func (*digestPeer) Others() []string { return []string{"b"} }
+
 func (*digestPeer) StreamBulk(context.Context, string, wire.Method, []byte) (*wire.Stream, error) {
 	return nil, io.ErrUnexpectedEOF
 }
@@ -48,4 +50,34 @@ func TestIdleClusterIsNotIsolated(t *testing.T) {
 	advance(2 * time.Minute)
 	l.m.updateState([]string{"b"}, nil)
 	require.EqualValues(t, stateOutdated, l.m.advertisedState())
+}
+
+func TestAgreementNeedsEachBucketToBeEqualAtSomeTime(t *testing.T) {
+	peer := &digestPeer{}
+	l, advance := newLink(peer)
+	l.m.markComplete("test")
+	roundWithDifferenceIn := func(bucket int) {
+		peer.digest = registry.Digest{}
+		peer.digest[bucket] = 1
+		advance(digestInterval)
+		l.compareDigests(t.Context())
+		l.m.running.Wait()
+	}
+
+	advance(time.Minute)
+	require.Equal(t, time.Minute, l.m.sinceAgreement(), "a peer without a link")
+	l.m.links["b"] = l
+
+	for bucket := range 10 {
+		roundWithDifferenceIn(bucket)
+	}
+	require.Equal(t, digestInterval, l.m.sinceAgreement(), "changes in flight")
+
+	for range 10 {
+		roundWithDifferenceIn(0)
+	}
+	require.Equal(t, 10*digestInterval, l.m.sinceAgreement(), "a lost change")
+
+	advance(time.Hour)
+	require.Greater(t, l.m.sinceAgreement(), time.Hour, "an absent peer")
 }

@@ -143,6 +143,9 @@ func (r *Registry) removeWhere(s *set, shouldRemove func(e *entry) bool) {
 
 	if kept < len(s.entries) {
 		s.entries = slices.Delete(s.entries, kept, len(s.entries))
+		if kept < cap(s.entries)/4 {
+			s.entries = slices.Clone(s.entries) // releases the unused space
+		}
 		s.rebuildIndex()
 	}
 }

@@ -7,6 +7,7 @@
 //
 //   - entry.go defines the merge rule.
 //   - sessions.go and sweep.go track heartbeats and timeouts.
+//   - tombstones.go bounds the memory of tombstones.
 //   - spec.go and heads.go store instances compactly.
 //   - changelog.go, chunk.go and digest.go provide the changes, copies and digests that nodes exchange.
 //   - saved.go selects the entries that must survive a restart of all nodes.
@@ -39,6 +40,8 @@ type Options struct {
 	ChangeLogSize, HistorySize int
 	// TombstoneRetention is how long tombstones are kept. They stop a stale peer from reviving a removed instance.
 	TombstoneRetention time.Duration
+	// MaxTombstoneBytes is the size above which tombstones are dropped as soon as no peer needs them. 0 means no limit.
+	MaxTombstoneBytes int64
 
 	// NewCache creates the value of Name.Cache, the caller's own state for a service.
 	NewCache func() any
@@ -84,6 +87,9 @@ type Counts struct {
 	Instances int // live instances, including hidden ones
 	Clients   int
 	Changes   uint64 // since the start
+
+	// TombstoneBytes is the estimated memory of the tombstones, and of the services that have nothing else. It lags by up to a minute.
+	TombstoneBytes int64
 }
 
 // Name represents a service in all areas.
@@ -114,6 +120,8 @@ type set struct {
 	entries     []entry // in insertion order
 	index       index
 	summary     *Summary
+
+	tombstoneBytes int64 // see countTombstones
 }
 
 // interner assigns small numbers to values that many entries refer to.
@@ -209,6 +217,13 @@ func (r *Registry) Release(n *Name) {
 	defer r.mu.Unlock()
 	n.refs--
 	r.dropNameIfUnused(n)
+}
+
+// IsUnused reports whether a service has no live instances, and nobody holds it.
+func (r *Registry) IsUnused(n *Name) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return n.refs == 0 && !slices.ContainsFunc(n.sets, func(s *set) bool { return s.live > 0 })
 }
 
 // Touch signals a change to a service that happened outside the registry, such as an operator's override.

@@ -15,6 +15,10 @@ type ClusterView struct {
 	LiveHash uint64
 	// IsPersistent reports whether an instance is persistent, and so is in the replicated state instead of the registry.
 	IsPersistent func(area, lower, id string) bool
+	// IsProtected reports whether a service has a protection threshold. It may be nil.
+	IsProtected func(area, lower string) bool
+	// SinceAgreement is the age of the oldest removal that a peer may not know of.
+	SinceAgreement time.Duration
 }
 
 const (
@@ -153,13 +157,14 @@ func (r *Registry) sweepSet(s *set, peers ClusterView) {
 		}
 	}
 
-	retention := tenthsOf(r.opts.TombstoneRetention)
+	retention := tenthsOf(r.tombstoneRetention(s, peers))
 	r.removeWhere(s, func(e *entry) bool {
 		if e.dead {
 			return r.sweptAt-min(e.slot, r.sweptAt) > retention
 		}
 		return e.kind == kindInstance && r.isHidden(e) && peers.Silent(r.nodes.list[e.home]) > r.opts.TombstoneRetention
 	})
+	r.countTombstones(s)
 	if len(s.entries) == 0 {
 		r.dropSet(s)
 	}

@@ -39,15 +39,20 @@ type responseCache struct {
 	unfiltered atomic.Pointer[cachedResponse] // lock-free path for the query without a filter
 
 	mu       sync.Mutex
-	byFilter map[string]*cachedResponse // by filterKey
-	lastGood map[string]*lastGoodList   // by area; only with a protection threshold
-	counts   map[string]healthCounts    // by area
+	byFilter map[filterKey]*cachedResponse
+	dropped  *cachedResponse          // the greatest index that byFilter has forgotten, with its hash; may be nil
+	lastGood map[string]*lastGoodList // by area; only with a protection threshold
+	counts   map[string]healthCounts  // by area
 
 	notifier notifier
 }
 
-// maxFilters limits the cached responses of one service.
-const maxFilters = 64
+const (
+	// maxFilters limits the cached responses of one service.
+	maxFilters = 64
+	// responseOverhead approximates the memory of a cached response without instances, in bytes.
+	responseOverhead = 768
+)
 
 // cachedResponse is the response to one filter.
 type cachedResponse struct {
@@ -58,6 +63,11 @@ type cachedResponse struct {
 	resp    *api.Instances // nil after eviction, which keeps only index and hash
 	size    int64
 	used    atomic.Bool
+}
+
+// withoutResponse returns what is needed to give the next response its index.
+func (e *cachedResponse) withoutResponse() *cachedResponse {
+	return &cachedResponse{index: e.index, hash: e.hash}
 }
 
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
@@ -111,7 +121,7 @@ func (q *queryCache) responseFor(n *registry.Name, f *api.Filter) (*api.Instance
 	if err != nil {
 		return nil, err
 	}
-	key := filterKey(f)
+	key := keyOfFilter(f)
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	old := cache.byFilter[key]
@@ -120,7 +130,7 @@ func (q *queryCache) responseFor(n *registry.Name, f *api.Filter) (*api.Instance
 		return old.resp, nil
 	}
 
-	entry := q.buildResponse(n, cache, &filter, old)
+	entry := q.buildResponse(n, cache, &filter, cmp.Or(old, cache.dropped))
 	q.store(cache, key, entry, old)
 	if f.IsZero() {
 		cache.unfiltered.Store(entry)
@@ -128,7 +138,7 @@ func (q *queryCache) responseFor(n *registry.Name, f *api.Filter) (*api.Instance
 	return entry.resp, nil
 }
 
-// buildResponse builds the response that replaces old, which may be nil. cache.mu must be held.
+// buildResponse builds the response whose index follows that of old, which may be nil. cache.mu must be held.
 func (q *queryCache) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
 	// Read the change counters before the data, so that a concurrent change invalidates the response.
 	d := q.catalog.directory()
@@ -159,7 +169,7 @@ func (q *queryCache) buildResponse(n *registry.Name, cache *responseCache, filte
 	out.Index = entry.index
 	out.Keep(encoded)
 	entry.resp = out
-	entry.size = int64(len(encoded)) * 4
+	entry.size = responseOverhead + 4*int64(len(encoded))
 	return entry
 }
 
@@ -183,27 +193,29 @@ func hashResponse(out *api.Instances, encoded []byte) uint64 {
 }
 
 // store stores entry in place of old, which may be nil. cache.mu must be held.
-func (q *queryCache) store(cache *responseCache, key string, entry, old *cachedResponse) {
+func (q *queryCache) store(cache *responseCache, key filterKey, entry, old *cachedResponse) {
 	if old != nil {
 		q.bytes.Add(-old.size)
 	}
-	if cache.byFilter == nil {
-		cache.byFilter = map[string]*cachedResponse{}
-	}
 	if old == nil && len(cache.byFilter) >= maxFilters {
 		q.dropAll(cache)
+	}
+	if cache.byFilter == nil {
+		cache.byFilter = map[filterKey]*cachedResponse{}
 	}
 	cache.byFilter[key] = entry
 	q.bytes.Add(entry.size)
 }
 
-// dropAll drops all responses of a service, and retires their indexes. cache.mu must be held.
+// dropAll drops all responses of a service, and keeps only the greatest index. cache.mu must be held.
 func (q *queryCache) dropAll(cache *responseCache) {
 	for _, entry := range cache.byFilter {
 		q.bytes.Add(-entry.size)
-		q.indexes.retire(entry.index)
+		if cache.dropped == nil || entry.index > cache.dropped.index {
+			cache.dropped = entry.withoutResponse()
+		}
 	}
-	clear(cache.byFilter)
+	cache.byFilter = nil
 	cache.unfiltered.Store(nil)
 }
 
@@ -227,8 +239,8 @@ func (q *queryCache) evict() {
 			}
 
 			q.bytes.Add(-entry.size)
-			cache.byFilter[key] = &cachedResponse{index: entry.index, hash: entry.hash}
-			if key == "" {
+			cache.byFilter[key] = entry.withoutResponse()
+			if key == (filterKey{}) {
 				cache.unfiltered.Store(nil)
 			}
 		}

@@ -50,7 +50,7 @@ func TestAnEvictedResponseKeepsItsIndex(t *testing.T) {
 }
 
 func TestDroppedServicesDoNotFillTheCache(t *testing.T) {
-	q := newTestCache(t, Config{AnswerBytes: 100})
+	q := newTestCache(t, Config{AnswerBytes: 2 * responseOverhead})
 	query := func(service string) *registry.Name {
 		n := q.catalog.registry.Hold(service)
 		_, err := q.responseFor(n, &api.Filter{})

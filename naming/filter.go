@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"slices"
 
@@ -34,15 +35,20 @@ func compileFilter(f *api.Filter) (c compiledFilter, err error) {
 	return c, nil
 }
 
-// filterKey returns the cache key of a filter. If only the area is set, the key is the area.
-func filterKey(f *api.Filter) string {
+// filterKey identifies a filter in the cache. It is small, although a filter can have hundreds of kilobytes.
+type filterKey struct {
+	area string
+	rest [sha256.Size]byte // the hash of the other fields; zero if none is set
+}
+
+func keyOfFilter(f *api.Filter) filterKey {
 	withoutArea := *f
 	withoutArea.Area = ""
 	if withoutArea.IsZero() {
-		return f.Area
+		return filterKey{area: f.Area}
 	}
-	b, _ := json.Marshal(f) // cannot fail for strings and booleans
-	return string(b)
+	b, _ := json.Marshal(&withoutArea) // cannot fail for strings and booleans
+	return filterKey{area: f.Area, rest: sha256.Sum256(b)}
 }
 
 // apply returns the matching instances, those in the preferred zone first.

@@ -22,7 +22,7 @@ func (q *queryCache) applyProtection(
 	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
 ) (out []candidate, protected bool, expires time.Time) {
 	definition := d.Service(area, n.Lower())
-	if definition == nil || definition.Protect == 0 {
+	if !hasProtection(definition) {
 		delete(cache.lastGood, area)
 		return list, false, time.Time{}
 	}
@@ -71,6 +71,25 @@ func (q *queryCache) applyProtection(
 	}
 	sortByID(merged)
 	return merged, true, end
+}
+
+// hasProtection reports whether a definition, which may be nil, sets a protection threshold.
+func hasProtection(definition *table.Service) bool {
+	return definition != nil && definition.Protect != 0
+}
+
+// trimLastGood drops the last good lists that are no longer needed. From the others it removes the deregistered
+// instances, because their tombstones may be gone by the next query. cache.mu must be held.
+func (q *queryCache) trimLastGood(n *registry.Name, cache *responseCache) {
+	for area, g := range cache.lastGood {
+		if !hasProtection(q.catalog.directory().Service(area, n.Lower())) {
+			delete(cache.lastGood, area)
+			continue
+		}
+		g.list = slices.DeleteFunc(g.list, func(c candidate) bool {
+			return !c.Persistent && q.catalog.registry.WasDeregistered(area, n.Lower(), c.ID)
+		})
+	}
 }
 
 // expireProtections wakes the watchers of the services whose protection has ended.

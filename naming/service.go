@@ -153,6 +153,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
+// maxTombstoneBytes holds about 12,000 removed services, or 80,000 removed instances.
+const maxTombstoneBytes = 8 << 20
+
 // initStores creates the registry, the parts that save and replicate it, and the catalog.
 func (s *Service) initStores() {
 	cfg := s.cfg.Load()
@@ -163,6 +166,7 @@ func (s *Service) initStores() {
 		ChangeLogSize:      cfg.ChangesKept,
 		HistorySize:        cfg.History,
 		TombstoneRetention: cfg.EndsKept,
+		MaxTombstoneBytes:  maxTombstoneBytes,
 		NewCache:           func() any { return &responseCache{} },
 		Changed:            s.onRegistryChange,
 		InstanceChanged:    s.followers.notify,
@@ -260,6 +264,7 @@ func (s *Service) Start(context.Context) error {
 	s.wg.Go(func() { s.followState(changes) })
 	s.wg.Go(func() { s.followAreas(areas) })
 	s.wg.Go(s.sweepLoop)
+	s.wg.Go(s.trimLoop)
 	s.wg.Go(s.notifyLoop)
 	s.wg.Go(func() { s.checks.run(s.ctx) })
 	s.wg.Go(func() { s.ttls.run(s.ctx) })
@@ -372,12 +377,22 @@ func (s *Service) followAreas(changes *watch.Follower) {
 	}
 }
 
-// sweepLoop applies timeouts and trims the caches once a second.
+// sweepLoop applies timeouts and the cache's size limit once a second.
 func (s *Service) sweepLoop() {
 	leader.Every(s.ctx, s.clock, time.Second, func() {
 		s.registry.Sweep(s.clusterView())
 		s.cache.expireProtections()
 		s.cache.evict()
+	})
+}
+
+// trimInterval must be shorter than the two minutes for which the registry keeps every tombstone; see trimLastGood.
+const trimInterval = time.Minute
+
+// trimLoop forgets removed services and inactive subscribers.
+func (s *Service) trimLoop() {
+	leader.Every(s.ctx, s.clock, trimInterval, func() {
+		s.cache.trim()
 		s.subscribers.sweep(s.clock.Now())
 	})
 }
@@ -392,5 +407,6 @@ func (s *Service) clusterView() registry.ClusterView {
 	}
 	o.Removed = s.deps.WasRemoved
 	o.IsPersistent = func(area, lower, id string) bool { return s.catalog.directory().Instance(area, lower, id) != nil }
+	o.IsProtected = func(area, lower string) bool { return hasProtection(s.catalog.directory().Service(area, lower)) }
 	return o
 }

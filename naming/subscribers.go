@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -21,9 +20,13 @@ import (
 type subscribers struct {
 	mu    sync.Mutex
 	byKey map[subscriberKey]*subscriber
+	bytes int // the sum of the sizes of the keys
 }
 
 type subscriberKey struct{ service, name, address, listener string }
+
+// size estimates the memory of a subscriber, in bytes.
+func (k subscriberKey) size() int { return 160 + len(k.service) + len(k.name) + len(k.address) }
 
 type subscriber struct {
 	watches  int
@@ -33,8 +36,8 @@ type subscriber struct {
 const (
 	// subscriberRetention is how long an inactive subscriber stays listed, in seconds.
 	subscriberRetention = 600
-	// maxSubscribers bounds memory use. Further subscribers are not listed.
-	maxSubscribers = 100_000
+	// maxSubscriberBytes holds about 100,000 subscribers. Further ones are not listed.
+	maxSubscriberBytes = 20 << 20
 )
 
 func keyOfSubscriber(ctx context.Context, req *api.QueryRequest) subscriberKey {
@@ -58,8 +61,9 @@ func (x *subscribers) getOrCreate(key subscriberKey) *subscriber {
 	e := x.byKey[key]
 	if e == nil {
 		e = &subscriber{}
-		if len(x.byKey) < maxSubscribers {
+		if x.bytes+key.size() <= maxSubscriberBytes {
 			x.byKey[key] = e
+			x.bytes += key.size()
 		}
 	}
 	return e
@@ -81,15 +85,16 @@ func (x *subscribers) addWatch(ctx context.Context, s *Service, req *api.QueryRe
 	}
 }
 
+// sweep forgets the subscribers that have been inactive for subscriberRetention.
 func (x *subscribers) sweep(now time.Time) {
-	if now.Unix()%60 != 0 {
-		return
-	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	maps.DeleteFunc(x.byKey, func(_ subscriberKey, e *subscriber) bool {
-		return e.watches == 0 && now.Unix()-e.lastSeen > subscriberRetention
-	})
+	for key, e := range x.byKey {
+		if e.watches == 0 && now.Unix()-e.lastSeen > subscriberRetention {
+			delete(x.byKey, key)
+			x.bytes -= key.size()
+		}
+	}
 }
 
 // listLocal returns this node's subscribers that match the request.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 	"uuid"
@@ -217,8 +216,7 @@ func (s *Door) listServices(r *request) error {
 // digestInstances hashes the instances of an area's services without their checks. It reads only the services
 // that have changed since its last call.
 func (s *Door) digestInstances(ctx context.Context, area string, services []api.Service) (sum uint64) {
-	stored, _ := s.catalog.digests.Load(area)
-	known, _ := stored.(map[digestKey]uint64)
+	known := s.catalog.digests.get(area)
 	digests := make(map[digestKey]uint64, len(services))
 
 	for i := range services {
@@ -237,13 +235,8 @@ func (s *Door) digestInstances(ctx context.Context, area string, services []api.
 		}
 		digests[key], sum = digest, sum+digest
 	}
-	s.catalog.digests.Store(area, digests)
+	s.catalog.digests.put(area, digests)
 	return sum
-}
-
-type digestKey struct {
-	service string
-	version uint64 // api.Service.Digest
 }
 
 func tagsByName(list []api.Service) map[string][]string {
@@ -300,7 +293,7 @@ type catalogCache struct {
 	writes        atomic.Uint64 // counts the changes that came through this listener
 	writesAtBuild uint64        // the value of writes when the list was built
 
-	digests sync.Map // by area: the last results of digestInstances, an immutable map[digestKey]uint64
+	digests digestCache
 }
 
 // expire discards the list, whatever its size.

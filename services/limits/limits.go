@@ -328,6 +328,10 @@ const (
 	sweepThreshold = 1000
 )
 
+// maxBuckets bounds memory use while callers arrive faster than their buckets refill. Beyond it, an arbitrary bucket
+// is evicted, whose caller may then send one more burst.
+const maxBuckets = 100_000
+
 func (s *state) bucketOf(key bucketKey, r *rule, now time.Duration) *bucket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -338,6 +342,13 @@ func (s *state) bucketOf(key bucketKey, r *rule, now time.Duration) *bucket {
 		s.lastSweep = now
 		maps.DeleteFunc(s.buckets, func(_ bucketKey, b *bucket) bool { return b.due.Load() < int64(now-sweepInterval) })
 	}
+	for victim := range s.buckets {
+		if len(s.buckets) < maxBuckets {
+			break
+		}
+		delete(s.buckets, victim)
+	}
+
 	interval := int64(time.Second) / r.rate
 	b := &bucket{interval: interval, tolerance: interval * r.burst}
 	s.buckets[key] = b

@@ -133,3 +133,11 @@ func BenchmarkTake(b *testing.B) {
 		}
 	})
 }
+
+func TestBucketsAreBounded(t *testing.T) {
+	l, _ := still(t, "100/s burst 10")
+	for i := range maxBuckets + 100 {
+		require.Equal(t, 1, taken(l.Of(user(fmt.Sprint("user", i), "10.0.0.1:5", "native")), 1))
+	}
+	require.Len(t, l.state.Load().buckets, maxBuckets)
+}

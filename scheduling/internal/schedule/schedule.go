@@ -20,6 +20,7 @@ package schedule
 import (
 	"hash/fnv"
 	"math"
+	"path"
 	"strings"
 	"sync"
 	"time"
@@ -345,7 +346,9 @@ func LoadZone(name string) (*time.Location, error) {
 	if err != nil || name == "Local" { // Local differs between nodes
 		return nil, errs.Invalid("zone", name, `a time zone name such as "Europe/Berlin" or "UTC"`)
 	}
-	zoneCache.Store(name, zone)
+	if name == path.Clean(name) { // a file has any number of other names, such as Europe//Berlin
+		zoneCache.Store(name, zone)
+	}
 	return zone, nil
 }
 

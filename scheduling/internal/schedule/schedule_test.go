@@ -401,3 +401,12 @@ func BenchmarkParse(b *testing.B) {
 		parse(b, Spec{Cron: "*/5 9-17 * * MON-FRI", Zone: "Europe/Berlin"})
 	}
 }
+
+func TestZonesAreCachedOnlyByTheirPlainNames(t *testing.T) {
+	for name, wantCached := range map[string]bool{"Europe/Berlin": true, "Europe//Berlin": false, "./Europe/Berlin": false} {
+		_, _ = LoadZone(name) // the other names are valid only where the system has zone files
+		if _, cached := zoneCache.Load(name); cached != wantCached {
+			t.Errorf("%s: cached is %v, want %v", name, cached, wantCached)
+		}
+	}
+}

@@ -47,8 +47,9 @@ func TestSoakMixedFaults(t *testing.T) {
 const minFaults = 3
 
 func mixedFaults(t *testing.T, store string, d time.Duration) {
-	c := startCluster(t, 3, tinyLogSettings(store)...)
+	c := startCluster(t, 3, append(tinyLogSettings(store), withProfiles)...)
 	stop, h := c.writers(32), c.record("mixed", 6)
+	log := c.newUsageLog(d) // only printed: restarts reset the memory, and the writers' keys fill the disk
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -58,6 +59,7 @@ func mixedFaults(t *testing.T, store string, d time.Duration) {
 		c.injectFault(r)
 		if r.IntN(3) > 0 {
 			c.WaitReady()
+			log.sampleIfDue()
 		}
 	}
 	c.WaitReady()

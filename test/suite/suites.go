@@ -53,7 +53,7 @@ var (
 	// soakTests skip themselves unless NEKOQ_SOAK is set.
 	soakTests       = slices.Concat(randomSeedTests, manyFaultsTests)
 	randomSeedTests = []string{"TestSimulationSoak", "TestModelSoak", "TestSoakOfDifferentialSeeds"}
-	manyFaultsTests = []string{"TestSoakStreamLedger", "TestSoakOfAHundredKillsAndFreezes"}
+	manyFaultsTests = []string{"TestSoakStreamLedger", "TestSoakOfAHundredKillsAndFreezes", "TestSoakMixedLoad"}
 
 	// smokeTests are one kill, one partition and one restore with real processes.
 	smokeTests = []string{"TestSoakLeaderKilledUnderLoad", "TestSoakNetworkPartition", "TestRestoreHasTheAcknowledgedWritesOfACluster"}

@@ -148,7 +148,7 @@ bench: ## speed and memory beside etcd, JetStream, RabbitMQ and other peers, as 
 	$(GO) run -ldflags '$(LDFLAGS)' ./test/bench $(BENCH)
 
 soak: ## simulation seeds, kill -9 loops, frozen leaders and partitions for SOAK_TIME (default 10m)
-	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/amqp ./test/pipelines ./pipelines/internal/file)
+	NEKOQ_SOAK=$(SOAK_TIME) $(GO_TEST_RACE) -timeout 0 -run 'Soak' -v $(TESTFLAGS) $(or $(PACKAGES),./test/simulation ./test/binary ./warehouse ./test/amqp ./test/pipelines ./pipelines/internal/file)
 
 lint lint-go: export GOGC := 400
 lint lint-go: export GOMEMLIMIT := 4GiB

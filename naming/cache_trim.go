@@ -1,11 +1,26 @@
 package naming
 
 import (
+	"context"
+	"time"
+
+	"nekoq/internal/leader"
 	"nekoq/naming/internal/registry"
 )
 
-// trim forgets what the cache holds about removed services and instances. Call it once a minute: the registry keeps a
-// removed service for as long as it has tombstones.
+// trimInterval must be shorter than the two minutes for which the registry keeps every tombstone; see trimLastGood.
+const trimInterval = time.Minute
+
+// trimLoop forgets removed services and inactive subscribers, until ctx ends.
+func trimLoop(ctx context.Context, cache *queryCache, subscribers *subscribers) {
+	leader.Every(ctx, cache.clock, trimInterval, func() {
+		cache.trim()
+		subscribers.sweep(cache.clock.Now())
+	})
+}
+
+// trim forgets what the cache holds about removed services and instances. The registry keeps a removed service for as
+// long as it has tombstones.
 func (q *queryCache) trim() {
 	q.catalog.registry.Each(func(n *registry.Name) {
 		cache := cacheOf(n)

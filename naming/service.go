@@ -264,7 +264,7 @@ func (s *Service) Start(context.Context) error {
 	s.wg.Go(func() { s.followState(changes) })
 	s.wg.Go(func() { s.followAreas(areas) })
 	s.wg.Go(s.sweepLoop)
-	s.wg.Go(s.trimLoop)
+	s.wg.Go(func() { trimLoop(s.ctx, s.cache, &s.subscribers) })
 	s.wg.Go(s.notifyLoop)
 	s.wg.Go(func() { s.checks.run(s.ctx) })
 	s.wg.Go(func() { s.ttls.run(s.ctx) })
@@ -383,17 +383,6 @@ func (s *Service) sweepLoop() {
 		s.registry.Sweep(s.clusterView())
 		s.cache.expireProtections()
 		s.cache.evict()
-	})
-}
-
-// trimInterval must be shorter than the two minutes for which the registry keeps every tombstone; see trimLastGood.
-const trimInterval = time.Minute
-
-// trimLoop forgets removed services and inactive subscribers.
-func (s *Service) trimLoop() {
-	leader.Every(s.ctx, s.clock, trimInterval, func() {
-		s.cache.trim()
-		s.subscribers.sweep(s.clock.Now())
 	})
 }
 

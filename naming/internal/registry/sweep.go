@@ -164,7 +164,7 @@ func (r *Registry) sweepSet(s *set, peers ClusterView) {
 		}
 		return e.kind == kindInstance && r.isHidden(e) && peers.Silent(r.nodes.list[e.home]) > r.opts.TombstoneRetention
 	})
-	r.countTombstones(s)
+	r.counts.TombstoneBytes += s.countTombstones()
 	if len(s.entries) == 0 {
 		r.dropSet(s)
 	}

@@ -30,8 +30,8 @@ func (r *Registry) tombstoneRetention(s *set, peers ClusterView) time.Duration {
 	return min(r.opts.TombstoneRetention, peers.SinceAgreement+tombstoneMargin)
 }
 
-// countTombstones updates the set's part of Counts.TombstoneBytes. A set that has only tombstones counts itself too.
-func (r *Registry) countTombstones(s *set) {
+// countTombstones updates s.tombstoneBytes, and returns by how much that grew. A set that has only tombstones counts itself too.
+func (s *set) countTombstones() (growth int64) {
 	var size int64
 	dead := 0
 	for i := range s.entries {
@@ -44,6 +44,7 @@ func (r *Registry) countTombstones(s *set) {
 		size += serviceOverhead + int64(len(s.area)+len(s.displayName)+len(s.name.lower))
 	}
 
-	r.counts.TombstoneBytes += size - s.tombstoneBytes
+	growth = size - s.tombstoneBytes
 	s.tombstoneBytes = size
+	return growth
 }

@@ -22,6 +22,12 @@ func On(ctx context.Context, c clock.Clock, d time.Duration) bool {
 	return ctx.Err() == nil && (d <= 0 || clock.Sleep(ctx, c, d) == nil)
 }
 
+// UntilTick paces a loop that polls for as long as its node runs. It sleeps for at most period on the clock c,
+// and wakes together with the node's other loops. It returns false if ctx ends first.
+func UntilTick(ctx context.Context, c clock.Clock, period time.Duration) bool {
+	return On(ctx, c, clock.UntilTick(c.Now(), period))
+}
+
 // Unless sleeps for d on the system clock. It returns false if done is closed first.
 func Unless(done <-chan struct{}, d time.Duration) bool {
 	select {

@@ -14,7 +14,7 @@ import (
 type Clock interface {
 	Now() time.Time
 	// NewTimer and NewTicker work as in package time; d must be positive for a ticker.
-	// A ticker must be stopped. Its first tick may come up to 100 ms later than d.
+	// A ticker must be stopped. Each of its first ten periods may be up to 100 ms longer than d.
 	NewTimer(d time.Duration) Timer
 	NewTicker(d time.Duration) Ticker
 }

@@ -60,7 +60,7 @@ func (h *streamHealth) recordRestart(now time.Time) {
 
 // watchWrites notices when the server has disabled streams.
 func (s *supervisor) watchWrites() {
-	for checked := s.deps.Clock.Now(); sleep.On(s.ctx, s.deps.Clock, clusterPoll); {
+	for checked := s.deps.Clock.Now(); sleep.UntilTick(s.ctx, s.deps.Clock, clusterPoll); {
 		srv := s.running.CurrentServer()
 		now := s.deps.Clock.Now()
 		if srv == nil || s.health.disabled.Load() || s.readReplica.Load() {
@@ -175,7 +175,7 @@ func (s *supervisor) stopForRestart() (stopped bool) {
 
 // superviseStandalone restarts a standalone server that has disabled streams. In a cluster, followCluster does that.
 func (s *supervisor) superviseStandalone() {
-	for sleep.On(s.ctx, s.deps.Clock, clusterPoll) {
+	for sleep.UntilTick(s.ctx, s.deps.Clock, clusterPoll) {
 		if !s.stopForRestart() {
 			continue
 		}

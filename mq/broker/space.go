@@ -28,7 +28,7 @@ const (
 	fullExpiry  = time.Second
 
 	// The disk is measured more often while streams change and less than lowSpaceBytes is available.
-	spacePoll     = 250 * time.Millisecond
+	spacePoll     = 200 * time.Millisecond
 	lowSpacePoll  = 10 * time.Millisecond
 	lowSpaceBytes = 1 << 30
 )
@@ -89,7 +89,7 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 func (s *supervisor) followDisk() {
 	var used int64
 	var changed time.Time
-	for interval := lowSpacePoll; sleep.On(s.ctx, s.deps.Clock, interval); {
+	for interval := lowSpacePoll; sleep.UntilTick(s.ctx, s.deps.Clock, interval); {
 		s.deps.Disk.Reclaim()
 		available := s.deps.Disk.Room(disk.Durable)
 		s.setFull(available < custody.MinFreeBytes)

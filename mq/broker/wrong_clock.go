@@ -14,7 +14,7 @@ import (
 // yieldWhileClockIsWrong keeps this node from leading streams and consumers while the cluster overrules its
 // clock. As a leader, nats-server would stamp messages with that clock, and deliver from a replica that expires early.
 func (s *supervisor) yieldWhileClockIsWrong(clusterTime clock.Clock) {
-	for sleep.On(s.ctx, s.deps.Clock, clusterPoll) {
+	for sleep.UntilTick(s.ctx, s.deps.Clock, clusterPoll) {
 		if srv := s.running.CurrentServer(); srv != nil && clustertime.IsCorrected(clusterTime) {
 			yieldLeadership(srv)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -247,7 +248,7 @@ func (g *Graph) pollReady() {
 			}
 		}
 
-		if !sleep.For(g.watchCtx, time.Duration(rounds)*g.opts.ReadyInterval) {
+		if !sleep.UntilTick(g.watchCtx, clock.System(), time.Duration(rounds)*g.opts.ReadyInterval) {
 			return
 		}
 		round += rounds

@@ -179,7 +179,7 @@ const (
 
 // run runs the periodic comparison on the leader. A leader whose own state has diverged transfers leadership.
 func (c *hashChecker) run(ctx context.Context) {
-	for sleep.On(ctx, c.clock, c.cfg.HashInterval) {
+	for sleep.UntilTick(ctx, c.clock, c.cfg.HashInterval) {
 		_, inUse := c.attached.Store.Sizes()
 		share := float64(c.cfg.HashInterval) / float64(fullScanPeriod)
 		part := c.reports.nextPart(max(minPartBytes, int64(float64(inUse)*share)))

@@ -30,7 +30,7 @@ func (s *Service) renewStamp(last time.Time) (time.Time, error) {
 // stale copy.
 func (s *Service) stampLoop(renewed time.Time) {
 	wait := s.cfg.RedialMin
-	for !s.roster.isRemoved() && sleep.On(s.tasks.ctx, s.clock, wait) {
+	for !s.roster.isRemoved() && sleep.UntilTick(s.tasks.ctx, s.clock, wait) {
 		m, member := s.roster.refreshIfChanged().Members[s.nodeID]
 		stamps := s.identity.Get().Stamps
 

@@ -99,7 +99,7 @@ func (m *leaderMonitor) diskStatus() *api.Disk {
 func (m *leaderMonitor) watchDisk(ctx context.Context) {
 	defer m.noSuccessorReason.Store(nil)
 	var fullSince time.Time // zero while there is space
-	for sleep.On(ctx, m.clock, m.cfg.PingInterval/2) {
+	for sleep.UntilTick(ctx, m.clock, m.cfg.PingInterval/2) {
 		d := m.diskStatus()
 		now := m.clock.Now()
 		if d == nil || !d.Full {
@@ -164,7 +164,7 @@ func (m *leaderMonitor) transferOnFullDisk(ctx context.Context, d *api.Disk) boo
 // watchClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
 func (m *leaderMonitor) watchClock(ctx context.Context) {
 	var applied uint64 // as of the previous round, because the voters' reports are up to one interval old
-	for sleep.On(ctx, m.clock, m.cfg.PingInterval) {
+	for sleep.UntilTick(ctx, m.clock, m.cfg.PingInterval) {
 		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() {
 			m.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
 			if m.attached.Raft.TransferLeadership(ctx, id) != nil {

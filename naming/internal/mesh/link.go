@@ -9,6 +9,7 @@ import (
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -118,7 +119,8 @@ func (l *link) follow(ctx context.Context) error {
 
 func (l *link) nextRound() time.Time {
 	if l.roundDeadline.IsZero() {
-		l.roundDeadline = time.Now().Add(digestInterval)
+		now := time.Now()
+		l.roundDeadline = now.Add(clock.UntilTick(now, digestInterval))
 	}
 	return l.roundDeadline
 }

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/server/internal/format3"
+	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/state"
@@ -74,7 +75,7 @@ func (d Dir) markState(log *slog.Logger) {
 // The node must then stop, or it would acknowledge writes that its next start cannot find. Watch returns nil
 // when ctx ends.
 func (d Dir) Watch(ctx context.Context, opened fs.FileInfo) error {
-	for sleep.For(ctx, watchInterval) {
+	for sleep.UntilTick(ctx, clock.System(), watchInterval) {
 		_, stateErr := os.Stat(d.Join(StateFile))
 		current, err := os.Stat(d.Path)
 		if errors.Is(stateErr, fs.ErrNotExist) || (err == nil && !os.SameFile(opened, current)) {

@@ -24,7 +24,7 @@ const (
 // WatchPermissions keeps the permissions of connected clients up to date until the broker drains.
 func (a *Control) WatchPermissions() {
 	var lastCheck time.Time
-	for sleep.On(a.ctx, a.deps.Clock, policyPollInterval) {
+	for sleep.UntilTick(a.ctx, a.deps.Clock, policyPollInterval) {
 		a.CatchUp()
 		if now := a.deps.Clock.Now(); a.policy == nil || now.Sub(lastCheck) >= reauthorizeInterval {
 			lastCheck = now

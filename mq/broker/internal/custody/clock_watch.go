@@ -70,7 +70,7 @@ func (w *ClockWatch) Run(ctx context.Context) {
 			w.look(ctx, current)
 		}
 		pause := min(time.Second+time.Duration(len(w.stamps))*2*time.Millisecond, minStep/2)
-		if !sleep.On(ctx, w.deps.Clock, pause) {
+		if !sleep.UntilTick(ctx, w.deps.Clock, pause) {
 			return
 		}
 	}

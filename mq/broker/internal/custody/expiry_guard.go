@@ -68,10 +68,10 @@ func (g *ExpiryGuard) Start() {
 // Run repeats the round each second, or less often if that would take over 0.5 % of the time.
 func (g *ExpiryGuard) Run(ctx context.Context) {
 	interval := time.Second
-	for sleep.On(ctx, g.deps.Clock, interval) {
+	for sleep.UntilTick(ctx, g.deps.Clock, interval) {
 		began := time.Now()
 		g.round(interval)
-		interval = min(max(200*time.Since(began), time.Second), time.Minute)
+		interval = min(max(200*time.Since(began), time.Second), time.Minute).Round(time.Second)
 	}
 }
 

@@ -38,7 +38,7 @@ func (l *Logs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool 
 
 // ExpireOnLeader checks each log ten times per keep_age, at intervals of a second to a minute, while this node leads.
 func (l *Logs) ExpireOnLeader(names func() []string) {
-	for second := uint64(0); sleep.On(l.ctx, l.deps.Clock, time.Second); second++ {
+	for second := uint64(0); sleep.UntilTick(l.ctx, l.deps.Clock, time.Second); second++ {
 		for _, name := range names() {
 			topic, _ := l.deps.Service.Streams().Topology().GetTopic(name)
 			interval := cmp.Or(min((topic.KeepAge+9_999)/10_000, 60), 60) // also without keep_age, as a client may set max_age

@@ -68,6 +68,8 @@ func (m *meshTarget) check(b *bridge.Bridge, now time.Time) error {
 
 // followCluster starts the server when the members are known, and updates its routes when they change.
 func (s *supervisor) followCluster() {
+	natsserver.AlignAccessTime(s.ctx)
+
 	known := map[string]string{}       // node ID → route address
 	var applied []string               // the addresses that the server is configured with
 	routed := false                    // the server runs with routes
@@ -133,7 +135,7 @@ func (s *supervisor) followCluster() {
 		if s.running.CurrentServer() == nil {
 			poll = startPoll
 		}
-		if !sleep.On(s.ctx, s.deps.Clock, poll) {
+		if !sleep.UntilTick(s.ctx, s.deps.Clock, poll) {
 			return
 		}
 	}

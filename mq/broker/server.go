@@ -163,6 +163,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: embedded.Loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: embedded.RouteUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
+			PoolSize: 1, // all clients are in one account, so further routes would carry only pings
 		}
 		if secure := s.deps.Cluster.Secure(); secure != nil {
 			o.Cluster.TLSConfig = secure

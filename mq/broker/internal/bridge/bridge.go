@@ -207,11 +207,15 @@ func (b *Bridge) CatchUp() {
 	b.caughtUp.Store(true)
 }
 
+// maxSystemResponses is more than the nodes that can respond to Instance.Ask. With the library's default,
+// each of its calls would allocate half a MiB.
+const maxSystemResponses = 1024
+
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *Bridge) serveCalls() (err error) {
 	b.SystemConn, err = embedded.ConnectInProcess(b.Server, nats.UserInfo(embedded.SystemUser, b.deps.Secret), nats.ErrorHandler(b.onAsyncError),
-		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
+		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }), nats.SyncQueueLen(maxSystemResponses))
 	if err != nil {
 		return err
 	}

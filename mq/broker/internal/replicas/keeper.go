@@ -50,7 +50,7 @@ const (
 
 // Run works until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	for streams := 0; sleep.On(ctx, k.Clock, interval(streams)); {
+	for streams := 0; sleep.UntilTick(ctx, k.Clock, interval(streams)); {
 		srv := k.Server()
 		if srv == nil {
 			continue
@@ -66,6 +66,10 @@ func (k *Keeper) Run(ctx context.Context) {
 func (k *Keeper) round(ctx context.Context, srv *Server) error {
 	isLeader := !srv.JetStreamIsClustered() || srv.JetStreamIsLeader()
 	if !srv.JetStreamEnabled() || (!isLeader && srv.HasLeader()) {
+		return nil
+	}
+
+	if isLeader && k.isStillUnused(srv) {
 		return nil
 	}
 

@@ -38,6 +38,8 @@ type Monitor struct {
 	Stuck   atomic.Bool // set by the owner while a stream of this node stays locked
 	pending sync.Map    // see responds
 
+	unused atomic.Pointer[unusedCluster] // nil unless the last survey has found nothing to supervise
+
 	mu      clock.Mutex
 	last    *evidence
 	streams []stream // the verdict on last
@@ -55,6 +57,10 @@ func interval(items int) time.Duration {
 // Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey and
 // older reports of consumers.
 func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error) {
+	if !fresh && m.isStillUnused(m.Server()) {
+		return []api.Stream{}, nil
+	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if fresh || m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams)) {
@@ -119,6 +125,9 @@ func (m *Monitor) confirmed(ctx context.Context, srv *Server) (*evidence, []stre
 // refresh takes a survey and judges it. The inventory and the event logs are read before the survey, so
 // that they name nothing newer. The members are read after it, so that a new server is not taken for a former one.
 func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.Consistency) (err error) {
+	wasUnused := m.unused.Swap(nil)
+	layout := m.layout(srv)
+
 	e := &evidence{logs: map[string]bool{}}
 	if e.inventory, err = m.readInventory(ctx, replica.Stale); err != nil {
 		return err
@@ -166,6 +175,9 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 	e.compareCopies()
 	m.streams = e.judge()
 	m.last = e
+	if layout != nil && e.isUnused() {
+		m.unused.Store(wasUnused.confirmed(layout, e.now))
+	}
 	return nil
 }
 

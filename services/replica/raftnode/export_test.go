@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"time"
 
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -22,3 +23,6 @@ func (n *Node) ConfirmsWith(caller string, term uint64) bool {
 	_, ok := n.confirmWithCaller(caller, term)
 	return ok
 }
+
+// LastContact returns when this follower last received a request from its leader.
+func (n *Node) LastContact() time.Time { return n.raft.Load().LastContact() }

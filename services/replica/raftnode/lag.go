@@ -172,6 +172,13 @@ func (m *lagMeter) noteHeartbeat(follower raft.ServerID, ack confirmation) {
 	}
 }
 
+// haveResponded reports whether each of the followers has accepted a heartbeat that is at most maxAge old.
+func (m *lagMeter) haveResponded(followers []string, maxAge time.Duration) bool {
+	m.acksMu.Lock()
+	defer m.acksMu.Unlock()
+	return !slices.ContainsFunc(followers, func(id string) bool { return time.Since(m.acks[id].began) > maxAge })
+}
+
 // noteLeadership records that a majority followed this node, whose commit index was at most index then.
 func (m *lagMeter) noteLeadership(c confirmation, index uint64) {
 	m.lease.Store(&c)

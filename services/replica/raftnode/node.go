@@ -351,6 +351,7 @@ func (n *Node) setUpTransport() *transport {
 	trans.waitToResend, trans.reachability = n.waitToResend, &n.reachability
 	trans.retainLog = n.retainForTransfer
 	trans.onHeartbeat = n.lag.noteHeartbeat
+	trans.heartbeatDelay = heartbeatPacer{n}.delay
 	if n.mayBeSoleVoter() {
 		trans.enableLoopback(n.ctx, n.helpers.Go)
 	}

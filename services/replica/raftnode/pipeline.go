@@ -19,6 +19,14 @@ const (
 	roundTripPerSlot = 2 * time.Millisecond
 )
 
+const (
+	// A follower forgets the commit index when it restarts. A failed heartbeat usually shows that, and
+	// closes the pipeline. Otherwise the follower learns the index again after maxKnownCommitAge.
+	maxKnownCommitAge = 3 * time.Second
+	// maxContactWait is longer than the usual time between two heartbeats.
+	maxContactWait = turnInterval * 5 / 4
+)
+
 // pipeline streams the entries and commits of one term to one follower, in order and on one connection.
 // It handles only success: after any failure it closes, and raft's own requests repair the follower's log.
 type pipeline struct {
@@ -31,6 +39,7 @@ type pipeline struct {
 	close    context.CancelFunc
 	sendable chan struct{} // wakes the sender
 	progress chan struct{} // wakes awaitStored
+	contact  chan struct{} // wakes standInFor
 
 	stored    atomic.Uint64 // the last index that the follower has acknowledged
 	inflight  atomic.Int64  // unanswered requests with entries
@@ -42,6 +51,9 @@ type pipeline struct {
 	sent       uint64 // the last index sent
 	sentCommit uint64
 	hintUpTo   uint64 // commits up to this index are sent even without entries
+
+	knownCommit uint64    // the commit index that the follower has acknowledged
+	knownSince  time.Time // when it last did
 }
 
 // run sends requests until the pipeline closes.
@@ -113,6 +125,7 @@ func (p *pipeline) receive(conn raft.AppendPipeline) {
 		if f.Error() != nil || !f.Response().Success || f.Response().Term != p.term {
 			return
 		}
+		p.noteAccepted(f.Request())
 		if len(f.Request().Entries) == 0 {
 			continue
 		}
@@ -124,6 +137,46 @@ func (p *pipeline) receive(conn raft.AppendPipeline) {
 			wake.Notify(p.sendable)
 		}
 		wake.Notify(p.progress)
+		wake.Notify(p.contact)
+	}
+}
+
+// noteAccepted records that the follower has accepted req, and so knows its commit index.
+func (p *pipeline) noteAccepted(req *raft.AppendEntriesRequest) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.knownCommit = max(p.knownCommit, req.LeaderCommitIndex)
+	p.knownSince = time.Now()
+}
+
+// isRedundant reports whether a request without entries would tell the follower nothing new.
+func (p *pipeline) isRedundant(req *raft.AppendEntriesRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return req.PrevLogEntry == p.stored.Load() && req.LeaderCommitIndex <= p.knownCommit && time.Since(p.knownSince) < maxKnownCommitAge
+}
+
+// standInFor reports whether a request without entries need not be sent. It then waits for the follower's
+// next response to a heartbeat or to entries, because raft takes a response for contact and extends its
+// lease. Only raft's goroutine for this follower calls it.
+func (p *pipeline) standInFor(req *raft.AppendEntriesRequest) bool {
+	select {
+	case <-p.contact: // an earlier response
+	default:
+	}
+	if !p.isRedundant(req) {
+		return false
+	}
+
+	timeout := time.NewTimer(maxContactWait)
+	defer timeout.Stop()
+	select {
+	case <-p.contact:
+		return true
+	case <-timeout.C:
+		return false
+	case <-p.ctx.Done():
+		return false
 	}
 }
 

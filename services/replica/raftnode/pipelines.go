@@ -21,7 +21,8 @@ import (
 // unknown, as for any write that fails partway.
 //
 // raft also sends the commit index only with its next request, which in an idle cluster comes one commit
-// timeout later. A pipeline sends a hint instead: a request without entries.
+// timeout later. A pipeline sends a hint instead: a request without entries. raft repeats its request for as
+// long as the cluster is idle. Once the follower knows the commit index, the next heartbeat stands in for it.
 type pipelines struct {
 	node    *Node // if nil, no pipeline is opened
 	connect func(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error)
@@ -32,6 +33,7 @@ type pipelines struct {
 	commit     uint64
 	commitTime time.Time
 	streaming  bool        // the latest write began within hintHold of a commit
+	writeTime  time.Time   // when the latest write began
 	hintTimer  *time.Timer // sends the hints that were held
 }
 
@@ -63,17 +65,19 @@ func (s *pipelines) start(to raft.Server, req *raft.AppendEntriesRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.open[to.ID]; p != nil && p.ctx.Err() == nil {
+		p.noteAccepted(req)
 		return
 	}
 
 	p := &pipeline{
 		set: s, to: to, header: req.RPCHeader, term: req.Term,
-		sendable: make(chan struct{}, 1), progress: make(chan struct{}, 1),
+		sendable: make(chan struct{}, 1), progress: make(chan struct{}, 1), contact: make(chan struct{}, 1),
 		sent: last.index, sentCommit: min(req.LeaderCommitIndex, last.index), hintUpTo: s.commit,
 	}
 	p.ctx, p.close = context.WithCancel(s.node.ctx)
 	p.stored.Store(last.index)
 	p.window.Store(minWindow)
+	p.noteAccepted(req)
 	s.open[to.ID] = p
 	s.node.helpers.Go(p.run)
 }
@@ -106,7 +110,11 @@ func (s *pipelines) respond(to raft.Server, req *raft.AppendEntriesRequest, resp
 		p.close()
 	}
 	if len(req.Entries) == 0 {
-		return false
+		ok := p.standInFor(req)
+		if ok {
+			*resp = raft.AppendEntriesResponse{Term: req.Term, LastLog: req.PrevLogEntry, Success: true}
+		}
+		return ok
 	}
 
 	stored, ok := p.awaitStored(req.Entries[0].Index)
@@ -115,6 +123,13 @@ func (s *pipelines) respond(to raft.Server, req *raft.AppendEntriesRequest, resp
 		*resp = raft.AppendEntriesResponse{Term: req.Term, LastLog: stored, Success: true}
 	}
 	return ok
+}
+
+// noteContact records that a follower has accepted a heartbeat of term.
+func (s *pipelines) noteContact(id raft.ServerID, term uint64) {
+	if p := s.get(id); p != nil && p.term == term {
+		wake.Notify(p.contact)
+	}
 }
 
 // noteRoundTrip adapts a follower's window to the duration of a heartbeat. A heartbeat also waits for the
@@ -137,10 +152,18 @@ func (s *pipelines) noteWrite(logs []*raft.Log) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.streaming = time.Since(s.commitTime) < hintHold
+	s.writeTime = time.Now()
+	s.streaming = s.writeTime.Sub(s.commitTime) < hintHold
 	for _, p := range s.open {
 		wake.Notify(p.sendable)
 	}
+}
+
+// isIdle reports whether this node has not written to its log for idleAfter.
+func (s *pipelines) isIdle() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.writeTime) >= idleAfter
 }
 
 // lastIndex returns the index at which the log ends after the latest write. A leader has always written.

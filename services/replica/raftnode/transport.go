@@ -12,12 +12,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-
-	"nekoq/services/clock"
 )
 
 // transport wraps hashicorp/raft's network transport. Further changes to its behaviour are in
-// pipelines.go, placeholders.go, reachability.go, resend.go and solevoter.go.
+// heartbeats.go, pipelines.go, placeholders.go, reachability.go, resend.go and solevoter.go.
 //
 // The heartbeat fast path is disabled. It handles heartbeats on the connection's goroutine, where one
 // with a newer term races with raft's main loop (hashicorp/raft issue 695), so that two nodes may commit
@@ -27,15 +25,16 @@ import (
 // expose RequestPreVote, without which raft disables pre-vote.
 type transport struct {
 	*raft.NetworkTransport
-	maxBytes          int64
-	maxHeartbeatDelay time.Duration // see alignHeartbeat
-	reachability      *reachability
-	pipelines         *pipelines
-	inbox             chan raft.RPC                        // all RPCs for raft; nil without enableLoopback
-	backtracked       sync.Map                             // raft.ServerID → term; see allowBacktrack
-	waitToResend      func(term uint64) bool               // Node.waitToResend; nil disables resending
-	retainLog         func(raft.ServerID) (release func()) // Node.retainForTransfer
-	onHeartbeat       func(raft.ServerID, confirmation)    // a follower has accepted one
+	maxBytes     int64
+	reachability *reachability
+	pipelines    *pipelines
+	inbox        chan raft.RPC                        // all RPCs for raft; nil without enableLoopback
+	backtracked  sync.Map                             // raft.ServerID → term; see allowBacktrack
+	waitToResend func(term uint64) bool               // Node.waitToResend; nil disables resending
+	retainLog    func(raft.ServerID) (release func()) // Node.retainForTransfer
+	onHeartbeat  func(raft.ServerID, confirmation)    // a follower has accepted one
+
+	heartbeatDelay func(id raft.ServerID, term uint64) time.Duration // heartbeatPacer.delay
 }
 
 var (
@@ -54,11 +53,11 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			Logger:                  log,
 			MsgpackUseNewTimeFormat: true,
 		}),
-		reachability:      &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
-		retainLog:         func(raft.ServerID) func() { return func() {} },
-		onHeartbeat:       func(raft.ServerID, confirmation) {},
-		maxBytes:          cfg.MaxAppendBytes,
-		maxHeartbeatDelay: cfg.LeaderLease / 7,
+		reachability:   &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
+		retainLog:      func(raft.ServerID) func() { return func() {} },
+		onHeartbeat:    func(raft.ServerID, confirmation) {},
+		maxBytes:       cfg.MaxAppendBytes,
+		heartbeatDelay: func(raft.ServerID, uint64) time.Duration { return 0 },
 	}
 	t.pipelines = newPipelines(t.NetworkTransport)
 	return t
@@ -145,9 +144,10 @@ func (t *transport) InstallSnapshot(
 func (t *transport) sendHeartbeat(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	t.alignHeartbeat()
+	<-time.After(t.heartbeatDelay(id, req.Term))
 	start := time.Now()
 	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
+		t.pipelines.stop(id) // the follower may have restarted
 		return err
 	}
 
@@ -155,17 +155,9 @@ func (t *transport) sendHeartbeat(
 	t.pipelines.noteRoundTrip(id, time.Since(start))
 	if resp.Success && resp.Term == req.Term {
 		t.onHeartbeat(id, confirmation{term: req.Term, began: start})
+		t.pipelines.noteContact(id, req.Term)
 	}
 	return nil
-}
-
-// alignHeartbeat delays a heartbeat until the next process-wide tick (clock.UntilBeat), if that is near.
-// raft sends to each follower at random times; aligned heartbeats share one wake-up with each other and
-// with the node's tickers. To raft this looks like network latency.
-func (t *transport) alignHeartbeat() {
-	if wait := clock.UntilBeat(); wait <= t.maxHeartbeatDelay {
-		<-time.After(wait)
-	}
 }
 
 // limitBytes shortens req to t.maxBytes, but keeps at least one entry.

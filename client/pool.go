@@ -22,6 +22,13 @@ import (
 // maxDiscovered is the number of endpoints at which discovery stops adding more.
 const maxDiscovered = 64
 
+// A connection without calls gives up on a silent server after the sum of these two. By default, a server pings
+// all its idle connections together every 7.5 s. That costs it far less than their pings, so they wait as long.
+const (
+	idlePingInterval = 7500 * time.Millisecond
+	idlePingTimeout  = 2500 * time.Millisecond
+)
+
 // pool holds a client's endpoints and selects one for each attempt.
 type pool struct {
 	c          *Client
@@ -306,9 +313,12 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	}
 
 	opts := wire.Options{
-		Token:  []byte(cfg.Token),
-		Agent:  cfg.Name,
-		Limits: wire.Limits{MaxFrameBytes: cfg.MaxFrameBytes, Handshake: cfg.DialTimeout},
+		Token: []byte(cfg.Token),
+		Agent: cfg.Name,
+		Limits: wire.Limits{
+			MaxFrameBytes: cfg.MaxFrameBytes, Handshake: cfg.DialTimeout,
+			PingInterval: idlePingInterval, PingTimeout: idlePingTimeout,
+		},
 
 		OnBehind: ep.p.search.noteBehind,
 	}

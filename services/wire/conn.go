@@ -21,6 +21,7 @@ type Conn struct {
 	w         *link.Writer
 	fr        *frameReader
 	keepalive *keepalive
+	ticker    keepaliveSet // holds only keepalive
 	hello     serverHello
 	maxOut    int // longest frame that both sides accept
 	behind    atomic.Bool
@@ -104,8 +105,8 @@ func NewConn(ctx context.Context, nc net.Conn, opts Options) (*Conn, error) {
 		return nil, errs.New(errs.Unavailable, "%s: no handshake from the server: %s", nc.RemoteAddr(), describeNetError(err)).Wrap(err)
 	}
 
+	c.ticker.add(c.keepalive)
 	go c.w.Run()
-	c.keepalive.start()
 	go c.readLoop()
 	return c, nil
 }
@@ -529,7 +530,7 @@ func (c *Conn) fail(err error) {
 	c.calls, c.streams = nil, nil
 	c.mu.Unlock()
 
-	c.keepalive.stop()
+	c.ticker.remove(c.keepalive)
 	c.w.Stop(err)
 	_ = c.conn.Close()
 

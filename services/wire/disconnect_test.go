@@ -49,6 +49,30 @@ func TestDeadPeers(t *testing.T) {
 			_ = a.Close()
 		})
 	})
+	t.Run("one of many callers freezes", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			srv := NewServer(testMux(), ServerOptions{})
+			for range 10 {
+				a, b := Pipe()
+				go srv.ServeConn(b)
+				c, err := NewConn(t.Context(), a, Options{})
+				require.NoError(t, err)
+				defer c.Close()
+				time.Sleep(700 * time.Millisecond)
+			}
+
+			a, b := Pipe()
+			_, err := a.Write(mustCallerHello(t))
+			require.NoError(t, err)
+			start := time.Now()
+			srv.ServeConn(b)
+			require.InDelta(t, 11.25, time.Since(start).Seconds(), 1.25)
+			_ = a.Close()
+
+			time.Sleep(time.Hour)
+			require.Equal(t, 10, srv.Conns())
+		})
+	})
 	t.Run("both live and idle", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			a, b := Pipe()

@@ -24,6 +24,8 @@ type Server struct {
 	opts ServerOptions
 	log  *slog.Logger
 
+	keepalives keepaliveSet
+
 	mu        sync.Mutex
 	conns     map[*serverConn]struct{}
 	listeners map[net.Listener]struct{}

@@ -130,7 +130,8 @@ func (sc *serverConn) serve() {
 		sc.w.Run()
 	}()
 
-	sc.keepalive.start()
+	sc.srv.keepalives.add(sc.keepalive)
+	defer sc.srv.keepalives.remove(sc.keepalive)
 	err := sc.readLoop()
 	if _, isViolation := errors.AsType[*errs.Error](err); isViolation {
 		sc.closeWithViolation(errs.From(err))
@@ -550,7 +551,6 @@ func (sc *serverConn) fail(err error) {
 	}
 
 	sc.mu.Unlock()
-	sc.keepalive.stop()
 	sc.w.Stop(err)
 	_ = sc.conn.Close()
 	for _, c := range calls {

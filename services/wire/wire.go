@@ -6,8 +6,8 @@
 //
 // A Server, a Conn and a Mux that is being served are safe for concurrent use. A Stream is read by one goroutine.
 //
-// Lock order: serverConn.mu or Conn.mu; then one of call.mu, Stream.mu and keepalive.mu; then the mutex
-// of the link.Writer. No lock is held during network I/O or while a handler runs.
+// Lock order: serverConn.mu or Conn.mu; then call.mu or Stream.mu; then the mutex of the
+// link.Writer. No lock is held during network I/O or while a handler runs.
 package wire
 
 import "context"

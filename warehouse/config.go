@@ -18,7 +18,7 @@ type Config struct {
 	MaxWatchers       int64         `koanf:"max_watchers" live:"true" doc:"Maximum concurrent key watches on this node. Further watches are rejected with 429, except those of a user who has few."`
 	WatchBuffer       int           `koanf:"watch_buffer" doc:"Number of events buffered for a slow watcher. A watcher that falls further behind catches up from the history."`
 	WatchBatchBytes   int64         `koanf:"watch_batch_bytes" live:"true" doc:"Size of keys and values, in bytes, at which a batch of historical watch events ends. A revision is never split."`
-	WatchProgress     time.Duration `koanf:"watch_progress" doc:"Interval at which an idle watch receives a progress notification with the current revision."`
+	WatchProgress     time.Duration `koanf:"watch_progress" doc:"Interval at which an idle watch receives a progress notification with the current revision. A watch of the Go client receives one only if that revision has changed."`
 	SweepRows         int           `koanf:"sweep_rows" live:"true" doc:"Number of history rows that one compaction step removes."`
 	SweepPause        time.Duration `koanf:"sweep_pause" live:"true" doc:"Pause between compaction steps, which leaves room for other writes."`
 	SweepPollInterval time.Duration `koanf:"sweep_poll_interval" doc:"Interval at which the leader checks for an unfinished compaction."`

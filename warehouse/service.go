@@ -76,6 +76,7 @@ type Service struct {
 	// prefixWatches counts the open watches below prefixes with a quota.
 	prefixWatches prefixCounts
 	lastChanges   lastChangeCache
+	progress      progressSchedule
 }
 
 // New returns a Service and registers its leader loops. It must be called before the replica starts,
@@ -87,6 +88,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s := &Service{replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger, leases: d.Leases, auth: d.Auth, storage: d.Storage}
 	s.cfg.Store(&cfg)
 	s.shares.cfg = &s.cfg
+	s.progress.s = s
 	s.clock = cmp.Or(s.clock, clock.System())
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.metrics = newMetrics(d.Metrics, s)

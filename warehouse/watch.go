@@ -34,9 +34,11 @@ type Watcher struct {
 	behind bool // the next events must be read from the history
 	closed bool
 	system bool   // includes system keys, for locks and elections
-	notify func() // set by Watches
+	notify func() // called when there are events; nil if the reader blocks in live.Next
 	user   string // holds the watch in userShares.watchers
 	quotas []string
+
+	scheduled *progressMember // nil unless the watch is on the client port
 
 	// startedAt is the store revision of the state that the reader knows. It is 0 for a watch from a
 	// future revision, which knows none.
@@ -81,6 +83,10 @@ func (s *Service) newWatcher(ctx context.Context, req *api.WatchRequest, notify 
 	if err := w.acquireQuotas(); err != nil {
 		s.shares.watchers.Release(user, 1)
 		return nil, err
+	}
+	if notify == nil && auth.FromContext(ctx).Door == clientPort {
+		w.scheduled = s.progress.join()
+		w.notify = w.scheduled.hasEvents.Notify
 	}
 	w.subscribe()
 	return w, nil
@@ -182,7 +188,8 @@ func (w *Watcher) compactedError(compact uint64) error {
 
 // Next blocks until the next batch. Batches contain whole revisions, in order, without gaps or
 // duplicates. After warehouse.watch_progress without events, it returns an empty batch with the revision
-// reached, unless the node is behind. It may be called again after a context error; any other error ends the watch.
+// reached, unless the node is behind; see also progressSchedule. It may be called again after a context
+// error; any other error ends the watch.
 func (w *Watcher) Next(ctx context.Context) (api.WatchBatch, error) {
 	for {
 		if w.closed {
@@ -238,10 +245,17 @@ func (w *Watcher) Close() {
 	if w.live != nil {
 		w.live.Close()
 	}
+	if w.scheduled != nil {
+		w.s.progress.leave(w.scheduled)
+	}
 }
 
 // waitLive waits for live events. It sets w.behind if the history must be read.
 func (w *Watcher) waitLive(ctx context.Context) (api.WatchBatch, error) {
+	if w.scheduled != nil {
+		return w.waitLiveOrScheduled(ctx)
+	}
+
 	waitCtx, stop := w.withProgressTimeout(ctx)
 	evs, missed, err := w.live.Next(waitCtx)
 	timedOut := waitCtx.Err() != nil && ctx.Err() == nil

@@ -127,6 +127,7 @@ type Door struct {
 	deps           Deps
 	cfg            Config
 	store          warehouse.Store
+	strictStreams  strictStreams
 	clock          clock.Clock
 	log            *slog.Logger
 	metrics        *metrics
@@ -280,6 +281,7 @@ func (s *Door) Start(context.Context) error {
 	})
 	s.wg.Go(func() { s.reportFailure(gw.serve(s.splitter.http)) })
 	s.wg.Go(s.countLeaderChanges)
+	s.wg.Go(s.endLeaderlessStreams)
 	if !s.deps.InProcess {
 		s.wg.Go(s.announceLoop)
 	}

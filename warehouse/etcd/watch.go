@@ -571,38 +571,3 @@ func eventsToProto(in []api.Event) []*mvccpb.Event {
 	}
 	return out
 }
-
-// requireLeader implements etcd's require-leader metadata. If the request has it and this node follows no
-// leader, it returns an error. A stream passes cancel, which is called if the node later follows none
-// for maxLeaderlessChecks checks in a row.
-func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc) error {
-	if v, _ := grpcserver.Header(ctx, rpctypes.MetadataRequireLeaderKey); v != rpctypes.MetadataHasLeader {
-		return nil
-	}
-	if !followsLeader(ctx, s.deps.Replica) {
-		return rpctypes.ErrGRPCNoLeader
-	}
-	if cancel == nil {
-		return nil
-	}
-
-	s.wg.Go(func() {
-		missed := 0
-		leader.Every(ctx, s.clock, leaderCheckInterval, func() {
-			missed++
-			if followsLeader(ctx, s.deps.Replica) {
-				missed = 0
-			}
-			if missed == maxLeaderlessChecks {
-				cancel(rpctypes.ErrGRPCNoLeader)
-			}
-		})
-	})
-	return nil
-}
-
-// A stream that requires a leader ends after three seconds without one.
-const (
-	leaderCheckInterval = time.Second
-	maxLeaderlessChecks = 3
-)

@@ -18,7 +18,19 @@ type streamSet struct {
 	clock      clock.Clock
 
 	mu   sync.Mutex
-	open map[*trackedStream]struct{}
+	open map[caller]*callerStreams
+}
+
+// caller is what decides whether a stream is still authenticated. The streams of a client share one, so an
+// idle check costs the same for any number of them.
+type caller struct {
+	user  string
+	shown auth.Shown
+}
+
+type callerStreams struct {
+	streams map[*trackedStream]struct{}
+	hasNew  bool // some stream has not been checked yet
 }
 
 // trackedStream is a long-lived request, such as a watch, with the permissions that it requires.
@@ -47,32 +59,66 @@ func (set *streamSet) follow(ctx context.Context, demands []auth.Demand) (contex
 		return ctx, func() { stream.cancel(nil) }
 	}
 
-	set.mu.Lock()
-	set.open[stream] = struct{}{}
-	set.mu.Unlock()
-
+	set.add(stream)
 	return ctx, sync.OnceFunc(func() {
-		set.mu.Lock()
-		delete(set.open, stream)
-		set.mu.Unlock()
+		set.remove(stream)
 		stream.cancel(nil)
 	})
+}
+
+func (t *trackedStream) caller() caller {
+	return caller{user: t.principal.Name, shown: t.principal.Shown}
+}
+
+func (set *streamSet) add(stream *trackedStream) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	group := set.open[stream.caller()]
+	if group == nil {
+		group = &callerStreams{streams: map[*trackedStream]struct{}{}}
+		set.open[stream.caller()] = group
+	}
+	group.streams[stream] = struct{}{}
+	group.hasNew = true
+}
+
+func (set *streamSet) remove(stream *trackedStream) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	group := set.open[stream.caller()]
+	delete(group.streams, stream)
+	if len(group.streams) == 0 {
+		delete(set.open, stream.caller())
+	}
+}
+
+// takeDue returns the streams that need a check, and marks them as checked.
+func (set *streamSet) takeDue(d *accesstable.Directory, changed bool) (due []*trackedStream) {
+	now := set.clock.Now()
+	set.mu.Lock()
+	defer set.mu.Unlock()
+
+	for c, group := range set.open {
+		_, valid := d.Again(c.user, c.shown, now)
+		if valid && !changed && !group.hasNew {
+			continue
+		}
+
+		group.hasNew = false
+		for stream := range group.streams {
+			if changed || !stream.checked || (!valid && !set.authorizer.isHost(&stream.principal)) {
+				stream.checked = true
+				due = append(due, stream)
+			}
+		}
+	}
+	return due
 }
 
 // cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
 // policy changed, and otherwise only the new ones and those whose credential has expired.
 func (set *streamSet) cancelUnauthorized(d *accesstable.Directory, changed bool) {
-	now := set.clock.Now()
-	set.mu.Lock()
-	var due []*trackedStream
-	for stream := range set.open {
-		p := &stream.principal
-		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !set.authorizer.isHost(p)) {
-			stream.checked = true
-			due = append(due, stream)
-		}
-	}
-	set.mu.Unlock()
+	due := set.takeDue(d, changed)
 
 	d = set.store.directory() // no older than the one that admitted a new stream
 	for _, stream := range due {

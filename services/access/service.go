@@ -173,7 +173,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		store:      s.store,
 		authorizer: s.authorizer,
 		clock:      s.clock,
-		open:       map[*trackedStream]struct{}{},
+		open:       map[caller]*callerStreams{},
 	}
 
 	s.sessions = &sessionIssuer{

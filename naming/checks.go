@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/internal/share"
+	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
@@ -78,6 +79,16 @@ const (
 // the timers of ttl checks.
 func (c *checkScheduler) run(ctx context.Context) {
 	defer c.wg.Wait()
+	for ctx.Err() == nil {
+		c.runWhileBusy(ctx)
+		for len(c.tasks) == 0 && sleep.UntilTick(ctx, c.clock, checkPlanInterval) && c.catalog.ready() == nil {
+			c.plan(c.clock.Now())
+		}
+	}
+}
+
+// runWhileBusy starts the due checks at every tick. It returns when a plan has left this node without checks.
+func (c *checkScheduler) runWhileBusy(ctx context.Context) {
 	ticker := c.clock.NewTicker(checkTick)
 	defer ticker.Stop()
 
@@ -88,6 +99,9 @@ func (c *checkScheduler) run(ctx context.Context) {
 		if now = c.clock.Now(); now.Sub(planned) >= checkPlanInterval && c.catalog.ready() == nil {
 			planned = now
 			c.plan(now)
+			if len(c.tasks) == 0 {
+				return
+			}
 		}
 	}
 }

@@ -49,6 +49,7 @@ type ttlTimers struct {
 
 	mu      sync.Mutex
 	byCheck map[checkKey]*ttlTimer
+	added   wake.Broadcast // notified when byCheck gets an entry
 }
 
 type ttlTimer struct {
@@ -69,6 +70,7 @@ func (x *ttlTimers) renew(key checkKey, c *api.Check, now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.byCheck[key] = &ttlTimer{renewed: now, next: now.Add(wait), local: true}
+	x.added.Notify()
 }
 
 // track starts a timer for a check that was registered on another node or before a restart.
@@ -77,7 +79,14 @@ func (x *ttlTimers) track(key checkKey, now time.Time) {
 	defer x.mu.Unlock()
 	if x.byCheck[key] == nil {
 		x.byCheck[key] = &ttlTimer{renewed: now, next: now, maybeRemote: true}
+		x.added.Notify()
 	}
+}
+
+func (x *ttlTimers) isEmpty() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.byCheck) == 0
 }
 
 // due returns the checks to inspect. suspended is added to every TTL first.
@@ -95,10 +104,20 @@ func (x *ttlTimers) due(now time.Time, suspended time.Duration) (keys []checkKey
 
 // run marks overdue ttl checks critical, until ctx ends.
 func (x *ttlTimers) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		added := x.added.Next()
+		if x.isEmpty() {
+			wake.Wait(ctx, added)
+		}
+		x.runUntilEmpty(ctx)
+	}
+}
+
+func (x *ttlTimers) runUntilEmpty(ctx context.Context) {
 	ticker := x.clock.NewTicker(ttlTick)
 	defer ticker.Stop()
 
-	for last := x.clock.Now(); wake.Wait(ctx, ticker.C()); last = x.clock.Now() {
+	for last := x.clock.Now(); !x.isEmpty() && wake.Wait(ctx, ticker.C()); last = x.clock.Now() {
 		now := x.clock.Now()
 		var suspended time.Duration
 		if gap := now.Sub(last); gap > pauseThreshold {

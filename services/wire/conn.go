@@ -93,6 +93,7 @@ func NewConn(ctx context.Context, nc net.Conn, opts Options) (*Conn, error) {
 	}
 	c.fr.onRead = c.keepalive.noteRead
 	c.sweep.Run = c.expireCalls
+	c.keepalive.onTick = c.expireCalls // so that the deadline of a finished call does not wake an idle process
 
 	if err := c.handshake(ctx); err != nil {
 		_ = nc.Close()

@@ -450,12 +450,19 @@ func (sc *serverConn) sendError(id uint32, e *errs.Error) {
 	}
 }
 
-// trim releases idle buffers and workers.
+// trim releases idle buffers and workers. It also sweeps early, so that the deadline of a finished call does
+// not wake an idle process.
 func (sc *serverConn) trim() {
 	sc.w.Trim()
+
 	sc.mu.Lock()
-	defer sc.mu.Unlock()
 	sc.pool.Trim()
+	hasDeadline := sc.sweep.Armed()
+	sc.mu.Unlock()
+
+	if hasDeadline {
+		sc.expireCalls()
+	}
 }
 
 // expireCalls cancels the calls whose deadline has passed.

@@ -45,7 +45,7 @@ func (s *Sweeper) Stop() {
 	}
 }
 
-// Expire performs a sweep, and is called from s.Run with the owner's mutex held. It calls onExpired for
+// Expire performs a sweep, and is called from s.Run, or earlier, with the owner's mutex held. It calls onExpired for
 // each item whose deadline (a Nano reading, 0 for none) has passed, and schedules the next sweep.
 // onExpired may delete from items or change the item's deadline.
 func Expire[K comparable, T any](s *Sweeper, items map[K]T, deadline func(T) int64, onExpired func(K, T)) {
@@ -66,5 +66,7 @@ func Expire[K comparable, T any](s *Sweeper, items map[K]T, deadline func(T) int
 	}
 	if next != 0 {
 		s.Schedule(next)
+	} else {
+		s.Stop() // the sweep may have come before its timer
 	}
 }

@@ -39,7 +39,7 @@ type pipeline struct {
 	close    context.CancelFunc
 	sendable chan struct{} // wakes the sender
 	progress chan struct{} // wakes awaitStored
-	contact  chan struct{} // wakes standInFor
+	contact  chan struct{} // wakes awaitContact
 
 	stored    atomic.Uint64 // the last index that the follower has acknowledged
 	inflight  atomic.Int64  // unanswered requests with entries
@@ -156,9 +156,9 @@ func (p *pipeline) isRedundant(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == p.stored.Load() && req.LeaderCommitIndex <= p.knownCommit && time.Since(p.knownSince) < maxKnownCommitAge
 }
 
-// standInFor reports whether a request without entries need not be sent. It then waits for the follower's
-// next response to a heartbeat or to entries, because raft takes a response for contact and extends its
-// lease. Only raft's goroutine for this follower calls it.
+// standInFor reports whether a request without entries need not be sent. It holds the request while it is
+// redundant, or raft would repeat it. It returns true only at a response of the follower to a heartbeat or to
+// entries, because raft takes that for contact and extends its lease. Only raft's goroutine for this follower calls it.
 func (p *pipeline) standInFor(req *raft.AppendEntriesRequest) bool {
 	select {
 	case <-p.contact: // an earlier response
@@ -168,6 +168,15 @@ func (p *pipeline) standInFor(req *raft.AppendEntriesRequest) bool {
 		return false
 	}
 
+	for p.awaitContact() {
+		if !p.isRedundant(req) || !p.set.node.isFollower(p.to.ID, p.term) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *pipeline) awaitContact() bool {
 	timeout := time.NewTimer(maxContactWait)
 	defer timeout.Stop()
 	select {

@@ -22,7 +22,7 @@ import (
 //
 // raft also sends the commit index only with its next request, which in an idle cluster comes one commit
 // timeout later. A pipeline sends a hint instead: a request without entries. raft repeats its request for as
-// long as the cluster is idle. Once the follower knows the commit index, the next heartbeat stands in for it.
+// long as the cluster is idle. Once the follower knows the commit index, the heartbeats stand in for it.
 type pipelines struct {
 	node    *Node // if nil, no pipeline is opened
 	connect func(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// defaultIdleInterval includes all periodic work of an idle server: pings every 5 s, progress notifications
-	// every 10 s, and the garbage collection that Go forces every two minutes.
+	// defaultIdleInterval includes all periodic work of an idle server: pings every 7.5 s, progress
+	// notifications every 10 s, and the garbage collection that Go forces every two minutes.
 	defaultIdleInterval = 2 * time.Minute
 	// idleSettleTime lets the servers finish their elections and the work that follows a start or a load.
 	idleSettleTime = 20 * time.Second
@@ -68,7 +68,7 @@ func (p idlePart) scaled(size, batch int) int {
 func (p idlePart) check() error {
 	switch {
 	case p.idleInterval < 10*time.Second || p.idleInterval > time.Hour || p.idleInterval%(10*time.Second) != 0:
-		return errors.New("-idle-interval must be a multiple of 10s up to 1h, so that it includes whole periods of pings and progress notifications")
+		return errors.New("-idle-interval must be a multiple of 10s up to 1h, so that it includes whole periods of progress notifications")
 	case p.idleInterval != defaultIdleInterval && !p.parts["idle"]:
 		return errors.New("-idle-interval needs the part idle: add it to -parts")
 	case p.parts["idle"] && len(p.parts) == 1 && len(p.selectedRows()) == 0:

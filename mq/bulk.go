@@ -92,7 +92,7 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 		}
 		moved.Messages += part.Count
 		if !part.More {
-			return moved, nil
+			return &api.Moved{Messages: skipped + moved.Messages}, nil
 		}
 		ctx, seek.From, seek.Until = replica.Continued(ctx), part.From, part.Until
 	}

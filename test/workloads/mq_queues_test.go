@@ -414,3 +414,17 @@ func TestUnroutedMessagesAreCounted(t *testing.T) {
 		require.Contains(t, metrics, `nekoq_mq_oldest_seconds{group="",queue="work"}`)
 	})
 }
+
+func TestSeekCountsTheMessagesThatItDrops(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{KeepMessages: 100}, api.QueueSpec{})
+		var ids []string
+		for i := range 5 {
+			ids = append(ids, w.publish(fmt.Sprint(i))...)
+		}
+
+		moved := call(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", ID: ids[3]})
+		require.EqualValues(t, 3, moved.Messages)
+		require.Equal(t, []string{"3", "4"}, keysOf(w.take(5)))
+	})
+}

@@ -38,7 +38,7 @@ func (s *Service) historyNotices(ctx context.Context) []console.Notice {
 	return []console.Notice{{
 		Code: "history_large", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
 		Text:   fmt.Sprintf("The history of keys fills %d%% of the key-value store", percent) + v.largestHolders(),
-		Remedy: "Compact it (nekoq kv compact), or set warehouse.compact_mode = periodic and a short enough compact_retention on every node",
+		Remedy: "Compact it (nekoq kv compact REVISION), or set warehouse.compact_mode = periodic and a short enough compact_retention on every node",
 	}}
 }
 
@@ -59,7 +59,7 @@ func (s *Service) spaceNotices(ctx context.Context) []console.Notice {
 	n := console.Notice{
 		Code: "store_nearly_full", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
 		Text:   fmt.Sprintf("The key-value store is at %d%% of its size limit", 100*worst.Used/worst.Limit),
-		Remedy: "Compact the history (nekoq kv compact), delete keys, or raise the limit (nekoq kv space --set-limit)",
+		Remedy: "Compact the history (nekoq kv compact REVISION), delete keys, or raise the limit (nekoq kv space --set-limit)",
 	}
 	if worst.Kind == AlarmNoSpace {
 		n.Code, n.Severity, n.Text = "store_full", console.Bad, "The key-value store is full: it accepts deletes but rejects writes that need more space"

@@ -167,7 +167,7 @@ func shareError(m *Meta, holderHas string, h Holding) error {
 	size := func(n uint64) string { return bytesize.Format(int64(n)) }
 	return errs.New(errs.QuotaExceeded,
 		"the key-value store is nearly full, and the rest is kept for others: %s %s of history and %s of current data, of %s; "+
-			"compact the history (nekoq kv compact), delete keys, or raise the limit (nekoq kv space --set-limit)",
+			"compact the history (nekoq kv compact REVISION), delete keys, or raise the limit (nekoq kv space --set-limit)",
 		holderHas, size(h.HistoryBytes), size(h.Bytes), size(m.StoreLimit())).
 		With(m.usageDetail())
 }

@@ -12,6 +12,8 @@ import (
 
 const root = "../.."
 
+var generatedPages = []string{"settings", "cli", "errors", "permissions", "manifest-reference"}
+
 type page struct {
 	path   string // relative to the repository
 	prose  []line // the lines outside fenced blocks
@@ -41,6 +43,8 @@ func (b block) runs() bool {
 }
 
 func (p page) name() string { return strings.TrimSuffix(filepath.Base(p.path), ".md") }
+
+func (p page) generated() bool { return slices.Contains(generatedPages, p.name()) }
 
 // readManual returns the README and all pages of docs/.
 func readManual(t *testing.T) []page {

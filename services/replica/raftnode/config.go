@@ -12,7 +12,7 @@ type Config struct {
 	HeartbeatTimeout   time.Duration `koanf:"heartbeat_timeout" doc:"A follower starts an election after one to two times this duration without contact with the leader."`
 	ElectionTimeout    time.Duration `koanf:"election_timeout" doc:"A candidate without a majority starts a new election after one to two times this duration. At least heartbeat_timeout."`
 	LeaderLease        time.Duration `koanf:"leader_lease_timeout" doc:"A leader steps down after this long without contact with a majority. At most heartbeat_timeout."`
-	CommitTimeout      time.Duration `koanf:"commit_timeout" doc:"An idle leader resends the commit index at intervals of one to two times this duration, for followers that missed the immediate notification."`
+	CommitTimeout      time.Duration `koanf:"commit_timeout" doc:"An idle leader resends the commit index at intervals of one to two times this duration, for followers that missed the immediate notification. Once a follower has confirmed it, the interval is at least 3s."`
 	MaxAppendEntries   int           `koanf:"max_append_entries" doc:"Maximum number of log entries in one message to a follower, 1 to 1024."`
 	MaxAppendBytes     int64         `koanf:"max_append_bytes" doc:"Maximum size of the log entries in one message to a follower, in bytes. A single larger entry is sent alone."`
 	MaxInflight        int           `koanf:"max_inflight_entries" doc:"Maximum number of log entries that the leader has in flight, 1 to 16. Further commands wait and are batched into the next entry."`

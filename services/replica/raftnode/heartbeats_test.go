@@ -139,3 +139,21 @@ func TestFollowerThatRestartsInAnIdleClusterLearnsTheCommitIndex(t *testing.T) {
 		require.Equal(t, "v", value)
 	})
 }
+
+// A transfer waits for raft's requests to its target, which heartbeats must not hold up.
+func TestTransferDuringTheFirstWriteAfterAnIdleTime(t *testing.T) {
+	for delay := time.Millisecond; delay < 30*time.Millisecond; delay += 4 * time.Millisecond {
+		virtual.Run(t, fmt.Sprint("after ", delay), func(t *testing.T) {
+			c := idleCluster(t, 3)
+			ctx := wait.Context(t)
+			leader, target := c.WaitLeader(), c.Followers()[0]
+			c.Slow(target, 10*time.Millisecond)
+
+			for range 3 {
+				leader.Put(ctx, "k", "v")
+			}
+			time.Sleep(delay)
+			require.NoError(t, leader.Replica.TransferLeadership(ctx, target.ID))
+		})
+	}
+}

@@ -54,6 +54,7 @@ type pipeline struct {
 
 	knownCommit uint64    // the commit index that the follower has acknowledged
 	knownSince  time.Time // when it last did
+	idleSince   time.Time // when it last accepted entries, or else when the pipeline opened
 }
 
 // run sends requests until the pipeline closes.
@@ -147,13 +148,18 @@ func (p *pipeline) noteAccepted(req *raft.AppendEntriesRequest) {
 	defer p.mu.Unlock()
 	p.knownCommit = max(p.knownCommit, req.LeaderCommitIndex)
 	p.knownSince = time.Now()
+	if len(req.Entries) > 0 || p.idleSince.IsZero() {
+		p.idleSince = p.knownSince
+	}
 }
 
-// isRedundant reports whether a request without entries would tell the follower nothing new.
+// isRedundant reports whether a request without entries would tell an idle follower nothing new. Soon after
+// entries, a transfer of the leadership may be waiting for its response.
 func (p *pipeline) isRedundant(req *raft.AppendEntriesRequest) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return req.PrevLogEntry == p.stored.Load() && req.LeaderCommitIndex <= p.knownCommit && time.Since(p.knownSince) < maxKnownCommitAge
+	isIdle := req.PrevLogEntry == p.stored.Load() && time.Since(p.idleSince) >= idleAfter
+	return isIdle && req.LeaderCommitIndex <= p.knownCommit && time.Since(p.knownSince) < maxKnownCommitAge
 }
 
 // standInFor reports whether a request without entries need not be sent. It holds the request while it is

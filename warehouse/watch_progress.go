@@ -3,6 +3,7 @@ package warehouse
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/leader"
@@ -37,11 +38,12 @@ type progressSchedule struct {
 
 type progressGroup struct {
 	due wake.Broadcast
+	// revision is the key revision when due was last notified. All events up to it were in the watches' buffers by then.
+	revision atomic.Uint64
 
 	// These fields are guarded by progressSchedule.mu.
 	members   int
-	isRunning bool   // a check is scheduled
-	notified  uint64 // the key revision when due was last notified
+	isRunning bool // a check is scheduled
 }
 
 // join adds a watch to a group.
@@ -84,19 +86,23 @@ func (p *progressSchedule) check(group *progressGroup) {
 		return
 	}
 
-	if err == nil && !isBehind && revision != group.notified {
+	next := p.s.cfg.Load().WatchProgress
+	switch {
+	case err != nil || isBehind || revision == group.revision.Load():
+	case !isDispatched:
+		next /= progressGroups // events are in flight, so try again soon
+	default:
+		group.revision.Store(revision)
 		group.due.Notify()
-		if isDispatched { // otherwise the watches cannot advance to it yet
-			group.notified = revision
-		}
 	}
-	p.checkAfter(group, p.s.cfg.Load().WatchProgress)
+	p.checkAfter(group, next)
 }
 
 // progressMember is a watch's place in the schedule. Only the watch's reader uses it.
 type progressMember struct {
 	group     *progressGroup
 	due       <-chan struct{} // closed when the watch should report its progress
+	reached   uint64          // the group's revision as of then, until the watch has reported it
 	hasEvents leader.Signal
 }
 
@@ -115,12 +121,17 @@ func (w *Watcher) waitLiveOrScheduled(ctx context.Context) (api.WatchBatch, erro
 			return w.liveBatch(ctx, events)
 		}
 
+		reached := m.reached
+		m.reached = 0
+		if reached >= w.next {
+			return w.advanceTo(reached, true /* dispatched */), nil
+		}
+
 		select {
 		case <-m.hasEvents:
 		case <-m.due:
 			m.due = m.group.due.Next()
-			b, _, err := w.progress(ctx)
-			return b, err
+			m.reached = m.group.revision.Load()
 		case <-ctx.Done():
 			return api.WatchBatch{}, ctx.Err()
 		}

@@ -46,7 +46,6 @@ func TestClientPortReportsProgressOnlyAfterAWrite(t *testing.T) {
 		for range 3000 {
 			watchers = append(watchers, watchThrough(t, kv, "native"))
 		}
-		nextWithin(t, watchers[0], interval) // the first round reports the revision at the start
 
 		for range 3 {
 			_, ok := nextWithin(t, watchers[0], 100*interval)

@@ -35,6 +35,9 @@ const (
 	// savePauseFactor bounds the cost of large files: after a save that took 1 s, the next starts 20 s
 	// later at the earliest.
 	savePauseFactor = 20
+	// maxSavePause is shorter than the two minutes for which the registry keeps every tombstone. Otherwise an
+	// outdated file could revive an instance after a crash.
+	maxSavePause = time.Minute
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -159,7 +162,7 @@ func (x *instanceSaver) run(ctx context.Context, checkReady func() error, mergeD
 			if !failed {
 				written = changes
 			}
-			next = now.Add(savePauseFactor * x.clock.Now().Sub(now))
+			next = now.Add(min(savePauseFactor*x.clock.Now().Sub(now), maxSavePause))
 		}
 		if now.Sub(touched) > time.Minute {
 			touched = now

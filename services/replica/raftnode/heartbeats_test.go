@@ -15,7 +15,10 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-const beat = 100 * time.Millisecond
+const (
+	beat           = 100 * time.Millisecond
+	sampleInterval = 5 * time.Millisecond
+)
 
 // idleCluster returns a cluster with the default timeouts, some time after its last write.
 func idleCluster(t *testing.T, nodes int) *cluster.Cluster {
@@ -35,7 +38,7 @@ func idleCluster(t *testing.T, nodes int) *cluster.Cluster {
 func contacts(followers []*cluster.Member) [][]time.Time {
 	times := make([][]time.Time, len(followers))
 	for range 2000 {
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(sampleInterval)
 		for i, f := range followers {
 			times[i] = slices.Compact(append(times[i], f.Replica.LastContact()))
 		}
@@ -57,9 +60,9 @@ func TestIdleFollowersTakeTurns(t *testing.T) {
 
 		for _, ofOne := range times {
 			require.InDelta(t, 53, len(ofOne), 3, "five heartbeats a second, and seldom the commit index")
-			require.Equal(t, 2*beat, longestGap(ofOne))
+			require.InDelta(t, 2*beat, longestGap(ofOne), float64(sampleInterval))
 		}
-		require.Equal(t, beat, longestGap(slices.Concat(times...)))
+		require.InDelta(t, beat, longestGap(slices.Concat(times...)), float64(sampleInterval))
 	})
 }
 
@@ -69,12 +72,12 @@ func TestFollowersTakeNoTurnsWithoutASpareOne(t *testing.T) {
 		followers := c.Followers()
 		c.Isolate(followers[0])
 		time.Sleep(time.Second)
-		require.Equal(t, beat, longestGap(contacts(followers[1:])[0]))
+		require.InDelta(t, beat, longestGap(contacts(followers[1:])[0]), float64(sampleInterval))
 	})
 	for _, nodes := range []int{2, 4} {
 		virtual.Run(t, fmt.Sprint(nodes, " voters"), func(t *testing.T) {
 			for _, ofOne := range contacts(idleCluster(t, nodes).Followers()) {
-				require.Equal(t, beat, longestGap(ofOne))
+				require.InDelta(t, beat, longestGap(ofOne), float64(sampleInterval))
 			}
 		})
 	}

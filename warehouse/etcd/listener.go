@@ -281,7 +281,7 @@ func (s *Door) Start(context.Context) error {
 	})
 	s.wg.Go(func() { s.reportFailure(gw.serve(s.splitter.http)) })
 	s.wg.Go(s.countLeaderChanges)
-	s.wg.Go(s.endLeaderlessStreams)
+	s.wg.Go(func() { s.strictStreams.run(s.ctx, s.clock, s.deps.Replica) })
 	if !s.deps.InProcess {
 		s.wg.Go(s.announceLoop)
 	}

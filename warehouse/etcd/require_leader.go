@@ -8,7 +8,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"nekoq/internal/leader"
+	"nekoq/services/clock"
 	"nekoq/services/grpcserver"
+	"nekoq/services/replica"
 )
 
 // A stream that requires a leader ends after three seconds without one.
@@ -74,9 +76,7 @@ func (set *strictStreams) noteCheck(hasLeader bool) {
 	}
 }
 
-// endLeaderlessStreams checks for a leader until the listener stops.
-func (s *Door) endLeaderlessStreams() {
-	leader.Every(s.ctx, s.clock, leaderCheckInterval, func() {
-		s.strictStreams.noteCheck(followsLeader(s.ctx, s.deps.Replica))
-	})
+// run checks whether r follows a leader, until ctx ends.
+func (set *strictStreams) run(ctx context.Context, c clock.Clock, r replica.Replica) {
+	leader.Every(ctx, c, leaderCheckInterval, func() { set.noteCheck(followsLeader(ctx, r)) })
 }

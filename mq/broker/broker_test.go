@@ -143,8 +143,11 @@ func TestNodesOfAClusterShareSubjectsAndStreams(t *testing.T) {
 
 	// An event log is kept by three nodes and read on any.
 	call(nodes[1], &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
-	log, err := there.Stream(t.Context(), "events")
-	require.NoError(t, err)
+	var log jetstream.Stream
+	wait.NoError(t, "the event log responds", func() error { // JetStream drops requests during an election
+		log, err = there.Stream(attempt(t), "events")
+		return err
+	})
 	require.Equal(t, 3, log.CachedInfo().Config.Replicas)
 	require.Equal(t, []string{"1"}, call(nodes[1], &api.Publish, publication("events", "a")).IDs)
 	for _, n := range nodes {

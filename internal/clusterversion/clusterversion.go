@@ -111,6 +111,7 @@ const (
 	ImportedSalts  = 5 // a migration tells a RabbitMQ user's new salt from a new password
 	LimitShares    = 5 // at a limit that an applier checks, a small holder is still served; see package share
 	ManifestSets   = 5 // a set of manifests records who applied it, and from where
+	RevokedChains  = 5 // a cascade starts from any token of a long chain of revoked ones
 	SeparateRoles  = 5 // a user's roles for virtual hosts have rows of their own
 
 	// Messaging.

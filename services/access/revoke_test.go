@@ -269,16 +269,58 @@ func TestALaterCascadeReachesPastOtherRevocations(t *testing.T) {
 	}
 }
 
-func TestACredentialRemembersItsFirstAndLatestRevokedAncestors(t *testing.T) {
+// rotate makes a token create the next one and then revokes it, n times. It returns the chain from first on.
+func (f *ownerFixture) rotate(first *api.NewToken, n int) []*api.NewToken {
+	chain := []*api.NewToken{first}
+	for i := range n {
+		chain = append(chain, f.token(f.logIn("", chain[i].Text), api.CreateTokenRequest{}))
+		f.revoke(f.request("root", ""), chain[i].ID, false)
+	}
+	return chain
+}
+
+func TestACascadeStartsFromAnyTokenOfALongChain(t *testing.T) {
+	const rotations = 50
+	for _, leaked := range []int{0, 15, 16, rotations / 2, rotations - 17, rotations - 16, rotations - 1} {
+		f := newRevokeFixture(t)
+		f.apply(state.SetClusterVersion(clusterversion.RevokedChains))
+		root := f.request("root", "")
+		chain := f.rotate(f.token(root, api.CreateTokenRequest{User: "ann"}), rotations)
+		unrelated := f.rotate(f.token(root, api.CreateTokenRequest{User: "ann"}), rotations)
+
+		require.Equal(t, []string{chain[rotations].ID}, f.revoke(root, chain[leaked].ID, true), leaked)
+		require.Equal(t, []string{unrelated[rotations].ID}, f.service.store.directory().TokenIDs())
+	}
+}
+
+func TestACascadeFollowsOnlyTheBranchesBelowItsToken(t *testing.T) {
 	const rotations = 40
-	for ancestor, isRemembered := range map[int]bool{0: true, rotations / 2: false, rotations - 1: true} {
+	f := newRevokeFixture(t)
+	f.apply(state.SetClusterVersion(clusterversion.RevokedChains))
+	root := f.request("root", "")
+
+	// Revoking the fork last joins two full lineages.
+	trunk := f.rotate(f.token(root, api.CreateTokenRequest{User: "ann"}), rotations)
+	fork := trunk[rotations]
+	var branches [3][]*api.NewToken
+	for i := range branches {
+		branches[i] = f.rotate(f.token(f.logIn("", fork.Text), api.CreateTokenRequest{}), rotations)
+	}
+	f.revoke(root, fork.ID, false)
+
+	require.Equal(t, []string{branches[0][rotations].ID}, f.revoke(root, branches[0][rotations/2].ID, true))
+	require.ElementsMatch(t, []string{branches[1][rotations].ID, branches[2][rotations].ID}, f.revoke(root, trunk[rotations/2].ID, true))
+}
+
+func TestAnUpgradeKeepsTheRevokedTokensThatAChainStillLists(t *testing.T) {
+	const rotations = 40
+	for leaked, isRemembered := range map[int]bool{0: true, rotations / 2: false, rotations - 1: true} {
 		f := newRevokeFixture(t)
 		root := f.request("root", "")
-		chain := []*api.NewToken{f.token(root, api.CreateTokenRequest{User: "ann"})}
-		for i := range rotations {
-			chain = append(chain, f.token(f.logIn("", chain[i].Text), api.CreateTokenRequest{}))
-			f.revoke(root, chain[i].ID, false)
-		}
-		require.Equal(t, isRemembered, slices.Contains(f.revoke(root, chain[ancestor].ID, true), chain[rotations].ID), ancestor)
+		before := f.rotate(f.token(root, api.CreateTokenRequest{User: "ann"}), rotations)
+		f.apply(state.SetClusterVersion(clusterversion.RevokedChains))
+		after := f.rotate(before[rotations], rotations)
+
+		require.Equal(t, isRemembered, slices.Contains(f.revoke(root, before[leaked].ID, true), after[rotations].ID), leaked)
 	}
 }

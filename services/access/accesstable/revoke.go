@@ -80,7 +80,7 @@ func deleteCredentials(tx *state.Tx, sources ...string) {
 		c := all[source]
 		before := *c.Lineage
 		for creator, found := deleted[c.Creator]; found; creator, found = deleted[c.Creator] {
-			c.bypass(creator.Lineage, IsRevoked(tx, c.Creator))
+			c.bypass(tx, creator.Lineage)
 		}
 		if *c.Lineage != before {
 			tx.Put(c.table, []byte(c.id), record.Encode(c.row))
@@ -103,7 +103,7 @@ func applyTokenRevoke(tx *state.Tx, p Revoke) ([]byte, error) {
 		revoked = append(revoked, source)
 	}
 	var out Descendants
-	for _, descendant := range all.descendantsOf(source) {
+	for _, descendant := range all.descendantsOf(tx, source) {
 		c := all[descendant]
 		isForeign := p.User != "" && p.User != c.user
 		switch {

@@ -33,6 +33,7 @@ const (
 	Groups      state.TableID = 0x29 // name → Group
 	Revoked     state.TableID = 0x2a // token/ID or key/ID → its user; kept for the stored work that names it
 	UserRoles   state.TableID = 0x2b // set of users with one of their separate roles; see userroles.go
+	Successors  state.TableID = 0x2c // set of revoked credentials with one that descends from them; see lineage.go
 )
 
 // The command kinds, each with its payload and, after an arrow, its result. The kinds before KindGuard
@@ -270,6 +271,7 @@ func Register(reg *state.Registry) {
 	statetable.Versioned(reg, Roles, func(x *Role) any { return x.Rules })
 	reg.Table(Revoked, "auth_revoked")
 	reg.Table(UserRoles, "auth_user_roles")
+	reg.Table(Successors, "auth_successors")
 	reg.OnRestored(resumeRevision)
 
 	reg.Handle(KindEnable, "auth_enable", 1, authApplier(applyEnable))

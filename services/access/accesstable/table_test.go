@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -306,5 +308,17 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(5).Payload},
 		sample(KindRabbitChange, &RabbitChange{Roles: []RabbitRole{hostRoleOf("app", "s")}}),
 		sample(KindUserRevoke, &Grant{User: "app", Role: "rabbitmq/s/app"}),
+		sample(KindTokenAdd, &Token{ID: "t3", Hash: []byte("h"), User: "bob", Lineage: fullLineage()}),
+		sample(KindTokenAdd, &Token{ID: "t4", Hash: []byte("h"), User: "bob", Lineage: Lineage{Creator: "token/t3"}}),
+		sample(KindTokenRevoke, &Revoke{Token: "t3"}),
 	})
+}
+
+// fullLineage has no room for another revoked ancestor.
+func fullLineage() Lineage {
+	var survived []string
+	for i := range maxSurvived {
+		survived = append(survived, TokenSource(strconv.Itoa(i)))
+	}
+	return Lineage{Survived: strings.Join(survived, "\x00")}
 }

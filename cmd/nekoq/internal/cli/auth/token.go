@@ -92,8 +92,8 @@ func (a *app) printRevocation(id string, revoked *api.Revocation) error {
 		defer a.Notef("the token has created other credentials; repeat the command with --cascade to revoke them")
 	}
 	if len(revoked.Created) == 0 && revoked.Cascade {
-		defer a.Notef("no valid credential is known to come from this token; if it was one of a long chain of rotated tokens, " +
-			"its successor may still be valid (docs/security.md#take-access-away)")
+		defer a.Notef("no valid credential is known to come from this token; if it was rotated before the upgrade to 0.6.0, " +
+			"see docs/security.md#take-access-away")
 	}
 
 	result := map[string]any{"name": id, "deleted": true, "created": revoked.Created, "cascade": revoked.Cascade}

@@ -32,10 +32,11 @@ func TestSoakMixedLoad(t *testing.T) {
 	_, err := c.Client.MQ().CreateQueue(t.Context(), "work", client.QueueSpec{})
 	require.NoError(t, err)
 
+	// Discovery is faster, so that its tombstones reach their limit early in the run.
 	loads := []*pacedLoad{
-		c.startPacedLoad("keys", 20*time.Millisecond, c.cycleKey),
-		c.startPacedLoad("queue", 20*time.Millisecond, c.cycleMessage),
-		c.startPacedLoad("connections", 200*time.Millisecond, c.cycleConnection),
+		c.startPacedLoad("keys", 100*time.Millisecond, c.cycleKey),
+		c.startPacedLoad("queue", 100*time.Millisecond, c.cycleMessage),
+		c.startPacedLoad("connections", 250*time.Millisecond, c.cycleConnection),
 		c.startPacedLoad("discovery", 20*time.Millisecond, c.cycleService),
 	}
 	log := c.newUsageLog(d)

@@ -1,8 +1,10 @@
 package binary_test
 
 import (
+	"fmt"
 	"io/fs"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -15,7 +17,7 @@ import (
 	"nekoq/test/harness"
 )
 
-// withProfiles lets a usageLog request a garbage collection.
+// withProfiles lets a usageLog request heap profiles.
 const withProfiles = "http.pprof=true"
 
 // usage is what a node holds at one time.
@@ -49,6 +51,7 @@ func (l *usageLog) sampleIfDue() {
 	l.next = time.Now().Add(l.interval)
 
 	for _, n := range l.c.Nodes {
+		l.saveHeapProfile(n)
 		u := l.c.usageOf(n)
 		l.byNode[n.ID] = append(l.byNode[n.ID], u)
 		l.c.T.Logf("usage of %s after %v: heap %.1f MiB, RssAnon %.0f MiB, %.0f goroutines, %.0f descriptors, disk %.1f MiB",
@@ -56,11 +59,19 @@ func (l *usageLog) sampleIfDue() {
 	}
 }
 
+// saveHeapProfile makes a node collect its garbage, and writes the profile of what remains to the test's artifacts.
+func (l *usageLog) saveHeapProfile(n *process.Nekoq) {
+	t := l.c.T
+	code, profile := harness.Call(t, n, "GET", "/debug/pprof/heap?gc=1", "")
+	require.Equal(t, http.StatusOK, code, "the nodes need %s", withProfiles)
+
+	name := fmt.Sprintf("heap-%s-%02d.pprof", n.ID, len(l.byNode[n.ID]))
+	require.NoError(t, os.WriteFile(filepath.Join(t.ArtifactDir(), name), []byte(profile), 0o600))
+}
+
 func (c *cluster) usageOf(n *process.Nekoq) usage {
 	const mib = 1 << 20
 
-	code, _ := harness.Call(c.T, n, "GET", "/debug/pprof/heap?gc=1", "")
-	require.Equal(c.T, http.StatusOK, code, "the nodes need %s", withProfiles)
 	_, resident := n.Memory()
 	return usage{
 		heapMiB:     c.metric(n, "go_memstats_heap_alloc_bytes") / mib,

@@ -99,12 +99,22 @@ func (c *cluster) record(prefix string, clients int) *history {
 		cl := c.ConnectTo(process.Endpoints(c.Nodes)[id%len(c.Nodes)])
 		h.wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				in := registerIn{key: fmt.Sprintf("%s/%d", prefix, i%3), write: (i+id)%3 == 0, value: fmt.Sprintf("%d-%d", id, i)}
+				in := registerIn{key: h.hotKey(prefix, i), write: (i+id)%3 == 0, value: fmt.Sprintf("%d-%d", id, i)}
 				h.one(ctx, cl, id, in, start)
 			}
 		})
 	}
 	return h
+}
+
+// hotKey returns the key for a client's operation number i. The clients move on to new keys from time to time,
+// because the memory of the linearizability check grows with the square of the operations on one key.
+func (h *history) hotKey(prefix string, i int) string {
+	const keysPerGeneration, opsPerGeneration = 3, 30_000
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return fmt.Sprintf("%s/%d/%d", prefix, len(h.ops)/opsPerGeneration, i%keysPerGeneration)
 }
 
 // never is the return time of a write whose outcome is unknown.

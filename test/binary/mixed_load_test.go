@@ -27,7 +27,9 @@ func TestSoakMixedLoad(t *testing.T) {
 
 	// What is meant to grow up to a limit gets a low one.
 	settings := append(tinyLogSettings("wal"),
-		withProfiles, "audit.max_bytes=1048576", "warehouse.compact_mode=periodic", "warehouse.compact_retention=1m", "native.session_ttl=5m")
+		withProfiles, "audit.max_bytes=1048576", "native.session_ttl=5m",
+		"warehouse.compact_mode=periodic", "warehouse.compact_retention=1m",
+		"naming.changes_kept=16384", "naming.history=1024")
 	c := startCluster(t, 3, settings...)
 	_, err := c.Client.MQ().CreateQueue(t.Context(), "work", client.QueueSpec{})
 	require.NoError(t, err)

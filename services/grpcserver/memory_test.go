@@ -28,7 +28,9 @@ func TestUnfinishedRequestsShareMemory(t *testing.T) {
 			}
 		},
 		"answers without a window": func(r *raw) {
-			for i := range uint32(40) {
+			// Each stream holds its request and its response. Together they must fit into the share, or the
+			// server may evict this client while it still writes.
+			for i := range uint32(21) {
 				r.headers(3+2*i, false, r.request(unaryPath))
 				r.data(3+2*i, true, message(1<<16))
 			}

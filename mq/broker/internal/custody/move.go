@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +36,7 @@ type Mover struct {
 	ctx           context.Context
 	deps          MoverDeps
 	announcements embedded.Announcements
-	begun         sync.Map // names of the streams whose restore the cluster may have accepted
+	begun         begunRestores
 }
 
 // MoverDeps holds the dependencies of a move.
@@ -56,7 +55,9 @@ type MoverDeps struct {
 }
 
 // NewMover returns a mover that stops when ctx ends.
-func NewMover(ctx context.Context, deps MoverDeps) *Mover { return &Mover{ctx: ctx, deps: deps} }
+func NewMover(ctx context.Context, deps MoverDeps) *Mover {
+	return &Mover{ctx: ctx, deps: deps, begun: begunRestores{dir: filepath.Join(deps.Folder, StandaloneDir, begunDir)}}
+}
 
 // NodeTag returns the placement tag of a node's server.
 func NodeTag(node string) string { return "nekoq-node:" + node }
@@ -192,7 +193,7 @@ func (m *Mover) MoveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
 	switch target, err := current.JetStream.Stream(m.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		if _, begun := m.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
+		if m.begun.has(name) {
 			_ = current.JetStream.DeleteStream(m.ctx, name) // if the name stays taken, the next restore says so
 		}
 	case err != nil:
@@ -237,6 +238,9 @@ func (m *Mover) MoveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 }
 
 func (m *Mover) deleteOriginal(old jetstream.JetStream, name string) error {
+	if err := m.begun.remove(name); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(parkedPath(filepath.Join(m.deps.Folder, StandaloneDir), name)); err != nil {
 		return err
 	}
@@ -273,9 +277,15 @@ func isStaged(c *jetstream.StreamConfig) bool {
 
 // BeginRestore starts the restore of a staged copy, and remembers that its name may now be taken.
 func (m *Mover) BeginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
+	name := original.Config.Name
+	hadBegun := m.begun.has(name)
+	if err := m.begun.add(name); err != nil { // first, since the response may be lost and the node may crash
+		return nil, err
+	}
+
 	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: m.stage(original.Config), State: original.State})
-	if _, rejected := errors.AsType[*server.ApiError](err); !rejected { // the response may have been lost
-		m.begun.Store(original.Config.Name, true)
+	if _, rejected := errors.AsType[*server.ApiError](err); rejected && !hadBegun {
+		return nil, errors.Join(err, m.begun.remove(name))
 	}
 	return writeChunk, err
 }

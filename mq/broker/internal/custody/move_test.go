@@ -31,14 +31,15 @@ func TestReadersAreMovedAfterAnOriginThatHasFailed(t *testing.T) {
 
 func TestRestoreWithoutAResponseMayHaveTakenTheName(t *testing.T) {
 	for _, lost := range []error{nil, nats.ErrConnectionClosed, context.DeadlineExceeded} {
-		s := NewMover(t.Context(), MoverDeps{})
+		deps := MoverDeps{Folder: t.TempDir()}
+		s := NewMover(t.Context(), deps)
 		reject := func(context.Context, string, []byte) ([]byte, error) {
 			return []byte(`{"error":{"code":400,"err_code":10130}}`), lost
 		}
 		_, err := s.BeginRestore(t.Context(), reject, &server.JSApiStreamRestoreRequest{Config: server.StreamConfig{Name: "s", Storage: server.FileStorage}})
 		require.Error(t, err)
 
-		_, begun := s.begun.Load("s")
-		require.Equal(t, lost != nil, begun, err)
+		afterRestart := NewMover(t.Context(), deps)
+		require.Equal(t, lost != nil, afterRestart.begun.has("s"), err)
 	}
 }

@@ -1,8 +1,6 @@
 package custody
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -19,7 +17,7 @@ const begunDir = "begun"
 type begunRestores struct{ dir string }
 
 func (b begunRestores) path(stream string) string {
-	return filepath.Join(b.dir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
+	return filepath.Join(b.dir, fileNameOf(stream))
 }
 
 func (b begunRestores) has(stream string) bool {

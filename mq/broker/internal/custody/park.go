@@ -66,7 +66,12 @@ func park(ctx context.Context, conn *nats.Conn, store string, stream *server.Str
 }
 
 func parkedPath(store, stream string) string {
-	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
+	return filepath.Join(store, parkedDir, fileNameOf(stream))
+}
+
+// fileNameOf returns a hash of a stream's name, which itself may be too long for a file.
+func fileNameOf(stream string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))
 }
 
 // Parking holds the parked files of a node.

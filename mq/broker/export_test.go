@@ -193,11 +193,14 @@ func (d *Door) EndRetentionHold(t testing.TB) {
 // Reauthorize recomputes the permissions of all clients, as the next poll would.
 func (d *Door) Reauthorize() { d.access.ReauthorizeAll() }
 
-// StallMove begins to move a stream from another server, but sends no data. It returns the next attempt,
-// which is that of a new mover, as after a restart.
-func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
-	m := d.supervisor.newMover(ctx)
-	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.BeginRestore(ctx, natsserver.Over(d.running.CurrentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
-	return func() error { return d.supervisor.newMover(ctx).MoveStream(from, from.Conn(), info) }, err
+// StallMove begins to move a stream into the cluster, but sends no data.
+func (d *Door) StallMove(ctx context.Context, stream string) error {
+	config := server.StreamConfig{Name: stream, Storage: server.FileStorage}
+	_, err := d.supervisor.newMover(ctx).BeginRestore(ctx, natsserver.Over(d.running.CurrentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
+	return err
+}
+
+// MoveStream moves a stream from another server with a new mover, as after a restart.
+func (d *Door) MoveStream(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) error {
+	return d.supervisor.newMover(ctx).MoveStream(from, from.Conn(), info)
 }

@@ -3,6 +3,7 @@ package custody
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -284,10 +285,20 @@ func (m *Mover) BeginRestore(ctx context.Context, to natsserver.Requester, origi
 	}
 
 	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: m.stage(original.Config), State: original.State})
-	if _, rejected := errors.AsType[*server.ApiError](err); rejected && !hadBegun {
-		return nil, errors.Join(err, m.begun.remove(name))
+	if rejection, ok := errors.AsType[*server.ApiError](err); ok && !hadBegun {
+		return nil, errors.Join(withRemedy(rejection, name), m.begun.remove(name))
 	}
 	return writeChunk, err
+}
+
+// withRemedy adds the way out if another restore has taken the name. It names the subject of the deletion,
+// because "nats stream rm" does not find such a stream.
+func withRemedy(rejection *server.ApiError, stream string) error {
+	if !server.IsNatsErr(rejection, server.JSStreamNameExistRestoreFailedErr) {
+		return rejection
+	}
+	return fmt.Errorf("%w; if this persists although no other restore of the stream is running, free its name: send an empty NATS request to %s",
+		rejection, fmt.Sprintf(server.JSApiStreamDeleteT, stream))
 }
 
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -183,9 +184,20 @@ func TestReloadOfTheUnitReportsTheOutcome(t *testing.T) {
 
 	// After an upgrade of the package, the process is still that of the release before.
 	earlier := exec.CommandContext(t.Context(), "sleep", "600")
-	require.NoError(t, earlier.Start())
+	startWithDefaultHangup(t, earlier)
 	out, err = reload(earlier.Process.Pid, "")
 	assert.NoError(t, err)
 	assert.Contains(t, out, "got SIGHUP")
 	assert.EqualError(t, earlier.Wait(), "signal: hangup")
+}
+
+// startWithDefaultHangup starts a command that SIGHUP ends, even if the tests run under nohup. A child inherits
+// that a signal is ignored, but gets the default action for one that its parent handles.
+func startWithDefaultHangup(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+
+	require.NoError(t, cmd.Start())
 }

@@ -71,9 +71,10 @@ func rabbitRetries(t *testing.T, h rabbitHost) {
 	require.NoError(t, err)
 	n.waitMoved("later", 1)
 
-	follow.Kill()
+	// RabbitMQ may never count the last reads of a connection that has ended.
 	wait.For(t, "the statistics show the command's read", func() bool {
 		return regexp.MustCompile(`"get":[1-9]`).MatchString(h.api("GET", "queues/VHOST/idle", ""))
 	})
+	follow.Kill()
 	require.Contains(t, h.emptiedQueues(n), "idle")
 }

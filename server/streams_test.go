@@ -170,13 +170,18 @@ func TestABackupLacksOnlyTheConsumerOfAStoppedNode(t *testing.T) {
 				}
 			}
 			lonely, lonelyErr := js.CreateOrUpdateConsumer(ctx, "orders", jetstream.ConsumerConfig{Durable: "lonely", Replicas: 1})
-			worker, workerErr := js.CreateOrUpdateConsumer(ctx, "orders", jetstream.ConsumerConfig{Durable: "worker", Replicas: 3})
-			if err := errors.Join(err, lonelyErr, workerErr); err != nil {
+			if err := errors.Join(err, lonelyErr); err != nil {
 				return err
 			}
 			holder = lonely.CachedInfo().Cluster.Leader
-			if worker.CachedInfo().AckFloor.Stream > 0 {
-				return nil
+
+			// An attempt that timed out may have taken the first message, and this one would acknowledge the second.
+			if err := js.DeleteConsumer(ctx, "orders", "worker"); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+				return err
+			}
+			worker, err := js.CreateConsumer(ctx, "orders", jetstream.ConsumerConfig{Durable: "worker", Replicas: 3})
+			if err != nil {
+				return err
 			}
 			m, err := worker.Next(jetstream.FetchContext(ctx))
 			if err != nil {

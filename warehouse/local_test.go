@@ -35,7 +35,10 @@ func localNodeOver(tb testing.TB, clk clock.Clock, over func(r replica.Replica) 
 	reg := state.NewRegistry()
 	warehousetest.Register(reg)
 	hub := watch.NewHub(watch.Options{})
-	m, err := state.Open(state.Options{Path: filepath.Join(tb.TempDir(), "state.db"), Registry: reg, Events: hub, Mode: state.Volatile})
+	m, err := state.Open(state.Options{
+		Path: filepath.Join(tb.TempDir(), "state.db"), Registry: reg, Events: hub, Mode: state.Volatile,
+		Config: state.Config{CloseTimeout: wait.Timeout}, // on a busy machine, the last commit of a large test takes seconds
+	})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -25,7 +25,6 @@ import (
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // Logs stores event logs, which are JetStream streams with the name of their topic.
@@ -336,7 +335,7 @@ func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api
 	maxMessages := cmp.Or(req.Max, defaultReadLimit)
 	page := &api.LogPage{Messages: []api.Message{}, Next: max(req.From, 1)}
 	source := l.newPuller(js, consumer)
-	if err := l.fillPage(ctx, source, maxMessages, page); err != nil || len(page.Messages) > 0 {
+	if err := source.fillPage(ctx, maxMessages, page); err != nil || len(page.Messages) > 0 {
 		return page, err
 	}
 	if err := checkPosition(ctx, js, req.Topic, req.From); err != nil {
@@ -353,20 +352,4 @@ func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api
 		return page, err
 	}
 	return page, checkReplica(ctx, js, consumer.CachedInfo())
-}
-
-// maxFetchBytes limits the size of one fetch. fillPage converts it into a message count.
-const maxFetchBytes = 2 * operation.MaxPageBytes
-
-// fillPage adds messages until the page is full or the consumer has no more.
-func (l *Logs) fillPage(ctx context.Context, source puller, maxMessages int, page *api.LogPage) error {
-	limit := operation.Page{Limit: maxMessages}
-	for !operation.IsPageFull(&limit, page.Messages) {
-		prevLen := len(page.Messages)
-		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.deps.MaxPayload, 1)), 1))
-		if err := source.fetchAvailable(ctx, n, page); err != nil || len(page.Messages) < prevLen+n {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
+	"nekoq/services/operation"
 )
 
 const (
@@ -29,7 +31,10 @@ const (
 	pullHeadroom = 64 << 10
 )
 
-var errSilentConsumer = errors.New("the consumer of the event log does not respond")
+var (
+	errSilentConsumer = errors.New("the consumer of the event log does not respond")
+	errExceedsPull    = errors.New("the next message is larger than the pull may be")
+)
 
 // puller gets messages from a pull consumer. The client's Fetch would end without an error after a timeout, on a
 // closed connection and at a message that is too large, which all look like the end of the log.
@@ -44,6 +49,33 @@ func (l *Logs) newPuller(js jetstream.JetStream, consumer jetstream.Consumer) pu
 	if l.external == nil {
 		// A log may have messages from a time when the limits were higher. The server would close the connection.
 		p.maxBytes = int(l.deps.MaxPending - pullHeadroom)
+	}
+	return p
+}
+
+// fillPage adds messages until the page is full or the consumer has no more. That usually takes one pull,
+// because each is a round trip to the consumer's node, which may be far away.
+func (p puller) fillPage(ctx context.Context, maxMessages int, page *api.LogPage) error {
+	maxBatch := cmp.Or(p.consumer.Config.MaxRequestBatch, maxMessages) // an external cluster may set a limit
+	limit := operation.Page{Limit: maxMessages}
+	for !operation.IsPageFull(&limit, page.Messages) {
+		prevLen := len(page.Messages)
+		batch := min(maxMessages-prevLen, maxBatch)
+		err := p.limitedTo(operation.MaxPageBytes).fetchAvailable(ctx, batch, page)
+		if errors.Is(err, errExceedsPull) { // a message that is larger than a page gets one of its own
+			return p.fetchAvailable(ctx, 1, page)
+		}
+		if err != nil || len(page.Messages) < prevLen+batch {
+			return err
+		}
+	}
+	return nil
+}
+
+// limitedTo returns a puller of the same consumer whose pulls have at most maxBytes.
+func (p puller) limitedTo(maxBytes int) puller {
+	if p.maxBytes == 0 || p.maxBytes > maxBytes {
+		p.maxBytes = maxBytes
 	}
 	return p
 }
@@ -121,7 +153,7 @@ func (p puller) errorOf(status nats.Header, page *api.LogPage) error {
 	case exceedsMaxBytes:
 		return errs.New(errs.FailedPrecond,
 			"the next message of event log %q has more than the %d bytes that this node can read; raise mq.max_message_bytes to the value with which it was published",
-			p.consumer.Stream, p.maxBytes)
+			p.consumer.Stream, p.maxBytes).Wrap(errExceedsPull)
 	case code == "503":
 		return embedded.StreamError(nats.ErrNoResponders)
 	default:

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 func (l *plainLog) puller(maxPending int64, from uint64) puller {
@@ -18,6 +20,54 @@ func (l *plainLog) puller(maxPending int64, from uint64) puller {
 	})
 	require.NoError(l.t, err)
 	return (&Logs{deps: Deps{MaxPending: maxPending}}).newPuller(l.js, consumer)
+}
+
+func TestAPageTakesAsFewPullsAsTheConsumerAllows(t *testing.T) {
+	const pageLen = 100
+	log := newPlainLog(t)
+	for range pageLen + 1 {
+		log.publish("", "a")
+	}
+
+	for maxBatch, wantPulls := range map[int]uint64{0: 1, 30: 4} {
+		consumer, err := log.js.CreateConsumer(t.Context(), "log", jetstream.ConsumerConfig{
+			AckPolicy: jetstream.AckNonePolicy, MaxRequestBatch: maxBatch,
+		})
+		require.NoError(t, err)
+		source := (&Logs{external: &externalCluster{}}).newPuller(log.js, consumer)
+
+		var page api.LogPage
+		sentBefore := log.js.Conn().Stats().OutMsgs
+		require.NoError(t, source.fillPage(t.Context(), pageLen, &page))
+		require.Len(t, page.Messages, pageLen)
+		require.EqualValues(t, pageLen+1, page.Next)
+		require.Equal(t, wantPulls, log.js.Conn().Stats().OutMsgs-sentBefore, "with a maximum batch of %d", maxBatch)
+	}
+}
+
+func TestAPageEndsAtItsSizeAndALargerMessageGetsItsOwn(t *testing.T) {
+	const overAThird = operation.MaxPageBytes/3 + 1
+	log := newPlainLog(t)
+	log.stop()
+	log.start(server.MAX_PENDING_SIZE)
+	for _, size := range []int{overAThird, overAThird, overAThird, operation.MaxPageBytes + 1, 1, 1} {
+		log.publish("", strings.Repeat("a", size))
+	}
+
+	var pages [][]string
+	for from := uint64(1); from <= 6; {
+		var page api.LogPage
+		require.NoError(t, log.puller(server.MAX_PENDING_SIZE, from).fillPage(t.Context(), 10, &page))
+		require.NotEmpty(t, page.Messages)
+
+		var ids []string
+		for _, m := range page.Messages {
+			ids = append(ids, m.ID)
+		}
+		pages = append(pages, ids)
+		from = page.Next
+	}
+	require.Equal(t, [][]string{{"1", "2"}, {"3"}, {"4"}, {"5", "6"}}, pages)
 }
 
 func TestAMessageAboveALoweredLimitIsAnError(t *testing.T) {
@@ -31,12 +81,12 @@ func TestAMessageAboveALoweredLimitIsAnError(t *testing.T) {
 
 	for _, from := range []uint64{1, 2, 4} {
 		var page api.LogPage
-		require.NoError(t, log.puller(maxPending, from).fetchAvailable(t.Context(), 10, &page))
+		require.NoError(t, log.puller(maxPending, from).fillPage(t.Context(), 10, &page))
 		require.Len(t, page.Messages, 1)
 		require.Equal(t, from+1, page.Next)
 	}
 
-	err := log.puller(maxPending, 3).fetchAvailable(t.Context(), 10, &api.LogPage{})
+	err := log.puller(maxPending, 3).fillPage(t.Context(), 10, &api.LogPage{})
 	require.Equal(t, errs.FailedPrecond, errs.CodeOf(err))
 	require.ErrorContains(t, err, "mq.max_message_bytes")
 	require.True(t, log.js.Conn().IsConnected())

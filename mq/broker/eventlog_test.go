@@ -76,6 +76,39 @@ func TestEventLogs(t *testing.T) {
 	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
 }
 
+func TestAnEmptyReadSinceATimeContinuesAfterTheOlderMessages(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
+	call(n, &api.Publish, publication("events", "paid"))
+	old := call(n, &api.ReadLog, &api.LogRequest{Topic: "events"}).Messages[0]
+	since := old.Published.Add(time.Nanosecond)
+
+	page := call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Since: since})
+	require.Empty(t, page.Messages)
+	require.EqualValues(t, 2, page.Next)
+
+	// The page is also empty if the newer messages have other keys.
+	call(n, &api.Publish, publication("events", "sent"))
+	page = call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Since: since, Key: "paid", Wait: operation.Duration(time.Millisecond)})
+	require.Empty(t, page.Messages)
+
+	call(n, &api.Publish, publication("events", "paid"))
+	page = call(n, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next, Key: "paid"})
+	require.Len(t, page.Messages, 1)
+	require.Equal(t, "3", page.Messages[0].ID)
+}
+
+func TestAReadWithAMalformedKeyPatternIsRejected(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
+	for _, key := range []string{"a b", "a..b", ".a", "a.", ">.a", "a\r\nb"} {
+		_, err := client.Call(t.Context(), n.client, &api.ReadLog, &api.LogRequest{Topic: "events", Key: key})
+		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), "key %q: %v", key, err)
+	}
+}
+
 // Requests for event logs leave nothing behind in the server.
 func TestEventLogsKeepNoSubscriptions(t *testing.T) {
 	t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -288,6 +289,9 @@ const (
 
 // Read returns a page of an event log.
 func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
+	if req.Key != "" && !server.IsValidSubject(req.Key) {
+		return nil, errs.Invalid("key", req.Key, "dot-separated words without spaces, with * for one word and > for all remaining words")
+	}
 	js, err := l.jetStream(req.Topic)
 	if err != nil {
 		return nil, err
@@ -343,6 +347,11 @@ func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api
 	}
 	if err := checkReplica(ctx, js, consumer.CachedInfo()); err != nil {
 		return nil, err
+	}
+	if !req.Since.IsZero() {
+		if page.Next, err = positionSince(ctx, js, consumer.CachedInfo(), req.Since); err != nil {
+			return nil, err
+		}
 	}
 	if req.Wait == 0 {
 		return page, nil

@@ -38,6 +38,19 @@ func (l *Logs) firstPosition(ctx context.Context) (uint64, error) {
 	})
 }
 
+// positionSince returns the position at which to continue if a new consumer has found no message since a time.
+// It asks the leader, because the consumer's replica may still lack some of the older messages.
+func positionSince(ctx context.Context, js jetstream.JetStream, consumer *jetstream.ConsumerInfo, since time.Time) (uint64, error) {
+	stream, err := js.Stream(ctx, consumer.Stream)
+	if err != nil {
+		return 0, embedded.StreamError(err)
+	}
+	if log := stream.CachedInfo().State; log.LastTime.Before(since) {
+		return log.LastSeq + 1, nil
+	}
+	return consumer.Delivered.Stream + 1, nil
+}
+
 // checkPosition rejects a position beyond that of a log's next message. Its reader would silently miss all
 // messages until the log has reached it.
 func checkPosition(ctx context.Context, js jetstream.JetStream, topic string, from uint64) error {

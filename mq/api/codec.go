@@ -214,7 +214,7 @@ func toUnixNano(t time.Time) uint64 {
 	if t.IsZero() {
 		return 0
 	}
-	return uint64(max(t.UnixNano(), 1))
+	return uint64(max(record.UnixNano(t), 1))
 }
 
 func fromUnixNano(n uint64) time.Time {

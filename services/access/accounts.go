@@ -105,7 +105,7 @@ func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration)
 
 	k := accesstable.AccountKey{ID: id, Account: account, Sealed: encrypted}
 	if ttl > 0 {
-		k.Expires = s.clock.Now().Add(ttl).UnixNano()
+		k.Expires = record.UnixNano(s.clock.Now().Add(ttl))
 	}
 	if k.Creator, err = s.credentialOf(ctx); err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -142,6 +143,19 @@ func TestATokenCreatesNoneThatOutlivesIt(t *testing.T) {
 			require.Equal(t, isLimited, child.Expires.Equal(parent.Expires), "%s, %s", user, ttl)
 		}
 	}
+}
+
+func TestTheLongestLifetimeEndsInTheFuture(t *testing.T) {
+	f := newRevokeFixture(t)
+	f.addUser("service/ci", "team")
+	root := f.request("root", "")
+
+	token := f.token(root, api.CreateTokenRequest{User: "ann", TTL: math.MaxInt64})
+	require.Equal(t, 2262, token.Expires.Year())
+
+	key, err := f.service.createKey(root, &api.CreateKeyRequest{Service: "ci", TTL: math.MaxInt64})
+	require.NoError(t, err)
+	require.Equal(t, 2262, key.Expires.Year())
 }
 
 func TestAUsersOwnTokensAreLimited(t *testing.T) {

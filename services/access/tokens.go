@@ -91,7 +91,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	text, id, hash := credentials.NewToken()
 	t := accesstable.Token{ID: id, Hash: hash, User: user, Name: req.Name, Rules: req.Rules}
 	if req.TTL > 0 {
-		t.Expires = s.clock.Now().Add(time.Duration(req.TTL)).UnixNano()
+		t.Expires = record.UnixNano(s.clock.Now().Add(time.Duration(req.TTL)))
 	}
 	if !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
 		if err := limitOwnFilters(rules); err != nil {

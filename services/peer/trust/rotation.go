@@ -9,6 +9,7 @@ import (
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/pki"
+	"nekoq/services/record"
 	"nekoq/services/seal"
 )
 
@@ -84,7 +85,7 @@ func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next 
 	}
 
 	kept := next.Authorities[:0]
-	retireAt := now.Add(t.KeepOld).UnixNano() // also caps CAs of earlier rotations: a thief has their keys too
+	retireAt := record.UnixNano(now.Add(t.KeepOld)) // also caps CAs of earlier rotations: a thief has their keys too
 	for _, a := range next.Authorities {
 		switch {
 		case pinOf(a) != newest && (a.Leaves == 0 || a.Leaves > retireAt):

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -72,6 +73,13 @@ func TestStepsWaitForAllMembers(t *testing.T) {
 	require.Equal(t, now.Add(time.Hour).UnixNano(), next.Authorities[0].Leaves)
 	require.Zero(t, next.Authorities[1].Leaves)
 	_, changed, _ = Next(next, members, now.Add(59*time.Minute))
+	require.False(t, changed)
+
+	// A period that ends after the year 2262 does not wrap around into the past.
+	lasting := trust
+	lasting.KeepOld = math.MaxInt64
+	lasting, _, _ = Next(lasting, members, now)
+	_, changed, _ = Next(lasting, members, now.AddDate(100, 0, 0))
 	require.False(t, changed)
 
 	// After a theft it does not stay as long as it was promised.

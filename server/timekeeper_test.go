@@ -177,6 +177,7 @@ func TestClockBackEndsTheHoldAndKeepsAuditQueriesRight(t *testing.T) {
 		tomorrow := time.Now().Add(24 * time.Hour)
 		require.Equal(t, []string{"ahead"}, n.audit(auditapi.Filter{Since: tomorrow}))
 		require.Equal(t, []string{"after", "before"}, n.audit(auditapi.Filter{Until: tomorrow}))
+		require.Empty(t, n.audit(auditapi.Filter{Until: time.Unix(0, 0)}))
 		rec := httptest.NewRecorder()
 		n.Handler().ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), "GET",
 			strings.TrimPrefix(auditapi.Export.Route, "GET ")+"?kind=key&until="+tomorrow.UTC().Format(time.RFC3339), nil))

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -186,7 +187,7 @@ func parseHead(text string) (h table.Head, err error) {
 // matcher applies a filter to entries.
 type matcher struct {
 	*api.Filter
-	since, until int64           // Unix milliseconds; 0 for none
+	since, until int64           // Unix milliseconds
 	actions      map[string]bool // for each action seen so far, whether it matches
 }
 
@@ -198,7 +199,7 @@ func checkFilter(f *api.Filter) error {
 }
 
 func newMatcher(f *api.Filter) matcher {
-	m := matcher{Filter: f, actions: map[string]bool{}}
+	m := matcher{Filter: f, until: math.MaxInt64, actions: map[string]bool{}}
 	if !f.Since.IsZero() {
 		m.since = f.Since.UnixMilli()
 	}
@@ -209,7 +210,7 @@ func newMatcher(f *api.Filter) matcher {
 }
 
 func (m *matcher) isBefore(l *table.Line) bool { return l.Time < m.since }
-func (m *matcher) isAfter(l *table.Line) bool  { return m.until != 0 && l.Time >= m.until }
+func (m *matcher) isAfter(l *table.Line) bool  { return l.Time >= m.until }
 
 func (m *matcher) match(l *table.Line) bool {
 	return m.matchAction(l.Action) &&

@@ -324,6 +324,9 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 			api.MaxBackfill, resp.Times[api.MaxBackfill-1].At.Format(time.RFC3339)).
 			With(errs.Detail{Field: "until", Limit: strconv.Itoa(api.MaxBackfill)})
 	}
+	if len(resp.Times) > 0 && resp.Times[0].At.Unix() < 0 { // a run stores its scheduled time without a sign
+		return nil, errs.Invalid("from", req.From.Format(time.RFC3339), "a time in 1970 or later")
+	}
 	if req.DryRun || len(resp.Times) == 0 {
 		return resp, nil
 	}

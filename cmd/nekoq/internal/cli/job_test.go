@@ -143,6 +143,9 @@ func TestJobsRunByCommand(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.out), &filled), r.errOut)
 	require.Len(t, filled.Times, 2)
 	require.Empty(t, filled.Runs)
+
+	r = s.run("", "job", "backfill", "report", "--from", "1969-12-01", "--until", "1970-01-10")
+	require.Contains(t, r.errOut, "want a time in 1970 or later")
 }
 
 // Each error is reported with its location, and nothing is changed.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -340,10 +341,15 @@ func setText(v reflect.Value, text string) (value any, want string) {
 		v = v.Elem()
 	}
 	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
-		if err := u.UnmarshalText([]byte(text)); err != nil {
+		err := u.UnmarshalText([]byte(text))
+		switch {
+		case err == nil:
+			return text, ""
+		case v.Type() == reflect.TypeFor[time.Time]():
+			return nil, "a time such as 2026-12-24T18:00:00Z, with the + of an offset encoded as %2B"
+		default:
 			return nil, err.Error()
 		}
-		return text, ""
 	}
 
 	switch v.Kind() {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
@@ -124,6 +125,24 @@ func TestBadInput(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAMalformedTimeInTheQueryGetsAnExample(t *testing.T) {
+	type period struct {
+		Since time.Time `json:"since,omitzero"`
+	}
+	s := newServer(t, testConfig(), Deps{})
+	serve(s, "period", "GET /v1/period", func(_ context.Context, in *period) (*period, error) { return in, nil })
+
+	for since, want := range map[string]string{
+		"yesterday":                   "want a time such as 2026-12-24T18:00:00Z",
+		"2027-01-04T10:00:00+01:00":   "encoded as %2B",
+		"2027-01-04T10:00:00%2B01:00": `"since":"2027-01-04T10:00:00+01:00"`,
+	} {
+		if rec := call(s, "GET", "/v1/period?since="+since, ""); !strings.Contains(rec.Body.String(), want) {
+			t.Errorf("%s: %d %s", since, rec.Code, rec.Body)
+		}
 	}
 }
 

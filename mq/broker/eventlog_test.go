@@ -1,9 +1,11 @@
 package broker_test
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
+	"sync"
 	"testing"
 	"time"
 
@@ -97,6 +99,44 @@ func TestAnEmptyReadSinceATimeContinuesAfterTheOlderMessages(t *testing.T) {
 	page = call(n, &api.ReadLog, &api.LogRequest{Topic: "events", From: page.Next, Key: "paid"})
 	require.Len(t, page.Messages, 1)
 	require.Equal(t, "3", page.Messages[0].ID)
+}
+
+func TestAReadSinceADistantTimeIsRight(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
+	call(n, &api.Publish, publication("events", "paid"))
+
+	for year, want := range map[int]int{1500: 1, 1970: 1, 2300: 0, 9999: 0} {
+		since := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		require.Len(t, call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Since: since}).Messages, want, "since %d", year)
+	}
+}
+
+func TestAReadSinceAFutureTimeSkipsWhatIsPublishedBefore(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
+
+	ctx, stop := context.WithCancel(t.Context())
+	var publisher sync.WaitGroup
+	defer publisher.Wait()
+	defer stop()
+	publisher.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = client.Call(ctx, n.client, &api.Publish, publication("events", "paid")) // the last one is canceled
+		}
+	})
+
+	for _, wait := range []time.Duration{0, 20 * time.Millisecond} {
+		req := &api.LogRequest{Topic: "events", Since: time.Now().Add(time.Hour), Wait: operation.Duration(wait)}
+		require.Empty(t, call(n, &api.ReadLog, req).Messages)
+	}
+
+	soon := time.Now().Add(50 * time.Millisecond)
+	page := call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Since: soon, Wait: operation.Duration(30 * time.Second)})
+	require.NotEmpty(t, page.Messages)
+	require.False(t, page.Messages[0].Published.Before(soon))
 }
 
 func TestAReadWithAMalformedKeyPatternIsRejected(t *testing.T) {

@@ -10563,7 +10563,7 @@ export interface MqLogReadInput {
   topic: string;
   /** Position to start at. If from and since are omitted, reading starts at the oldest message. A position beyond that of the next message is rejected. */
   from?: number;
-  /** Start at the first message published at or after this time. */
+  /** Start at the first message published at or after this time. It applies only if from is omitted. */
   since?: string;
   /** Return only messages whose routing key matches this pattern, such as order.* */
   key?: string;

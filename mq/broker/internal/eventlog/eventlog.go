@@ -26,6 +26,8 @@ import (
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/services/record"
 )
 
 // Logs stores event logs, which are JetStream streams with the name of their topic.
@@ -299,15 +301,38 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.Wait)+embedded.StreamTimeout)
 	defer cancel()
 
+	req = awaitStart(ctx, *req)
+
 	// JetStream puts each consumer on a random replica.
 	for attempt := range maxReadAttempts {
 		page, err := l.readReplica(ctx, js, req)
+		if err == nil {
+			// A consumer whose start time is still in the future delivers whatever is published next.
+			page.Messages = slices.DeleteFunc(page.Messages, func(m api.Message) bool { return m.Published.Before(req.Since) })
+			return page, nil
+		}
 		if !errors.Is(err, errReplicaBehind) {
-			return page, err
+			return nil, err
 		}
 		sleep.For(ctx, backoff.Delay(time.Millisecond, 200*time.Millisecond, attempt))
 	}
 	return nil, errs.New(errs.Unavailable, "the replicas of event log %q that were asked lack its newest messages; try again", req.Topic)
+}
+
+// awaitStart spends the wait of a request until its start time has come, and returns the request that remains.
+// That has either a start position or a start time, which JetStream can compare in Unix nanoseconds.
+func awaitStart(ctx context.Context, req api.LogRequest) *api.LogRequest {
+	if req.From > 0 || req.Since.IsZero() {
+		req.Since = time.Time{}
+		return &req
+	}
+
+	req.Since = time.Unix(0, record.UnixNano(req.Since))
+	if pause := min(time.Until(req.Since), time.Duration(req.Wait)); pause > 0 {
+		sleep.For(ctx, pause)
+		req.Wait -= operation.Duration(pause)
+	}
+	return &req
 }
 
 // readReplica reads through a temporary consumer. It fails with errReplicaBehind instead of returning a wrong empty page.

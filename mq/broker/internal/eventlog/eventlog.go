@@ -34,6 +34,7 @@ import (
 type Logs struct {
 	ctx      context.Context // canceled when the broker drains
 	deps     Deps
+	pulls    *pullBudget
 	external *externalCluster // nil if the embedded server stores the event logs
 }
 
@@ -54,7 +55,7 @@ type Deps struct {
 
 // New returns the event logs of a node. Their background work ends with ctx.
 func New(ctx context.Context, deps Deps) *Logs {
-	return &Logs{ctx: ctx, deps: deps}
+	return &Logs{ctx: ctx, deps: deps, pulls: newPullBudget(deps.MaxPending)}
 }
 
 // jetStream returns the JetStream client for an event log, which is connected to the external cluster or
@@ -320,10 +321,9 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 }
 
 // awaitStart spends the wait of a request until its start time has come, and returns the request that remains.
-// That has either a start position or a start time, which JetStream can compare in Unix nanoseconds.
+// JetStream compares that time in Unix nanoseconds, so it must be within their range.
 func awaitStart(ctx context.Context, req api.LogRequest) *api.LogRequest {
-	if req.From > 0 || req.Since.IsZero() {
-		req.Since = time.Time{}
+	if req.Since.IsZero() {
 		return &req
 	}
 
@@ -382,8 +382,12 @@ func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api
 		return page, nil
 	}
 
-	if err := source.fetch(ctx, 1, time.Duration(req.Wait), page); err != nil || len(page.Messages) > 0 {
-		return page, err
+	isAvailable, err := source.awaitMessage(ctx, time.Duration(req.Wait))
+	if err != nil {
+		return nil, err
+	}
+	if isAvailable {
+		return page, source.fillPage(ctx, maxMessages, page)
 	}
 	return page, checkReplica(ctx, js, consumer.CachedInfo())
 }

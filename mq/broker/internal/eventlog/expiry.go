@@ -96,7 +96,7 @@ func (l *Logs) Expire(ctx context.Context, name string) error {
 		more = len(page.Messages) == defaultReadLimit && page.Next <= info.State.LastSeq
 		for i := range page.Messages {
 			if m := &page.Messages[i]; !m.Published.After(cutoff) {
-				lastOld, _ = strconv.ParseUint(m.ID, 10, 64) // addToPage has formatted it
+				lastOld, _ = strconv.ParseUint(m.ID, 10, 64) // decodeMessage has formatted it
 			} else if isYoung(m.Published) {
 				more = false
 				break

@@ -41,11 +41,12 @@ var (
 type puller struct {
 	conn     *nats.Conn
 	consumer *jetstream.ConsumerInfo
+	budget   *pullBudget
 	maxBytes int // of one pull, or 0 for any size
 }
 
 func (l *Logs) newPuller(js jetstream.JetStream, consumer jetstream.Consumer) puller {
-	p := puller{conn: js.Conn(), consumer: consumer.CachedInfo()}
+	p := puller{conn: js.Conn(), consumer: consumer.CachedInfo(), budget: l.pulls}
 	if l.external == nil {
 		// A log may have messages from a time when the limits were higher. The server would close the connection.
 		p.maxBytes = int(l.deps.MaxPending - pullHeadroom)
@@ -57,11 +58,12 @@ func (l *Logs) newPuller(js jetstream.JetStream, consumer jetstream.Consumer) pu
 // because each is a round trip to the consumer's node, which may be far away.
 func (p puller) fillPage(ctx context.Context, maxMessages int, page *api.LogPage) error {
 	maxBatch := cmp.Or(p.consumer.Config.MaxRequestBatch, maxMessages) // an external cluster may set a limit
+	maxBytes := int(min(operation.MaxPageBytes, p.budget.size))
 	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
 		prevLen := len(page.Messages)
 		batch := min(maxMessages-prevLen, maxBatch)
-		err := p.limitedTo(operation.MaxPageBytes).fetchAvailable(ctx, batch, page)
+		err := p.limitedTo(maxBytes).fetchAvailable(ctx, batch, page)
 		if errors.Is(err, errExceedsPull) { // a message that is larger than a page gets one of its own
 			return p.fetchAvailable(ctx, 1, page)
 		}
@@ -85,7 +87,7 @@ func (p puller) limitedTo(maxBytes int) puller {
 func (p puller) fetchAvailable(ctx context.Context, maxMessages int, page *api.LogPage) error {
 	const maxRetries = 10 // about a second in all
 	for retries := 0; ; retries++ {
-		err := p.fetch(ctx, maxMessages, 0 /* wait */, page)
+		err := p.fetch(ctx, maxMessages, page)
 		if !errors.Is(err, nats.ErrNoResponders) || retries == maxRetries {
 			return err
 		}
@@ -93,64 +95,86 @@ func (p puller) fetchAvailable(ctx context.Context, maxMessages int, page *api.L
 	}
 }
 
-// fetch adds up to maxMessages to page.
-func (p puller) fetch(ctx context.Context, maxMessages int, wait time.Duration, page *api.LogPage) error {
+// fetch adds up to maxMessages to page. If they do not all fit, the consumer has skipped the rest.
+func (p puller) fetch(ctx context.Context, maxMessages int, page *api.LogPage) error {
+	release, err := p.budget.acquire(ctx, p.maxBytes)
+	if err != nil {
+		return err
+	}
+	defer release() // once the request's memory covers the messages
+
+	messages, err := p.pull(ctx, maxMessages, 0 /* wait */)
+	pageHasMessages := len(page.Messages)+len(messages) > 0
+	if err != nil && !(errors.Is(err, errExceedsPull) && pageHasMessages) {
+		return err
+	}
+	return addToPage(ctx, page, messages)
+}
+
+// awaitMessage reports whether a message becomes available within wait. It needs no budget, however many readers
+// wait: its pull is too small for any message, so the consumer only reports that there is one.
+func (p puller) awaitMessage(ctx context.Context, wait time.Duration) (isAvailable bool, err error) {
+	_, err = p.limitedTo(1).pull(ctx, 1, wait)
+	if errors.Is(err, errExceedsPull) {
+		return true, nil
+	}
+	return false, err
+}
+
+// pull sends one request to the consumer. With errExceedsPull, it also returns the messages that did fit.
+func (p puller) pull(ctx context.Context, maxMessages int, wait time.Duration) ([]*nats.Msg, error) {
 	responses := make(chan *nats.Msg, maxMessages+1) // and a status
 	subscription, err := p.conn.ChanSubscribe(p.conn.NewInbox(), responses)
 	if err != nil {
-		return embedded.StreamError(err)
+		return nil, embedded.StreamError(err)
 	}
 	defer func() { _ = subscription.Unsubscribe() }() // it fails only if the connection is closed
 
 	req, err := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: maxMessages, MaxBytes: p.maxBytes, Expires: wait, NoWait: wait == 0})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	subject := fmt.Sprintf(server.JSApiRequestNextT, p.consumer.Stream, p.consumer.Name)
 	if err := p.conn.PublishRequest(subject, subscription.Subject, req); err != nil {
-		return embedded.StreamError(err)
+		return nil, embedded.StreamError(err)
 	}
 
 	silence := time.NewTimer(wait + pullTimeout)
 	defer silence.Stop()
+	var messages []*nats.Msg
 	receivedBytes := 0
 	for range maxMessages {
 		var m *nats.Msg
 		select {
 		case m = <-responses:
 		case <-silence.C:
-			return embedded.StreamError(errSilentConsumer)
+			return nil, embedded.StreamError(errSilentConsumer)
 		case <-ctx.Done():
-			return errs.From(ctx.Err())
+			return nil, errs.From(ctx.Err())
 		}
 
 		if m.Reply == "" { // a stored message may have a status too
-			return p.errorOf(m.Header, page)
+			return messages, p.errorOf(m.Header)
 		}
-		if err := addToPage(ctx, page, m); err != nil {
-			return err
-		}
+		messages = append(messages, m)
 
 		receivedBytes += m.Size()
 		if receivedBytes == p.maxBytes { // no status follows
-			return nil
+			break
 		}
 		silence.Reset(wait + pullTimeout)
 	}
-	return nil
+	return messages, nil
 }
 
-// errorOf returns the error for the status that has ended a pull, or nil if page is a correct result.
-func (p puller) errorOf(status nats.Header, page *api.LogPage) error {
+// errorOf returns the error for the status that has ended a pull, or nil if there are no more messages.
+func (p puller) errorOf(status nats.Header) error {
 	code := status.Get("Status")
 	description := status.Get("Description")
-	exceedsMaxBytes := code == "409" && strings.Contains(description, "Exceeds MaxBytes")
 	switch {
-	case code == "404", code == "408": // there are no more messages
+	case code == "404", code == "408":
 		return nil
-	case exceedsMaxBytes && len(page.Messages) > 0:
-		return nil
-	case exceedsMaxBytes:
+	case code == "409" && strings.Contains(description, "Exceeds MaxBytes"):
 		return errs.New(errs.FailedPrecond,
 			"the next message of event log %q has more than the %d bytes that this node can read; raise mq.max_message_bytes to the value with which it was published",
 			p.consumer.Stream, p.maxBytes).Wrap(errExceedsPull)
@@ -161,21 +185,43 @@ func (p puller) errorOf(status nats.Header, page *api.LogPage) error {
 	}
 }
 
-func addToPage(ctx context.Context, page *api.LogPage, m *nats.Msg) error {
+// addToPage adds messages until the page is full, or the node has no more memory for it. It does not wait for
+// memory, because the messages already occupy some.
+func addToPage(ctx context.Context, page *api.LogPage, messages []*nats.Msg) error {
+	pageBytes := memory.SizeOf(page.Messages)
+	for _, m := range messages {
+		if pageBytes >= operation.MaxPageBytes { // messages with many headers grow as they are decoded
+			return nil
+		}
+		message, position, err := decodeMessage(m)
+		if err != nil {
+			return err
+		}
+
+		pageBytes += memory.SizeOf(&message)
+		if err := memory.FromContext(ctx).Cover(pageBytes); err != nil {
+			if len(page.Messages) > 0 {
+				return nil
+			}
+			return err
+		}
+		page.Messages = append(page.Messages, message)
+		page.Next = position + 1
+	}
+	return nil
+}
+
+func decodeMessage(m *nats.Msg) (message api.Message, position uint64, err error) {
 	meta, err := m.Metadata()
 	if err != nil {
-		return err
-	}
-	if err := memory.Reserve(ctx, len(m.Data)); err != nil {
-		return err
+		return message, 0, err
 	}
 
+	position = meta.Sequence.Stream
 	topic, key := protocol.CutTopic(m.Subject)
 	headers, content := protocol.DecodeFromTopic(m.Header, m.Data)
-	page.Messages = append(page.Messages, api.Message{
-		ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Header.Get(protocol.HeaderID),
+	return api.Message{
+		ID: strconv.FormatUint(position, 10), Topic: topic, Key: key, UniqueID: m.Header.Get(protocol.HeaderID),
 		Headers: headers, Published: meta.Timestamp.UTC(), Content: content,
-	})
-	page.Next = meta.Sequence.Stream + 1
-	return nil
+	}, position, nil
 }

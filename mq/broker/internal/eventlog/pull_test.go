@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -8,9 +9,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"nekoq/mq/api"
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	"nekoq/services/operation"
 )
 
@@ -19,7 +22,7 @@ func (l *plainLog) puller(maxPending int64, from uint64) puller {
 		AckPolicy: jetstream.AckNonePolicy, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
 	})
 	require.NoError(l.t, err)
-	return (&Logs{deps: Deps{MaxPending: maxPending}}).newPuller(l.js, consumer)
+	return New(l.t.Context(), Deps{MaxPending: maxPending}).newPuller(l.js, consumer)
 }
 
 func TestAPageTakesAsFewPullsAsTheConsumerAllows(t *testing.T) {
@@ -34,7 +37,7 @@ func TestAPageTakesAsFewPullsAsTheConsumerAllows(t *testing.T) {
 			AckPolicy: jetstream.AckNonePolicy, MaxRequestBatch: maxBatch,
 		})
 		require.NoError(t, err)
-		source := (&Logs{external: &externalCluster{}}).newPuller(log.js, consumer)
+		source := (&Logs{external: &externalCluster{}, pulls: newPullBudget(server.MAX_PENDING_SIZE)}).newPuller(log.js, consumer)
 
 		var page api.LogPage
 		sentBefore := log.js.Conn().Stats().OutMsgs
@@ -106,6 +109,57 @@ func TestAStoredStatusDoesNotEndAPage(t *testing.T) {
 	require.NoError(t, p.fetchAvailable(t.Context(), 10, &page))
 	require.Len(t, page.Messages, 2)
 
-	require.NoError(t, p.fetch(t.Context(), 1, time.Millisecond, &page))
+	require.NoError(t, p.fetch(t.Context(), 1, &page))
 	require.Len(t, page.Messages, 2)
+}
+
+func TestManyReadersDoNotOverflowTheSharedConnection(t *testing.T) {
+	const maxPending = 1 << 20
+	log := newPlainLog(t)
+	log.stop()
+	log.start(maxPending)
+	logs := New(t.Context(), Deps{MaxPending: maxPending})
+
+	var readers errgroup.Group
+	for range 50 {
+		consumer, err := log.js.CreateConsumer(t.Context(), "log", jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy})
+		require.NoError(t, err)
+		source := logs.newPuller(log.js, consumer)
+		readers.Go(func() error {
+			if isAvailable, err := source.awaitMessage(t.Context(), time.Minute); !isAvailable {
+				return fmt.Errorf("no message is available: %w", err)
+			}
+			var page api.LogPage
+			if err := source.fillPage(t.Context(), 10, &page); len(page.Messages) != 1 {
+				return fmt.Errorf("got %d messages: %w", len(page.Messages), err)
+			}
+			return nil
+		})
+	}
+
+	log.publish("", strings.Repeat("a", maxPending/4))
+	require.NoError(t, readers.Wait())
+}
+
+func TestAPageEndsEarlyWhenMemoryIsShort(t *testing.T) {
+	const messageBytes = 100 << 10
+	log := newPlainLog(t)
+	for range 5 {
+		log.publish("", strings.Repeat("a", messageBytes))
+	}
+	budget := memory.NewBudget(memory.Copies * messageBytes * 5 / 2)
+	read := func() (page api.LogPage, err error) {
+		ctx := memory.NewContext(t.Context(), &memory.Account{Budget: budget})
+		err = log.puller(1<<20, 1).fillPage(ctx, 10, &page)
+		return page, err
+	}
+
+	page, err := read()
+	require.NoError(t, err)
+	require.Len(t, page.Messages, 2)
+	require.EqualValues(t, 3, page.Next)
+
+	// An empty page would look like the end of the log.
+	_, err = read()
+	require.ErrorIs(t, err, memory.ErrBusy)
 }

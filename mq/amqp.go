@@ -15,6 +15,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/record"
 )
 
 // GetAMQP returns the address of this node's AMQP listener.
@@ -59,7 +60,7 @@ func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {
 		out.Overflow = topology.OverflowNames[q.Overflow]
 	}
 	if q.MessageTTL != nil {
-		out.MessageTTL = new(operation.Duration(duration(*q.MessageTTL)))
+		out.MessageTTL = new(operation.Duration(record.Duration(*q.MessageTTL)))
 	}
 	return out
 }

@@ -95,19 +95,19 @@ func (l *timerLoop) leadOnce(ctx context.Context, available *availability.Tracke
 
 	hasCleaned := cleanup != nil && l.succeeded(ctx, l.proposeAsNode(ctx, cleanupKind, cleanup))
 	if payload == nil {
-		return hasCleaned, duration(left)
+		return hasCleaned, record.Duration(left)
 	}
 
 	// Without room for messages, the timers fire and dead letters wait. Each tick tries to forward those again.
 	err = l.proposeAsNode(ctx, kind, payload)
 	if timers, ok := payload.(*queuetable.FireTimers); ok && errs.Has(err, errs.StorageFull) {
 		if !hasDue || due > now {
-			return hasCleaned, duration(left)
+			return hasCleaned, record.Duration(left)
 		}
 		timers.HoldsForwards = true
 		err = l.proposeAsNode(ctx, kind, timers)
 	}
-	return l.succeeded(ctx, err), duration(left)
+	return l.succeeded(ctx, err), record.Duration(left)
 }
 
 // nextLeaderCommand returns the command that the leader should propose at now, in Unix milliseconds. The

@@ -67,7 +67,7 @@ func (n *testNode) publish(size int, delay time.Duration) {
 	message, err := encodeMessage(&api.NewMessage{Content: api.Content{Data: make([]byte, size)}}, topicRules)
 	require.NoError(n.t, err)
 
-	p := queuetable.Publish{Topic: "orders", After: millis(delay), Messages: [][]byte{message}}
+	p := queuetable.Publish{Topic: "orders", After: record.Millis(delay), Messages: [][]byte{message}}
 	_, err = replica.Submit(n.t.Context(), n.replica, queuetable.KindPublish, p.Encode())
 	require.NoError(n.t, err)
 }

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -127,7 +128,7 @@ func toAPIQueuedMessage(w *queuetable.QueuedMessage) (*api.Message, error) {
 	message.Holder = &api.Holder{
 		Member:  w.Hold.Member,
 		Since:   fromUnixMillis(w.Hold.Since),
-		Left:    operation.Duration(duration(w.Left)),
+		Left:    operation.Duration(record.Duration(w.Left)),
 		Resting: w.Hold.Requeued,
 	}
 	return message, nil

@@ -273,7 +273,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 	// For an unknown group, submit the command anyway: the applier returns the right error.
 	// A queue with x-expires needs the command too, as proof that it is in use.
 	queue, _ := p.set.topology().GetQueue(p.key.queue)
-	expires := duration(queue.Expires())
+	expires := record.Duration(queue.Expires())
 	mayDeliver := next.ready && next.quota > 0
 	needsCommand := next.turn.Join || !found || expires > 0
 	if mayDeliver || needsCommand || p.anyNonBlocking(waiting) {
@@ -336,7 +336,7 @@ func (p *pool) readGroup() (groupState, error) {
 	}
 
 	if recheckMillis > 0 {
-		g.recheckIn = duration(recheckMillis)
+		g.recheckIn = record.Duration(recheckMillis)
 	}
 	g.rotates = view.ClusterVersion() >= clusterversion.PoolRotation
 	g.isolates = view.ClusterVersion() >= clusterversion.PrefetchedMessages

@@ -175,7 +175,7 @@ func (s *Service) encodePublish(req *api.PublishRequest, originals []*stored.Ori
 	p := queuetable.Publish{
 		Topic:    req.Topic,
 		Producer: req.Producer,
-		After:    millis(time.Duration(req.Delay)),
+		After:    record.Millis(time.Duration(req.Delay)),
 		Messages: make([][]byte, len(req.Messages)),
 	}
 	if !req.At.IsZero() {
@@ -280,7 +280,7 @@ func toStoredMessage(m *api.NewMessage, rules messageRules) (stored.Message, err
 
 	return stored.Message{
 		Key: m.Key, UniqueID: m.ID, Reply: m.ReplyTo, Priority: uint8(m.Priority),
-		TTL: millis(time.Duration(m.TTL)), Headers: storedHeaders(m.Headers), Data: m.Bytes(),
+		TTL: record.Millis(time.Duration(m.TTL)), Headers: storedHeaders(m.Headers), Data: m.Bytes(),
 	}, nil
 }
 
@@ -347,9 +347,10 @@ func parseIDs(texts []string, maxIDs int) ([]stored.ID, error) {
 
 func itoa[N ~int | ~int64 | ~uint64](n N) string { return fmt.Sprint(n) }
 
-func millis(d time.Duration) uint64      { return uint64((d + time.Millisecond - 1) / time.Millisecond) }
-func duration(ms uint64) time.Duration   { return time.Duration(ms) * time.Millisecond }
-func fromUnixMillis(ms uint64) time.Time { return time.UnixMilli(int64(ms)).UTC() }
+// maxUnixMillis is the end of the year 9999, after which a time has no RFC 3339 form.
+const maxUnixMillis = 253_402_300_799_999
+
+func fromUnixMillis(ms uint64) time.Time { return time.UnixMilli(int64(min(ms, maxUnixMillis))).UTC() }
 
 // expectIDs declares the response size of a transaction step that returns n message IDs.
 func expectIDs(ctx context.Context, n int) error {

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -45,7 +46,7 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	}
 	delay := uint64(queuetable.ByQueue)
 	if req.Delay >= 0 {
-		delay = millis(time.Duration(req.Delay))
+		delay = record.Millis(time.Duration(req.Delay))
 	}
 	settle := queuetable.Settle{Queue: req.Queue, Action: action, Delay: delay, Reason: req.Reason, Receipts: make([]queuetable.Receipt, len(receipts))}
 	for i, receipt := range receipts {

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
+	"nekoq/services/record"
 )
 
 // maxTakeBytes limits the total size of the messages in one response. A single message may exceed it.
@@ -69,7 +70,7 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 	}
 
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
-		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: millis(time.Duration(req.AckWait)),
+		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: record.Millis(time.Duration(req.AckWait)),
 		Holder: queuetable.HolderOf(req.ConsumerID),
 	}}
 	if req.Wait > 0 {
@@ -174,7 +175,7 @@ func (ps *poolSet) readDelivery(ctx context.Context, d *delivery) (*api.Taken, e
 		if err != nil {
 			return err
 		}
-		message.Attempt, message.Priority, message.AckWait = item.Attempt, int(item.Priority), operation.Duration(duration(item.HeldFor))
+		message.Attempt, message.Priority, message.AckWait = item.Attempt, int(item.Priority), operation.Duration(record.Duration(item.HeldFor))
 		message.Receipt = formatReceipt(queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 		if entry.Order != 0 {
 			message.Order = strconv.FormatUint(entry.Order, 36)

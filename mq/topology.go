@@ -110,8 +110,8 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 	window := cmp.Or(time.Duration(req.DedupeWindow), defaultDedupeWindow)
 	return topology.TopicSpec{
 		Level: topology.Level(level), Log: req.Kind == "log",
-		MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: millis(max(window, 0)),
-		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: millis(time.Duration(req.KeepAge)),
+		MaxMessageBytes: uint64(cmp.Or(req.MaxMessageBytes, maxBytes)), DedupeWindow: record.Millis(max(window, 0)),
+		OrderBy: req.OrderBy, Alternate: req.Alternate, KeepAge: record.Millis(time.Duration(req.KeepAge)),
 		KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
 		Producers: req.Producers, Description: req.Description,
 	}, nil
@@ -149,7 +149,7 @@ func EffectiveSpec(spec api.TopicSpec) api.TopicSpec {
 }
 
 func toAPITopic(name string, t *topology.Topic) *api.Topic {
-	kind, window := "queue", operation.Duration(duration(t.DedupeWindow))
+	kind, window := "queue", operation.Duration(record.Duration(t.DedupeWindow))
 	if t.Log {
 		kind = "log"
 	}
@@ -158,7 +158,7 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name),
 		TopicSpec: api.TopicSpec{
 			Level: levelNames[t.Level], Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
-			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
+			KeepAge: operation.Duration(record.Duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
 			KeepMessages: int64(t.KeepMessages), Producers: t.Producers, Description: t.Description,
 		},
 	}
@@ -306,8 +306,8 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 
 	spec = topology.QueueSpec{
 		MaxMessages: uint64(req.MaxMessages), MaxBytes: uint64(cmp.Or(req.MaxBytes, defaultMaxBytes)),
-		DropOldest: req.WhenFull == "drop_oldest", TTL: millis(time.Duration(req.TTL)),
-		HeldFor:       millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)),
+		DropOldest: req.WhenFull == "drop_oldest", TTL: record.Millis(time.Duration(req.TTL)),
+		HeldFor:       record.Millis(cmp.Or(time.Duration(req.AckWait), defaultAckWait)),
 		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, queuetable.MaxDeliveries)),
 		DropDead:      req.DeadLetters == "drop", Description: req.Description,
 	}
@@ -315,13 +315,13 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 	spec.DeadMaxBytes = uint64(req.DeadMaxBytes)
 	spec.DeadRetention = queuetable.Forever
 	if req.DeadRetention >= 0 {
-		spec.DeadRetention = millis(time.Duration(req.DeadRetention))
+		spec.DeadRetention = record.Millis(time.Duration(req.DeadRetention))
 	}
 	for _, pause := range req.BackOff {
 		if pause <= 0 {
 			return spec, errs.Invalid("back_off", pause, "positive durations")
 		}
-		spec.BackOff = append(spec.BackOff, millis(time.Duration(pause)))
+		spec.BackOff = append(spec.BackOff, record.Millis(time.Duration(pause)))
 	}
 	return spec, nil
 }
@@ -366,7 +366,7 @@ func describeQueue(view *state.View, name string, q *topology.Queue, now time.Ti
 		Name: name, Groups: []api.Group{}, Changed: toAPIChanged(&q.Stamp), AMQP: toAPIAMQPQueue(q), Paused: q.Paused,
 		QueueSpec: api.QueueSpec{
 			MaxMessages: int64(q.MaxMessages), MaxBytes: int64(q.MaxBytes), WhenFull: "refuse",
-			TTL: operation.Duration(duration(q.TTL)), AckWait: operation.Duration(duration(q.HeldFor)),
+			TTL: operation.Duration(record.Duration(q.TTL)), AckWait: operation.Duration(record.Duration(q.HeldFor)),
 			MaxDeliveries: int64(q.MaxDeliveries), DeadLetters: "keep", Description: q.Description,
 			DeadMaxMessages: int64(q.DeadMaxMessages), DeadMaxBytes: int64(q.DeadMaxBytes), DeadRetention: operation.Duration(-time.Second),
 			Rate: int64(q.Limits.Rate), MaxUnacked: int64(q.Limits.MaxUnacked),
@@ -383,10 +383,10 @@ func describeQueue(view *state.View, name string, q *topology.Queue, now time.Ti
 		queue.DeadLetters = "drop"
 	}
 	if q.DeadRetention != queuetable.Forever {
-		queue.DeadRetention = operation.Duration(duration(q.DeadRetention))
+		queue.DeadRetention = operation.Duration(record.Duration(q.DeadRetention))
 	}
 	for _, pause := range q.BackOff {
-		queue.BackOff = append(queue.BackOff, operation.Duration(duration(pause)))
+		queue.BackOff = append(queue.BackOff, operation.Duration(record.Duration(pause)))
 	}
 
 	for _, g := range topology.Read(view).GroupsOf(name) {

@@ -22,6 +22,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -103,7 +104,7 @@ func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 
 	hook := &topology.Webhook{
 		URL: req.URL, Secret: req.Secret, Parallel: uint64(cmp.Or(req.Parallel, 4)),
-		Timeout: millis(timeout), Events: req.Format == "cloudevents",
+		Timeout: record.Millis(timeout), Events: req.Format == "cloudevents",
 		PreviousSecret: req.PreviousSecret, Origin: req.Origin, Rate: uint64(req.Rate), Status: topology.WebhookStatus{Disabled: req.Disabled},
 	}
 	if req.Headers != nil {
@@ -130,7 +131,7 @@ func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook 
 func describeWebhook(queue, group string, w *topology.Webhook) *api.Webhook {
 	resp := &api.Webhook{
 		Queue: queue, Group: group, URL: sealed.RedactURL(w.URL), Signed: w.Secret != "",
-		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
+		Parallel: int(w.Parallel), Timeout: operation.Duration(record.Duration(w.Timeout)), Format: "raw",
 		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Changed: toAPIChanged(&w.Stamp),
 	}
 	if w.Events {

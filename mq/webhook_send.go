@@ -56,7 +56,7 @@ func newSender(ctx context.Context, hooks *webhooks, key groupKey, hook topology
 	w.ctx, w.stop = context.WithCancel(w.inFlight)
 	w.endpoint = webhook.Endpoint{
 		Origin: hook.Origin, Structured: hook.Events, Now: hooks.clock.Now,
-		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), duration(hook.Timeout)),
+		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), record.Duration(hook.Timeout)),
 	}
 
 	status := webhook.Status{Disabled: hook.Status.Disabled, Problem: hook.Status.Problem}
@@ -272,7 +272,7 @@ func (w *sender) send(m *api.Message) (acked bool) {
 	settle := api.SettleRequest{Queue: w.key.queue, Action: verdict.Action, Receipts: []string{m.Receipt}}
 	if verdict.Action == api.Retry {
 		queue, _ := w.hooks.topology().GetQueue(w.key.queue)
-		settle.Delay = operation.Duration(max(verdict.MinDelay, duration(queue.RetryDelay(m.Attempt))))
+		settle.Delay = operation.Duration(max(verdict.MinDelay, record.Duration(queue.RetryDelay(m.Attempt))))
 		settle.Reason = truncateReason("webhook: " + verdict.Reason)
 	}
 	return w.settle(&settle) && verdict.Action == api.Ack
@@ -295,7 +295,7 @@ func receiptsOf(messages []api.Message) (receipts []string) {
 // ackWait returns the acknowledgement timeout, which covers one request and storing its outcome. If this
 // node fails, the next leader sends the message after that time.
 func (w *sender) ackWait() operation.Duration {
-	return operation.Duration(duration(w.hook.Timeout) + writeTimeout)
+	return operation.Duration(record.Duration(w.hook.Timeout) + writeTimeout)
 }
 
 // extend restarts the acknowledgement timeout of messages that may have waited, and reports whether

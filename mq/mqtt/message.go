@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -119,7 +120,7 @@ func secondsUntil(deadline, now uint64) uint32 {
 	case deadline <= now: // 0 would mean that it never expires
 		return 1
 	}
-	return uint32((deadline - now + 999) / 1000)
+	return uint32(min((deadline-now+999)/1000, math.MaxUint32))
 }
 
 // maxKeyBytes is the limit of NekoQ's topics.

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,4 +33,9 @@ func TestTopicOfAQueuedMessage(t *testing.T) {
 		m, _ := foreignMessage(subjectOfQueued(&topology.Topic{}, &in), in.Headers, nil)
 		require.Equal(t, want, m.Topic)
 	}
+}
+
+func TestAnExpiryBeyondTheRangeOfMQTTIsItsLargest(t *testing.T) {
+	const now = 1_800_000_000_000
+	require.EqualValues(t, uint32(math.MaxUint32), secondsUntil(now+(math.MaxUint32+2)*1000, now))
 }

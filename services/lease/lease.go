@@ -25,6 +25,7 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -196,7 +197,7 @@ func ttlMillis(ttl time.Duration) (uint64, error) {
 	if ttl < 0 {
 		return 0, errs.Invalid("ttl", ttl, "1s to 9000000000s")
 	}
-	ms := uint64((ttl + time.Millisecond - 1) / time.Millisecond)
+	ms := record.Millis(ttl)
 	return ms, leasetable.CheckTTL(ms)
 }
 

@@ -22,3 +22,16 @@ func UnixNano(t time.Time) int64 {
 	}
 	return t.UnixNano()
 }
+
+// maxMillis is the longest time.Duration in whole milliseconds, about 292 years.
+const maxMillis = uint64(math.MaxInt64 / time.Millisecond)
+
+// Millis rounds a non-negative duration up to milliseconds, as far as Duration can convert them back.
+func Millis(d time.Duration) uint64 {
+	return min((uint64(d)+uint64(time.Millisecond-1))/uint64(time.Millisecond), maxMillis)
+}
+
+// Duration returns milliseconds as a duration, or the longest one in whole milliseconds if they are more.
+func Duration(millis uint64) time.Duration {
+	return time.Duration(min(millis, maxMillis)) * time.Millisecond
+}

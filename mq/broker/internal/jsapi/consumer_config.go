@@ -13,6 +13,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/record"
 )
 
 const (
@@ -142,6 +143,8 @@ func checkStart(c *server.ConsumerConfig) error {
 		return apiError(server.JSConsumerInvalidPolicyErrF, "opt_start_seq: must be set if and only if deliver_policy is by_start_sequence")
 	case (c.DeliverPolicy == server.DeliverByStartTime) != (c.OptStartTime != nil):
 		return apiError(server.JSConsumerInvalidPolicyErrF, "opt_start_time: must be set if and only if deliver_policy is by_start_time")
+	case c.OptStartTime != nil && (c.OptStartTime.Year() < 0 || c.OptStartTime.Year() > 9999): // it would have no JSON form
+		return apiError(server.JSConsumerInvalidPolicyErrF, "opt_start_time: must be in the years 0 to 9999 in UTC")
 	}
 	return nil
 }
@@ -236,9 +239,9 @@ func (s *stream) consumerConfig(g *topology.NamedGroup) server.ConsumerConfig {
 	queue, _ := s.topology.GetQueue(g.Queue)
 	queue = g.Consumer.Tune(queue)
 
-	c.AckWait, c.BackOff, c.MaxDeliver, c.MaxAckPending = durationFromMillis(queue.HeldFor), nil, int(queue.MaxDeliveries), -1
+	c.AckWait, c.BackOff, c.MaxDeliver, c.MaxAckPending = record.Duration(queue.HeldFor), nil, int(queue.MaxDeliveries), -1
 	for _, wait := range queue.BackOff {
-		c.BackOff = append(c.BackOff, durationFromMillis(wait))
+		c.BackOff = append(c.BackOff, record.Duration(wait))
 		c.AckWait = c.BackOff[0]
 	}
 	if queue.MaxDeliveries == unlimitedDeliveries {
@@ -315,7 +318,7 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*st
 	}
 	if !queueExists {
 		*spec = defaultSpec
-		spec.HeldFor, spec.MaxDeliveries = millis(server.JsAckWaitDefault), unlimitedDeliveries
+		spec.HeldFor, spec.MaxDeliveries = record.Millis(server.JsAckWaitDefault), unlimitedDeliveries
 		if s.Stream != nil {
 			spec.MaxBytes = 0 // the stream's limits apply
 		}
@@ -328,9 +331,9 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*st
 		spec.Description = c.Description
 	}
 	if exclusive || requested.AckWait != 0 || len(requested.BackOff) > 0 {
-		*ackWait, *backOff = millis(c.AckWait), nil
+		*ackWait, *backOff = record.Millis(c.AckWait), nil
 		for _, wait := range c.BackOff {
-			*backOff = append(*backOff, millis(wait))
+			*backOff = append(*backOff, record.Millis(wait))
 		}
 	}
 	if exclusive || requested.MaxDeliver != 0 {

@@ -262,8 +262,4 @@ func pageOf[T, D any](all []T, offset, limit int, describe func(T) (D, error)) (
 	return page, paged, nil
 }
 
-// millis rounds a non-negative duration up to milliseconds.
-func millis(d time.Duration) uint64 { return (uint64(d) + 999_999) / 1e6 }
-
-func durationFromMillis(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }
-func timeFromMillis(ms uint64) time.Time         { return time.UnixMilli(int64(ms)).UTC() }
+func timeFromMillis(ms uint64) time.Time { return time.UnixMilli(int64(ms)).UTC() }

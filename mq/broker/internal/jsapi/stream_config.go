@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/record"
 )
 
 // minStreamTime is JetStream's minimum of max_age and duplicate_window.
@@ -127,7 +128,7 @@ func (s *stream) config() server.StreamConfig {
 		c.Retention = server.LimitsPolicy
 	}
 
-	c.Description, c.MaxAge, c.Duplicates = s.Description, durationFromMillis(s.KeepAge), durationFromMillis(s.DedupeWindow)
+	c.Description, c.MaxAge, c.Duplicates = s.Description, record.Duration(s.KeepAge), record.Duration(s.DedupeWindow)
 	c.MaxMsgs, c.MaxBytes = orUnlimited(int64(s.KeepMessages)), orUnlimited(int64(s.KeepBytes))
 	return c
 }
@@ -161,7 +162,7 @@ func (a *API) streamCommand(s *stream, c *server.StreamConfig) (*streamtable.Set
 	if c.MaxMsgSize > 0 { // reset the topic's own limit, which measures size differently
 		spec.MaxMessageBytes = defaultSpec.MaxMessageBytes
 	}
-	spec.Description, spec.DedupeWindow, spec.KeepAge = c.Description, millis(c.Duplicates), millis(c.MaxAge)
+	spec.Description, spec.DedupeWindow, spec.KeepAge = c.Description, record.Millis(c.Duplicates), record.Millis(c.MaxAge)
 	spec.KeepMessages, spec.KeepBytes = uint64(max(c.MaxMsgs, 0)), uint64(max(c.MaxBytes, 0))
 
 	return &streamtable.SetStream{Spec: spec, IfRevision: s.Revision, Stream: topology.Stream{

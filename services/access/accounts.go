@@ -87,7 +87,7 @@ func (s *Service) deleteAccount(ctx context.Context, req *api.AccountRequest) (*
 
 func (s *Service) createKey(ctx context.Context, req *api.CreateKeyRequest) (*api.NewKey, error) {
 	if req.TTL < 0 {
-		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration, or none for no expiry")
+		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration; omit it for no expiry")
 	}
 	return s.addKey(ctx, accesstable.ServicePrefix+req.Service, time.Duration(req.TTL))
 }

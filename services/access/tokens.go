@@ -85,7 +85,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 		return nil, errs.Invalid("name", len(req.Name), "up to 256 bytes")
 	}
 	if req.TTL < 0 {
-		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration, or none for no expiry")
+		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration; omit it for no expiry")
 	}
 
 	text, id, hash := credentials.NewToken()

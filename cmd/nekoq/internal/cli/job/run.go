@@ -233,9 +233,9 @@ func (a *app) jobBackfill() *cobra.Command {
 		Example: "  nekoq job backfill report --since 2026-12-01 --until 2026-12-08 --dry-run",
 	}
 	f := cmd.Flags()
-	f.StringVar(&from, "since", "", "start of the range: a time, a date or a duration ago")
+	f.StringVar(&from, "since", "", "start of the range: a time, a date (midnight in UTC) or a duration ago")
 	syntax.Alias(f, "since", "from")
-	f.StringVar(&until, "until", "0s", "end of the range: a time, a date or a duration ago")
+	f.StringVar(&until, "until", "0s", "end of the range: a time, a date (midnight in UTC) or a duration ago")
 	f.VarP((*keyValueFlag)(&req.Params), "param", "p", "override a job parameter for these runs (repeatable)")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list the scheduled times without starting runs")
 	_ = cmd.MarkFlagRequired("since")

@@ -18,8 +18,8 @@ var ReadLog = operation.Call[LogRequest, LogPage]{
 type LogRequest struct {
 	Topic string             `json:"topic" maxBytes:"255" doc:"Name of a topic of kind log."`
 	From  uint64             `json:"from,omitempty" doc:"Position to start at. If from and since are omitted, reading starts at the oldest message. A position beyond that of the next message is rejected."`
-	Since time.Time          `json:"since,omitzero" doc:"Start at the first message published at or after this time. It applies only if from is omitted."`
-	Key   string             `json:"key,omitempty" maxBytes:"1024" doc:"Return only messages whose routing key matches this pattern, such as order.*"`
+	Since time.Time          `json:"since,omitzero" doc:"Start at the first message published at or after this time. Cannot be combined with from."`
+	Key   string             `json:"key,omitempty" maxBytes:"1024" doc:"Return only messages whose routing key matches this pattern, such as order.* or order.>"`
 	Max   int                `json:"max,omitempty" minimum:"1" maximum:"1000" doc:"Maximum number of messages. Default 100."`
 	Wait  operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
 }

@@ -104,7 +104,7 @@ type NewMessage struct {
 	ID       string             `json:"id,omitempty" maxBytes:"8192" doc:"Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate."`
 	Headers  Headers            `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`
 	Priority int                `json:"priority,omitempty" minimum:"0" maximum:"255" doc:"Priority from 0 to 9, or to 255 for an AMQP exchange or queue. Higher priorities are delivered first."`
-	TTL      operation.Duration `json:"ttl,omitempty" doc:"Time to live of the message. It applies if it is shorter than the queue's."`
+	TTL      operation.Duration `json:"ttl,omitempty" doc:"Time to live of the message. It applies if it is shorter than the queue's. An event log ignores it."`
 	ReplyTo  string             `json:"reply_to,omitempty" maxBytes:"8192" doc:"Subject to send the reply to."`
 	Content
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -137,6 +140,27 @@ func TestAReadSinceAFutureTimeSkipsWhatIsPublishedBefore(t *testing.T) {
 	page := call(n, &api.ReadLog, &api.LogRequest{Topic: "events", Since: soon, Wait: operation.Duration(30 * time.Second)})
 	require.NotEmpty(t, page.Messages)
 	require.False(t, page.Messages[0].Published.Before(soon))
+}
+
+func TestAnEventLogWarnsOnceOfAnIgnoredTTL(t *testing.T) {
+	t.Parallel()
+	serverLog, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, serverLog.Close()) })
+	n := startNode(t, server.Deps{Log: serverLog}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log"}})
+	warningsAfter := func(ttl time.Duration) int {
+		req := publication("events", "paid")
+		req.Messages[0].TTL = operation.Duration(ttl)
+		call(n, &api.Publish, req)
+		text, err := os.ReadFile(serverLog.Name())
+		require.NoError(t, err)
+		return strings.Count(string(text), "ignores the ttl")
+	}
+
+	require.Equal(t, 0, warningsAfter(0))
+	require.Equal(t, 1, warningsAfter(time.Second))
+	require.Equal(t, 1, warningsAfter(time.Second))
 }
 
 func TestAReadWithAMalformedKeyPatternIsRejected(t *testing.T) {

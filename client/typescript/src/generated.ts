@@ -5089,7 +5089,7 @@ export interface NewMessage {
   reply_to?: string;
   /** Message body, if it is valid UTF-8. */
   text?: string;
-  /** Time to live of the message. It applies if it is shorter than the queue's. */
+  /** Time to live of the message. It applies if it is shorter than the queue's. An event log ignores it. */
   ttl?: string;
 }
 
@@ -10563,9 +10563,9 @@ export interface MqLogReadInput {
   topic: string;
   /** Position to start at. If from and since are omitted, reading starts at the oldest message. A position beyond that of the next message is rejected. */
   from?: number;
-  /** Start at the first message published at or after this time. It applies only if from is omitted. */
+  /** Start at the first message published at or after this time. Cannot be combined with from. */
   since?: string;
-  /** Return only messages whose routing key matches this pattern, such as order.* */
+  /** Return only messages whose routing key matches this pattern, such as order.* or order.> */
   key?: string;
   /** Maximum number of messages. Default 100. */
   max?: number;

@@ -4933,7 +4933,7 @@ class NewMessage(TypedDict):
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
     ttl: NotRequired[str]
-    """Time to live of the message. It applies if it is shorter than the queue's."""
+    """Time to live of the message. It applies if it is shorter than the queue's. An event log ignores it."""
 
 
 class NewToken(TypedDict):

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -36,6 +37,7 @@ type Logs struct {
 	deps     Deps
 	pulls    *pullBudget
 	external *externalCluster // nil if the embedded server stores the event logs
+	warned   sync.Map         // the topics for which warnOfIgnoredFields has warned
 }
 
 // Deps holds the dependencies of the event logs.
@@ -171,6 +173,7 @@ func (l *Logs) Remove(ctx context.Context, topic string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
+	l.warned.Delete(topic)
 	if err := js.DeleteStream(ctx, topic); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return embedded.StreamError(err)
 	}
@@ -239,9 +242,19 @@ func (l *Logs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg
 			return nil, errs.New(errs.InvalidArgument,
 				"reply_to: message %d has one, but topic %q is an event log; use a header instead", i+1, topic)
 		}
+		if messages[i].TTL != 0 || messages[i].Priority != 0 {
+			l.warnOfIgnoredFields(topic)
+		}
 		encoded[i] = m
 	}
 	return encoded, nil
+}
+
+// warnOfIgnoredFields warns once per log. A rejection would break the programs that have always set these fields.
+func (l *Logs) warnOfIgnoredFields(topic string) {
+	if _, hasWarned := l.warned.LoadOrStore(topic, true); !hasWarned {
+		l.deps.Log.Warn("mq: an event log ignores the ttl and the priority of a message; set keep_age on the topic to expire its messages", "topic", topic)
+	}
 }
 
 // rejectionOf returns the error for a publish that has certainly stored nothing, or nil if that is unknown.

@@ -176,6 +176,9 @@ var unsharedLimits = []struct {
 		"mq/broker/internal/bridge.wireAPI", "mq/broker/internal/filter.newLoginGate", "scheduling.newMailer",
 		"traces/internal/store.add",
 	}},
+	{"reads of event logs take turns in order, and each holds its place for one round trip", []string{
+		"mq/broker/internal/eventlog.newPullBudget",
+	}},
 	{"all email goes to the operator's one server, and jobs take turns before this", []string{"services/email.New"}},
 	{"NATS streams are one pool, which stops above the disk reserve", []string{
 		"mq.nats.stream_bytes", "mq.nats.memory_bytes", "mq/broker/internal/embedded.StreamError", "mq/broker.ready",

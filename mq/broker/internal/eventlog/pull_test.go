@@ -130,7 +130,8 @@ func TestManyReadersDoNotOverflowTheSharedConnection(t *testing.T) {
 				return fmt.Errorf("no message is available: %w", err)
 			}
 			var page api.LogPage
-			if err := source.fillPage(t.Context(), 10, &page); len(page.Messages) != 1 {
+			err := source.fillPage(t.Context(), 10, &page)
+			if len(page.Messages) != 1 {
 				return fmt.Errorf("got %d messages: %w", len(page.Messages), err)
 			}
 			return nil

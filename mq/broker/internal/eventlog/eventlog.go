@@ -321,8 +321,7 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 	for attempt := range maxReadAttempts {
 		page, err := l.readReplica(ctx, js, req)
 		if err == nil {
-			// A consumer whose start time is still in the future delivers whatever is published next.
-			page.Messages = slices.DeleteFunc(page.Messages, func(m api.Message) bool { return m.Published.Before(req.Since) })
+			page.Messages = startingAt(req.Since, page.Messages)
 			return page, nil
 		}
 		if !errors.Is(err, errReplicaBehind) {
@@ -346,6 +345,15 @@ func awaitStart(ctx context.Context, req api.LogRequest) *api.LogRequest {
 		req.Wait -= operation.Duration(pause)
 	}
 	return &req
+}
+
+// startingAt drops the messages before the first one that was published at or after since. A consumer whose start
+// time is still in the future delivers them. Later messages stay, even if a leader with a slower clock stamped them.
+func startingAt(since time.Time, messages []api.Message) []api.Message {
+	for len(messages) > 0 && messages[0].Published.Before(since) {
+		messages = messages[1:]
+	}
+	return messages
 }
 
 // readReplica reads through a temporary consumer. It fails with errReplicaBehind instead of returning a wrong empty page.

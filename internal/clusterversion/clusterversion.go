@@ -11,7 +11,7 @@
 package clusterversion
 
 // Latest is the newest version that this binary supports.
-const Latest = 5
+const Latest = 6
 
 // Version 2, of release 51e4335d.
 const (
@@ -103,7 +103,7 @@ const (
 	RunUsers            = 4 // a worker records its owner, and a start the revision at which it was authorized
 )
 
-// Version 5, which is not released yet.
+// Version 5, of release 447bb3f8.
 const (
 	// The platform.
 	DraftRules     = 5 // rules with the action draft
@@ -149,4 +149,11 @@ const (
 	StaleDrafts          = 5 // scheduled releases and canaries keep the release that they were prepared from
 	StartDeadlines       = 5 // a run that has waited too long for its start ends as missed
 	WorkerDeadlines      = 5 // a worker reports that it has stopped an attempt at its timeout, or for its lease
+)
+
+// Version 6, which is not released yet.
+const (
+	// Messaging.
+
+	// The other services.
 )

@@ -7,6 +7,8 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // An attempt whose effect is unknown ends as table.Lost, and the applier follows the job's on_lost
@@ -33,6 +35,22 @@ func endingFromError(err error) table.AttemptResult {
 		return table.AttemptResult{Outcome: table.Lost, Reason: reasonOf(err)}
 	}
 	return table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
+}
+
+// verifyKilled changes the outcome of an attempt that its worker reports as killed to lost, unless the attempt was
+// cancelled. A killed run is not repeated and raises no alert, so it would be dropped without anyone noticing.
+func (s *Service) verifyKilled(ctx context.Context, end *table.AttemptResult) error {
+	if end.Outcome != table.Killed {
+		return nil
+	}
+
+	return replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) error {
+		run, _, err := table.ReadRun(v, end.Key)
+		if run.Cancelled == 0 {
+			end.Outcome, end.Reason = table.Lost, "the worker stopped the run, although nobody had cancelled it"
+		}
+		return err
+	})
 }
 
 // retryRejected retries a call to another service while it is rejected without effect, as during an

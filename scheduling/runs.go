@@ -310,6 +310,9 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 	s.explainTimeout(ctx, &end)
+	if err := s.verifyKilled(ctx, &end); err != nil {
+		return nil, err
+	}
 
 	statuses, err := s.results.submit(ctx, []table.AttemptResult{end})
 	if err != nil {

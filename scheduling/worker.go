@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -165,18 +164,26 @@ func (s *Service) Poll(ctx context.Context, req *api.PollRequest) (*api.Polled, 
 func (s *Service) awaitRuns(
 	ctx context.Context, id uint64, req *api.PollRequest, updates *watch.Follower, resp *api.Polled,
 ) (*api.Polled, error) {
-	running := map[string]uint64{}
+	worker := workerRuns{id: id, workerID: req.Worker, running: map[string]uint64{}, complete: true}
 	for _, run := range req.Running {
-		running[run.Run] = run.Token
+		worker.running[run.Run] = run.Token
 	}
 
 	waiting, stop := longpoll.WithWait(ctx, time.Duration(req.Wait))
 	defer stop()
 	defer context.AfterFunc(s.stopped, stop)()
 
+	// Storing results has brought this node up to date. Otherwise a poll that may wait catches up now, so that a run
+	// which is assigned during the wait is delivered without a delay.
+	isCurrent := len(req.Done) > 0
+	if !isCurrent && req.Wait > 0 {
+		isCurrent = s.catchUp(waiting) == nil
+	}
+
 	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {
 		out := &workerResponse{Polled: resp, traced: req.TraceContext}
-		if err := s.reconcileWorker(id, req.Worker, running, true /* complete */, out); err != nil {
+		err = s.reconcileWorker(ctx, worker, isCurrent, out)
+		if err != nil {
 			return nil, nil, err
 		}
 		if err := s.failUndeliverable(ctx, out); err != nil {
@@ -198,7 +205,7 @@ func (s *Service) awaitRuns(
 		}
 		return resp, longpoll.Event(updates), nil
 	})
-	if len(running) == 0 && auth.FromContext(ctx).Permit.Check() != nil {
+	if len(req.Running) == 0 && auth.FromContext(ctx).Permit.Check() != nil {
 		_, _ = s.leases.Revoke(replica.AsNode(s.stopped, "jobs"), id) // or it is assigned runs until its lease expires
 	}
 	if polled != nil && (errs.Has(err, errs.DeadlineExceeded) || s.stopped.Err() != nil) {
@@ -229,6 +236,9 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 			return err
 		}
 		s.explainTimeout(ctx, &end)
+		if err := s.verifyKilled(ctx, &end); err != nil {
+			return err
+		}
 		ends = append(ends, end)
 	}
 	ends = append(ends, s.findConfirmations(ctx, req.Running)...)
@@ -291,41 +301,6 @@ func (s *Service) isNewProgress(ctx context.Context, k table.RunKey, token uint6
 	return changed
 }
 
-// reconcileWorker compares a worker's assigned runs with running, and adds to resp the runs that the
-// worker must start or cancel. running maps the run IDs that the worker reported to their tokens;
-// complete means that it executes no others.
-func (s *Service) reconcileWorker(id uint64, workerID string, running map[string]uint64, complete bool, resp *workerResponse) error {
-	view, err := s.view(context.Background(), true /* stale */)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	if h := table.GetHolder(view, id); h == nil || h.Gone {
-		return errUnknownWorker(workerID)
-	}
-
-	unassigned := maps.Clone(running)
-	var assignErr error
-	err = table.EachHeld(view, id, func(k table.RunKey, run *table.Run) bool {
-		name := formatRunID(k, run.Shards > 0)
-		token, known := unassigned[name]
-		delete(unassigned, name)
-		switch {
-		case run.Cancelled > 0:
-			if known || !complete {
-				resp.Cancel = append(resp.Cancel, name)
-			}
-		case known && token != run.Token:
-			resp.Cancel = append(resp.Cancel, name)
-		case !known:
-			assignErr = s.addAssignment(view, k, run, resp)
-		}
-		return assignErr == nil
-	})
-	resp.Cancel = slices.AppendSeq(resp.Cancel, maps.Keys(unassigned))
-	return cmp.Or(err, assignErr)
-}
-
 // Follow streams assignments and cancellations to a worker.
 func (s *Service) Follow(ctx context.Context, req *api.WorkerRequest) (operation.Source[api.Polled], error) {
 	id, err := s.findWorker(ctx, req.Worker)
@@ -350,40 +325,36 @@ type workerStream struct {
 	id       uint64
 	workerID string
 	updates  *watch.Follower
-	resync   bool           // all assigned runs must be read from the state
-	deferred []table.RunKey // runs that did not fit into the last response
+	resync   bool          // all assigned runs must be read from the state
+	pending  []watch.Event // events that were not sent yet, such as the runs that did not fit into the last response
 
 	traced bool
 }
 
 // Next blocks until the worker has runs to start or cancel.
-func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
+func (ws *workerStream) Next(ctx context.Context) (_ *api.Polled, err error) {
 	for {
-		resp := &workerResponse{Polled: &api.Polled{}, traced: ws.traced}
-		if len(ws.deferred) > 0 {
-			if err := ws.applyEvents([]watch.Event{{Data: &table.HolderEvent{Runs: ws.deferred}}}, resp); err != nil {
-				return nil, err
-			}
-		} else if ws.resync {
-			ws.resync = false
-			if err := ws.s.reconcileWorker(ws.id, ws.workerID, nil, false /* complete */, resp); err != nil {
-				return nil, err
-			}
-		} else {
-			events, missed, err := ws.updates.Next(ctx)
-			if err != nil {
-				return nil, err
-			}
-			ws.resync = missed
-			if missed {
-				continue
-			}
-			if err := ws.applyEvents(events, resp); err != nil {
+		if !ws.resync && len(ws.pending) == 0 {
+			if ws.pending, ws.resync, err = ws.updates.Next(ctx); err != nil {
 				return nil, err
 			}
 		}
 
-		ws.deferred = resp.deferred
+		resp := &workerResponse{Polled: &api.Polled{}, traced: ws.traced}
+		readCtx := longpoll.ReadContext(ctx)
+		if ws.resync {
+			err = ws.s.reconcileWorker(readCtx, workerRuns{id: ws.id, workerID: ws.workerID}, false /* isCurrent */, resp)
+		} else {
+			err = ws.applyEvents(readCtx, ws.pending, resp)
+		}
+		if err != nil {
+			return nil, err // after a context error, the next call tries the same again
+		}
+
+		ws.resync, ws.pending = false, nil
+		if len(resp.deferred) > 0 {
+			ws.pending = []watch.Event{{Data: &table.HolderEvent{Runs: resp.deferred}}}
+		}
 		if err := ws.s.failUndeliverable(ctx, resp); err != nil {
 			return nil, err
 		}
@@ -394,8 +365,14 @@ func (ws *workerStream) Next(ctx context.Context) (*api.Polled, error) {
 }
 
 // applyEvents adds the assignments and cancellations in events to resp.
-func (ws *workerStream) applyEvents(events []watch.Event, resp *workerResponse) error {
-	return ws.s.withView(context.Background(), func(v *state.View) error {
+func (ws *workerStream) applyEvents(ctx context.Context, events []watch.Event, resp *workerResponse) error {
+	// A cancellation names no attempt, and the worker may have got a later one from a node that is ahead of this one.
+	consistency := replica.Stale
+	if slices.ContainsFunc(events, func(e watch.Event) bool { return len(e.Data.(*table.HolderEvent).Cancel) > 0 }) {
+		consistency = replica.Linearizable
+	}
+
+	return replica.WithView(ctx, ws.s.replica, consistency, func(v *state.View) error {
 		if h := table.GetHolder(v, ws.id); h == nil || h.Gone {
 			return errUnknownWorker(ws.workerID)
 		}
@@ -403,7 +380,9 @@ func (ws *workerStream) applyEvents(events []watch.Event, resp *workerResponse) 
 		for _, e := range events {
 			given := e.Data.(*table.HolderEvent)
 			for _, k := range given.Cancel {
-				resp.Cancel = append(resp.Cancel, formatRunID(k.RunKey, k.IsPart))
+				if liveToken(v, ws.id, k.RunKey) == 0 {
+					resp.Cancel = append(resp.Cancel, formatRunID(k.RunKey, k.IsPart))
+				}
 			}
 
 			for _, k := range given.Runs {

@@ -52,6 +52,30 @@ func TestNodeInterruptsItsRequestsBeforeItsLeaseEnds(t *testing.T) {
 	})
 }
 
+// A node that was frozen reads the cancellation of a run's earlier attempt when it has already begun the next one.
+func TestNodeIgnoresTheCancellationOfAnEarlierAttempt(t *testing.T) {
+	b := newDeadlineBench(t).upgrade()
+	node := b.join(laneNode, 1)
+	b.setMinutely(api.JobSpec{})
+	b.pass(60)
+	key := b.running[0]
+	view := b.m.View()
+	run, _, err := table.ReadRun(view, key)
+	view.Release()
+	require.NoError(t, err)
+
+	attempt, stop := context.WithCancelCause(t.Context())
+	defer stop(nil)
+	ex := &executor{Service: b.s, id: node, ctx: t.Context(), active: map[table.RunKey]*activeRun{key: {token: run.Token, stop: stop}}}
+	cancellation := &table.HolderEvent{Cancel: []table.CancelledRun{{RunKey: key}}}
+	ex.handleAssignments(cancellation)
+	require.NoError(t, attempt.Err())
+
+	b.apply(t, table.KindCancel, &table.Cancel{Items: []table.CancelItem{{Key: key, Outcome: table.Killed}}})
+	ex.handleAssignments(cancellation)
+	require.ErrorIs(t, context.Cause(attempt), errRunCancelled)
+}
+
 // confirmAll has the node confirm its runs with a clock that is ahead of the log's, and returns which may begin.
 func (b *deadlineBench) confirmAll(keys []table.RunKey, ahead time.Duration) (inTime []bool) {
 	b.s.clock = fakeclock.New(timeOf(b.now).Add(ahead))

@@ -232,6 +232,10 @@ func (ex *executor) watchAssignments() {
 
 func (ex *executor) handleAssignments(g *table.HolderEvent) {
 	err := ex.withView(ex.ctx, func(v *state.View) error {
+		for _, k := range g.Cancel {
+			ex.cancelAttempt(v, k.RunKey)
+		}
+
 		for _, k := range g.Runs {
 			run, ok, err := table.ReadRun(v, k)
 			if err != nil {
@@ -246,13 +250,14 @@ func (ex *executor) handleAssignments(g *table.HolderEvent) {
 	if err != nil && ex.ctx.Err() == nil {
 		ex.log.Error("jobs: cannot read this node's runs", "error", err)
 	}
+}
 
-	for _, k := range g.Cancel {
-		ex.mu.Lock()
-		if d := ex.active[k.RunKey]; d != nil {
-			d.stop(errRunCancelled)
-		}
-		ex.mu.Unlock()
+// cancelAttempt stops the active attempt of a run, unless that is a later one than the one that was cancelled.
+func (ex *executor) cancelAttempt(v *state.View, k table.RunKey) {
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	if attempt := ex.active[k]; attempt != nil && attempt.token != liveToken(v, ex.id, k) {
+		attempt.stop(errRunCancelled)
 	}
 }
 
@@ -261,11 +266,13 @@ func (ex *executor) handleAssignments(g *table.HolderEvent) {
 func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
-	if old := ex.active[k]; old != nil && old.token == run.Token {
-		if run.Cancelled > 0 {
+	if old := ex.active[k]; old != nil {
+		if old.token != run.Token || run.Cancelled > 0 {
 			old.stop(errRunCancelled)
 		}
-		return
+		if old.token == run.Token {
+			return
+		}
 	}
 
 	a, err := ex.renderer.loadAssignment(v, k, run)

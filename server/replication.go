@@ -86,14 +86,17 @@ func (r *replication) createRaft(ctx context.Context) error {
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
 		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Disk: r.disk,
 		Everywhere: changesAccess, IsReplica: p.IsReplica, ClockKnown: r.clock.(*clustertime.Clock).Known,
-		MaxLag: r.cfg.Cluster.Peer.DeadAfter, OnLagChange: r.clientPort.AnnounceStatus,
+		MaxLag: r.cfg.Cluster.Peer.DeadAfter, OnLagChange: r.clientPort.AnnounceStatus, SuccessorRank: p.SuccessorRank,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
 	}
 
 	raft.Register(p.Mux())
-	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk, Meter: raft})
+	p.Attach(peer.Attached{
+		Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Meter: raft,
+		Disk: raft.Disk, SyncTimes: raft.SyncTimes, StepsAside: maintenanceWiring{r.node}.stepsAside,
+	})
 	r.peers = p
 	r.raft = raft
 	r.replica = siteWiring{r.node}.guard(raft) // it needs the cluster's ID from the peers

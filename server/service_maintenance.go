@@ -17,10 +17,14 @@ var maintenanceService = service{
 	register: func(reg *state.Registry, _ byType) { maintenance.Register(reg) },
 	start: func(ctx context.Context, n *node) (running, error) {
 		m := n.maintenance
-		m.Attach(ctx, maintenance.Deps{
+		deps := maintenance.Deps{
 			Replica: n.replica, Events: n.hub, Cluster: n.system.Cluster, Rest: maintenanceWiring{n}.changed, Log: n.log,
 			CheckData: system.StreamSource(streamHealth{n}.list).CheckMaintenance,
-		})
+		}
+		if n.isCluster() {
+			deps.SuccessorRank = n.peers.SuccessorRank
+		}
+		m.Attach(ctx, deps)
 		return running{operations: m.Operations(), attentionRules: m.Rules(), drain: m.Stop}, nil
 	},
 	// This component watches the maintenance state, and fails readiness while the node is in maintenance.
@@ -32,6 +36,11 @@ var maintenanceService = service{
 }
 
 type maintenanceWiring struct{ *node }
+
+// stepsAside reports whether this node is in maintenance or stopping.
+func (w maintenanceWiring) stepsAside() bool {
+	return w.maintenance.Resting() || w.stopping.Err() != nil
+}
 
 // changed is called when this node enters or leaves maintenance.
 func (w maintenanceWiring) changed(on bool) {

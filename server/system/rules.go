@@ -86,11 +86,21 @@ func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
 	if len(latencies) < pointsPerMinute || slices.Min(latencies) < maxSyncSeconds {
 		return nil
 	}
-	return &api.Notice{
-		Code: "disk_slow", Severity: api.Warn,
-		Text:   fmt.Sprintf("Disk syncs on node %s take %.0f ms or more, which delays every write", s.NodeID, 1000*slices.Min(latencies)),
-		Remedy: "Put the data directory on a dedicated disk, preferably a local SSD", Link: linkNode + s.NodeID,
+
+	n := &api.Notice{
+		Code: "disk_slow", Severity: api.Warn, Link: linkNode + s.NodeID,
+		Text:   fmt.Sprintf("Disk syncs on node %s take %.0f ms or more", s.NodeID, 1000*slices.Min(latencies)),
+		Remedy: "Put the data directory on a dedicated disk, preferably a local SSD",
 	}
+	if s.Replica.IsLeader() {
+		n.Text += ", which delays every write"
+	} else {
+		n.Text += ", which delays the requests of its clients"
+	}
+	if len(s.Cluster.Members()) > 1 {
+		n.Remedy += fmt.Sprintf(". Until then, if the other nodes are healthy, `nekoq cluster maintenance on %s` moves its work to them", s.NodeID)
+	}
+	return n
 }
 
 // checkClockStep reports a step forward while retention waits, and a step back for as long.

@@ -49,6 +49,8 @@ type Deps struct {
 	// Rest is called with true when this node enters maintenance, and with false when it leaves.
 	Rest func(on bool)
 	Log  *slog.Logger
+	// SuccessorRank orders the voters that may take over the leadership, lowest first. It may be nil.
+	SuccessorRank func(ctx context.Context, id string) int
 	// CheckData returns an error if some data needs a node while the others in maintenance are stopped. It may be nil.
 	CheckData func(ctx context.Context, node string, others []string) error
 }
@@ -207,10 +209,17 @@ func (s *Service) transferLeadership(ctx context.Context, inMaintenance map[stri
 	if !s.Replica.IsLeader() {
 		return
 	}
-	for _, n := range s.servingNodes(ctx, inMaintenance) {
-		if n.Role != "voter" {
-			continue
+
+	voters := slices.DeleteFunc(s.servingNodes(ctx, inMaintenance), func(n peer.Node) bool { return n.Role != "voter" })
+	if s.SuccessorRank != nil {
+		ranks := map[string]int{}
+		for _, n := range voters {
+			ranks[n.ID] = s.SuccessorRank(ctx, n.ID)
 		}
+		slices.SortStableFunc(voters, func(a, b peer.Node) int { return ranks[a.ID] - ranks[b.ID] })
+	}
+
+	for _, n := range voters {
 		if _, err := s.Cluster.Transfer(ctx, peer.TransferRequest{To: n.ID}); err == nil {
 			s.Log.Info("transferred leadership because this node is in maintenance", "to", n.ID)
 			return

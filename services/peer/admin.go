@@ -24,7 +24,6 @@ type memberAdmin struct {
 	health   *health
 	clocks   *clockSync
 	pinger   *pinger
-	monitor  *leaderMonitor
 
 	reconcileSignal leader.Signal
 }
@@ -189,8 +188,6 @@ func (a *memberAdmin) transferAsLeader(ctx context.Context, req api.TransferRequ
 		return out, errs.Invalid("to", req.To, "a voter: "+strings.Join(voters, ", "))
 	case req.To != "" && !a.health.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
-	case req.To == "" && slices.ContainsFunc(voters, a.clocks.isFar): // Raft would choose without regard to clocks
-		req.To, _ = a.monitor.successor(0)
 	case req.To != "":
 		a.pinger.pingOnce(req.To) // its clock may have just been set
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -155,6 +156,11 @@ type Attached struct {
 	// Disk returns the free and the reserved bytes on the data directory's disk, and an error if the node
 	// would reject writes for lack of space. It may be nil.
 	Disk func() (free, reserve int64, full error)
+	// SyncTimes returns the lower and the upper quartile of the time that recent writes to the log took, and
+	// false if there were none. It may be nil.
+	SyncTimes func() (low, high time.Duration, ok bool)
+	// StepsAside reports whether this node is in maintenance or stopping, and so should not lead. It may be nil.
+	StepsAside func() bool
 	// Meter measures the node's lag. If it is nil, the node is never behind.
 	Meter LagMeter
 }

@@ -29,7 +29,7 @@
 //	health         which nodes are alive
 //	clockSync      the cluster's time, and whose clock is wrong
 //	pinger         the pings that feed health and clockSync
-//	leaderMonitor  stepping down on a full disk or a wrong clock
+//	leaderMonitor  stepping down on a full or slow disk or a wrong clock, and who takes over
 //	hashChecker    the comparison of state hashes
 //	upgrader       the cluster version
 //	memberAdmin    requests to remove, to promote and to transfer leadership

@@ -43,7 +43,7 @@ func newMetrics() *metrics {
 		}, []string{"reason"}),
 		diskHandovers: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "nekoq_peer_disk_handovers_total",
-			Help: "Attempts by this node to transfer leadership because its disk was full, by outcome: done, failed, nobody.",
+			Help: "Attempts by this node to transfer leadership because its disk was full or slow, by outcome: done, failed, nobody.",
 		}, []string{"outcome"}),
 		comparisons: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "nekoq_peer_hash_comparisons_total",

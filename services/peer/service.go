@@ -194,7 +194,6 @@ func (s *Service) initLeadership() {
 		health:          s.health,
 		clocks:          s.clocks,
 		pinger:          s.pinger,
-		monitor:         s.monitor,
 		reconcileSignal: leader.NewSignal(),
 	}
 	s.security = &securityAdmin{

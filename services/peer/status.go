@@ -58,6 +58,8 @@ func (s *Service) report() api.Report {
 	r.AppliedIndex, _ = s.attached.Store.Applied()
 	r.LeaderID, r.Term = s.attached.Replica.Leader()
 	r.Silence = s.health.silences()
+	r.Syncs = s.monitor.syncStatus()
+	r.StepsAside = s.attached.StepsAside != nil && s.attached.StepsAside()
 	if s.trust.Founded() || len(s.roster.current().Trust.Authorities) > 0 {
 		r.Trust = s.trust.Standing(s.plainConnections())
 	}

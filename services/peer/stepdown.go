@@ -2,71 +2,29 @@ package peer
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 )
 
-// A leader without disk space rejects writes for the whole cluster, even if another voter has plenty. So
-// every node reports its free space in ping responses, and a leader that runs out transfers leadership to
-// the voter with the most.
+// A leader without disk space rejects writes for the whole cluster, and one with a slow disk delays them all, even
+// if the other voters are healthy. So every node reports its free space and the time of its syncs in ping
+// responses, and such a leader transfers leadership to a voter that does better.
 
-// diskTransferRetryDelay is the maximum wait after a failed leadership transfer.
-const diskTransferRetryDelay = 5 * time.Second
+const (
+	// diskTransferRetryDelay is the maximum wait after a failed leadership transfer.
+	diskTransferRetryDelay = 5 * time.Second
+	// slowAsLeaderFor is how long a node counts as slow after it has handed over for that reason. A disk may be
+	// slow only now and then, or only under a leader's load, and the leadership would then go round in circles.
+	slowAsLeaderFor = 10 * time.Minute
+)
 
-// candidate is a voter that might take over from a leader with a full disk or a wrong clock.
-type candidate struct {
-	id       string
-	alive    bool
-	report   *api.Report // nil before the first ping response
-	farClock bool
-}
-
-// pickSuccessor returns the eligible voter with the most free space ("" for none), and the reason why
-// each ineligible voter cannot take over. applied is the leader's applied index, and maxLag the number of
-// entries by which a voter may trail it. It has no side effects.
-func pickSuccessor(voters []candidate, applied, maxLag uint64) (id string, reasons []string) {
-	var maxFree int64 = -1
-	for _, c := range voters {
-		switch reason := c.ineligibleReason(applied, maxLag); {
-		case reason != "":
-			reasons = append(reasons, c.id+" "+reason)
-		case c.report.Disk.FreeBytes > maxFree:
-			id = c.id
-			maxFree = c.report.Disk.FreeBytes
-		}
-	}
-	return id, reasons
-}
-
-// ineligibleReason returns why the voter cannot take over, or "" if it can. Its free space must exceed
-// its reserve by a quarter, so that leadership does not bounce straight back.
-func (c candidate) ineligibleReason(applied, maxLag uint64) string {
-	switch {
-	case !c.alive || c.report == nil:
-		return "is not responding"
-	case c.farClock:
-		return "has a wrong clock"
-	case c.report.Disk == nil:
-		return "does not report its free space"
-	case c.report.Disk.Full:
-		return "has no disk space either"
-	case c.report.Disk.ReserveBytes > 0 && c.report.Disk.FreeBytes < c.report.Disk.ReserveBytes/4*5:
-		return fmt.Sprintf("has little more free space than its reserve (%d bytes free, %d reserved)",
-			c.report.Disk.FreeBytes, c.report.Disk.ReserveBytes)
-	case c.report.AppliedIndex+maxLag < applied:
-		return fmt.Sprintf("lags by %d entries", applied-c.report.AppliedIndex)
-	}
-	return ""
-}
-
-// leaderMonitor makes this node step down as the leader if its disk is full or its clock is wrong, and another
-// voter can take over.
+// leaderMonitor makes this node step down as the leader if its disk is full or slow or its clock is wrong, and
+// another voter can take over.
 type leaderMonitor struct {
 	env
 	attached *Attached
@@ -74,7 +32,8 @@ type leaderMonitor struct {
 	health   *health
 	clocks   *clockSync
 
-	noSuccessorReason atomic.Pointer[string] // why no voter can take over while this leader's disk is full
+	noSuccessorReason atomic.Pointer[string]    // why no voter can take over while this leader's disk is full
+	slowHandoverAt    atomic.Pointer[time.Time] // when this node last handed over because of its slow disk
 }
 
 // diskStatus returns this node's disk space, or nil if it is not measured.
@@ -94,7 +53,22 @@ func (m *leaderMonitor) diskStatus() *api.Disk {
 	return d
 }
 
-// watchDisk runs on the leader, and transfers leadership once the disk has been full for a whole ping
+// syncStatus returns how long this node's syncs take, or nil if that is unknown.
+func (m *leaderMonitor) syncStatus() *api.Syncs {
+	if m.attached.SyncTimes == nil {
+		return nil
+	}
+	low, high, ok := m.attached.SyncTimes()
+	if !ok {
+		return nil
+	}
+
+	at := m.slowHandoverAt.Load()
+	slowAsLeader := at != nil && m.clock.Now().Sub(*at).Abs() < slowAsLeaderFor
+	return &api.Syncs{Low: operation.Duration(low), High: operation.Duration(high), SlowAsLeader: slowAsLeader}
+}
+
+// watchDisk runs on the leader, and transfers leadership if the disk is slow, or has been full for a whole ping
 // interval. By then every voter has reported its free space.
 func (m *leaderMonitor) watchDisk(ctx context.Context) {
 	defer m.noSuccessorReason.Store(nil)
@@ -105,6 +79,7 @@ func (m *leaderMonitor) watchDisk(ctx context.Context) {
 		if d == nil || !d.Full {
 			fullSince = time.Time{}
 			m.noSuccessorReason.Store(nil)
+			m.transferIfDiskIsSlow(ctx)
 			continue
 		}
 
@@ -121,13 +96,24 @@ func (m *leaderMonitor) watchDisk(ctx context.Context) {
 	}
 }
 
+// candidate describes a voter as of its latest report.
+func (m *leaderMonitor) candidate(id string) candidate {
+	return candidate{id, m.health.alive(id), m.health.get(id).report, m.clocks.isFar(id)}
+}
+
+// candidates returns the other voters.
+func (m *leaderMonitor) candidates() (voters []candidate) {
+	for _, id := range m.roster.voters() {
+		if id != m.nodeID {
+			voters = append(voters, m.candidate(id))
+		}
+	}
+	return voters
+}
+
 // successor is pickSuccessor for the other voters, as of their latest reports.
 func (m *leaderMonitor) successor(applied uint64) (id string, reasons []string) {
-	var voters []candidate
-	for _, id := range slices.DeleteFunc(m.roster.voters(), func(id string) bool { return id == m.nodeID }) {
-		voters = append(voters, candidate{id, m.health.alive(id), m.health.get(id).report, m.clocks.isFar(id)})
-	}
-	return pickSuccessor(voters, applied, uint64(m.cfg.CatchUpEntries))
+	return pickSuccessor(m.candidates(), applied, uint64(m.cfg.CatchUpEntries))
 }
 
 // transferOnFullDisk transfers leadership to a voter with free space, and reports whether it succeeded.
@@ -150,6 +136,32 @@ func (m *leaderMonitor) transferOnFullDisk(ctx context.Context, d *api.Disk) boo
 
 	m.log.Warn("the leader is out of disk space; transferring leadership",
 		"to", id, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
+	return m.transferTo(ctx, id)
+}
+
+// transferIfDiskIsSlow transfers leadership if this node's syncs have been slow for some time, and the other
+// voters' have not.
+func (m *leaderMonitor) transferIfDiskIsSlow(ctx context.Context) {
+	own := m.syncStatus()
+	if own == nil || time.Duration(own.Low) < slowSync {
+		return
+	}
+
+	applied, _ := m.attached.Store.Applied()
+	id := pickFasterSuccessor(m.candidates(), time.Duration(own.Low), applied, uint64(m.cfg.CatchUpEntries))
+	if id == "" {
+		return
+	}
+
+	m.log.Warn("the leader's disk is slow; transferring leadership", "to", id, "sync", time.Duration(own.Low).Round(time.Millisecond))
+	m.slowHandoverAt.Store(new(m.clock.Now())) // first, because a transfer that times out may still succeed
+	if !m.transferTo(ctx, id) {
+		sleep.On(ctx, m.clock, diskTransferRetryDelay)
+	}
+}
+
+// transferTo transfers leadership because of this node's disk, and reports whether it succeeded.
+func (m *leaderMonitor) transferTo(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.CallTimeout)
 	defer cancel()
 	if err := m.attached.Raft.TransferLeadership(ctx, id); err != nil {

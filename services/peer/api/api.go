@@ -141,6 +141,19 @@ type Report struct {
 	ManualUpgrade bool `json:"manual_upgrade,omitempty"`
 	// Lag is the lag of AppliedIndex. Older versions do not send it.
 	Lag *Lag `json:"lag,omitempty"`
+	// Syncs is nil before the node's first write to its log. Older versions do not send it.
+	Syncs *Syncs `json:"syncs,omitempty"`
+	// StepsAside is true while the node is in maintenance or stopping.
+	StepsAside bool `json:"steps_aside,omitempty"`
+}
+
+// Syncs describes how long a node's recent writes to its log took.
+type Syncs struct {
+	// Low and High are the lower and the upper quartile.
+	Low  operation.Duration `json:"low"`
+	High operation.Duration `json:"high"`
+	// SlowAsLeader is true for a while after the node gave up the leadership because of its slow disk.
+	SlowAsLeader bool `json:"slow_as_leader,omitempty"`
 }
 
 // Lag is a node's own measurement of its lag. The fields are those of replica.Lag.

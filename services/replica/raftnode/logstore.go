@@ -53,6 +53,7 @@ type logStore struct {
 	lastPlaceholder atomic.Uint64 // 0 if there is none; see placeholders.go
 	written         atomic.Int64  // bytes of the entries found at open and written since
 	cache           entryCache
+	syncs           syncMeter
 
 	marksMu       sync.Mutex
 	marks         []sizeMark // one per markBytes of log, ascending
@@ -240,7 +241,8 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 
 	// The entries are durable, so make them visible.
-	s.m.logSync.Observe(time.Since(start).Seconds())
+	took := time.Since(start)
+	s.m.logSync.Observe(took.Seconds())
 	if s.writeErr.Swap(nil) != nil {
 		s.log.Info("the Raft log is writable again", "index", logs[0].Index)
 	}
@@ -259,6 +261,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		s.countEntry(l)
 		bytes += len(l.Data)
 	}
+	s.syncs.observe(took, bytes)
 	if s.afterWrite != nil {
 		s.afterWrite(bytes)
 	}

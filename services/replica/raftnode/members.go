@@ -113,8 +113,9 @@ func (n *Node) changeError(err error) error {
 	}
 }
 
-// TransferLeadership transfers leadership to id. If id is empty, it tries the responsive voters, most
-// up-to-date first. It must be called on the leader. Proposals wait during the transfer.
+// TransferLeadership transfers leadership to id. If id is empty, it tries the responsive voters, by
+// Options.SuccessorRank and then the most up-to-date first. It must be called on the leader.
+// Proposals wait during the transfer.
 func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	r := n.raft.Load()
 	if r == nil || r.State() != raft.Leader {

@@ -56,6 +56,8 @@ type Options struct {
 	Everywhere func(command.Kind) bool
 	// IsReplica selects the read replicas, for which Everywhere waits only briefly, and log compaction not at all. It may be nil.
 	IsReplica func(id string) bool
+	// SuccessorRank orders the voters for a leadership transfer without a target, lowest first. It may be nil.
+	SuccessorRank func(ctx context.Context, id string) int
 	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
 	ClockKnown <-chan struct{}
 	// MaxLag is the age of the state above which the node is behind. The default is five seconds.
@@ -108,6 +110,7 @@ type Node struct {
 	reachability          reachability
 	progress              sync.Map // node ID → the applied index that it last reported
 	replicas              func(id string) bool
+	successorRank         func(ctx context.Context, id string) int
 	everywhere            func(command.Kind) bool
 	lagging               sync.Map // node ID → when awaitMembers last gave up on it
 
@@ -148,7 +151,7 @@ func New(opts Options) (*Node, error) {
 		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger, everywhere: opts.Everywhere,
 		hclog: &hclogger{log: opts.Logger}, m: newMetrics(), clockKnown: opts.ClockKnown, replicas: opts.IsReplica,
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
-		unregister: func() {},
+		successorRank: opts.SuccessorRank, unregister: func() {},
 	}
 
 	n.queue, n.forward = newQueues(opts.Config, opts.Machine)
@@ -349,7 +352,7 @@ func (n *Node) setUpTransport() *transport {
 	trans := newTransport(n.peers, n.addr, n.cfg, n.hclog)
 	n.reachability.isFollower = n.isFollower
 	trans.waitToResend, trans.reachability = n.waitToResend, &n.reachability
-	trans.retainLog = n.retainForTransfer
+	trans.beginSnapshot = n.beginSnapshotSend
 	trans.onHeartbeat = n.lag.noteHeartbeat
 	trans.heartbeatDelay = heartbeatPacer{n}.delay
 	if n.mayBeSoleVoter() {

@@ -25,6 +25,16 @@ func (n *Node) RetainAfter(index uint64) {
 	wake.Notify(n.logs.trimWake)
 }
 
+// beginSnapshotSend tells the log that a snapshot is being sent to a node, until end is called.
+func (n *Node) beginSnapshotSend(to raft.ServerID) (end func()) {
+	release := n.retainForTransfer(to)
+	n.logs.syncs.snapshotSends.Add(1)
+	return func() {
+		n.logs.syncs.snapshotSends.Add(-1)
+		release()
+	}
+}
+
 // retainForTransfer delays trimming until release is called, because the receiver of a snapshot will need the
 // entries after it. A read replica has only the trailing log.
 func (n *Node) retainForTransfer(to raft.ServerID) (release func()) {

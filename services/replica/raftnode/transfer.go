@@ -21,7 +21,7 @@ import (
 // transferRetryInterval is how often a transfer is retried while an earlier one is in progress.
 const transferRetryInterval = 5 * time.Millisecond
 
-// transferToAnyVoter tries to transfer leadership to each responsive voter, longest log first. It
+// transferToAnyVoter tries to transfer leadership to each responsive voter in turn. It
 // succeeds as soon as this node is no longer the leader, for whatever reason.
 func (n *Node) transferToAnyVoter(ctx context.Context, r *raft.Raft) error {
 	voters := n.responsiveVoters(ctx)
@@ -65,13 +65,15 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, to Server) error {
 	}
 }
 
-// responsiveVoters returns the other voters that report their progress within an election timeout, longest log first.
+// responsiveVoters returns the other voters that report their progress within an election timeout.
+// They are sorted by their rank as successors, and then by the longest log.
 func (n *Node) responsiveVoters(ctx context.Context) []Server {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
 	defer cancel()
 
 	type candidate struct {
 		Server
+		rank int
 		last uint64
 	}
 	var (
@@ -85,17 +87,24 @@ func (n *Node) responsiveVoters(ctx context.Context) []Server {
 			continue
 		}
 		wg.Go(func() {
-			if p, err := n.Progress(ctx, s.ID); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				candidates = append(candidates, candidate{s, p.LastLog})
+			p, err := n.Progress(ctx, s.ID)
+			if err != nil {
+				return
 			}
+			c := candidate{Server: s, last: p.LastLog}
+			if n.successorRank != nil {
+				c.rank = n.successorRank(ctx, s.ID)
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+			candidates = append(candidates, c)
 		})
 	}
 	wg.Wait()
 
 	slices.SortFunc(candidates, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(b.last, a.last), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(b.last, a.last), cmp.Compare(a.ID, b.ID))
 	})
 
 	out := make([]Server, len(candidates))

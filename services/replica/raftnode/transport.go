@@ -25,14 +25,14 @@ import (
 // expose RequestPreVote, without which raft disables pre-vote.
 type transport struct {
 	*raft.NetworkTransport
-	maxBytes     int64
-	reachability *reachability
-	pipelines    *pipelines
-	inbox        chan raft.RPC                        // all RPCs for raft; nil without enableLoopback
-	backtracked  sync.Map                             // raft.ServerID → term; see allowBacktrack
-	waitToResend func(term uint64) bool               // Node.waitToResend; nil disables resending
-	retainLog    func(raft.ServerID) (release func()) // Node.retainForTransfer
-	onHeartbeat  func(raft.ServerID, confirmation)    // a follower has accepted one
+	maxBytes      int64
+	reachability  *reachability
+	pipelines     *pipelines
+	inbox         chan raft.RPC                     // all RPCs for raft; nil without enableLoopback
+	backtracked   sync.Map                          // raft.ServerID → term; see allowBacktrack
+	waitToResend  func(term uint64) bool            // Node.waitToResend; nil disables resending
+	beginSnapshot func(raft.ServerID) (end func())  // Node.beginSnapshotSend
+	onHeartbeat   func(raft.ServerID, confirmation) // a follower has accepted one
 
 	heartbeatDelay func(id raft.ServerID, term uint64) time.Duration // heartbeatPacer.delay
 }
@@ -54,7 +54,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			MsgpackUseNewTimeFormat: true,
 		}),
 		reachability:   &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
-		retainLog:      func(raft.ServerID) func() { return func() {} },
+		beginSnapshot:  func(raft.ServerID) func() { return func() {} },
 		onHeartbeat:    func(raft.ServerID, confirmation) {},
 		maxBytes:       cfg.MaxAppendBytes,
 		heartbeatDelay: func(raft.ServerID, uint64) time.Duration { return 0 },
@@ -136,8 +136,8 @@ func (t *transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	t.pipelines.stop(id) // the snapshot replaces the log that the pipeline was extending
-	release := t.retainLog(id)
-	defer release()
+	end := t.beginSnapshot(id)
+	defer end()
 	return t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
 }
 

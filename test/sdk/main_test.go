@@ -27,6 +27,10 @@ func TestMain(m *testing.M) {
 		exitOn(runGoRunner())
 		return
 	}
+	if queue := os.Getenv("SLOW_WORKER_QUEUE"); queue != "" {
+		exitOn(runGoSlowWorker(queue))
+		return
+	}
 
 	harness.Main(m, &bin)
 }

@@ -98,7 +98,7 @@ func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
 		n.Text += ", which delays the requests of its clients"
 	}
 	if len(s.Cluster.Members()) > 1 {
-		n.Remedy += fmt.Sprintf(". Until then, if the other nodes are healthy, `nekoq cluster maintenance on %s` moves its work to them", s.NodeID)
+		n.Remedy += ". Until then, if the other nodes are healthy, put this one into maintenance, which moves its clients and any leadership to them"
 	}
 	return n
 }

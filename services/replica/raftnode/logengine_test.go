@@ -189,14 +189,14 @@ func TestLogIsRetainedForASnapshotTransferWithinItsLimit(t *testing.T) {
 	require.NoError(t, s.StoreLogs(entries(1, 100, 1)))
 	require.NoError(t, s.DeleteRange(1, 99))
 
-	defer n.retainForTransfer("replica")()
+	defer n.beginSnapshotSend("replica")()
 	require.NotZero(t, s.trimLimit())
-	release := n.retainForTransfer("voter")
+	release := n.beginSnapshotSend("voter")
 	require.Zero(t, s.trimLimit())
 	release()
 	require.NotZero(t, s.trimLimit())
 
-	defer n.retainForTransfer("voter")()
+	defer n.beginSnapshotSend("voter")()
 	for range maxRetainFactor {
 		require.Zero(t, s.trimLimit())
 		s.written.Add(s.snapshotThreshold)

@@ -63,7 +63,7 @@ type logStore struct {
 	trimMu            sync.Mutex    // one deletion at a time
 	trimTo            atomic.Uint64 // entries up to this index may be compacted
 	retainAfter       atomic.Uint64 // see Node.RetainAfter
-	transfers         atomic.Int64  // see Node.retainForTransfer
+	transfers         atomic.Int64  // see Node.beginSnapshotSend
 	trimWake          chan struct{}
 	snapshotDue       chan struct{} // signaled when sinceSnapshot reaches snapshotThreshold
 	snapshotThreshold int64

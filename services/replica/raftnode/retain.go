@@ -14,7 +14,7 @@ const (
 	maxRetainedBytes = 1 << 30
 	// retainMargin is the free space beyond the disk reserve without which it keeps nothing.
 	retainMargin = 256 << 20
-	// maxRetainFactor limits the log that retainForTransfer keeps, as a multiple of the snapshot threshold.
+	// maxRetainFactor limits the log that beginSnapshotSend keeps, as a multiple of the snapshot threshold.
 	maxRetainFactor = 8
 )
 
@@ -25,26 +25,21 @@ func (n *Node) RetainAfter(index uint64) {
 	wake.Notify(n.logs.trimWake)
 }
 
-// beginSnapshotSend tells the log that a snapshot is being sent to a node, until end is called.
+// beginSnapshotSend delays trimming until end is called, because the receiver of a snapshot will need the
+// entries after it. A read replica has only the trailing log. Meanwhile the node does not measure its syncs.
 func (n *Node) beginSnapshotSend(to raft.ServerID) (end func()) {
-	release := n.retainForTransfer(to)
+	retains := !n.isReplica(string(to))
+	if retains {
+		n.logs.transfers.Add(1)
+	}
 	n.logs.syncs.snapshotSends.Add(1)
+
 	return func() {
 		n.logs.syncs.snapshotSends.Add(-1)
-		release()
-	}
-}
-
-// retainForTransfer delays trimming until release is called, because the receiver of a snapshot will need the
-// entries after it. A read replica has only the trailing log.
-func (n *Node) retainForTransfer(to raft.ServerID) (release func()) {
-	if n.isReplica(string(to)) {
-		return func() {}
-	}
-	n.logs.transfers.Add(1)
-	return func() {
-		n.logs.transfers.Add(-1)
-		wake.Notify(n.logs.trimWake)
+		if retains {
+			n.logs.transfers.Add(-1)
+			wake.Notify(n.logs.trimWake)
+		}
 	}
 }
 

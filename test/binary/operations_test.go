@@ -27,6 +27,11 @@ func TestEveryOperationBesideTheRelease(t *testing.T) {
 	testEveryOperation(t, release.Commit, "new", "old")
 }
 
+func TestEveryOperationBesideVersion4(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Version4Commit, "new", "old")
+}
+
 func TestEveryOperationBesideVersion3(t *testing.T) {
 	t.Parallel()
 	testEveryOperation(t, release.Version3Commit, "new", "old")

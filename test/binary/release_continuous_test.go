@@ -15,11 +15,20 @@ import (
 	"nekoq/test/release"
 )
 
-// The current build restores the full backups and the log that the release has uploaded, and continues that log.
 func TestContinuousBackupOfTheRelease(t *testing.T) {
 	t.Parallel()
+	testContinuousBackup(t, release.Commit)
+}
+
+func TestContinuousBackupOfVersion4(t *testing.T) {
+	t.Parallel()
+	testContinuousBackup(t, release.Version4Commit)
+}
+
+// The current build restores the full backups and the log that the release has uploaded, and continues that log.
+func testContinuousBackup(t *testing.T, commit string) {
 	url := "file://" + t.TempDir()
-	c, s := startRelease(t, release.Commit, 1, "backup.url="+url)
+	c, s := startRelease(t, commit, 1, "backup.url="+url)
 	n := c.Nodes[0]
 	f := startFleet(c, s)
 	c.awaitContinuousBackup(t)

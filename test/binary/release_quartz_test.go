@@ -12,10 +12,10 @@ import (
 	"nekoq/test/release"
 )
 
-// The released CLI does not know schedule.quartz, so its export lacks the expression.
-func TestCLIOfTheReleaseKeepsAQuartzSchedule(t *testing.T) {
+// The CLI of 0.5.0 does not know schedule.quartz, so its export lacks the expression.
+func TestCLIOfVersion4KeepsAQuartzSchedule(t *testing.T) {
 	t.Parallel()
-	c, s := startRelease(t, release.Commit, 0)
+	c, s := startRelease(t, release.Version4Commit, 0)
 	n := c.Nodes[0]
 	c.upgrade(n)
 	c.awaitClusterVersion(state.MaxClusterVersion)

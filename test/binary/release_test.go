@@ -29,6 +29,11 @@ func TestLocalSwitchOfTheRelease(t *testing.T) {
 	testLocalSwitchUpgrade(t, release.Commit)
 }
 
+func TestLocalSwitchOfVersion4(t *testing.T) {
+	t.Parallel()
+	testLocalSwitchUpgrade(t, release.Version4Commit)
+}
+
 func TestLocalSwitchOfVersion3(t *testing.T) {
 	t.Parallel()
 	testLocalSwitchUpgrade(t, release.Version3Commit)
@@ -59,6 +64,11 @@ func testLocalSwitchUpgrade(t *testing.T, commit string) {
 func TestClusterOfTheRelease(t *testing.T) {
 	t.Parallel()
 	testClusterUpgrade(t, release.Commit)
+}
+
+func TestClusterOfVersion4(t *testing.T) {
+	t.Parallel()
+	testClusterUpgrade(t, release.Version4Commit)
 }
 
 func TestClusterOfVersion3(t *testing.T) {
@@ -183,7 +193,8 @@ var clusterVersionOf = map[string]int{
 	release.Version1Commit: 1,
 	release.Version2Commit: 2,
 	release.Version3Commit: 3,
-	release.Commit:         4,
+	release.Version4Commit: 4,
+	release.Commit:         5,
 }
 
 func (s *scripts) settings() []string {

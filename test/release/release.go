@@ -18,7 +18,10 @@ import (
 
 const (
 	// Commit is the last release.
-	Commit = "bcface707b5a2fd874a789a384a1fc6495eba09f"
+	Commit = "447bb3f836a444901dc8c0b28a205827290183f3"
+
+	// Version4Commit is the release whose clusters run at cluster version 4.
+	Version4Commit = "bcface707b5a2fd874a789a384a1fc6495eba09f"
 
 	// Version3Commit is the release whose clusters run at cluster version 3.
 	Version3Commit = "b4c2d681af2a7d3cf94cdbbfdeeda07d9dd4c374"
@@ -48,9 +51,14 @@ func Extract(ctx context.Context, root, commit, dir string) error {
 	return os.Remove(archive)
 }
 
-// toolchain is the Go of all releases so far. A newer standard library would change their behaviour, such as
-// the output and the errors of encoding/json, and so hide a difference between a release and this tree.
-const toolchain = "go1.26.8"
+// toolchainOf returns the Go that a release was built with. A newer standard library would change its behaviour, such
+// as the output and the errors of encoding/json, and so hide a difference between the release and this tree.
+func toolchainOf(commit string) string {
+	if commit == Commit {
+		return "go1.27.3"
+	}
+	return "go1.26.8"
+}
 
 // buildFlags leave most code unoptimised, because tests take longer to compile a release than to run it.
 // With -trimpath, the releases share the packages that did not change between them.
@@ -65,11 +73,11 @@ const quickFlags = " -buildvcs=false '-gcflags=nekoq/...=-dwarf=false -N -l' '-g
 func isQuick() bool { return os.Getenv("TEST_QUICK_RELEASE") != "" }
 
 // GoEnv returns the additional environment of a go command that compiles the files of a release.
-func GoEnv() []string {
+func GoEnv(commit string) []string {
 	if isQuick() {
 		return []string{"GOFLAGS=" + os.Getenv("GOFLAGS") + quickFlags, "CGO_ENABLED=0", process.BuildGC}
 	}
-	return []string{"GOTOOLCHAIN=" + toolchain, "GOFLAGS=" + buildFlags, "CGO_ENABLED=0", process.BuildGC}
+	return []string{"GOTOOLCHAIN=" + toolchainOf(commit), "GOFLAGS=" + buildFlags, "CGO_ENABLED=0", process.BuildGC}
 }
 
 // Build builds the nekoq command of a commit as the file bin.
@@ -87,7 +95,7 @@ func Build(ctx context.Context, root, commit, bin string) error {
 	// The compiler costs less CPU time on one thread.
 	cmd := exec.CommandContext(ctx, "go", "build", "-toolexec=env GOMAXPROCS=1", "-ldflags=-s -w", "-o", bin, "./cmd/nekoq")
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), GoEnv()...)
+	cmd.Env = append(cmd.Environ(), GoEnv(commit)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build commit %s: %w\n%s", commit, err, out)
 	}

@@ -31,7 +31,7 @@ func releasedRunner(t *testing.T, sdk string) *exec.Cmd {
 	require.Equal(t, "go", sdk, "unknown SDK")
 	runner := filepath.Join(tree, "runner")
 	build := command(t, tree, "go", "test", "-c", "-vet=off", "-o", runner, "./test/sdk")
-	build.Env = append(build.Env, release.GoEnv()...)
+	build.Env = append(build.Env, release.GoEnv(release.Commit)...)
 	output(t, build)
 	return command(t, tree, runner)
 }

@@ -13,10 +13,12 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
+	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -95,16 +97,24 @@ func (p *pool) add(w *waiter) (leave func()) {
 
 // returnMessages requeues messages that did not reach their consumer, without counting the delivery.
 func (ps *poolSet) returnMessages(queue string, d delivery) {
-	if d.err != nil || len(d.messages) == 0 {
+	if d.err != nil {
 		return
 	}
-	settle := queuetable.Settle{Action: queuetable.Return}
+
+	var receipts []queuetable.Receipt
 	for _, item := range d.messages {
-		settle.Receipts = append(settle.Receipts, queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
+		receipts = append(receipts, queuetable.Receipt{Group: d.taken.Group, Priority: item.Priority, ID: item.ID, Token: d.taken.Token})
 	}
-	if _, err := ps.client.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
-		ps.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered after ack_wait",
-			"queue", queue, "messages", len(d.messages), "error", err)
+	ps.returnReceipts(queue, receipts)
+}
+
+func (ps *poolSet) returnReceipts(queue string, receipts []queuetable.Receipt) {
+	for batch := range slices.Chunk(receipts, queuetable.MaxSettle) {
+		settle := queuetable.Settle{Action: queuetable.Return, Receipts: batch}
+		if _, err := ps.client.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
+			ps.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered when they time out",
+				"queue", queue, "messages", len(batch), "error", err)
+		}
 	}
 }
 
@@ -318,7 +328,9 @@ type groupState struct {
 	ready     bool          // there may be deliverable messages
 	rotates   bool          // takes can change the rotation
 	isolates  bool          // takes can name their holders
+	numbers   bool          // takes can have IDs
 	recheckIn time.Duration // when to read again if no event arrives
+	deadline  holderDeadline
 }
 
 func (p *pool) readGroup() (groupState, error) {
@@ -330,7 +342,7 @@ func (p *pool) readGroup() (groupState, error) {
 
 	outlook := queuetable.ReadOutlook(view, p.group, uint64(p.set.clock.Now().UnixMilli()))
 	ready, recheckMillis := outlook.Deliverable()
-	g := groupState{ready: ready, recheckIn: time.Minute}
+	g := groupState{ready: ready, recheckIn: time.Minute, deadline: p.readDeadline(view)}
 	if !outlook.IsActive() {
 		return g, nil
 	}
@@ -340,8 +352,22 @@ func (p *pool) readGroup() (groupState, error) {
 	}
 	g.rotates = view.ClusterVersion() >= clusterversion.PoolRotation
 	g.isolates = view.ClusterVersion() >= clusterversion.PrefetchedMessages
+	g.numbers = view.ClusterVersion() >= clusterversion.HolderDeadlines
 	g.Supply, err = outlook.Supply()
 	return g, err
+}
+
+// readDeadline leaves the timeout to the applier if this node does not know the group yet.
+func (p *pool) readDeadline(view *state.View) holderDeadline {
+	topo := topology.Read(view)
+	group, found := topo.GetGroup(p.key.queue, p.key.group)
+	if !found {
+		return holderDeadline{}
+	}
+
+	queue, _ := topo.GetQueue(p.key.queue)
+	queue = group.Consumer.Tune(queue)
+	return holderDeadlineOf(&queue, view.ClusterVersion())
 }
 
 // takePlan describes the take that a pool may submit now.
@@ -381,8 +407,12 @@ func (t *takePlan) workers(waiting []*waiter) (workers []queuetable.Worker) {
 		}
 		worker := w.worker
 		worker.MaxMessages = min(worker.MaxMessages, quota)
+		t.deadline.applyTo(&worker)
 		if !t.isolates {
 			worker.Holder = 0
+		}
+		if !t.numbers {
+			worker.TakeID = 0
 		}
 		workers, quota = append(workers, worker), quota-worker.MaxMessages
 	}

@@ -60,6 +60,9 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 	if req.AckWait < 0 {
 		return nil, errs.Invalid("ack_wait", req.AckWait, "0s or more")
 	}
+	if err := checkTakeID(req); err != nil {
+		return nil, err
+	}
 
 	if account := memory.FromContext(ctx); account != nil && req.Wait > 0 && c.key.protocol != protocolNATS { // the listener counts pulls
 		user := auth.FromContext(ctx).Name
@@ -69,9 +72,16 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 		defer account.Budget.RemoveWaiterOf(user)
 	}
 
+	if err := s.pools.returnLostTakes(ctx, req); err != nil {
+		return nil, err
+	}
+	if req.ReturnOnly {
+		return &api.Taken{Messages: []api.Message{}}, nil
+	}
+
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
 		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: record.Millis(time.Duration(req.AckWait)),
-		Holder: queuetable.HolderOf(req.ConsumerID),
+		Holder: queuetable.HolderOf(req.ConsumerID), TakeID: req.TakeID,
 	}}
 	if req.Wait > 0 {
 		w.deadline = s.clock.Now().Add(time.Duration(req.Wait))

@@ -154,6 +154,7 @@ const (
 // Version 6, which is not released yet.
 const (
 	// Messaging.
+	HolderDeadlines = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
 
 	// The other services.
 )

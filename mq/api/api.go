@@ -146,8 +146,8 @@ type QueueSpec struct {
 	MaxBytes      int64                `json:"max_bytes,omitempty" doc:"Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."`
 	WhenFull      string               `json:"when_full,omitempty" enum:"refuse,drop_oldest" doc:"Overflow behaviour when a publish would exceed a limit. Default refuse."`
 	TTL           operation.Duration   `json:"ttl,omitempty" doc:"Time after which an undelivered message expires. By default messages do not expire."`
-	AckWait       operation.Duration   `json:"ack_wait,omitempty" doc:"Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."`
-	BackOff       []operation.Duration `json:"back_off,omitempty" maxCount:"100" doc:"Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."`
+	AckWait       operation.Duration   `json:"ack_wait,omitempty" doc:"Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."`
+	BackOff       []operation.Duration `json:"back_off,omitempty" maxCount:"100" doc:"Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."`
 	MaxDeliveries int64                `json:"max_deliveries,omitempty" doc:"Number of deliveries after which a message becomes a dead letter. Default 16."`
 	DeadLetters   string               `json:"dead_letters,omitempty" enum:"keep,drop" doc:"Whether dead letters are kept or dropped. Default keep."`
 	Description   string               `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`

@@ -165,7 +165,10 @@ type TakeRequest struct {
 	AckWait operation.Duration `json:"ack_wait,omitempty" doc:"Time within which each message must be acknowledged. Defaults to the queue's ack_wait."`
 	Member  string             `json:"member,omitempty" maxBytes:"1024" doc:"Name of the consumer, shown with its unacknowledged messages."`
 
-	ConsumerID string `json:"consumer_id,omitempty" maxBytes:"128" doc:"Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."`
+	ConsumerID string `json:"consumer_id,omitempty" maxBytes:"128" doc:"Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait."`
+	TakeID     uint64 `json:"take_id,omitempty" doc:"Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id."`
+	LostTakes  uint64 `json:"lost_takes,omitempty" doc:"Number of requests directly before take_id that have failed. Messages that they received return to the queue at once, and the delivery is not counted."`
+	ReturnOnly bool   `json:"return_only,omitempty" doc:"Return the messages of lost_takes, and receive none. It is for a consumer that stops."`
 }
 
 // Waits returns how long the request may block for messages. Request deadlines must allow for this time.
@@ -243,7 +246,7 @@ type SettleRequest struct {
 	Queue    string             `json:"queue" maxBytes:"521" doc:"Queue from which the messages were received."`
 	Action   string             `json:"action" enum:"ack,retry,return,extend,reject,release" doc:"Action to apply: ack, retry, return, extend, reject or release."`
 	Receipts []string           `json:"receipts" maxCount:"1000" maxBytes:"1024" doc:"Receipts of the messages, from 1 to 1,000."`
-	Delay    operation.Duration `json:"delay,omitempty" doc:"For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout."`
+	Delay    operation.Duration `json:"delay,omitempty" doc:"For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."`
 	Reason   string             `json:"reason,omitempty" maxBytes:"256" doc:"Reason to record in the message's delivery history."`
 }
 

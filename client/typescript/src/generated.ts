@@ -4700,9 +4700,9 @@ export interface MqQueueConfigureBody {
 }
 
 export interface MqQueueSetBody {
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -4753,7 +4753,7 @@ export interface MqSeekBody {
 }
 
 export interface MqSettleBody {
-  /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout. */
+  /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait. */
   delay?: string;
   /** Reason to record in the message's delivery history. */
   reason?: string;
@@ -4764,14 +4764,20 @@ export interface MqSettleBody {
 export interface MqTakeBody {
   /** Time within which each message must be acknowledged. Defaults to the queue's ack_wait. */
   ack_wait?: string;
-  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. */
+  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait. */
   consumer_id?: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
+  /** Number of requests directly before take_id that have failed. Messages that they received return to the queue at once, and the delivery is not counted. */
+  lost_takes?: number;
   /** Maximum number of messages. Default 1. */
   max?: number;
   /** Name of the consumer, shown with its unacknowledged messages. */
   member?: string;
+  /** Return the messages of lost_takes, and receive none. It is for a consumer that stops. */
+  return_only?: boolean;
+  /** Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id. */
+  take_id?: number;
   /** Maximum time to wait for the first message. Default 0s (do not wait). */
   wait?: string;
 }
@@ -5829,13 +5835,13 @@ export interface PutOperation {
 }
 
 export interface Queue {
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it. */
   amqp?: AMQPQueue;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -5874,9 +5880,9 @@ export interface Queue {
 }
 
 export interface QueueItem {
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -6264,11 +6270,11 @@ export interface RestoreMessagesRequest {
 }
 
 export interface RestoreQueueRequest {
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
   /** Set if an AMQP client declared the queue. */
   amqp?: AMQPDeclaration;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -10894,9 +10900,9 @@ export interface MqQueueSetInput {
   queue: string;
   /** Update the queue only if it is at this revision. 0 requires that the queue does not exist. */
   if_revision?: number;
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -11006,11 +11012,11 @@ export type MqRestoreMessagesOutput = RestoredMessages;
 
 /** Create a queue from a backup. */
 export interface MqRestoreQueueInput {
-  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  /** Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s. */
   ack_wait?: string;
   /** Set if an AMQP client declared the queue. */
   amqp?: AMQPDeclaration;
-  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all. */
+  /** Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set. */
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
@@ -11094,7 +11100,7 @@ export interface MqSettleInput {
   queue: string;
   /** Action to apply: ack, retry, return, extend, reject or release. */
   action: "ack" | "retry" | "return" | "extend" | "reject" | "release";
-  /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout. */
+  /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait. */
   delay?: string;
   /** Reason to record in the message's delivery history. */
   reason?: string;
@@ -11132,14 +11138,20 @@ export interface MqTakeInput {
   wait?: string;
   /** Time within which each message must be acknowledged. Defaults to the queue's ack_wait. */
   ack_wait?: string;
-  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. */
+  /** Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait. */
   consumer_id?: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
+  /** Number of requests directly before take_id that have failed. Messages that they received return to the queue at once, and the delivery is not counted. */
+  lost_takes?: number;
   /** Maximum number of messages. Default 1. */
   max?: number;
   /** Name of the consumer, shown with its unacknowledged messages. */
   member?: string;
+  /** Return the messages of lost_takes, and receive none. It is for a consumer that stops. */
+  return_only?: boolean;
+  /** Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id. */
+  take_id?: number;
 }
 
 export type MqTakeOutput = Taken;
@@ -14596,7 +14608,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
   "mq-subscribe": { "queue": "", "group": "", "prefetch": "", "ack_wait": "", "member": "", "auto_ack": "", "wait": "" },
-  "mq-take": { "queue": "", "wait": "", "ack_wait": "", "consumer_id": "", "group": "", "max": "", "member": "" },
+  "mq-take": { "queue": "", "wait": "", "ack_wait": "", "consumer_id": "", "group": "", "lost_takes": "", "max": "", "member": "", "return_only": "", "take_id": "" },
   "mq-topic-delete": { "topic": "", "if_revision": "" },
   "mq-topic-get": { "topic": "", "stale": "", "consistency": "" },
   "mq-topic-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "vhost": "", "consistency": "" },

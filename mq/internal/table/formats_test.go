@@ -102,7 +102,7 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
-	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples()))
+	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -257,5 +257,17 @@ func throttleSamples() []formats.Command {
 			Name: "paced again", Groups: map[string]bool{topology.DefaultGroup: false},
 			Queue: topology.Queue{AMQP: &topology.AMQPQueue{Durable: true}, Limits: limits, Paused: true},
 		})},
+	}
+}
+
+func holderDeadlineSamples() []formats.Command {
+	publish := queuetable.Publish{Topic: "numbered", Messages: [][]byte{stored.EncodeMessage(&stored.Message{Data: []byte("a")})}}
+	worker := queuetable.Worker{MaxMessages: 1, Holder: 3, MinHeldFor: 15_000, TakeID: 7}
+	return []formats.Command{
+		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "numbered"})},
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "numbered"})},
+		{Kind: topology.KindBind, Payload: record.Encode(&topology.Binding{Topic: "numbered", Queue: "numbered"})},
+		{Kind: queuetable.KindPublish, Payload: publish.Encode()},
+		{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "numbered", Workers: []queuetable.Worker{worker}})},
 	}
 }

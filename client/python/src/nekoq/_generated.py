@@ -4555,9 +4555,9 @@ class MqQueueConfigureBody(TypedDict):
 
 class MqQueueSetBody(TypedDict):
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -4608,7 +4608,7 @@ class MqSeekBody(TypedDict):
 
 class MqSettleBody(TypedDict):
     delay: NotRequired[str]
-    """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout."""
+    """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
     receipts: list[str]
@@ -4619,13 +4619,19 @@ class MqTakeBody(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
     consumer_id: NotRequired[str]
-    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."""
+    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
+    lost_takes: NotRequired[int]
+    """Number of requests directly before take_id that have failed. Messages that they received return to the queue at once, and the delivery is not counted."""
     max: NotRequired[int]
     """Maximum number of messages. Default 1."""
     member: NotRequired[str]
     """Name of the consumer, shown with its unacknowledged messages."""
+    return_only: NotRequired[bool]
+    """Return the messages of lost_takes, and receive none. It is for a consumer that stops."""
+    take_id: NotRequired[int]
+    """Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id."""
     wait: NotRequired[str]
     """Maximum time to wait for the first message. Default 0s (do not wait)."""
 
@@ -5664,13 +5670,13 @@ class PutOperation(TypedDict):
 
 class Queue(TypedDict):
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     amqp: NotRequired[AMQPQueue]
     """Declaration of a queue that an AMQP client created. Its limits apply in addition to the others, and an update keeps it."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -5709,9 +5715,9 @@ class Queue(TypedDict):
 
 class QueueItem(TypedDict):
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -6064,11 +6070,11 @@ RestoreMessagesRequest = TypedDict("RestoreMessagesRequest", {  # noqa: RUF100, 
 
 class RestoreQueueRequest(TypedDict):
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -10783,9 +10789,9 @@ class MqQueueSetInput(TypedDict):
     if_revision: NotRequired[int]
     """Update the queue only if it is at this revision. 0 requires that the queue does not exist."""
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -10892,11 +10898,11 @@ MqRestoreMessagesOutput: TypeAlias = RestoredMessages
 class MqRestoreQueueInput(TypedDict):
     """Create a queue from a backup."""
     ack_wait: NotRequired[str]
-    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
     back_off: NotRequired[list[str]]
-    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. By default ack_wait applies to all."""
+    """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
@@ -10983,7 +10989,7 @@ class MqSettleInput(TypedDict):
     action: Literal["ack", "retry", "return", "extend", "reject", "release"]
     """Action to apply: ack, retry, return, extend, reject or release."""
     delay: NotRequired[str]
-    """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout."""
+    """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
     receipts: list[str]
@@ -11023,13 +11029,19 @@ class MqTakeInput(TypedDict):
     ack_wait: NotRequired[str]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
     consumer_id: NotRequired[str]
-    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message."""
+    """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
+    lost_takes: NotRequired[int]
+    """Number of requests directly before take_id that have failed. Messages that they received return to the queue at once, and the delivery is not counted."""
     max: NotRequired[int]
     """Maximum number of messages. Default 1."""
     member: NotRequired[str]
     """Name of the consumer, shown with its unacknowledged messages."""
+    return_only: NotRequired[bool]
+    """Return the messages of lost_takes, and receive none. It is for a consumer that stops."""
+    take_id: NotRequired[int]
+    """Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id."""
 
 
 MqTakeOutput: TypeAlias = Taken

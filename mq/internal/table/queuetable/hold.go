@@ -36,6 +36,10 @@ type Hold struct {
 	Suspect      bool   // the last failed delivery was lost
 	Stage        Stage
 	WaitingSince uint64 // start of stageWaiting in Unix milliseconds
+
+	// TakeID is the holder's number for the request that took the message, or 0. A holder that gets no response
+	// has no receipt, and returns the message by this number.
+	TakeID uint64
 }
 
 // Attempt records a failed delivery.
@@ -65,8 +69,8 @@ func (h *Hold) Fields(c *record.Codec) {
 	c.Bool(&h.Acked)
 	record.List(c, &h.History, record.Struct[Attempt])
 
-	hasLosses := h.SharedLosses != 0 || h.Suspect || h.Stage != stageOrdinary
-	hasHolder := h.Holder != 0 || hasLosses
+	needsLosses := h.SharedLosses != 0 || h.Suspect || h.Stage != stageOrdinary || h.TakeID != 0
+	hasHolder := h.Holder != 0 || needsLosses
 	if c.More(h.WallDeadline != 0 || h.Delivery != 0 || h.Lease != 0 || h.FirstToken != 0 || hasHolder) {
 		c.Uint(&h.WallDeadline)
 	}
@@ -83,11 +87,14 @@ func (h *Hold) Fields(c *record.Codec) {
 	if c.More(hasHolder) {
 		c.Uint(&h.Holder)
 	}
-	if c.More(hasLosses) {
+	if c.More(needsLosses) {
 		c.Uint(&h.SharedLosses)
 		c.Bool(&h.Suspect)
 		record.Uint(c, &h.Stage)
 		c.Uint(&h.WaitingSince)
+	}
+	if c.More(h.TakeID != 0) {
+		c.Uint(&h.TakeID)
 	}
 }
 

@@ -71,6 +71,31 @@ func ScanUnacknowledged(r state.Reader, group uint64, limit int, fn func(stored.
 	return limit < 0, err
 }
 
+// maxSearchedHolds limits the work of ReceiptsOfTakes, which all consumers of a node that has died need at once.
+const maxSearchedHolds = 20_000
+
+// ReceiptsOfTakes returns the receipts of the unsettled messages that a holder got from its takes first to last.
+func ReceiptsOfTakes(r state.Reader, group, holder, first, last uint64) (receipts []Receipt, err error) {
+	var hold Hold
+	var holds record.Decoder[Hold, *Hold]
+	prefix := stored.GroupPrefix(group)
+	searched := 0
+	r.Scan(Held, prefix, stored.PrefixEnd(prefix), func(key, row []byte) bool {
+		if hold, err = holds.Decode(row); err != nil {
+			return false
+		}
+
+		isOfTakes := hold.Holder == holder && first <= hold.TakeID && hold.TakeID <= last
+		if isOfTakes && !hold.Acked && !hold.Requeued {
+			at := readSlot(key)
+			receipts = append(receipts, Receipt{Group: group, Priority: at.priority(), ID: at.ID, Token: hold.Token})
+		}
+		searched++
+		return searched < maxSearchedHolds
+	})
+	return receipts, err
+}
+
 // OldestTime returns the publish time, in Unix milliseconds, of the group's oldest message of any priority.
 func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 	end := stored.PrefixEnd(stored.GroupPrefix(group))

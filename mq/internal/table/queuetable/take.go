@@ -28,6 +28,8 @@ type Worker struct {
 	MaxBytes    uint64 // maximum total size; the first message may exceed it
 	HeldFor     uint64 // acknowledgement timeout in milliseconds; 0 selects the queue's
 	Holder      uint64 // see Hold.Holder
+	MinHeldFor  uint64 // the minimum for the queue's timeout, in milliseconds
+	TakeID      uint64 // see Hold.TakeID
 }
 
 // Fields defines the stored encoding.
@@ -41,18 +43,27 @@ func (t *Take) Fields(c *record.Codec) {
 		c.Uint(&w.HeldFor)
 	})
 
-	hasHolders := slices.ContainsFunc(t.Workers, func(w Worker) bool { return w.Holder != 0 })
-	hasPollers := len(t.Pollers) > 0
-	if c.Since(clusterversion.PoolRotation, t.Turn.Node != "" || hasHolders || hasPollers) {
+	// A section is written if it or a later one has a value.
+	needsDeadlines := slices.ContainsFunc(t.Workers, func(w Worker) bool { return w.MinHeldFor != 0 || w.TakeID != 0 })
+	needsPollers := needsDeadlines || len(t.Pollers) > 0
+	needsHolders := needsPollers || slices.ContainsFunc(t.Workers, func(w Worker) bool { return w.Holder != 0 })
+
+	if c.Since(clusterversion.PoolRotation, needsHolders || t.Turn.Node != "") {
 		t.Turn.Fields(c)
 	}
-	if c.Since(clusterversion.PrefetchedMessages, hasHolders || hasPollers) {
+	if c.Since(clusterversion.PrefetchedMessages, needsHolders) {
 		for i := range t.Workers {
 			c.Uint(&t.Workers[i].Holder)
 		}
 	}
-	if c.Since(clusterversion.DeliveryLimits, hasPollers) {
+	if c.Since(clusterversion.DeliveryLimits, needsPollers) {
 		record.List(c, &t.Pollers, (*record.Codec).Uint)
+	}
+	if c.Since(clusterversion.HolderDeadlines, needsDeadlines) {
+		for i := range t.Workers {
+			c.Uint(&t.Workers[i].MinHeldFor)
+			c.Uint(&t.Workers[i].TakeID)
+		}
 	}
 }
 
@@ -180,7 +191,7 @@ func (t *takeOp) ackTimeout(attempt uint64) uint64 {
 	if t.worker.HeldFor > 0 {
 		return t.worker.HeldFor
 	}
-	return ackTimeoutOf(&t.queue, attempt, t.worker.Holder)
+	return max(ackTimeoutOf(&t.queue, attempt, t.worker.Holder), t.worker.MinHeldFor)
 }
 
 // run serves the workers in order. With nil workers it is a sweep.
@@ -361,6 +372,7 @@ func (t *takeOp) deliver(at slot, key []byte, hold *Hold, entry *Entry, worker u
 	hold.Token = t.taken.Token
 	hold.Member = t.worker.Name
 	hold.Holder = t.worker.Holder
+	hold.TakeID = t.worker.TakeID
 	hold.Since = t.wall
 	hold.Requeued = false
 	hold.Order = entry.Order

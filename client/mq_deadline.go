@@ -8,7 +8,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// minExtension keeps a very short ack wait, such as the first step of a back-off, from canceling handlers.
+// minExtension keeps a very short ack wait from canceling handlers.
 const minExtension = time.Second
 
 // reasonLost is the reason of a retry that the server counts as a lost delivery, and not as a handler's failure.

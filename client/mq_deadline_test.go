@@ -127,3 +127,34 @@ func TestLateResponseStartsNoHandler(t *testing.T) {
 		require.Empty(t, d.started)
 	})
 }
+
+func TestHandlerOutlastsAStallWithDefaultSettings(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startDistantConsumer(t, 0)
+		d.publish("packed")
+		handler := <-d.started
+
+		// Each stall begins at another point between two extensions.
+		for range 10 {
+			d.link.Stall(faultproxy.Out)
+			time.Sleep(3 * time.Second)
+			d.link.Heal()
+			time.Sleep(1100 * time.Millisecond)
+		}
+		require.NoError(t, context.Cause(handler))
+	})
+}
+
+func TestMessageOfALostResponseDoesNotWaitForItsDeadline(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startDistantConsumer(t, time.Hour)
+		d.link.Stall(faultproxy.Back)
+		d.publish("packed")
+		time.Sleep(100 * time.Millisecond)
+		d.link.Break()
+		d.link.Heal()
+
+		time.Sleep(5 * time.Second)
+		require.Len(t, d.started, 1)
+	})
+}

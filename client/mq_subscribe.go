@@ -14,7 +14,6 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // Subscription configures [MQ.Subscribe]. Queue and Handle are required.
@@ -28,6 +27,7 @@ type Subscription struct {
 	//
 	// The ack deadline is extended for as long as Handle runs. If that fails, ctx is canceled a fifth of the
 	// ack wait before another consumer may get the message, and Handle should return within that time.
+	// An error after ctx was canceled is no failure: the message is redelivered without the back-off.
 	Handle func(ctx context.Context, m *Message) error
 	// Workers is the number of concurrent calls of Handle. Default 1. Messages with the same ordering key
 	// of an order_by topic are handled sequentially.
@@ -37,7 +37,7 @@ type Subscription struct {
 	// started for a second, the waiting messages are returned to the queue. Default Workers.
 	Prefetch int
 	// AckWait is how long this consumer may be out of contact before its messages are redelivered. The
-	// default is the queue's ack_wait.
+	// default is the queue's ack_wait, or at least 15 s if that is the default of 5 s.
 	AckWait time.Duration
 	// Member is the name shown as the holder of unacknowledged messages. Default: Config.Name and the host name.
 	Member string
@@ -91,7 +91,8 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	s.Grace = cmp.Or(s.Grace, 10*time.Second)
 
 	c := &consumer{
-		mq: m, sub: s, unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
+		mq: m, sub: s, receiver: newReceiver(m, &s), shutdown: ctx.Done(),
+		unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
 		capacityFreed: make(chan struct{}, 1),
 		outcomeAdded:  make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
@@ -103,8 +104,10 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 // consumer is a running subscription. receiveLoop fetches messages, workers handle them, settleLoop
 // reports the outcomes, and extendLoop renews ack deadlines and returns stalled messages.
 type consumer struct {
-	mq  MQ
-	sub Subscription
+	mq       MQ
+	sub      Subscription
+	receiver *receiver       // only receiveLoop uses it, and then run
+	shutdown <-chan struct{} // closed when the context of Subscribe ends
 
 	workAdded     sync.Cond     // wakes the workers
 	extended      sync.Cond     // wakes the workers that wait for an extension
@@ -163,6 +166,9 @@ func (c *consumer) run(ctx context.Context) error {
 	err := c.receiveLoop(ctx)
 	c.returnQueued()
 	grace := time.AfterFunc(c.sub.Grace, stopHandling)
+	if err == nil {
+		c.receiver.returnUnanswered(sendCtx)
+	}
 	workers.Wait()
 	grace.Stop()
 
@@ -183,10 +189,7 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 		}
 
 		requested := time.Now()
-		messages, err := c.mq.Take(ctx, TakeMessages{
-			Queue: c.sub.Queue, Group: c.sub.Group, Max: limit, Wait: operation.Duration(receiveWait),
-			AckWait: operation.Duration(c.sub.AckWait), Member: c.sub.Member, ConsumerID: consumerID(),
-		})
+		messages, err := c.receiver.take(ctx, limit)
 
 		switch {
 		case err == nil:
@@ -303,9 +306,9 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(ctx, d, err)) })
 }
 
-// outcomeOf converts the result of a handler, and logs a failure. A handler that expire has canceled has not failed.
+// outcomeOf converts the result of a handler, and logs a failure. A handler that was interrupted has not failed.
 func (c *consumer) outcomeOf(ctx context.Context, d *delivery, err error) outcome {
-	if err != nil && errors.Is(context.Cause(ctx), errNotExtended) {
+	if err != nil && c.wasInterrupted(ctx, err) {
 		return outcome{d: d, action: api.Retry, reason: reasonLost}
 	}
 
@@ -319,6 +322,21 @@ func (c *consumer) outcomeOf(ctx context.Context, d *delivery, err error) outcom
 			"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	}
 	return o
+}
+
+// wasInterrupted reports whether a handler has ended with err because it was told to stop. At a shutdown, that may
+// also have come from the application's own context, before the grace period has ended.
+func (c *consumer) wasInterrupted(ctx context.Context, err error) bool {
+	if ctx.Err() != nil {
+		return true
+	}
+
+	select {
+	case <-c.shutdown:
+		return errors.Is(err, context.Canceled)
+	default:
+		return false
+	}
 }
 
 func truncate(text string, limit int) string {

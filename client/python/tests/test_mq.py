@@ -320,6 +320,49 @@ def test_consumer_omits_its_id_for_an_older_server(
     assert "consumer_id" not in json.loads(second.body)
 
 
+def test_consumer_keeps_its_id_for_a_server_without_take_ids(
+    proxied: nekoq.Client, proxy: Proxy, name: str
+) -> None:
+    make_queue(proxied, name)
+    head = b"HTTP/1.0 400 Bad Request\r\nContent-Type: application/problem+json\r\n\r\n"
+    proxy.canned = [head + json.dumps({"code": "unknown_field", "detail": "take_id"}).encode()]
+
+    with proxied.mq.consume(name, lambda _: None):
+        second = json.loads(proxy.requests("/take")[1].body)
+    assert "consumer_id" in second
+    assert "take_id" not in second
+
+
+def test_message_of_a_lost_response_does_not_wait_for_its_deadline(
+    client: nekoq.Client, proxied: nekoq.Client, proxy: Proxy, name: str
+) -> None:
+    make_queue(client, name, ack_wait="10m")
+    client.mq.publish(name, "x")
+    proxy.lose = ["/take"]
+    attempts: list[int] = []
+
+    with proxied.mq.consume(name, lambda message: attempts.append(message.attempt)):
+        assert eventually(lambda: attempts) == [1]
+
+
+@pytest.mark.parametrize("stops", [True, False])
+def test_interrupted_message_does_not_wait_for_the_back_off(
+    client: nekoq.Client, name: str, stops: bool
+) -> None:
+    make_queue(client, name, back_off=["10m"])
+    client.mq.publish(name, "x")
+    started, finish = threading.Event(), threading.Event()
+
+    def handle(message: nekoq.Message) -> None:
+        started.set()
+        eventually(lambda: finish.is_set() or (stops and message.lost))
+
+    with client.mq.consume(name, handle, grace=0):
+        assert started.wait(PATIENCE)
+    finish.set()
+    assert client.call("mq-take", {"queue": name, "wait": "20s"})["messages"]
+
+
 def test_late_delivery_starts_no_handler(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
     make_queue(proxied, name)
     message = {"id": "1", "receipt": "stale", "topic": name, "attempt": 1, "ack_wait": "1ms"}

@@ -1,6 +1,6 @@
 // How long a consumer can rely on a message.
 
-/** Keeps a very short ack wait, such as the first step of a back-off, from aborting handlers. */
+/** Keeps a very short ack wait from aborting handlers. */
 const MIN_EXTENSION = 1000;
 
 /**

@@ -1,14 +1,14 @@
 // A consumer: one loop takes messages, workers handle them, and one loop reports on them.
 
-import { randomUUID } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 
 import { AckDeadline } from "./ack-deadline.js";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
-import type { MqMessage, MqTakeOutput } from "./generated.js";
+import type { MqMessage } from "./generated.js";
 import { asContext, checkOptions } from "./options.js";
+import { Receiver } from "./receiver.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
@@ -21,10 +21,8 @@ const MAX_BUSY_TIME = 20;
 const MAX_REASON_BYTES = 256;
 const MAX_DELAY = 100 * 365 * 864e5;
 const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
-/** The consumers of a process share an ID, because they crash together. */
-const CONSUMER_ID = randomUUID();
-/** How long a server that rejects the ID is not sent one. */
-const OLDER_SERVER_TIME = 60_000;
+/** How long a shutdown waits for the handlers that it has interrupted. */
+const STOP_TIME = 1000;
 
 export interface ConsumeOptions extends Stoppable {
   group?: string;
@@ -32,7 +30,7 @@ export interface ConsumeOptions extends Stoppable {
   concurrency?: number;
   /** How many messages this consumer may hold. Default: about a quarter of a second of work. */
   prefetch?: number;
-  /** How soon after this process has failed its messages are delivered again. Default: the queue's. */
+  /** How soon after this process has failed its messages are delivered again. Default: the queue's, with 15 s in place of 5 s. */
   ackWait?: Duration;
   /** How long running handlers may continue at shutdown. Default: 10 s. */
   grace?: Duration;
@@ -148,6 +146,8 @@ const ACK: Outcome = { action: "ack" };
 const RETURN: Outcome = { action: "return" };
 /** By this reason, the server counts a lost delivery, and not a handler's failure. */
 const LOST: Outcome = { action: "retry", reason: "the client disconnected" };
+/** Leaves the handler more time to stop. */
+const LOST_BUT_RUNNING: Outcome = { ...LOST, delay: "2s" };
 
 /** Returns the outcome that a handler has asked for by throwing, if any. */
 function requestedOutcome(error: unknown): Outcome | undefined {
@@ -156,6 +156,14 @@ function requestedOutcome(error: unknown): Outcome | undefined {
     return error instanceof Retry ? retry(error.message, error.delay) : undefined;
   } catch {
     return undefined; // a getter or a proxy has thrown
+  }
+}
+
+function isAbortError(error: unknown): boolean {
+  try {
+    return error instanceof Error && error.name === "AbortError";
+  } catch {
+    return false; // a getter or a proxy has thrown
   }
 }
 
@@ -180,6 +188,7 @@ export class Consumer extends Background {
   /** @internal */
   override readonly serves = true;
   readonly #source: Input<"mq-take">;
+  readonly #receiver: Receiver;
   readonly #handler: (message: Message) => unknown;
   readonly #concurrency: number;
   readonly #prefetch: number | undefined;
@@ -190,7 +199,6 @@ export class Consumer extends Background {
   /** A moving average. */
   #handlerTime = 0;
   #lastStart = 0;
-  #omitIdUntil = 0;
   /** Whether messages were returned, and no handler has finished quickly since. */
   #stalled = false;
   #stallCheckAt = Infinity;
@@ -214,6 +222,7 @@ export class Consumer extends Background {
     if (prefetch !== undefined) checkRange("prefetch", prefetch, concurrency, MAX_BATCH);
 
     this.#source = { queue, group, ack_wait: formatDuration("ackWait", ackWait), member: this.transport.settings.name };
+    this.#receiver = new Receiver(this.transport, this.#source);
     this.#handler = handler;
     this.#concurrency = concurrency;
     this.#prefetch = prefetch;
@@ -240,18 +249,25 @@ export class Consumer extends Background {
   protected override async cleanUp(): Promise<void> {
     for (const message of this.#ready.splice(0)) this.#finish(message, RETURN);
 
-    await this.state.until(() => this.#running.size === 0, this.#grace);
+    await Promise.all([this.#receiver.returnUnanswered(), this.state.until(() => this.#running.size === 0, this.#grace)]);
     clearTimeout(this.#watchdog);
-    for (const message of this.#running) {
-      this.warn(`the handler of message ${message.id} outlasted the grace period`);
-      this.#finish(message, retry("the consumer shut down"));
-      message.lose();
-    }
+    await this.#interruptRunning();
 
     await this.state.until(() => this.#outcomes.size === 0 || !this.#reporting, this.transport.settings.timeout);
     if (this.#outcomes.size > 0) this.warn(`${this.#outcomes.size} messages were not settled and may be delivered again`);
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
+  }
+
+  /** Lets handlers stop before their messages go to another consumer. */
+  async #interruptRunning(): Promise<void> {
+    for (const message of this.#running) {
+      this.warn(`the handler of message ${message.id} outlasted the grace period`);
+      message.lose();
+    }
+
+    await this.state.until(() => this.#running.size === 0, STOP_TIME);
+    for (const message of this.#running) this.#finish(message, LOST_BUT_RUNNING);
   }
 
   /** Returns how many unhandled messages to hold: few for slow handlers, many for fast ones. */
@@ -273,9 +289,8 @@ export class Consumer extends Background {
   }
 
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
-    const input = { ...this.#source, max: Math.max(this.#room(), 1), wait };
     const requestedAt = performance.now();
-    const { messages } = await this.#callTake(input, signal);
+    const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
 
     const now = performance.now();
     for (const item of messages) {
@@ -290,18 +305,6 @@ export class Consumer extends Background {
       if (message.order && !lane) this.#lanes.set(message.order, []);
     }
     this.state.notify();
-  }
-
-  async #callTake(input: Input<"mq-take">, signal: AbortSignal | undefined): Promise<MqTakeOutput> {
-    if (performance.now() >= this.#omitIdUntil) {
-      try {
-        return await this.transport.call("mq-take", { ...input, consumer_id: CONSUMER_ID }, { key: false, signal });
-      } catch (error) {
-        if (!hasCode(error, "unknown_field")) throw error;
-        this.#omitIdUntil = performance.now() + OLDER_SERVER_TIME;
-      }
-    }
-    return this.transport.call("mq-take", input, { key: false, signal });
   }
 
   #dispatch(): void {
@@ -358,7 +361,8 @@ export class Consumer extends Background {
       await this.#handler(message);
       return message.hasStoppedHandler ? LOST : ACK;
     } catch (error) {
-      if (message.isLost) return LOST;
+      // The signal that stops the consumer may have aborted the handler too.
+      if (message.isLost || (this.stopping.aborted && isAbortError(error))) return LOST;
 
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);

@@ -44,6 +44,8 @@ export interface RequestOptions extends Abortable {
   unref?: boolean;
   /** The pool of a long poll. A background loop has only one poll at a time, and needs none. */
   pollPool?: Pool;
+  /** Returns the input for each attempt after the first. It is for a request without an idempotency key. */
+  retryInput?: () => object;
 }
 
 export class Transport {
@@ -84,8 +86,10 @@ export class Transport {
       request.headers["Idempotency-Key"] = randomUUID();
     }
 
+    const { retryInput } = options;
+    const renew = retryInput && (() => encodeRequest(name, retryInput() as Input<Name>));
     const pool = UPKEEP.has(name) ? "upkeep" : "requests";
-    return this.#retry(request, options, true, request.wait > 0 ? options.pollPool : pool);
+    return this.#retry(request, options, true, request.wait > 0 ? options.pollPool : pool, renew);
   }
 
   close(): void {
@@ -93,7 +97,7 @@ export class Transport {
     for (const endpoint of this.#endpoints) endpoint.close();
   }
 
-  async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean, pool?: Pool): Promise<HttpResponse> {
+  async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean, pool?: Pool, renew?: () => EncodedRequest): Promise<HttpResponse> {
     const { signal, unref } = options;
     const timeout = milliseconds("timeout", options.timeout ?? this.settings.timeout);
     const deadline = performance.now() + timeout + request.wait;
@@ -142,6 +146,7 @@ export class Transport {
           throw new OutcomeUnknownError("outcome_unknown", detail, { cause: error });
         }
         await sleep(pause, [signal, this.#closed.signal], unref);
+        request = renew?.() ?? request;
       }
     }
   }

@@ -129,6 +129,36 @@ for (const [looks, action] of [[true, "retry"], [false, "ack"]]) {
   });
 }
 
+it("gets the message of a lost response before its deadline", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  await client.mq.publish(name, "x");
+  proxy.lose.push("/take");
+  let attempt;
+  await proxied.mq.consume(name, (message) => (attempt = message.attempt));
+  assert.equal(await eventually(() => attempt), 1);
+});
+
+for (const [ending, handle] of Object.entries({
+  returns: ({ signal }) => aborted(signal),
+  throws: ({ signal }) => aborted(signal).then(() => signal.throwIfAborted()),
+  "goes on": () => new Promise(() => {}),
+})) {
+  it(`skips the back-off for an interrupted handler that ${ending}`, async ({ client, name }) => {
+    await makeQueue(client, name, { back_off: [LONG] });
+    await client.mq.publish(name, "x");
+    let started = false;
+    const start = (message) => {
+      started = true;
+      return handle(message);
+    };
+    const consumer = await client.mq.consume(name, start, { grace: 0 });
+    await eventually(() => started);
+
+    await consumer.close();
+    assert.equal((await client.call("mq-take", { queue: name, wait: "20s" })).messages.length, 1);
+  });
+}
+
 it("starts no handler for a delivery that came too late", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name);
   const respond = (body) => (response) => response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(body));

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	mqapi "nekoq/mq/api"
+	"nekoq/services/testkit/wait"
 )
 
 // mqTerminal has a topic, orders, and a queue, mail, that gets its messages of order.*.
@@ -70,6 +71,22 @@ func TestCommandForEachMessage(t *testing.T) {
 	require.Regexp(t, `bad +command exited with code 65 \(1 delivery\)`, s.mq("", "dlq", "list", "mail"))
 	require.Equal(t, "1 message redriven\n", s.mq("", "dlq", "redrive", "mail"))
 	require.Regexp(t, `bad`, s.mq("", "pull", "mail"))
+}
+
+// systemd sends SIGTERM to the consumer and to its commands.
+func TestCommandStoppedWithItsConsumerSkipsTheBackOff(t *testing.T) {
+	for ending, want := range map[string]string{"kill -TERM $$": "export", "exit 1": "no messages"} {
+		s := mqTerminal(t)
+		s.mq("", "pub", "--queue", "mail", "export")
+		stopped := filepath.Join(t.TempDir(), "stopped")
+		consumer := s.start("", "mq", "sub", "mail", "--", "sh", "-c", "echo started; until [ -e "+stopped+" ]; do sleep 0.05; done; "+ending)
+		wait.For(t, "the command starts", func() bool { return consumer.out.String() != "" })
+
+		consumer.cancel()
+		require.NoError(t, os.WriteFile(stopped, nil, 0o600))
+		s.end(consumer)
+		require.Contains(t, s.mq("", "pull", "mail"), want, "after %q", ending)
+	}
 }
 
 // A command that does not exist uses up no delivery attempt.

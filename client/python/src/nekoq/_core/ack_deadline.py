@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-# A very short ack_wait, such as the first step of a back-off, must not cancel handlers.
+# A very short ack_wait must not cancel handlers.
 _MIN_EXTENSION_SECONDS = 1.0
 
 

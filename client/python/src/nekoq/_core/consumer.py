@@ -6,7 +6,6 @@ import functools
 import inspect
 import json
 import math
-import os
 import time
 from base64 import b64decode
 from collections import deque
@@ -17,6 +16,7 @@ from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration
+from .receiver import Receiver
 from .runtime import Handler, Scope, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
 
@@ -29,8 +29,7 @@ _MAX_REASON_BYTES = 256
 _MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
 _NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ack_wait"
-_PROCESS_TOKEN = os.urandom(12).hex()
-_OLDER_SERVER_SECONDS = 60.0  # how long a server that rejects consumer_id is not sent one
+_STOP_SECONDS = 1.0  # how long a shutdown waits for the handlers that it has interrupted
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
@@ -120,6 +119,7 @@ class _Outcome(NamedTuple):
 _ACK, _RETURN = _Outcome("ack"), _Outcome("return")
 # By this reason, the server counts a lost delivery, and not a handler's failure.
 _LOST = _Outcome("retry", reason="the client disconnected")
+_LOST_BUT_RUNNING = _LOST._replace(delay="2s")  # leaves the handler more time to stop
 
 
 def _outcome_of(error: Exception) -> _Outcome:
@@ -148,6 +148,7 @@ class Consumer(Background):
     ) -> None:
         super().__init__(transport, f"consumer of {source['queue']!r}")
         self._source = source
+        self._receiver = Receiver(transport, source)
         self._handler = handler
         self._concurrency = concurrency
         self._prefetch = prefetch
@@ -157,7 +158,6 @@ class Consumer(Background):
         self._watchdog = self._runtime.scope()
         self._backlog = False  # whether the queue probably has more messages
         self._handler_seconds = 0.0  # a moving average
-        self._omit_id_until = -math.inf
 
         self._held: dict[Message, AckDeadline] = {}  # not yet settled
         self._ready: deque[Message] = deque()
@@ -187,8 +187,8 @@ class Consumer(Background):
         return self
 
     async def _run(self) -> None:
-        # What a cancelled request has taken is held until its ack_wait ends. So a backlog is taken
-        # without cancellation, and a long poll begins only when there is nothing to return.
+        # An older server holds what a cancelled request has taken until its deadline. So a backlog
+        # is taken without cancellation, and a long poll begins only when nothing is left to return.
         while not self._stopping:
             await self._state.until(self._wants_more)
             if self._backlog:
@@ -202,10 +202,12 @@ class Consumer(Background):
             while self._ready:
                 self._finish(self._ready.popleft(), _RETURN)
 
+        grace_ends = time.monotonic() + self._grace
         try:
-            await self._state.until(lambda: not self._running, self._grace)
+            await self._receiver.return_unanswered()
+            await self._state.until(lambda: not self._running, grace_ends - time.monotonic())
             self._watchdog.cancel()
-            self._abandon_running()
+            await self._interrupt_running()
             await self._state.until(
                 lambda: not self._outcomes or not self._helpers, self._transport.settings.timeout
             )
@@ -213,14 +215,19 @@ class Consumer(Background):
             self._watchdog.cancel()
             self._reporter.cancel()
 
-    def _abandon_running(self) -> None:
+    async def _interrupt_running(self) -> None:
+        """Let handlers stop before their messages go to another consumer."""
         with self._state:
-            for message in list(self._running):
+            for message in self._running:
                 log.warning("the handler of message %s outlasted the grace period", message.id)
                 message.lost = True
-                self._finish(message, _outcome_of(Retry("the consumer shut down")))
         for scope in self._workers:
             scope.cancel()
+
+        await self._state.until(lambda: not self._running, _STOP_SECONDS)
+        with self._state:
+            for message in list(self._running):
+                self._finish(message, _LOST_BUT_RUNNING)
 
     # Taking
 
@@ -258,14 +265,14 @@ class Consumer(Background):
 
     async def _take(self, wait: str | None, timeout: float | None = None) -> None:
         with self._state:
-            request = self._source | {"max": max(self._room(), 1), "wait": wait}
+            limit = max(self._room(), 1)
         requested_at = time.monotonic()
-        taken = await self._call_take(request, timeout)
+        taken = await self._receiver.take(limit, wait, timeout)
         items = taken.get("messages") or ()
 
         now = time.monotonic()
         with self._state:
-            self._backlog = len(items) == request["max"]
+            self._backlog = len(items) == limit
             for item in items:
                 message = _message(item)
                 deadline = AckDeadline(requested_at, _parse_ack_wait(item["ack_wait"]))
@@ -274,18 +281,6 @@ class Consumer(Background):
                 self._enqueue(message, now)
             if items:
                 self._check_at = min(self._check_at, now + _STALL_SECONDS)
-
-    async def _call_take(self, request: dict[str, Any], timeout: float | None) -> Any:
-        """Identify the process, whose consumers crash together, unless the server is too old."""
-        if time.monotonic() >= self._omit_id_until:
-            identified = request | {"consumer_id": f"{_PROCESS_TOKEN}-{os.getpid()}"}
-            try:
-                return await self._transport.call("mq-take", identified, key=False, timeout=timeout)
-            except Error as error:
-                if error.code != "unknown_field":
-                    raise
-                self._omit_id_until = time.monotonic() + _OLDER_SERVER_SECONDS
-        return await self._transport.call("mq-take", request, key=False, timeout=timeout)
 
     def _enqueue(self, message: Message, now: float) -> None:
         self._unstarted[message] = now
@@ -384,12 +379,13 @@ class Consumer(Background):
             with self._state:
                 self._handler_seconds = ((self._handler_seconds or seconds) * 3 + seconds) / 4
                 self._stalled &= seconds >= _STALL_SECONDS
-                if self._has_stopped_for_loss(message, outcome):
+                # Without an outcome, the handler's task was cancelled, as when the program ends.
+                if outcome is None or self._has_stopped_for_loss(message, outcome):
                     outcome = _LOST
                 if message in self._running:
-                    self._finish(message, outcome or _outcome_of(Retry("interrupted")))
+                    self._finish(message, outcome)
 
-    def _has_stopped_for_loss(self, message: Message, outcome: _Outcome | None) -> bool:
+    def _has_stopped_for_loss(self, message: Message, outcome: _Outcome) -> bool:
         """Only a handler that knew nothing of the loss has completed its work by returning."""
         was_told = message._loss_noticed or inspect.iscoroutinefunction(self._handler)
         return message.lost and (was_told or outcome is not _ACK)

@@ -143,7 +143,8 @@ class MQ(Topology):
 
         `prefetch` is how many messages this consumer may hold. By default it holds about a quarter
         of a second of work. It returns those that slow handlers keep waiting for a second.
-        At shutdown, running handlers have `grace` seconds to finish.
+        At shutdown, running handlers have `grace` seconds to finish. Then their messages are
+        lost, and are delivered again without the back-off.
         """
         if not 1 <= concurrency <= MAX_BATCH:
             raise ValueError(f"concurrency is {concurrency}; use 1 to {MAX_BATCH}")

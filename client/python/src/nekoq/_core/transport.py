@@ -11,7 +11,7 @@ import ssl
 import time
 import weakref
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
 from ..errors import (
@@ -30,6 +30,9 @@ from .settings import Endpoint, Settings, header_value
 log = logging.getLogger("nekoq")
 
 LONG_POLL = "20s"
+
+# The fields of a request, or a function that returns them for each attempt.
+Members = Mapping[str, Any] | Callable[[], Mapping[str, Any]]
 
 # These have connections of their own, so that a burst of calls cannot cost a lease or a message.
 _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse-lease-keepalive"}
@@ -111,7 +114,7 @@ class Transport:
     async def call(
         self,
         operation: str,
-        members: Mapping[str, Any],
+        members: Members,
         *,
         key: str | bool = True,
         timeout: float | None = None,
@@ -122,7 +125,7 @@ class Transport:
     async def request(
         self,
         operation: str,
-        members: Mapping[str, Any],
+        members: Members,
         *,
         key: str | bool = True,
         timeout: float | None = None,
@@ -136,7 +139,11 @@ class Transport:
         A long poll counts only against `wait_slots`, because a background loop has one at a time.
         """
         self.check_fork()
-        request = encode_request(operation, members)
+
+        def encode() -> Request:
+            return encode_request(operation, members() if callable(members) else members)
+
+        request = encode()
         headers = ""
         if isinstance(key, str):
             if not request.accepts_key:
@@ -149,7 +156,8 @@ class Transport:
         slots = wait_slots
         if not request.wait:
             slots = self._upkeep if operation in _UPKEEP else self._calls
-        return await self._retry(request, headers, timeout, slots, authenticate=True)
+        renew = encode if callable(members) else None
+        return await self._retry(request, headers, timeout, slots, authenticate=True, renew=renew)
 
     async def _retry(
         self,
@@ -159,6 +167,7 @@ class Transport:
         slots: Semaphore | None,
         *,
         authenticate: bool,
+        renew: Callable[[], Request] | None = None,
     ) -> Response:
         endpoints = self.settings.endpoints
         deadline = time.monotonic() + timeout + request.wait
@@ -206,6 +215,7 @@ class Transport:
                 if slots:
                     slots.release()
             await sleep(self.runtime, pause)
+            request = renew() if renew else request
 
     def _busy_error(self, uncertain: bool) -> Error:
         detail = (

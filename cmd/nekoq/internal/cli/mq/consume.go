@@ -43,7 +43,8 @@ func (a *app) mqSubscribe() *cobra.Command {
 		Long: `Consume a queue until interrupted, failing over between servers. A message is acknowledged once it
 is printed or its command succeeds; otherwise it is redelivered after the queue's back-off or ack
 wait. The ack deadline is extended while the command runs. If that fails, the command gets SIGTERM
-and then SIGKILL, both before another consumer may get the message.
+and then SIGKILL, both before another consumer may get the message. When the consumer is stopped,
+commands have 10s to finish. The message of an interrupted command is redelivered at once.
 Exit code ` + strconv.Itoa(rejectExitCode) + ` rejects the message, making it a dead letter.
 
 The command receives the content on standard input, and NEKOQ_MESSAGE_ID, NEKOQ_MESSAGE_KEY,
@@ -54,7 +55,7 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 	f.StringVarP(&sub.Group, "group", "g", "", "consumer group (default: the queue's default group)")
 	f.IntVar(&sub.Workers, "concurrency", 1, "maximum concurrent commands")
 	syntax.Alias(f, "concurrency", "workers")
-	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's)")
+	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's, with 15s in place of 5s)")
 	f.IntVarP(&count, "count", "n", 0, "exit after this many messages (0 is unlimited)")
 	raw := f.Bool("raw", false, "print only the content of each message, followed by a newline")
 
@@ -71,16 +72,18 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 			}
 		}
 
-		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
-		defer stop()
-		graceEnded, release := endAfter(ctx, shutdownGrace)
+		shutdown, stopListening := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
+		defer stopListening()
+		graceEnded, release := endAfter(shutdown, shutdownGrace)
 		defer release()
+		receiving, stopReceiving := context.WithCancel(shutdown)
+		defer stopReceiving()
 
 		var received atomic.Int64 // handlers run concurrently
 		sub.Queue = args[0]
 		sub.Handle = func(held context.Context, m *client.Message) error {
 			if received.Add(1) == int64(count) {
-				stop()
+				stopReceiving()
 			}
 			if len(args) == 1 {
 				return a.printMessage(m, *raw)
@@ -93,9 +96,9 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 					cancel()
 				}
 			})()
-			return a.runHandler(ctx, held, m, args[1:])
+			return a.runHandler(ctx, held, shutdown, m, args[1:])
 		}
-		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(ctx, sub) })
+		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(receiving, sub) })
 	}
 	return cmd
 }
@@ -127,8 +130,9 @@ func (a *app) printMessage(m *client.Message, raw bool) error {
 
 // runHandler runs command with the message on its standard input. Exit code 0 acknowledges the message,
 // rejectExitCode makes it a dead letter, and any other failure leads to a redelivery. The end of ctx asks the
-// command to stop, and the end of held means that the message is about to be lost.
-func (a *app) runHandler(ctx, held context.Context, m *client.Message, command []string) error {
+// command to stop, and the end of held means that the message is about to be lost. shutdown ends when the
+// consumer is asked to stop.
+func (a *app) runHandler(ctx, held, shutdown context.Context, m *client.Message, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(m.Bytes()), a.Stdout, a.Stderr
 	key := strings.ReplaceAll(m.Key, "\x00", "%00") // an environment cannot hold NUL
@@ -144,14 +148,36 @@ func (a *app) runHandler(ctx, held context.Context, m *client.Message, command [
 	if err == nil {
 		return nil
 	}
-	if held.Err() != nil {
-		err = context.Cause(held) // also for a command that has obeyed SIGTERM by exiting with 0
+
+	// A command that has obeyed SIGTERM by exiting with 0 gets here too.
+	switch {
+	case held.Err() != nil:
+		err = context.Cause(held)
+	case ctx.Err() != nil, wasStoppedWithConsumer(shutdown, err):
+		err = errInterrupted
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)
 	if status, ok := errors.AsType[exit.Status](err); ok && status == rejectExitCode {
 		return client.Reject(err)
 	}
 	return err
+}
+
+// errInterrupted makes the SDK report a message as lost, so that it returns without the back-off.
+var errInterrupted = fmt.Errorf("the consumer was stopped: %w", context.Canceled)
+
+// wasStoppedWithConsumer reports whether a command was ended by the signal that stops the consumer. systemd sends
+// that signal to all processes of a service, and the command may end before the consumer has noticed it.
+func wasStoppedWithConsumer(shutdown context.Context, err error) bool {
+	const signalDelay = 100 * time.Millisecond
+
+	status, _ := errors.AsType[exit.Status](err)
+	switch syscall.Signal(status - 128) {
+	case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL:
+		return !sleep.For(shutdown, signalDelay)
+	default:
+		return false
+	}
 }
 
 func (a *app) mqPull() *cobra.Command {
@@ -207,7 +233,7 @@ func (a *app) mqAckCommands() (cmds []*cobra.Command) {
 	for _, spec := range []struct{ action, short, delayUsage string }{
 		{mqapi.Ack, "Acknowledge messages", ""},
 		{mqapi.Retry, "Return messages to the queue for redelivery", "delay before redelivery (default: none)"},
-		{mqapi.Extend, "Extend the ack deadline of messages", "new ack deadline, counted from now (default: the previous ack wait)"},
+		{mqapi.Extend, "Extend the ack deadline of messages", "new ack deadline, counted from now (default: the queue's back-off or ack wait)"},
 		{mqapi.Reject, "Reject messages, making them dead letters", ""},
 	} {
 		req := client.SettleMessages{Action: spec.action}

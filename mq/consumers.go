@@ -66,6 +66,10 @@ type consumerDirectory struct {
 // only their own node knows them, and reads AMQP consumers and unacknowledged messages from the
 // replicated state.
 func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
+	_, known := s.topology().GetQueue(req.Queue)
+	if err := s.catchUpUnless(ctx, known); err != nil {
+		return nil, err
+	}
 	return s.consumers.list(ctx, req)
 }
 

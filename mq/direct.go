@@ -315,6 +315,9 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 		return nil, err // a request is validated like any other message
 	}
 
+	if err := s.catchUpUnless(ctx, s.IsTopic(req.Topic)); err != nil {
+		return nil, err
+	}
 	t, known := s.topology().GetTopic(req.Topic)
 	switch {
 	case !known:

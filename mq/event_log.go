@@ -40,6 +40,9 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 		return nil, errs.New(errs.InvalidArgument, "from, since: specify only one of them").With(errs.Detail{Field: "since"})
 	}
 
+	if err := s.catchUpUnless(ctx, s.IsTopic(req.Topic)); err != nil {
+		return nil, err
+	}
 	t, known := s.topology().GetTopic(req.Topic)
 	if !known {
 		return nil, topology.NotFound("topic", req.Topic)

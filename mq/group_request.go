@@ -171,6 +171,10 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 	if _, err := encodeMessage(&message, topicRules); err != nil {
 		return nil, err
 	}
+	_, known := s.topology().GetGroup(req.Queue, req.Group)
+	if err := s.catchUpUnless(ctx, known); err != nil {
+		return nil, err
+	}
 	if _, known := s.topology().GetGroup(req.Queue, req.Group); !known {
 		return nil, topology.NotFound("queue", req.Queue)
 	}

@@ -85,6 +85,9 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.Publi
 	if topology.IsDefaultExchange(req.Topic) { // the default exchange needs a permission on the queue, which Enqueue has
 		return nil, topology.NotFound("topic", req.Topic)
 	}
+	if err := s.catchUpUnless(ctx, s.IsTopic(req.Topic)); err != nil { // the topic's kind decides the message's way
+		return nil, err
+	}
 	return s.submitPublish(ctx, kind, req, nil /* originals */)
 }
 

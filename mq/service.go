@@ -244,6 +244,16 @@ func (n *node) topology() *topology.Topology {
 	return topo
 }
 
+// catchUpUnless waits until this node's topology is current, unless that already has what a request needs. The
+// client may have created it through another node a moment ago.
+func (n *node) catchUpUnless(ctx context.Context, isKnown bool) error {
+	if isKnown {
+		return nil
+	}
+	_, err := n.linearizableTopology(ctx)
+	return err
+}
+
 // linearizableTopology returns the topology from a linearizable read.
 func (n *node) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
 	return replica.Read(ctx, n.replica, replica.Linearizable, topology.Read)

@@ -52,6 +52,9 @@ func (s *Service) GetLog(ctx context.Context, req *api.LogRequest) (*api.Log, er
 		return nil, errs.Invalid("tail", req.Tail, "1 to 10000")
 	}
 	run, err := s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
+	if errs.Has(err, errs.NotFound) { // it may just have been started through another node
+		run, err = s.GetRun(ctx, &api.RunRequest{Run: req.Run})
+	}
 	if err != nil {
 		return nil, err
 	}

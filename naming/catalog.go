@@ -35,6 +35,22 @@ func (c *catalog) directory() *table.Directory {
 	return c.replica.Current(table.IndexName).(*table.Directory)
 }
 
+// catchUpTimeout is short, because discovery must work without a quorum.
+const catchUpTimeout = 2 * time.Second
+
+// tryCatchUp waits until the directory is current, if this node can reach a leader.
+func (c *catalog) tryCatchUp(ctx context.Context) {
+	if leader, _ := c.replica.Leader(); leader == "" {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if view, _, err := c.replica.View(ctx, replica.Linearizable); err == nil {
+		view.Release()
+	}
+}
+
 // serviceVersion changes whenever the instances of a service may have changed.
 type serviceVersion struct {
 	change, epoch uint64 // Name.Change and Registry.Epoch

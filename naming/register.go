@@ -289,6 +289,11 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 		return nil, err
 	}
 
+	// Otherwise a persistent instance that was just registered through another node would stay, without an error.
+	if _, known := s.catalog.findInstance(area, lower, req.ID); !known {
+		s.catalog.tryCatchUp(ctx)
+	}
+
 	client := s.clients.actingClient(ctx, s.callingHost(ctx), req.Client, area, lower, req.ID)
 	holdsEphemeral := client != "" && s.registry.ClientOf(area, lower, req.ID) == client
 	if !holdsEphemeral && s.catalog.directory().Instance(area, lower, req.ID) != nil {

@@ -57,8 +57,9 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 
 	err := s.authorizer.authorize(d, &p, a, r)
 	if err != nil && p.Name != auth.Anonymous && p.Name != "" && !auth.IsUnconfirmed(ctx) {
-		// If the read fails, as it does without a quorum, the local decision stands.
-		if newest, e := s.store.linearizableDirectory(ctx); e == nil && newest != d {
+		// If the read fails, as it does without a quorum, the local decision stands. Otherwise it can change even with
+		// the same directory, because it also depends on the areas and on the apps of a host.
+		if newest, e := s.store.linearizableDirectory(ctx); e == nil {
 			err = s.authorizer.authorize(newest, &p, a, r)
 		}
 	}

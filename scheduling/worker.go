@@ -177,7 +177,7 @@ func (s *Service) awaitRuns(
 	// which is assigned during the wait is delivered without a delay.
 	isCurrent := len(req.Done) > 0
 	if !isCurrent && req.Wait > 0 {
-		isCurrent = s.catchUp(waiting) == nil
+		isCurrent = catchUp(waiting, s.replica) == nil
 	}
 
 	polled, err := longpoll.Until(waiting, func(ctx context.Context) (_ *api.Polled, _ longpoll.Wait, err error) {

@@ -78,9 +78,9 @@ func (s *Service) reconcileWorker(ctx context.Context, worker workerRuns, isCurr
 	return nil
 }
 
-// catchUp waits until this node has applied everything that was committed before the call.
-func (s *Service) catchUp(ctx context.Context) error {
-	return replica.WithView(ctx, s.replica, replica.Linearizable, func(*state.View) error { return nil })
+// catchUp waits until a replica has applied everything that was committed before the call.
+func catchUp(ctx context.Context, r replica.Viewer) error {
+	return replica.WithView(ctx, r, replica.Linearizable, func(*state.View) error { return nil })
 }
 
 // liveToken returns the token of the attempt of a run that a holder should be executing, or 0 if there is none.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -178,7 +177,7 @@ func TestTheSuccessorWinsAfterBothHaveExpired(t *testing.T) {
 func TestAPersistentInstancePassesToItsLastClient(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startService(t)
-		upgrade := state.SetClusterVersion(clusterversion.InstanceClients)
+		upgrade := state.SetClusterVersion(state.MaxClusterVersion)
 		_, err := replica.Submit(t.Context(), s.deps.Replica, upgrade.Kind, upgrade.Payload)
 		require.NoError(t, err)
 

@@ -187,6 +187,15 @@ def test_retries_and_honours_retry_after(proxy: Proxy, name: str) -> None:
     assert proxy.seen[1].time - proxy.seen[0].time >= 1
 
 
+def test_leaves_a_stopping_node_at_once(proxy: Proxy, name: str) -> None:
+    with (
+        Proxy(f"http://{proxy.target}") as other,
+        nekoq.Client([proxy.url, other.url], timeout=PATIENCE) as client,
+    ):
+        proxy.canned = other.canned = [problem(503, "shutting_down", "Retry-After: 3600\r\n")]
+        assert client.kv.get(name) is None
+
+
 def test_giving_up_says_whether_a_write_was_sent(
     proxied: nekoq.Client, proxy: Proxy, name: str
 ) -> None:

@@ -87,7 +87,7 @@ export class Transport {
     }
 
     const { retryInput } = options;
-    const renew = retryInput && (() => encodeRequest(name, retryInput() as Input<Name>));
+    const renew = retryInput && (() => encodeRequest(name, retryInput()));
     const pool = UPKEEP.has(name) ? "upkeep" : "requests";
     return this.#retry(request, options, true, request.wait > 0 ? options.pollPool : pool, renew);
   }
@@ -139,7 +139,9 @@ export class Transport {
         uncertain ||= authenticate && request.acceptsKey && mayHaveRun(error);
         if (error.status !== 429 && this.#current === index) this.#current = (index + 1) % this.#endpoints.length;
 
-        const pause = backoff.next(error.retryAfter);
+        // The next node is not the one that asked to wait.
+        const leavesStoppingNode = error.code === "shutting_down" && this.#endpoints.length > 1;
+        const pause = backoff.next(leavesStoppingNode ? 0 : error.retryAfter);
         if (performance.now() + pause >= deadline) {
           if (!uncertain) throw error;
           const detail = `the write may have taken effect; the last error was ${error.message}`;

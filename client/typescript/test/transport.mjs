@@ -59,6 +59,14 @@ it("honours Retry-After", async ({ proxied, proxy, name }) => {
   assert.ok(proxy.seen[1].time - proxy.seen[0].time >= 1000);
 });
 
+it("leaves a stopping node at once", async ({ proxy, startProxy, connect, name }) => {
+  const other = await startProxy();
+  const problem = JSON.stringify({ code: "shutting_down", detail: "injected", retryable: true });
+  proxy.canned = other.canned = [(response) => response.writeHead(503, { "Retry-After": "3600" }).end(problem)];
+  await connect([proxy.url, other.url]).kv.get(name);
+  assert.equal(proxy.seen.length + other.seen.length, 2);
+});
+
 it("tells an unknown outcome from a failure", async ({ proxied, proxy, connect, name }) => {
   const giveUp = (response) => response.writeHead(503, { "Retry-After": "3600" }).end();
   proxy.canned = [giveUp];

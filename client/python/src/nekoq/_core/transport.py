@@ -206,6 +206,8 @@ class Transport:
                     self._current = (index + 1) % len(endpoints)
 
                 pause = backoff.next(error)
+                if error.code == "shutting_down" and len(endpoints) > 1:
+                    pause -= error.retry_after  # the next node is not the one that asked to wait
                 if time.monotonic() + pause >= deadline:
                     if uncertain:
                         raise _outcome_unknown(error) from error

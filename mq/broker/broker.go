@@ -193,19 +193,24 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 	return d.access.Dialer(srv).InProcessConn()
 }
 
-// Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
-// background work. Connections stay open until Stop.
-func (d *Door) Drain(context.Context) error {
+// Drain closes the ports, and disconnects the clients once their messages are stored. The server keeps running until
+// Stop, because other nodes route messages to it, and this node's remaining requests and runs may need it.
+func (d *Door) Drain(ctx context.Context) error {
+	d.listener.ClosePorts()
+	if b := d.running.CurrentBridge(); b != nil {
+		b.Dismiss(ctx, func() { d.Disconnect(func(*api.NATSConnection) bool { return true }) })
+	}
+	return nil
+}
+
+// Stop stores the messages that have arrived, and stops the server and the background work.
+func (d *Door) Stop(ctx context.Context) error {
+	d.listener.ClosePorts()
 	d.deps.Service.Attach(nil)
 	if b := d.running.CurrentBridge(); b != nil {
 		b.Drain(bridge.DrainTimeout)
 	}
-	d.cancel()
-	return nil
-}
 
-// Stop ends all connections and closes the ports.
-func (d *Door) Stop(ctx context.Context) error {
 	d.cancel()
 	done := make(chan struct{})
 	go func() {

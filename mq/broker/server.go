@@ -103,6 +103,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 }
 
 func (s *supervisor) stopServer() {
+	s.listener.CloseNATSPort()
 	s.running.SetStarted(nil)
 	if b := s.running.RemoveBridge(); b != nil {
 		b.Close()
@@ -258,6 +259,7 @@ func (s *supervisor) parkAndStop() {
 
 	b = s.running.RemoveBridge() // first, so that the keeper resumes no interest retention
 	s.parking.ParkAll(s.ctx, b.Conn, streams())
+	s.listener.CloseNATSPort()
 	s.running.SetStarted(nil)
 	b.Close()
 	embedded.ShutDown(b.Server)

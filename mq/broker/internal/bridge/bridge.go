@@ -156,6 +156,7 @@ const DrainTimeout = 2 * time.Second
 // Drain stores the messages that have arrived, as far as the timeout allows, and cancels all other work.
 func (b *Bridge) Drain(timeout time.Duration) {
 	defer time.AfterFunc(timeout, b.cancel).Stop()
+	b.intake.close()
 	b.drainMu.Lock()
 	b.draining = true
 	b.drainMu.Unlock()
@@ -186,7 +187,6 @@ func (b *Bridge) Close() {
 	b.Drain(DrainTimeout)
 	b.tasks.close()
 	b.pulls.close()
-	b.intake.close()
 
 	b.Conn.Close()
 	if b.SystemConn != nil {

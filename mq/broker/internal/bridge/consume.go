@@ -272,6 +272,7 @@ func (s *pullServer) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent 
 		p.Batch = p.Batch - (end - sent)
 		p.MaxBytes = max(p.MaxBytes-size, 0)
 		p.delivered = true
+		s.lastDelivery.Store(new(time.Now()))
 		sent = end
 	}
 	return sent

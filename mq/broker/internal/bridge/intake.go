@@ -56,6 +56,9 @@ func (in *intake) listenToConsumers() error {
 
 // listen subscribes to a subject in protocol.BridgeGroup. The caller must hold in.mu.
 func (in *intake) listen(subject string) (err error) {
+	if in.closed {
+		return nil
+	}
 	if in.link.leaf != nil && !in.isLeader {
 		in.subjects[subject] = nil
 		return in.link.leaf.Subscribe(subject, protocol.BridgeGroup)
@@ -134,9 +137,17 @@ func (in *intake) allBatchers() []*batcher {
 	return slices.Collect(maps.Values(in.topics))
 }
 
-// close makes the intake ignore changes of the leadership.
+// close ends the subscriptions for good, so that the server sends further messages to the bridges of other nodes.
 func (in *intake) close() {
+	in.resubscribeMu.Lock()
 	in.mu.Lock()
-	defer in.mu.Unlock()
 	in.closed = true
+	for subject, sub := range in.subjects {
+		in.unlisten(subject, sub)
+	}
+	clear(in.subjects)
+	in.mu.Unlock()
+	in.resubscribeMu.Unlock()
+
+	in.flush()
 }

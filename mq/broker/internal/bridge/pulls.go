@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -39,7 +40,8 @@ type pullQueues map[string][]*pull
 
 // pullServer queues the pull requests that reach this node, and serves them from the queues (consume.go).
 type pullServer struct {
-	ctx        context.Context
+	ctx        context.Context // ends all pulls
+	cancel     context.CancelFunc
 	maxPayload int
 	link       *link
 	out        *responder
@@ -50,6 +52,9 @@ type pullServer struct {
 	policy     auth.Policy
 	limits     *doors.Door
 	log        *slog.Logger
+
+	lastDelivery atomic.Pointer[time.Time]
+	dismissal    atomic.Pointer[dismissal] // set while the clients move to other nodes
 
 	mu     sync.Mutex
 	pulls  map[consumerID]pullQueues
@@ -130,8 +135,14 @@ func (q pullQueues) count(isSubscribed func(*pull) bool) (n int) {
 func (s *pullServer) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if s.hasSubscriber(p) || (first && s.awaitSubscriber(p)) {
+		if s.ctx.Err() != nil {
+			status = statusStopping
+		} else if s.hasSubscriber(p) || (first && s.awaitSubscriber(p)) {
 			status = s.servePull(p)
+		}
+		if status == statusStopping {
+			s.endInterrupted(p) // while it still counts towards the limits
+			status = ""
 		}
 
 		next := s.removePull(p)

@@ -102,7 +102,6 @@ func (b *Bridge) wireAPI() {
 	}
 
 	b.pulls = &pullServer{
-		ctx:        b.ctx,
 		maxPayload: b.deps.MaxPayload,
 		link:       &b.link,
 		out:        b.out,
@@ -115,5 +114,6 @@ func (b *Bridge) wireAPI() {
 		log:        b.deps.Log,
 		pulls:      map[consumerID]pullQueues{},
 	}
+	b.pulls.ctx, b.pulls.cancel = context.WithCancel(b.ctx)
 	b.settler = &settler{ctx: b.ctx, api: api, streams: b.streams, pulls: b.pulls, out: b.out}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type Listener struct {
 	deps Deps
 	tls  *tls.Config // nil without TLS
 
+	ports    ports
 	web      proxy.WebSocket
 	mqtt     atomic.Pointer[mqttlink.Listener]
 	throttle throttle
@@ -92,7 +94,9 @@ func (l *Listener) ListenForClients(srv *server.Server) error {
 	if err != nil {
 		return err
 	}
-	natsserver.SetListener(srv, &clientListener{Listener: port, owner: l})
+
+	l.ports.set(&l.ports.nats, port)
+	natsserver.SetListener(srv, &clientListener{Listener: port, owner: l, released: make(chan struct{})})
 	return nil
 }
 
@@ -101,10 +105,21 @@ func (l *Listener) ListenForClients(srv *server.Server) error {
 type clientListener struct {
 	net.Listener
 	owner *Listener
+
+	released  chan struct{} // closed by the server's Close
+	releasing sync.Once
+}
+
+func (l *clientListener) Close() error {
+	l.releasing.Do(func() { close(l.released) })
+	return l.Listener.Close()
 }
 
 func (l *clientListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
+	if errors.Is(err, net.ErrClosed) {
+		<-l.released // a running server would log the error and try again, without a pause
+	}
 	if err != nil {
 		return nil, err
 	}

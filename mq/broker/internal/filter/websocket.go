@@ -211,6 +211,7 @@ func (l *Listener) OpenWebSocket() error {
 		return err
 	}
 
+	l.ports.set(&l.ports.web, port)
 	l.web.Open(port, l.serveWebSocket)
 	return nil
 }

@@ -155,7 +155,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
 	s.members = memberRegistry{node: n, nats: &s.nats, groups: map[groupKey]map[string]*member{}}
 	s.pools = newPoolSet(n, d.Peers, &s.sessions)
-	s.webhooks = &webhooks{node: n, service: s, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
+	s.webhooks = newWebhooks(s, &d)
 	s.consumers = consumerDirectory{
 		node:          n,
 		peers:         d.Peers,
@@ -186,8 +186,10 @@ func New(d Deps, cfg Config) (*Service, error) {
 // SetConfig replaces the settings at run time. Only fields tagged live may differ from the current ones.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Drain fails all waiting Take calls, and waits until the pools and the rate sampler have stopped.
-func (s *Service) Drain(context.Context) error {
+// Drain aborts the requests of webhooks, fails all waiting Take calls, and waits until the pools and the rate sampler
+// have stopped.
+func (s *Service) Drain(ctx context.Context) error {
+	s.abortWebhooks(ctx)
 	s.stop()
 	s.pools.drain()
 	s.running.Wait()

@@ -34,13 +34,28 @@ const maxWebhookRate = 6_000_000
 
 var dnsName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 
-// webhooks stores the definitions of webhooks, and runs their senders while this node leads.
+// webhooks stores the definitions of webhooks, and starts their senders while this node leads.
 type webhooks struct {
 	node
 	service  *Service // a sender is a consumer like any other
 	keys     *seal.Keyring
 	owners   owner.Checker
 	outgoing *outgoing.Guard
+
+	// Senders outlast the leadership, until their requests have ended; see webhook_stop.go.
+	senders    sync.WaitGroup
+	startMu    sync.Mutex      // keeps senders from starting after stopTaking
+	taking     context.Context // ends when the node begins to stop
+	stopTaking context.CancelFunc
+	sending    context.Context // ends when the node aborts its requests
+	abort      context.CancelFunc
+}
+
+func newWebhooks(s *Service, d *Deps) *webhooks {
+	h := &webhooks{node: s.node, service: s, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
+	h.sending, h.abort = context.WithCancel(context.Background())
+	h.taking, h.stopTaking = context.WithCancel(h.sending)
+	return h
 }
 
 // SetWebhook creates or replaces the webhook that pushes a group's messages to a URL.
@@ -191,10 +206,10 @@ func (h *webhooks) blockedNotices(ctx context.Context) (notices []console.Notice
 	return notices
 }
 
-// lead runs a sender for each webhook while this node leads.
+// lead runs a sender for each webhook while this node leads. It does not wait for their last requests, because the
+// node could not lead again meanwhile.
 func (h *webhooks) lead(ctx context.Context, _ uint64) {
 	set := senderSet{running: map[groupKey]*sender{}}
-	defer set.wg.Wait()
 
 	var changed []groupKey
 	recordChanges := func(events []watch.Event, missed bool) {
@@ -222,7 +237,6 @@ func (h *webhooks) lead(ctx context.Context, _ uint64) {
 // senderSet holds the senders of one term of leadership.
 type senderSet struct {
 	running map[groupKey]*sender
-	wg      sync.WaitGroup
 	inSync  bool // no change has been missed
 }
 
@@ -258,9 +272,7 @@ func (h *webhooks) reconcileSenders(ctx context.Context, set *senderSet, groups 
 			delete(set.running, key)
 		}
 		if hook.Revision != 0 && set.running[key] == nil {
-			next := newSender(ctx, h, key, hook)
-			set.running[key] = next
-			set.wg.Go(func() { next.run(old) })
+			set.running[key] = h.startSender(ctx, key, hook, old)
 		}
 	}
 }

@@ -27,6 +27,7 @@ type sender struct {
 	hooks    *webhooks
 	key      groupKey
 	hook     topology.Webhook
+	term     context.Context // ends with the leadership
 	ctx      context.Context // ends when no more requests may start
 	stop     context.CancelFunc
 	inFlight context.Context // ends when running requests must be aborted
@@ -50,13 +51,13 @@ const maxHoldAge = writeTimeout / 2
 // drainTimeout is how long the running requests of a changed or deleted webhook may still take.
 const drainTimeout = 10 * time.Second
 
-func newSender(ctx context.Context, hooks *webhooks, key groupKey, hook topology.Webhook) *sender {
-	w := &sender{hooks: hooks, key: key, hook: hook, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
-	w.inFlight, w.abort = context.WithCancel(replica.AsNode(ctx, "webhook"))
-	w.ctx, w.stop = context.WithCancel(w.inFlight)
+func newSender(term context.Context, hooks *webhooks, key groupKey, hook topology.Webhook) *sender {
+	w := &sender{hooks: hooks, key: key, hook: hook, term: term, slots: make(chan struct{}, hook.Parallel), storedStatus: hook.Status, done: make(chan struct{})}
+	w.ctx, w.stop = context.WithCancel(replica.AsNode(term, "webhook"))
+	w.inFlight, w.abort = context.WithCancel(context.WithoutCancel(w.ctx))
 	w.endpoint = webhook.Endpoint{
 		Origin: hook.Origin, Structured: hook.Events, Now: hooks.clock.Now,
-		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), record.Duration(hook.Timeout)),
+		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), 0 /* timeout */), Timeout: record.Duration(hook.Timeout),
 	}
 
 	status := webhook.Status{Disabled: hook.Status.Disabled, Problem: hook.Status.Problem}
@@ -317,12 +318,20 @@ func (w *sender) settle(req *api.SettleRequest) (stored bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), writeTimeout)
 	defer cancel()
 
+	// A change of leader leaves the outcome of a command unknown. A receipt is valid once, so a repetition does no harm.
 	_, err := w.hooks.service.Settle(ctx, req)
+	for mayRepeat(err) && w.hooks.service.stopCtx.Err() == nil && sleep.For(ctx, resubmitDelay) {
+		_, err = w.hooks.service.Settle(ctx, req)
+	}
 	if err != nil {
 		w.hooks.log.Warn("mq: failed to store the outcome of a webhook request; the message will be redelivered",
 			"queue", w.key.queue, "outcome", req.Action, "error", err)
 	}
 	return err == nil
+}
+
+func mayRepeat(err error) bool {
+	return err != nil && (errs.Has(err, errs.OutcomeUnknown) || errs.From(err).Retryable())
 }
 
 // storeStatus replicates the status if it has changed, for users and for the next leader. Before cluster
@@ -339,6 +348,9 @@ func (w *sender) storeStatus() {
 	}
 	if status == w.storedStatus {
 		return
+	}
+	if w.term.Err() != nil {
+		return // the status belongs to the next leader's sender, which would never clear this one's problem
 	}
 	if status.Problem != "" && status.Problem != w.storedStatus.Problem {
 		w.hooks.log.Warn("mq: a webhook is failing", "queue", w.key.queue, "group", w.key.group, "disabled", status.Disabled, "error", status.Problem)

@@ -21,6 +21,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
+	"nekoq/services/clock"
 	"nekoq/services/notify"
 	"nekoq/services/outgoing"
 )
@@ -36,7 +37,9 @@ type Endpoint struct {
 	Origin     string // the sender's name in the validation handshake
 	Structured bool   // send events in the JSON format
 	Client     *http.Client
-	Now        func() time.Time
+	// Timeout limits each request, if it is not zero. Unlike that of the client, it allows for a stall of this process.
+	Timeout time.Duration
+	Now     func() time.Time
 }
 
 // NewClient returns a client that reaches only what the guard allows, and follows no redirect.
@@ -136,6 +139,12 @@ func (e *Endpoint) Validate(ctx context.Context, requested int) (rate int, r Res
 }
 
 func (e *Endpoint) do(ctx context.Context, method string, header http.Header, body []byte) Response {
+	if e.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = withTimeout(ctx, clock.System(), e.Timeout)
+		defer cancel()
+	}
+
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { connected.Store(false) }, // called again if an idle connection was closed
@@ -161,6 +170,9 @@ func (e *Endpoint) do(ctx context.Context, method string, header http.Header, bo
 
 	start := time.Now()
 	response, err := e.Client.Do(request)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx) // with HTTP/2, a timeout would look like a cancellation
+	}
 	if err != nil {
 		return Response{Err: e.redactor().Error(outgoing.RedactError(err)), Connected: connected.Load(), Elapsed: time.Since(start)}
 	}

@@ -43,6 +43,7 @@ type activeRun struct {
 	stop  context.CancelCauseFunc
 	// actsOutside is false for messages and hosts. Those take effect through the log, which drops repetitions.
 	actsOutside bool
+	onHosts     bool
 }
 
 var errRunCancelled = errors.New("the run was cancelled")
@@ -141,22 +142,6 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		s.log.Info("jobs: failed to revoke this node's lease; it will expire", "error", err)
 	}
 	return nil
-}
-
-// drainRuns stops new assignments to this node and waits for its active runs.
-func (ex *executor) drainRuns() {
-	if err := ex.retire(ex.ctx, ex.id); err != nil {
-		ex.log.Info("jobs: this node is stopping; other nodes will repeat its unfinished runs", "error", err)
-		return
-	}
-	for ctx := ex.ctx; ctx.Err() == nil; sleep.On(ctx, ex.clock, 10*time.Millisecond) {
-		ex.mu.Lock()
-		remaining := len(ex.active)
-		ex.mu.Unlock()
-		if remaining == 0 {
-			return
-		}
-	}
 }
 
 // keepLeaseAlive renews the lease periodically, until it is lost or the executor stops.
@@ -287,18 +272,19 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	}
 
 	var timeout time.Duration
-	actsOutside := false
+	actsOutside, onHosts := false, false
 	if err != nil {
 		a = &assignment{key: k, run: new(*run)}
 	} else {
 		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
 		actsOutside = a.spec.Target.HTTP != nil || a.spec.Target.Command != nil
+		onHosts = a.spec.Target.Hosts != nil
 		a.dropLargeDefinition()
 	}
 
 	ex.observeDispatchDelay(run)
 	ctx, stop := context.WithCancelCause(ex.ctx)
-	ex.active[k] = &activeRun{token: run.Token, stop: stop, actsOutside: actsOutside}
+	ex.active[k] = &activeRun{token: run.Token, stop: stop, actsOutside: actsOutside, onHosts: onHosts}
 	ex.runners.start(func() {
 		defer stop(nil)
 		end := table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}
@@ -349,6 +335,8 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 		end.Outcome, end.Reason = table.Killed, "cancelled"
 	case errors.Is(context.Cause(ctx), errLeaseEnding):
 		end.Outcome, end.Reason = table.Lost, errLeaseEnding.Error()
+	case errors.Is(context.Cause(ctx), errHandedOver):
+		end.Outcome, end.Reason = ex.handedOverOutcome(), errHandedOver.Error()
 	case errors.Is(timeoutCtx.Err(), context.DeadlineExceeded):
 		end.Outcome, end.Reason = table.TimedOut, "timed out after "+timeout.String()
 		if lost {

@@ -103,8 +103,9 @@ func (s *Service) observeDispatchDelay(run *table.Run) {
 // countResults counts accepted results by outcome.
 func (m *metrics) countResults(items []table.AttemptResult, statuses []byte) {
 	for i, status := range statuses {
-		if status == table.Accepted && items[i].Outcome != table.Running {
-			m.results.WithLabelValues(stateNames[items[i].Outcome]).Inc()
+		outcome := items[i].Outcome
+		if status == table.Accepted && outcome != table.Running && outcome != table.HandedOver {
+			m.results.WithLabelValues(stateNames[outcome]).Inc()
 		}
 	}
 }

@@ -234,27 +234,6 @@ func newService(d Deps, cfg Config) *Service {
 // SetConfig replaces the settings at run time. Only fields tagged "live" may differ from the current ones.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Drain shuts the service down. Active runs get drainTimeout to finish, but at most half the time until
-// ctx's deadline; the rest are left to other nodes. Pending polls of workers then return.
-func (s *Service) Drain(ctx context.Context) error {
-	timeout := drainTimeout
-	if deadline, bounded := ctx.Deadline(); bounded {
-		timeout = min(timeout, time.Until(deadline)/2)
-	}
-	s.startDrain()
-	timer := time.AfterFunc(timeout, s.stop)
-	defer timer.Stop()
-	s.serving.Wait()
-	s.stop()
-	s.running.Wait()
-	s.transport.CloseIdleConnections()
-	s.singleUse.CloseIdleConnections()
-	return s.logs.Close()
-}
-
-// drainTimeout is how long a stopping node waits for its active runs.
-const drainTimeout = 5 * time.Second
-
 // Operations returns the operations for the listeners to serve.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{

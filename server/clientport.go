@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"nekoq/mq/amqp"
 	"nekoq/server/internal/clientport"
@@ -34,13 +36,18 @@ func newClientPort(n *node) *clientport.Listener {
 	return s
 }
 
-func clientPortComponent(n *node, needs []string) lifecycle.Component {
+func clientPortComponent(n *node, needs []string, drainHTTP func(context.Context) error) lifecycle.Component {
 	return lifecycle.Component{
 		Name: compNative, Needs: append([]string{compHTTP}, needs...),
-		Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
+		Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(), DrainTimeout: n.shutdown.hookTimeout(),
 		Drain: func(ctx context.Context) error {
 			n.beginStop() // not earlier, because the built-in runtime polls to hand its tasks over
-			return n.clientPort.Drain(ctx)
+
+			// The HTTP listener's own turn comes later. It must not keep its port open while a slow request runs here.
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			wg.Go(func() { _ = drainHTTP(ctx) }) // its component reports the error
+			return n.shutdown.drain(ctx, finishLimit{timeout: 15 * time.Second}, n.clientPort.Drain)
 		},
 		Start: func(context.Context) error {
 			operation.Serve(n.clientMux, n.newGate(), n.catalog.operations())

@@ -63,8 +63,9 @@ func addComponents(n *node) {
 		after.core = append(after.core, compTLS)
 	}
 
-	add(httpComponent(n, after.core))
-	add(clientPortComponent(n, after.core))
+	drainHTTP := drainHTTPOnce(n)
+	add(httpComponent(n, after.core, drainHTTP))
+	add(clientPortComponent(n, after.core, drainHTTP))
 	for _, l := range n.listeners {
 		c := l.component(n, after.core)
 		add(c)

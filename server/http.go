@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"time"
+	"sync"
 
 	"nekoq/server/internal/apidoc"
 	"nekoq/services/errs"
@@ -28,10 +28,21 @@ func newHTTP(n *node) (*httpapi.Server, error) {
 	return s, nil
 }
 
-func httpComponent(n *node, needs []string) lifecycle.Component {
+// drainHTTPOnce returns the Drain hook of the HTTP listener. Later calls wait for the first one, and return its result.
+func drainHTTPOnce(n *node) func(context.Context) error {
+	limit := finishLimit{timeout: n.cfg.HTTP.DrainTimeout, setting: "http.drain_timeout"}
+	var once sync.Once
+	var err error
+	return func(ctx context.Context) error {
+		once.Do(func() { err = n.shutdown.drain(ctx, limit, n.http.Drain) })
+		return err
+	}
+}
+
+func httpComponent(n *node, needs []string, drain func(context.Context) error) lifecycle.Component {
 	return lifecycle.Component{
-		Name: compHTTP, Needs: needs, Drain: n.http.Drain, Stop: n.http.Stop,
-		Failed: n.http.Failed(), DrainTimeout: n.cfg.HTTP.DrainTimeout + time.Second,
+		Name: compHTTP, Needs: needs, Drain: drain, Stop: n.http.Stop,
+		Failed: n.http.Failed(), DrainTimeout: n.shutdown.hookTimeout(),
 		Start: func(ctx context.Context) error {
 			addRoutes(n)
 			if n.deps.InProcess {

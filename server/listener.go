@@ -25,10 +25,10 @@ type listener struct {
 	toggle  string   // copied from its service
 	needs   []string // other listeners that start before it
 
-	needsPort    bool          // it has no in-process mode, so Deps.InProcess disables it
-	needsSockets bool          // it cannot use Deps.Network
-	knowsRemoval bool          // it turns clients away once the node was removed; any other listener is drained then
-	drainTimeout time.Duration // how long requests in progress may take at shutdown
+	needsPort    bool        // it has no in-process mode, so Deps.InProcess disables it
+	needsSockets bool        // it cannot use Deps.Network
+	knowsRemoval bool        // it turns clients away once the node was removed; any other listener is drained then
+	finishLimit  finishLimit // how long requests in progress may take at shutdown
 	// removalTimeout replaces removalDrainTimeout, if a request in progress may be the removal itself.
 	removalTimeout time.Duration
 
@@ -66,7 +66,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 	failed := make(chan error, 1)
 	drained, preventEarlyDrain := make(chan struct{}), func() bool { return true }
 	return lifecycle.Component{
-		Name: l.name, Needs: slices.Concat(needs, l.needs), Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: l.drainTimeout + time.Second,
+		Name: l.name, Needs: slices.Concat(needs, l.needs), Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: n.shutdown.hookTimeout(),
 		Start: func(ctx context.Context) (err error) {
 			if run, err = l.start(ctx); err != nil {
 				return err
@@ -85,7 +85,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 		},
 		Drain: func(ctx context.Context) error {
 			if preventEarlyDrain() {
-				return run.Drain(ctx)
+				return n.shutdown.drain(ctx, l.finishLimit, run.Drain)
 			}
 			wake.Wait(ctx, drained)
 			return ctx.Err()

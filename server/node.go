@@ -58,6 +58,7 @@ type node struct {
 	catalog    catalog
 	graph      *lifecycle.Graph
 	background *background
+	shutdown   *shutdown
 	lifetime
 	started     time.Time // set by App.Start and App.Run
 	ownsProcess bool      // set by App.Run
@@ -109,6 +110,7 @@ func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	}
 	n.settings = &settings{node: n, current: cmp.Or(deps.Loaded, &configs.Loaded{Config: cfg})}
 	n.cluster = cluster{n}
+	n.shutdown = &shutdown{node: n}
 	if n.isCluster() {
 		n.clock = clustertime.New(n.clock)
 	}
@@ -116,7 +118,7 @@ func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	if err := n.initTelemetry(); err != nil {
 		return nil, err
 	}
-	n.graph = lifecycle.New(lifecycle.Options{Logger: n.log, OnStarted: func() { announceStart(n) }})
+	n.graph = lifecycle.New(lifecycle.Options{Logger: n.log, OnStarted: func() { announceStart(n) }, OnStopping: n.shutdown.stepAside})
 	n.initSecurity()
 	n.initServices()
 	if err := n.initNetwork(); err != nil {

@@ -35,9 +35,11 @@ func (r *replication) replicaComponent() lifecycle.Component {
 	return lifecycle.Component{Name: compReplica, Needs: []string{compState, compSecrets}, Start: r.create}
 }
 
+// consensusComponent drains after the listeners and before the services, which is when a stopping node waits for their work.
 func (r *replication) consensusComponent(needs []string) lifecycle.Component {
 	return lifecycle.Component{
 		Name: compConsensus, Needs: needs, Start: r.start, Stop: r.stop, Ready: r.ready, Failed: r.failed, StopTimeout: 20 * time.Second,
+		Drain: r.shutdown.finishWork, DrainTimeout: r.shutdown.hookTimeout(),
 	}
 }
 

@@ -88,6 +88,7 @@ type running struct {
 	attentionRules  []console.Rule     // for the list of what needs attention
 	alertConditions []alerts.Condition // for alert rules
 	reseal          []reseal.Source    // the rows to encrypt again after the cluster key has changed
+	ownWork         []ownWork          // what a stopping node finishes before any service drains
 
 	reload        func(cfg *configs.Config)       // applies the settings with the tag live
 	onMaintenance func(on bool)                   // called when this node enters or leaves maintenance

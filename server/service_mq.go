@@ -59,7 +59,8 @@ var mqService = service{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
 			stop:          instance[*mqtt.Service](n).Stop,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(),
-			reseal: []reseal.Source{s.Reseal},
+			reseal:  []reseal.Source{s.Reseal},
+			ownWork: []ownWork{{stopTaking: s.StopWebhooks, await: s.AwaitWebhooks}}, // a sole node does not wait
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
 				mqWiring{n}.managementNode().ServePeers(mux)
@@ -72,16 +73,16 @@ var mqService = service{
 		w := mqWiring{n}
 		return []listener{{
 			name: compGRPC, setting: "mq.grpc.listen",
-			start: w.startGRPC, needsPort: true, drainTimeout: grpclistener.DrainTimeout,
+			start: w.startGRPC, needsPort: true, finishLimit: finishLimit{timeout: grpclistener.DrainTimeout},
 			clients: func() system.Connections { return clientlist.Of(compGRPC, instance[*grpcapi.Listener](n)) },
 		}, {
 			name: compAMQP, setting: "mq.amqp.listen", resolve: w.amqpAddress,
-			start: w.startAMQP, needsPort: true, drainTimeout: amqp.DrainTimeout,
+			start: w.startAMQP, needsPort: true, finishLimit: finishLimit{timeout: amqp.DrainTimeout, fixed: true},
 			ready:   func(ctx context.Context) error { return instance[*mq.Service](n).AwaitDefinitions(ctx) },
 			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
 		}, {
 			name: compNATS, setting: "mq.nats.listen",
-			start: w.startNATS, needsSockets: true, knowsRemoval: true, drainTimeout: n.cfg.NATS.DrainTimeout,
+			start: w.startNATS, needsSockets: true, knowsRemoval: true, finishLimit: finishLimit{timeout: n.cfg.NATS.DrainTimeout, fixed: true},
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
 		}, w.mqttListener(), w.managementListener()}
@@ -150,7 +151,10 @@ func (w mqWiring) startMQTTService(messaging *mq.Service) {
 // mqttListener needs the NATS listener, which also lists its clients. A simulated network has none, so that
 // all messages go through the log there.
 func (w mqWiring) mqttListener() listener {
-	l := listener{name: compMQTT, setting: "mq.mqtt.listen", start: w.startMQTT, needsPort: true, drainTimeout: mqtt.DrainTimeout}
+	l := listener{
+		name: compMQTT, setting: "mq.mqtt.listen", start: w.startMQTT, needsPort: true,
+		finishLimit: finishLimit{timeout: mqtt.DrainTimeout, fixed: true},
+	}
 	if w.cfg.NATS.Listen != "" {
 		l.needs = []string{compNATS}
 	} else if w.deps.Network == nil {

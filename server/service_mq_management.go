@@ -13,7 +13,10 @@ import (
 const compManagement = "amqp-management"
 
 func (w mqWiring) managementListener() listener {
-	return listener{name: compManagement, setting: "mq.amqp.management.listen", start: w.startManagement, needsPort: true, drainTimeout: management.DrainTimeout}
+	return listener{
+		name: compManagement, setting: "mq.amqp.management.listen",
+		start: w.startManagement, needsPort: true, finishLimit: finishLimit{timeout: management.DrainTimeout},
+	}
 }
 
 func (w mqWiring) startManagement(context.Context) (runningListener, error) {

@@ -71,13 +71,13 @@ var namingService = service{
 		w := namingWiring{n}
 		return []listener{{
 			name: compDNS, setting: "naming.dns.listen",
-			start: w.startDNS, needsSockets: true, knowsRemoval: true, drainTimeout: 2 * time.Second,
+			start: w.startDNS, needsSockets: true, knowsRemoval: true, finishLimit: finishLimit{timeout: 2 * time.Second, fixed: true},
 		}, {
 			name: compConsul, setting: "consul.listen",
-			start: w.startConsul, knowsRemoval: true, drainTimeout: n.cfg.Consul.DrainTimeout,
+			start: w.startConsul, knowsRemoval: true, finishLimit: finishLimit{timeout: n.cfg.Consul.DrainTimeout, setting: "consul.drain_timeout"},
 		}, {
 			name: compPush, setting: "naming.push.listen",
-			start: w.startPush, needsSockets: true, drainTimeout: time.Second,
+			start: w.startPush, needsSockets: true, finishLimit: finishLimit{timeout: time.Second, fixed: true},
 		}}
 	},
 	late: announceComponent,

@@ -54,6 +54,7 @@ var schedulingService = service{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
 			reseal: []reseal.Source{s.Reseal}, onMaintenance: w.pauseRuns(s),
+			ownWork: []ownWork{{stopTaking: s.StopTakingRuns, await: s.AwaitRuns, limit: finishLimit{timeout: 5 * time.Second}}},
 		}, nil
 	},
 }

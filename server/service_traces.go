@@ -42,7 +42,7 @@ var tracesService = service{
 	listeners: func(n *node) []listener {
 		return []listener{{
 			name: compOTLP, setting: "traces.grpc_listen",
-			needsPort: true, drainTimeout: grpclistener.DrainTimeout,
+			needsPort: true, finishLimit: finishLimit{timeout: grpclistener.DrainTimeout},
 			start: func(context.Context) (runningListener, error) {
 				return grpcapi.Start(grpcDeps(n), instance[*traces.Service](n), n.cfg.Traces.GRPCListen)
 			},

@@ -41,9 +41,10 @@ var warehouseService = service{
 	listeners: func(n *node) []listener {
 		return []listener{{
 			name: compEtcd, setting: "warehouse.etcd.listen",
-			start: etcdWiring{n}.start, drainTimeout: n.cfg.Etcd.DrainTimeout, removalTimeout: n.cfg.Etcd.DrainTimeout,
-			ready:   func(ctx context.Context) error { return instance[*etcd.Door](n).Ready(ctx) },
-			clients: func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
+			start: etcdWiring{n}.start, removalTimeout: n.cfg.Etcd.DrainTimeout,
+			finishLimit: finishLimit{timeout: n.cfg.Etcd.DrainTimeout, setting: "warehouse.etcd.drain_timeout"},
+			ready:       func(ctx context.Context) error { return instance[*etcd.Door](n).Ready(ctx) },
+			clients:     func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
 		}}
 	},
 }

@@ -178,7 +178,7 @@ func TestSiteHandedOverServesOnlyAdministration(t *testing.T) {
 		}
 		require.Contains(t, wait.Receive(t, "the end of the wait", poll), "handed over")
 		require.Contains(t, expectStatus(t, leader, 200, "GET /v1/system/attention"), "cluster_handed_over")
-		time.Sleep(10 * time.Second)
+		time.Sleep(20 * time.Second) // until the killed node, which shuts down unobserved, has given up its runs
 		require.Empty(t, log.during(20*time.Second))
 
 		cfg := c.ClientConfig()

@@ -157,4 +157,5 @@ const (
 	HolderDeadlines = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
 
 	// The other services.
+	HandedOverRuns = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 )

@@ -166,14 +166,12 @@ func (s *Door) Addr() net.Addr { return s.addr }
 // Failed returns a channel that receives the error if the listener fails.
 func (s *Door) Failed() <-chan error { return s.failed }
 
-// Drain stops accepting requests, ends blocking queries, and waits up to Config.DrainTimeout for running requests.
+// Drain stops accepting requests, ends blocking queries, and waits for running requests until ctx ends.
 func (s *Door) Drain(ctx context.Context) error {
 	s.cancel()
 	if s.srv == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(s.cfg.DrainTimeout, time.Millisecond))
-	defer cancel()
 	if err := s.srv.Shutdown(ctx); err != nil {
 		return s.srv.Close()
 	}

@@ -125,16 +125,23 @@ func (s *Service) Start() {
 // flushTimeout is how long a store that is down can delay a stop.
 const flushTimeout = 2 * time.Second
 
+// Flush uploads the last writes, if this node leads.
+func (s *Service) Flush(ctx context.Context) {
+	if s.uploader == nil {
+		return
+	}
+
+	flushing, done := context.WithTimeout(ctx, flushTimeout)
+	s.wg.Go(func() {
+		defer done()
+		s.uploader.Flush(flushing)
+	})
+	<-flushing.Done()
+}
+
 // Drain uploads the last writes, cancels downloads and scheduled backups, and waits for them to stop.
 func (s *Service) Drain(ctx context.Context) error {
-	if s.uploader != nil {
-		flushing, done := context.WithTimeout(ctx, flushTimeout)
-		s.wg.Go(func() {
-			defer done()
-			s.uploader.Flush(flushing)
-		})
-		<-flushing.Done()
-	}
+	s.Flush(ctx)
 	s.cancel()
 	return wake.WaitGroup(ctx, &s.wg)
 }

@@ -26,7 +26,7 @@ import (
 const Name = "grpc"
 
 const (
-	// DrainTimeout is how long calls in progress get during shutdown.
+	// DrainTimeout is how long calls in progress get during the shutdown of a sole node.
 	DrainTimeout = 5 * time.Second
 	// requestTimeout applies to calls without a deadline, except streams.
 	requestTimeout = 30 * time.Second
@@ -145,11 +145,8 @@ func (l *Listener) Reconnect(match func(p auth.Principal) bool) int { return l.s
 // Failed returns a channel that receives the error if serving stops unexpectedly.
 func (l *Listener) Failed() <-chan error { return l.failed }
 
-// Drain closes the port, ends subscriptions and lets other calls finish.
+// Drain closes the port, ends subscriptions and lets other calls finish until ctx ends.
 func (l *Listener) Drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, DrainTimeout)
-	defer cancel()
-
 	stop := context.AfterFunc(ctx, l.server.Stop)
 	defer stop()
 	l.server.GracefulStop()

@@ -29,7 +29,7 @@ type Config struct {
 	ReadHeaderTimeout     time.Duration `koanf:"read_header_timeout" doc:"Timeout for reading the request headers."`
 	BodyReadTimeout       time.Duration `koanf:"body_read_timeout" live:"true" doc:"Timeout for reading the request body."`
 	IdleTimeout           time.Duration `koanf:"idle_timeout" doc:"Time after which an idle keep-alive connection is closed."`
-	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running requests before it aborts them."`
+	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running HTTP requests. Unless it is set, a node that has other nodes waits 45s."`
 	DefaultPageSize       int           `koanf:"default_page_size" doc:"Number of items in a list page when the request sets no limit."`
 	MaxPageSize           int           `koanf:"max_page_size" doc:"Maximum number of items in a list page."`
 	AccessLog             string        `koanf:"access_log" live:"true" doc:"Requests to log: off (only internal errors), errors (status 5xx, or slower than slow_request) or all."`

@@ -203,7 +203,9 @@ func TestDrainDeadline(t *testing.T) {
 		go call(s, "GET", "/work", "")
 		synctest.Wait()
 		begin := time.Now()
-		err := s.Drain(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		err := s.Drain(ctx)
 		if errs.CodeOf(err) != errs.DeadlineExceeded || !strings.Contains(err.Error(), "1 running request") || time.Since(begin) != 15*time.Second {
 			t.Errorf("%v after %v", err, time.Since(begin))
 		}

@@ -319,10 +319,9 @@ func (s *Server) eachPort(fn func(port) error) error {
 }
 
 // Drain stops accepting requests, ends long polls and streams with shutting_down, and waits for running
-// requests, including those served through Handler. It gives up when ctx ends or after
-// http.drain_timeout.
+// requests, including those served through Handler. It gives up when ctx ends.
 func (s *Server) Drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Load().DrainTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	s.draining.Store(true)
@@ -353,8 +352,8 @@ func (s *Server) Drain(ctx context.Context) error {
 }
 
 func (s *Server) drainTimeoutError(err error) error {
-	return errs.New(errs.DeadlineExceeded, "the HTTP listener still had %d running requests when http.drain_timeout = %s expired",
-		s.active.Load()+s.waiting.Load(), s.cfg.Load().DrainTimeout).Wrap(err)
+	return errs.New(errs.DeadlineExceeded, "the HTTP listener still had %d running requests; to wait longer, raise http.drain_timeout",
+		s.active.Load()+s.waiting.Load()).Wrap(err)
 }
 
 // release decrements a request counter and wakes a waiting Drain.

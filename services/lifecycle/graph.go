@@ -66,6 +66,9 @@ type Options struct {
 	Logger *slog.Logger
 	// OnStarted is called once when every component has started, before Start returns.
 	OnStarted func()
+	// OnStopping is called once at the beginning of a shutdown, when Ready already fails and no component has
+	// drained yet. Some components may not have started.
+	OnStopping func(ctx context.Context)
 	// These timeouts apply to components that set none. They default to 60 s, 15 s and 15 s.
 	StartTimeout, DrainTimeout, StopTimeout time.Duration
 	// ReadyInterval is the polling interval for components that are not ready. It defaults to 50 ms.
@@ -225,10 +228,13 @@ func (g *Graph) recordFailure(u *unit, during string, err error) (first bool) {
 // an unavailable error that lists the others with their reasons.
 func (g *Graph) Ready(ctx context.Context) error {
 	g.mu.Lock()
-	units := g.units
+	units, stopping := g.units, g.stopping
 	g.mu.Unlock()
 
 	var reasons []string
+	if stopping {
+		reasons = append(reasons, "shutting down")
+	}
 	if units == nil {
 		reasons = append(reasons, "nothing has been started")
 	}

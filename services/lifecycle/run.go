@@ -289,6 +289,9 @@ func (g *Graph) Stop(ctx context.Context) error {
 	g.cancelWatch()
 	g.watchers.Wait()
 
+	if g.opts.OnStopping != nil {
+		g.opts.OnStopping(ctx)
+	}
 	g.forEachDependentsFirst(func(u *unit) {
 		if u.Drain != nil && ctx.Err() == nil && g.stateOf(u) != StateFailed {
 			g.setState(u, StateDraining, nil)

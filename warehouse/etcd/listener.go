@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -352,7 +353,7 @@ func (s *Door) Addr() net.Addr {
 // Dial opens an in-process connection to the listener.
 func (s *Door) Dial(ctx context.Context) (net.Conn, error) { return s.splitter.dial(ctx) }
 
-// Drain stops accepting connections, and waits up to Config.DrainTimeout for running requests. It cancels
+// Drain stops accepting connections, and waits for running requests until ctx ends. It cancels
 // long-lived streams, which would never finish.
 func (s *Door) Drain(ctx context.Context) error {
 	if s.splitter == nil {
@@ -368,13 +369,7 @@ func (s *Door) Drain(ctx context.Context) error {
 		s.grpc.GracefulStop()
 	}()
 
-	wait := s.clock.NewTimer(max(s.cfg.DrainTimeout, time.Millisecond))
-	defer wait.Stop()
-	select {
-	case <-done:
-	case <-wait.C():
-		s.grpc.Stop()
-	case <-ctx.Done():
+	if !wake.Wait(ctx, done) {
 		s.grpc.Stop()
 	}
 	<-done

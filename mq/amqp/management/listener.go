@@ -27,7 +27,7 @@ import (
 	"nekoq/services/replica"
 )
 
-// DrainTimeout is how long running requests may take at shutdown.
+// DrainTimeout is how long running requests may take during the shutdown of a sole node.
 const DrainTimeout = 5 * time.Second
 
 const (
@@ -104,10 +104,8 @@ func (l *Listener) Addr() net.Addr { return l.addr }
 // Failed returns a channel that receives the error if the listener fails.
 func (l *Listener) Failed() <-chan error { return l.failed }
 
-// Drain closes the port, and waits up to DrainTimeout for running requests.
+// Drain closes the port, and waits for running requests until ctx ends.
 func (l *Listener) Drain(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, DrainTimeout)
-	defer cancel()
 	if l.server.Shutdown(ctx) != nil {
 		return l.server.Close()
 	}

@@ -18,7 +18,7 @@ type Config struct {
 	StreamBytes    int64         `koanf:"stream_bytes" doc:"Maximum disk space for JetStream streams that clients create, in bytes. Queues do not count towards it."`
 	MemoryBytes    int64         `koanf:"memory_bytes" doc:"Maximum memory for in-memory JetStream streams that clients create, in bytes."`
 	SyncInterval   time.Duration `koanf:"sync_interval" doc:"How often JetStream streams and event logs are synced to disk. 0 syncs each message before it is acknowledged. Anything else is faster, but a power failure can lose the acknowledged messages of that period."`
-	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time to wait for in-flight requests during shutdown."`
+	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits to store the messages of NATS clients before it disconnects them."`
 	URL            string        `koanf:"url" secret:"true" doc:"External NATS cluster that stores the event logs instead of the embedded server: comma-separated URLs such as nats://host:4222 or nats://user:password@host:4222."`
 	Credentials    string        `koanf:"credentials" doc:"Credentials file (.creds) for the external NATS cluster."`
 	Routes         Routes        `koanf:"routes" doc:"Routes between the NATS listeners of a cluster's nodes. Used only in cluster mode."`

@@ -99,6 +99,11 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 		}
 	}
 
+	handedOver := e.Outcome == HandedOver
+	if handedOver {
+		e.Outcome = Lost
+	}
+
 	run.Unconfirmed = awaitsNode && e.Outcome == Lost // the node has given it up unstarted
 	run.NeverBegun = run.NeverBegun && run.Unconfirmed
 	if e.Outcome == Running {
@@ -110,7 +115,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 	if err != nil {
 		return 0, err
 	}
-	result := Result{Outcome: e.Outcome, Status: e.Status, Output: e.Output, Reason: e.Reason}
+	result := Result{Outcome: e.Outcome, Status: e.Status, Output: e.Output, Reason: e.Reason, handedOver: handedOver}
 	if e.Outcome == Killed && run.Cancelled > 0 {
 		result.Outcome = run.CancelOutcome
 		result.Reason = run.Reason
@@ -179,7 +184,7 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		mustNotRepeat := rules.FailLost && !run.NeverBegun
+		mustNotRepeat := rules.FailLost && !run.NeverBegun && !result.handedOver
 		if mustNotRepeat || run.Pin != 0 || run.Losses >= MaxLost || killed {
 			return false
 		}

@@ -297,6 +297,10 @@ const (
 	Lost
 	Killed
 	Skipped
+
+	// HandedOver occurs only in an AttemptResult. It counts as Lost, but the next attempt follows the same command on
+	// hosts and repeats nothing, so it may start even with Rules.FailLost.
+	HandedOver
 )
 
 // Run is a row of Runs: an open (unfinished) run, or one part of it. Times are Unix milliseconds. Token
@@ -393,6 +397,8 @@ type Result struct {
 	Output  string
 	Reason  string
 	Ended   uint64
+
+	handedOver bool // see HandedOver; not stored
 }
 
 // Fields defines the stored encoding.

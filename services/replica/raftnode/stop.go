@@ -13,16 +13,24 @@ import (
 // stopGrace is how long Shutdown waits for the node's goroutines after Raft has stopped.
 const stopGrace = 3 * time.Second
 
+// StepAside transfers the leadership of a node that is about to stop, unless Config.ShutdownTransfer is off.
+// The node goes on as a follower.
+func (n *Node) StepAside(ctx context.Context) {
+	r := n.raft.Load()
+	if r == nil || !n.cfg.ShutdownTransfer || r.State() != raft.Leader || n.otherVoters() == 0 {
+		return
+	}
+	if err := n.transferToAnyVoter(ctx, r); err != nil {
+		n.log.Warn("leadership transfer failed", "error", err)
+	}
+}
+
 // Shutdown transfers leadership, waits for the leader loops and in-flight commands, and stops the node.
 // Commands that were not sent fail with shutting_down. The caller closes the machine afterwards.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stopOnce.Do(func() {
+		n.StepAside(ctx)
 		r := n.raft.Load()
-		if r != nil && n.cfg.ShutdownTransfer && r.State() == raft.Leader && n.otherVoters() > 0 {
-			if err := n.transferToAnyVoter(ctx, r); err != nil {
-				n.log.Warn("leadership transfer failed", "error", err)
-			}
-		}
 
 		// Reject new requests from here on.
 		n.loops.Cancel()

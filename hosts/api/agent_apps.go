@@ -67,12 +67,20 @@ type HostRelease struct {
 	Protocol int `json:"protocol,omitempty" doc:"If set, the error applies only to agents that do not know this version of the protocol."`
 }
 
-// Protocol is the newest version of the protocol between nodes and agents.
-const Protocol = 1
+// The versions of the protocol between nodes and agents.
+const (
+	// Protocol has HookSpec, StopSpec, an app's files, and checks over HTTPS or by a command.
+	Protocol = 1
+	// ProtocolWithMainFirst also has StopSpec.MainFirst.
+	ProtocolWithMainFirst = 2
+)
+
+// NewestProtocol returns the version that the nodes and agents of this build know.
+func NewestProtocol() int { return ProtocolWithMainFirst }
 
 // Rejection returns why an agent of this version cannot run the release, or "".
 func (r *HostRelease) Rejection() string {
-	if r.Protocol != 0 && r.Protocol <= Protocol {
+	if r.Protocol != 0 && r.Protocol <= NewestProtocol() {
 		return ""
 	}
 	return r.Error

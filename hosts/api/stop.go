@@ -11,8 +11,10 @@ import (
 
 // StopSpec says how the processes of an app are stopped.
 type StopSpec struct {
-	Signal string             `json:"signal,omitempty" maxBytes:"16" doc:"Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
+	Signal string             `json:"signal,omitempty" maxBytes:"16" doc:"Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
 	Grace  operation.Duration `json:"grace,omitempty" doc:"Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."`
+
+	MainFirst bool `json:"main_first,omitempty" doc:"Signal only the main process at first, and the others once it has ended, all within one grace period. Use it if the main process lets its workers finish, as Celery does."`
 }
 
 var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGKILL"}

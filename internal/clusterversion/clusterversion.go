@@ -158,4 +158,5 @@ const (
 
 	// The other services.
 	HandedOverRuns = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
+	StopMainFirst  = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
 )

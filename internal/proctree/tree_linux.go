@@ -60,11 +60,11 @@ func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Durat
 	defer cancel()
 
 	// The first round signals. Later ones wait for what was started during the shutdown.
-	for limited.Err() == nil && t.signalAndWait(limited, signal) {
+	for limited.Err() == nil && signalAndWait(limited, t.rescan(), signal) {
 		signal = 0
 	}
 	for ctx.Err() == nil {
-		if !t.signalAndWait(ctx, syscall.SIGKILL) {
+		if !signalAndWait(ctx, t.rescan(), syscall.SIGKILL) {
 			t.Release()
 			return nil
 		}
@@ -72,10 +72,30 @@ func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Durat
 	return ctx.Err()
 }
 
-// signalAndWait signals the members and waits until they or ctx have ended. It reports whether there were any.
-func (t *Tree) signalAndWait(ctx context.Context, signal syscall.Signal) bool {
+// StopLeaderFirst is like Stop, but signals the other processes only once the leader has ended.
+// They get what is left of the grace period.
+func (t *Tree) StopLeaderFirst(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
+	deadline := time.Now().Add(grace)
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+
+	// The scan also remembers the children that nothing but their living parent marks as members.
+	leader := slices.DeleteFunc(t.rescan(), func(p process) bool { return p.pid != t.id.PID })
+	if limited.Err() == nil {
+		signalAndWait(limited, leader, signal)
+	}
+	return t.Stop(ctx, signal, max(time.Until(deadline), 0))
+}
+
+// rescan returns the members, and looks at every process for that.
+func (t *Tree) rescan() []process {
 	t.outsiders = nil
-	signalled := slices.DeleteFunc(t.members(), func(p process) bool { return !p.signal(signal) })
+	return t.members()
+}
+
+// signalAndWait signals processes and waits until they or ctx have ended. It reports whether any got the signal.
+func signalAndWait(ctx context.Context, processes []process, signal syscall.Signal) bool {
+	signalled := slices.DeleteFunc(processes, func(p process) bool { return !p.signal(signal) })
 
 	poll := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
 	for _, p := range signalled {

@@ -481,6 +481,8 @@ export interface App {
   rollout?: Rollout;
   /** State of the app. */
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
+  /** Why the newest definition may not do what its author expects, and the remedy. */
+  warning?: string;
 }
 
 export interface AppItem {
@@ -596,6 +598,8 @@ export interface AppliedApp {
   rollout?: Rollout;
   /** State of the app. */
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
+  /** Why the newest definition may not do what its author expects, and the remedy. */
+  warning?: string;
 }
 
 export interface AppliedManifest {
@@ -7426,7 +7430,9 @@ export interface Step {
 export interface StopSpec {
   /** Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s. */
   grace?: string;
-  /** Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional. */
+  /** Signal only the main process at first, and the others once it has ended, all within one grace period. Use it if the main process lets its workers finish, as Celery does. */
+  main_first?: boolean;
+  /** Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional. */
   signal?: string;
 }
 
@@ -14402,7 +14408,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "RestartSpec": { "memory": "", "on_change": "", "unhealthy": "" },
   "CheckSpec": { "command": "", "host": "", "http": "", "https": "", "interval": "", "timeout": "" },
   "ServiceSpec": { "check": "CheckSpec", "port": "" },
-  "StopSpec": { "grace": "", "signal": "" },
+  "StopSpec": { "grace": "", "main_first": "", "signal": "" },
   "UpdateSpec": { "batch": "", "canary": "", "deadline": "", "healthy_for": "", "promote": "" },
   "apps-apply": { "area": "", "name": "", "new": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },
   "apps-delete": { "area": "", "name": "" },

@@ -12,19 +12,48 @@ import (
 	"nekoq/services/state"
 )
 
-// baseOptions are the options that nodes and agents of protocol 0 know. They would ignore any other,
-// so this list never grows.
-var baseOptions = strings.Fields(`hosts package command user env uses handles
-	service service.port service.check service.check.http service.check.interval service.check.timeout
-	restart restart.memory restart.unhealthy restart.on_change
-	update update.canary update.promote update.batch update.healthy_for update.deadline`)
+// protocols describes each version of the protocol. Nodes and agents would ignore the options of a later
+// version, so the list of a released one never grows.
+var protocols = []struct {
+	clusterVersion uint32   // from which all nodes know it
+	options        []string // that it has added
+}{
+	0: {options: strings.Fields(`hosts package command user env uses handles
+		service service.port service.check service.check.http service.check.interval service.check.timeout
+		restart restart.memory restart.unhealthy restart.on_change
+		update update.canary update.promote update.batch update.healthy_for update.deadline`)},
+	api.Protocol: {clusterVersion: clusterversion.AgentProtocol, options: strings.Fields(`files package_file
+		service.check.https service.check.host service.check.command
+		stop stop.signal stop.grace
+		before_release before_release.command before_release.timeout`)},
+	api.ProtocolWithMainFirst: {clusterVersion: clusterversion.StopMainFirst, options: []string{"stop.main_first"}},
+}
 
-// newOption names an option that a definition sets and that needs api.Protocol, or returns "".
-func newOption(spec *api.AppSpec) string { return newOptionIn(reflect.ValueOf(spec), "") }
+// neededProtocol returns the oldest version of the protocol that has all options of a definition.
+// Unless that is 0, it also names an option that the version before lacks.
+func neededProtocol(spec *api.AppSpec) (protocol int, option string) {
+	for _, name := range optionsOf(reflect.ValueOf(spec), "") {
+		if since := protocolOf(name); since > protocol {
+			protocol, option = since, name
+		}
+	}
+	return protocol, option
+}
 
-func newOptionIn(v reflect.Value, prefix string) string {
+// protocolOf returns the version that has added an option. One that no list has needs the newest.
+func protocolOf(option string) int {
+	for version, p := range protocols {
+		if slices.Contains(p.options, option) {
+			return version
+		}
+	}
+	return api.NewestProtocol()
+}
+
+// optionsOf names the fields that are set in a struct, at any depth.
+func optionsOf(v reflect.Value, prefix string) (options []string) {
 	if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
-		return ""
+		return nil
 	}
 
 	for i := range v.NumField() {
@@ -32,29 +61,26 @@ func newOptionIn(v reflect.Value, prefix string) string {
 			continue
 		}
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
-		if !slices.Contains(baseOptions, prefix+name) {
-			return prefix + name
-		}
-		if option := newOptionIn(v.Field(i), prefix+name+"."); option != "" {
-			return option
-		}
+		options = append(options, prefix+name)
+		options = append(options, optionsOf(v.Field(i), prefix+name+".")...)
 	}
-	return ""
+	return options
 }
 
 // requireProtocol rejects a definition with a new option while an older node may serve its hosts.
 func requireProtocol(view *state.View, spec *api.AppSpec) error {
-	option := newOption(spec)
-	if option == "" || view.ClusterVersion() >= clusterversion.AgentProtocol {
+	protocol, option := neededProtocol(spec)
+	needed := protocols[protocol].clusterVersion
+	if view.ClusterVersion() >= needed {
 		return nil
 	}
-	return errs.From(state.ErrVersionTooOld(option, clusterversion.AgentProtocol, view.ClusterVersion())).With(errs.Detail{Field: option})
+	return errs.From(state.ErrVersionTooOld(option, needed, view.ClusterVersion())).With(errs.Detail{Field: option})
 }
 
 // guardNewOptions makes older agents reject a release with a new option, as they do any release with an error.
 func guardNewOptions(release *api.HostRelease) {
-	if option := newOption(&release.Spec); option != "" {
-		release.Protocol = api.Protocol
+	if protocol, option := neededProtocol(&release.Spec); protocol > 0 {
+		release.Protocol = protocol
 		release.Error = fmt.Sprintf("the agent is too old for the option %s; upgrade it", option)
 	}
 }

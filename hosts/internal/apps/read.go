@@ -131,6 +131,8 @@ func (a *appView) describe(hosts []*table.Host) (*api.App, error) {
 	if out.Latest, err = describeRelease(latest); err != nil {
 		return nil, err
 	}
+	out.Warning = warningOf(&out.Latest.Spec)
+
 	for i := range instances {
 		instance := instances[i].describe()
 		out.Instances = append(out.Instances, instance)

@@ -457,6 +457,8 @@ class App(TypedDict):
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
     """State of the app."""
+    warning: NotRequired[str]
+    """Why the newest definition may not do what its author expects, and the remedy."""
 
 
 class AppItem(TypedDict):
@@ -572,6 +574,8 @@ class AppliedApp(TypedDict):
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
     """State of the app."""
+    warning: NotRequired[str]
+    """Why the newest definition may not do what its author expects, and the remedy."""
 
 
 class AppliedManifest(TypedDict):
@@ -7207,8 +7211,10 @@ Step = TypedDict("Step", {  # noqa: RUF100, UP013
 class StopSpec(TypedDict):
     grace: NotRequired[str]
     """Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."""
+    main_first: NotRequired[bool]
+    """Signal only the main process at first, and the others once it has ended, all within one grace period. Use it if the main process lets its workers finish, as Celery does."""
     signal: NotRequired[str]
-    """Signal that all processes of the app get first: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."""
+    """Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."""
 
 
 class StoredPackage(TypedDict):

@@ -36,6 +36,9 @@ type state struct {
 	Task    api.AppTask `json:"task"`
 	Removed bool        `json:"removed,omitempty"`
 
+	// Protocol is that of the agent that saved the state. Agents of protocol 1 did not record it.
+	Protocol int `json:"protocol,omitempty"`
+
 	Active     *api.HostRelease `json:"active,omitempty"`    // the release to keep running
 	Generation uint64           `json:"generation"`          // grows whenever Active must start afresh
 	Completed  *api.HostRelease `json:"completed,omitempty"` // of the last step that was done; an undo returns to it
@@ -49,6 +52,16 @@ type state struct {
 	Step       step   `json:"step"`
 	Staged     uint64 `json:"staged,omitempty"`
 	StageError string `json:"stage_error,omitempty"`
+}
+
+// keepRejections keeps rejecting the releases that were too new for the agent that saved the state, until the cluster
+// sends them again. That agent has dropped the options that it did not know, so the app would run without them.
+func (s *state) keepRejections() {
+	for _, release := range []*api.HostRelease{s.Task.Run, s.Task.Stage} {
+		if release != nil && release.Protocol > max(s.Protocol, api.Protocol) {
+			release.Protocol = 0 // its error then applies to every agent
+		}
+	}
 }
 
 // app supervises one app. Its goroutine owns all fields but those that m.mu guards.
@@ -103,6 +116,7 @@ func newApp(m *Manager, s state) *app {
 	a.tag = a.ref.Name + "-" + shortHash(m.Host+a.dir) // an agent in a container may have the same directory
 	a.logger = m.Logger.With("app", a.ref.String())
 
+	a.Protocol = api.NewestProtocol()
 	a.Salt = cmp.Or(a.Salt, rand.Text())
 	a.TelemetryKey = cmp.Or(a.TelemetryKey, rand.Text())
 	a.telemetry = m.relay.Add(a.ref.Name, a.TelemetryKey)

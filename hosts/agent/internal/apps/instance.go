@@ -351,11 +351,22 @@ func (a *app) end(grace time.Duration) {
 	a.socket = ""
 	a.m.mu.Unlock()
 
-	if i.process != nil && i.process.Stop(a.m.ctx, i.Stop.SignalName(), grace) != nil {
+	if i.stopProcesses(a.m.ctx, grace) != nil {
 		return
 	}
 	i.removeSocket()
 	a.instance = nil
+}
+
+// stopProcesses stops the processes as the release that started them says. It fails only if ctx ends first.
+func (i *instance) stopProcesses(ctx context.Context, grace time.Duration) error {
+	switch {
+	case i.process == nil:
+		return nil
+	case i.Stop.MainFirst:
+		return i.process.StopMainFirst(ctx, i.Stop.SignalName(), grace)
+	}
+	return i.process.Stop(ctx, i.Stop.SignalName(), grace)
 }
 
 // exited handles the end of the main process.

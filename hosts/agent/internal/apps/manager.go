@@ -157,6 +157,7 @@ func open(o Options, c cluster, p proxy, t timings) (m *Manager, err error) {
 			m.Logger.Error("cannot read the state of an app; it is restarted when the cluster sends it again", "file", file, "error", err)
 			continue
 		}
+		s.keepRejections()
 		m.add(s)
 	}
 	m.workers.Go(m.reporter.run)

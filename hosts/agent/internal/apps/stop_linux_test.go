@@ -1,12 +1,14 @@
 package apps
 
 import (
+	"os"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/services/datafile"
 	"nekoq/services/operation"
 )
 
@@ -28,6 +30,53 @@ func TestStopSignalAndGracePeriod(t *testing.T) {
 	r.restartAgent()
 	r.deploy(3, r.script(3, idle))
 	require.False(t, alive(s.PID))
+}
+
+// withPool is the rest of a script whose child reports SIGTERM. The child prints its PID once it is ready.
+const withPool = `exec 2>&-
+	sh -c 'trap "echo child signalled; exit" TERM; echo $$; while :; do sleep 0.05; done' &
+	while :; do wait; done`
+
+func TestMainFirstSignalsTheOthersOnceTheMainProcessHasEnded(t *testing.T) {
+	r := newRig(t)
+	release := r.script(1, "trap 'sleep 0.3; echo main drained; exit' TERM; "+withPool)
+	release.Spec.Stop.MainFirst = true
+	r.deploy(1, release)
+	r.awaitLog(1)
+
+	r.restartAgent()
+	r.deploy(2, r.script(2, idle))
+	require.Equal(t, []string{"main drained", "child signalled"}, r.awaitLog(3)[1:])
+}
+
+func TestMainFirstKillsAllAtTheEndOfTheGracePeriod(t *testing.T) {
+	r := newRig(t)
+	release := r.script(1, "trap : TERM; "+withPool)
+	release.Spec.Stop = api.StopSpec{MainFirst: true, Grace: operation.Duration(300 * time.Millisecond)}
+	main := r.deploy(1, release)
+	child := r.awaitLog(1)[0]
+
+	r.deploy(2, r.script(2, "echo next; "+idle))
+	require.False(t, alive(main.PID))
+	require.False(t, alive(child))
+	require.Equal(t, []string{child, "next"}, r.awaitLog(2))
+}
+
+// An agent of protocol 1 saves a release that it rejects, but without stop.main_first.
+func TestUpgradedAgentRunsNoReleaseThatItsPredecessorRejected(t *testing.T) {
+	r := newRig(t)
+	release := r.script(1, idle)
+	release.Protocol, release.Error = 2, "the agent is too old"
+
+	r.m.Close()
+	require.NoError(t, os.MkdirAll(r.path(), 0o711))
+	require.NoError(t, datafile.SaveJSON(r.path(stateFile), &state{Task: api.AppTask{AppRef: shop, Step: 1, Run: release}}))
+	r.open()
+	s := r.await(func(s api.InstanceReport) bool { return s.StepError != "" || s.PID != 0 })
+	require.Equal(t, release.Error, s.StepError)
+
+	release.Spec.Stop.MainFirst = true
+	r.deploy(1, release)
 }
 
 func TestFaultIsReportedDuringTheGracePeriod(t *testing.T) {

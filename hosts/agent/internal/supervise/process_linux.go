@@ -86,7 +86,19 @@ func (p *Process) Stop(ctx context.Context, signal string, grace time.Duration) 
 	if err := p.tree.Stop(ctx, unix.SignalNum(signal), grace); err != nil {
 		return err
 	}
+	return p.awaitEnd(ctx)
+}
 
+// StopMainFirst is like Stop, but signals what the process has started only once the process itself has ended.
+func (p *Process) StopMainFirst(ctx context.Context, signal string, grace time.Duration) error {
+	if err := p.tree.StopLeaderFirst(ctx, unix.SignalNum(signal), grace); err != nil {
+		return err
+	}
+	return p.awaitEnd(ctx)
+}
+
+// awaitEnd waits until a stopped process has been reaped, and releases it.
+func (p *Process) awaitEnd(ctx context.Context) error {
 	if !wake.Wait(ctx, p.done) {
 		return ctx.Err()
 	}

@@ -22,5 +22,8 @@ func KillStrays(context.Context, string) error { return nil }
 // Stop fails: it needs Linux.
 func (p *Process) Stop(context.Context, string, time.Duration) error { return errUnsupported }
 
+// StopMainFirst fails: it needs Linux.
+func (p *Process) StopMainFirst(context.Context, string, time.Duration) error { return errUnsupported }
+
 // MemoryAbove measures nothing: it needs Linux.
 func (p *Process) MemoryAbove(int64) (used int64, above bool) { return 0, false }

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -72,7 +71,7 @@ func TestHookWithoutSuccessStopsTheRelease(t *testing.T) {
 }
 
 func TestLateOutcomeOfAHookReplacesItsLoss(t *testing.T) {
-	f := newFixtureAt(t, clusterversion.LateResults, "a", "b")
+	f := newFixture(t, "a", "b")
 	a, b := f.agents[0], f.agents[1]
 	f.apply(version("1"))
 	f.apply(version("2", withHook))
@@ -96,7 +95,7 @@ func TestHookWaitsForOneThatWasLost(t *testing.T) {
 		"deadline": func(f *fixture) { f.clock.Advance(time.Hour) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixtureAt(t, clusterversion.LateResults, "a", "b")
+			f := newFixture(t, "a", "b")
 			f.apply(version("1"))
 			f.apply(version("2", withHook))
 			require.True(t, f.agents[0].reportHook(2, "claim", "", ""))

@@ -198,7 +198,9 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 func (d *Door) Drain(ctx context.Context) error {
 	d.listener.ClosePorts()
 	if b := d.running.CurrentBridge(); b != nil {
-		b.Dismiss(ctx, func() { d.Disconnect(func(*api.NATSConnection) bool { return true }) })
+		b.Dismiss(ctx, func(isDue func(lastInput time.Time) bool) {
+			d.Disconnect(func(c *api.NATSConnection) bool { return isDue(d.listener.LastInput(c.ID)) })
+		})
 	}
 	return nil
 }

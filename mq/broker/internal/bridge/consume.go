@@ -51,6 +51,10 @@ const (
 // servePull delivers messages until the pull is satisfied or expires. It returns the final status for the
 // client, or "" if none is to be sent.
 func (s *pullServer) servePull(p *pull) (status string) {
+	if s.ctx.Err() != nil {
+		return statusStopping
+	}
+
 	c, err := s.api.ConfirmConsumer(s.ctx, p.stream, p.consumer)
 	switch {
 	case err != nil:

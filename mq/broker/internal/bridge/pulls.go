@@ -135,9 +135,7 @@ func (q pullQueues) count(isSubscribed func(*pull) bool) (n int) {
 func (s *pullServer) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if s.ctx.Err() != nil {
-			status = statusStopping
-		} else if s.hasSubscriber(p) || (first && s.awaitSubscriber(p)) {
+		if s.hasSubscriber(p) || (first && s.awaitSubscriber(p)) {
 			status = s.servePull(p)
 		}
 		if status == statusStopping {

@@ -17,6 +17,7 @@ import (
 // stands for an unknown sender, and has no inboxes.
 type LocalClient struct {
 	natsserver.Client
+	ID               uint64 // the server's, for the connection
 	addr             string
 	Principal        auth.Principal
 	verbose, headers bool // options of CONNECT
@@ -31,6 +32,7 @@ func NewLocalClient(conn server.ClientAuthentication, addr string, principal aut
 	options := conn.GetOpts()
 	c := &LocalClient{
 		Client:    natsserver.ClientOf(conn),
+		ID:        conn.GetID(),
 		addr:      addr,
 		Principal: principal,
 		verbose:   options.Verbose,

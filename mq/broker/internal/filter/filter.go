@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -58,6 +59,8 @@ type Filter struct {
 	release    atomic.Pointer[func()] // frees the place among mq.nats.max_connections
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 	incomplete incompleteMessage
+	activity   *activity
+	lastInput  atomic.Int64 // in Unix nanoseconds
 
 	// Only the reading goroutine uses the remaining fields.
 	handoff      Handoff // set before admitted is closed
@@ -107,6 +110,7 @@ func (l *Listener) newFilter(source io.Reader) *Filter {
 		source:       source,
 		inboxes:      l.deps.Inboxes.NewSet(),
 		gate:         l.gate,
+		activity:     &l.activity,
 		checkHeap:    l.checkHeap,
 		throttle:     l.throttleInput,
 		beforeUpdate: l.beforeUpdate,
@@ -131,6 +135,7 @@ func (f *Filter) Admit(client *embedded.LocalClient, g *grant.Grant, holder stri
 		f.isLoggedIn = isLoggedIn
 		f.grant.Store(g)
 		close(f.admitted)
+		f.activity.add(f)
 	}
 }
 
@@ -156,6 +161,7 @@ func (f *Filter) OnFullHeap(forget func()) { f.forget.Store(&forget) }
 func (f *Filter) close() {
 	f.closing.Do(func() {
 		close(f.closed)
+		f.activity.remove(f)
 		f.inboxes.Close()
 		f.releasePlace()
 		f.resizeIncomplete(0)
@@ -233,6 +239,7 @@ func (f *Filter) fill() (int, error) {
 // connection.
 func (f *Filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
+	f.lastInput.Store(time.Now().UnixNano())
 	f.incomplete.memory.Advance(n)
 	f.throttle(p[:n], f.closed)
 	if err := f.checkAccess(); err != nil {

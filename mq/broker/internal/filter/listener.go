@@ -36,6 +36,7 @@ type Listener struct {
 	tls  *tls.Config // nil without TLS
 
 	ports    ports
+	activity activity
 	web      proxy.WebSocket
 	mqtt     atomic.Pointer[mqttlink.Listener]
 	throttle throttle

@@ -84,7 +84,9 @@ type Deps struct {
 	Disk    *disk.Account   // nil has no limit
 	Nodes   operation.Nodes // the other nodes; nil for none
 	Members func() []string // returns the IDs of all nodes; nil for a single node
-	Outside Outside
+	// IsUnreachable reports whether the leader knows that it cannot reach a node; nil for a single node.
+	IsUnreachable func(node string) bool
+	Outside       Outside
 	// AreaExists lets a dry run check areas; nil accepts all.
 	AreaExists func(r state.Reader, area string) bool
 	// Levels returns an area and its ancestors, nearest first, for the shares of areas; nil means that areas do not nest.
@@ -225,7 +227,7 @@ func newService(d Deps, cfg Config) *Service {
 		log:      s.log,
 	}
 	s.renderer = newRenderer(s.replica, s.keys)
-	s.workerAccess = &workerAccess{replica: s.replica, auth: s.auth, owners: s.owners}
+	s.workerAccess = &workerAccess{replica: s.replica, auth: s.auth, owners: s.owners, isUnreachable: d.IsUnreachable}
 	s.workerLeases = &leaseRenewer{replica: s.replica, leases: s.leases, clock: s.clock}
 	s.overview = &overviewCache{replica: s.replica, clock: s.clock}
 	return s

@@ -17,6 +17,8 @@ type workerAccess struct {
 	replica replica.Viewer
 	auth    auth.Authorizer
 	owners  owner.Checker
+
+	isUnreachable func(node string) bool // may be nil
 }
 
 // laneDemands returns the permissions for an action on the queues of workers' lanes.
@@ -37,7 +39,11 @@ func (w *workerAccess) requireOwner(ctx context.Context, h *table.Holder) error 
 }
 
 // mayWork reports whether a holder may be given runs. One that has lost its access would never receive them.
+// Nor would a node that has died, and they would be stuck until its lease expires.
 func (w *workerAccess) mayWork(h *table.Holder) bool {
+	if h.Node != "" {
+		return w.isUnreachable == nil || !w.isUnreachable(h.Node)
+	}
 	return h.Owner.IsZero() || w.owners.Check(h.Owner, laneDemands(auth.Write, h.Lanes...)...) == nil
 }
 

@@ -25,6 +25,7 @@ type reachability struct {
 
 type followerStatus struct {
 	heartbeats atomic.Uint64 // number of heartbeat responses
+	failedIn   atomic.Uint64 // the term in which a message has failed since the last of them, or 0
 	// transferTarget is set when a leadership transfer to this follower begins. Its failures must not be
 	// withheld then, because raft accepts no writes until the transfer ends.
 	transferTarget atomic.Bool
@@ -41,7 +42,17 @@ func (r *reachability) status(id raft.ServerID) *followerStatus {
 func (r *reachability) noteHeartbeat(id raft.ServerID) {
 	p := r.status(id)
 	p.heartbeats.Add(1)
+	p.failedIn.Store(0)
 	p.transferTarget.Store(false)
+}
+
+func (r *reachability) noteFailure(id raft.ServerID, term uint64) { r.status(id).failedIn.Store(term) }
+
+// IsUnreachable reports whether this node leads, and its last message to a follower has failed. It knows of a
+// process that has died at once, but of a machine that has only when a message times out.
+func (n *Node) IsUnreachable(id string) bool {
+	term, leads := n.leader.serving()
+	return leads && n.reachability.status(raft.ServerID(id)).failedIn.Load() == term
 }
 
 // waitUntilReachable blocks until the follower responds to a heartbeat, becomes the target of a

@@ -126,6 +126,7 @@ func (t *transport) AppendEntries(
 
 	t.pipelines.stop(id)
 	if err != nil {
+		t.reachability.noteFailure(id, req.Term)
 		t.reachability.waitUntilReachable(id, req.Term)
 	}
 	return err
@@ -148,6 +149,7 @@ func (t *transport) sendHeartbeat(
 	start := time.Now()
 	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
 		t.pipelines.stop(id) // the follower may have restarted
+		t.reachability.noteFailure(id, req.Term)
 		return err
 	}
 

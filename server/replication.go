@@ -97,7 +97,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	raft.Register(p.Mux())
 	p.Attach(peer.Attached{
 		Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Meter: raft,
-		Disk: raft.Disk, SyncTimes: raft.SyncTimes, StepsAside: maintenanceWiring{r.node}.stepsAside,
+		Disk: raft.Disk, SyncTimes: raft.SyncTimes, InMaintenance: r.maintenance.Resting, IsStopping: r.shutdown.begun.Load,
 	})
 	r.peers = p
 	r.raft = raft

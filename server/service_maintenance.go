@@ -37,11 +37,6 @@ var maintenanceService = service{
 
 type maintenanceWiring struct{ *node }
 
-// stepsAside reports whether this node is in maintenance or stopping.
-func (w maintenanceWiring) stepsAside() bool {
-	return w.maintenance.Resting() || w.stopping.Err() != nil
-}
-
 // changed is called when this node enters or leaves maintenance.
 func (w maintenanceWiring) changed(on bool) {
 	for _, s := range w.catalog.all() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/configs"
@@ -39,6 +40,7 @@ type ownWork struct {
 // shutdown holds the deadline of a node that is stopping.
 type shutdown struct {
 	node     *node
+	begun    atomic.Bool
 	deadline time.Time // of the second step; zero on a sole node
 }
 
@@ -54,6 +56,8 @@ func (s *shutdown) hookTimeout() time.Duration { return s.timeout() + time.Secon
 // stepAside is the first step.
 func (s *shutdown) stepAside(ctx context.Context) {
 	n := s.node
+	s.begun.Store(true)
+
 	if len(n.cluster.Others()) > 0 {
 		s.deadline = time.Now().Add(s.timeout())
 

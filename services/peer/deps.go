@@ -159,8 +159,8 @@ type Attached struct {
 	// SyncTimes returns the lower and the upper quartile of the time that recent writes to the log took, and
 	// false if there were none. It may be nil.
 	SyncTimes func() (low, high time.Duration, ok bool)
-	// StepsAside reports whether this node is in maintenance or stopping, and so should not lead. It may be nil.
-	StepsAside func() bool
+	// InMaintenance and IsStopping report why this node should not lead. They may be nil.
+	InMaintenance, IsStopping func() bool
 	// Meter measures the node's lag. If it is nil, the node is never behind.
 	Meter LagMeter
 }

@@ -39,7 +39,7 @@ func TestVoterThatIsBehindIsNoSpare(t *testing.T) {
 		"behind and down": {[]api.Node{current, behind, down}, api.QuorumDegraded, 0},
 		"alone":           {[]api.Node{behind, down, down}, api.QuorumLost, 0},
 	} {
-		q := quorumOf(c.voters)
+		q := quorumOf(c.voters, nil /* reports */)
 		require.Equal(t, c.state, q.State, name)
 		require.Equal(t, c.mayFail, q.MayFail, name)
 	}

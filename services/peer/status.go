@@ -29,6 +29,9 @@ func (s *Service) notReadyReason() string {
 	if r := s.hashes.reports.divergenceReason(s.nodeID); r != "" {
 		return r
 	}
+	if s.isStopping() {
+		return "this node is stopping, and finishes its work first"
+	}
 	if !s.formation.formed.Load() {
 		return s.formation.waitingFor()
 	}
@@ -43,6 +46,8 @@ func (s *Service) notReadyReason() string {
 	}
 	return ""
 }
+
+func (s *Service) isStopping() bool { return s.attached.IsStopping != nil && s.attached.IsStopping() }
 
 // report returns this node's status, as sent in ping responses.
 func (s *Service) report() api.Report {
@@ -59,7 +64,8 @@ func (s *Service) report() api.Report {
 	r.LeaderID, r.Term = s.attached.Replica.Leader()
 	r.Silence = s.health.silences()
 	r.Syncs = s.monitor.syncStatus()
-	r.StepsAside = s.attached.StepsAside != nil && s.attached.StepsAside()
+	r.InMaintenance = s.attached.InMaintenance != nil && s.attached.InMaintenance()
+	r.Stopping = s.isStopping()
 	if s.trust.Founded() || len(s.roster.current().Trust.Authorities) > 0 {
 		r.Trust = s.trust.Standing(s.plainConnections())
 	}
@@ -98,27 +104,27 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 			voters = append(voters, n)
 		}
 	}
-	out.Quorum = quorumOf(voters)
+	out.Quorum = quorumOf(voters, reports)
 	return out, nil
 }
 
 // quorumOf judges the quorum. A voter that is behind can vote, but it is no spare: if writes needed it, they
-// would wait until it has caught up.
-func quorumOf(voters []api.Node) api.Quorum {
+// would wait until it has caught up. Nor is one that is about to exit.
+func quorumOf(voters []api.Node, reports map[string]api.Report) api.Quorum {
 	q := api.Quorum{Voters: len(voters)}
-	behind := 0
+	noSpares := 0
 	for _, n := range voters {
 		if n.Alive {
 			q.Alive++
 		}
-		if n.Behind {
-			behind++
+		if n.Behind || reports[n.ID].Stopping {
+			noSpares++
 		}
 	}
 	q.Judge()
 
-	q.MayFail = max(q.MayFail-behind, 0)
-	if behind > 0 && q.State == api.QuorumHealthy {
+	q.MayFail = max(q.MayFail-noSpares, 0)
+	if noSpares > 0 && q.State == api.QuorumHealthy {
 		q.State = api.QuorumDegraded
 	}
 	return q

@@ -107,7 +107,7 @@ func (c candidate) ineligibleReason(applied, maxLag uint64) string {
 	switch {
 	case !c.alive || c.report == nil:
 		return "is not responding"
-	case c.report.StepsAside:
+	case c.report.InMaintenance || c.report.Stopping:
 		return "is in maintenance or stopping"
 	case c.farClock:
 		return "has a wrong clock"

@@ -26,7 +26,7 @@ func TestPickFasterSuccessor(t *testing.T) {
 	const own, fast = 200 * time.Millisecond, time.Millisecond
 	olderRelease := func(r *api.Report) { r.Syncs = nil }
 	behind := func(r *api.Report) { r.Reason = "this node is catching up" }
-	stepsAside := func(r *api.Report) { r.StepsAside = true }
+	stepsAside := func(r *api.Report) { r.Stopping = true }
 	slowAsLeader := func(r *api.Report) { r.Syncs.SlowAsLeader = true }
 	full := func(r *api.Report) { r.Disk.Full = true }
 	n2 := func(d time.Duration, changes ...func(*api.Report)) candidate {

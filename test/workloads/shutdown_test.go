@@ -18,6 +18,8 @@ import (
 	hosts "nekoq/hosts/api"
 	mq "nekoq/mq/api"
 	jobs "nekoq/scheduling/api"
+	"nekoq/services/operation"
+	peer "nekoq/services/peer/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -153,6 +155,10 @@ func TestStoppingLeaderStepsAsideBeforeItFinishes(t *testing.T) {
 					assert.Error(t, err, "a connection to %s", addr)
 				}
 
+				status := call(w, &peer.GetCluster, &operation.Empty{})
+				assert.Zero(t, status.Quorum.MayFail, "nodes that may fail")
+				assert.Contains(t, status.Nodes[slices.Index(c.Nodes, leader)].Reason, "stopping")
+
 				w.publish("later")
 				assert.InDelta(t, 8, (<-stopped).Seconds(), 1, "seconds until the node had stopped")
 				w.until("both are acknowledged", func(g mq.Group) bool { return g.Acked == 2 })
@@ -183,6 +189,27 @@ func TestLeaderThatIsReplacedFinishesItsWebhookRequest(t *testing.T) {
 		w.until("it is acknowledged", func(g mq.Group) bool { return g.Acked == 1 })
 		assert.EqualValues(t, 1, target.begun.Load(), "requests")
 		assert.Zero(t, target.aborted.Load(), "aborted requests")
+	})
+}
+
+// The dead node's lease lasts for 10 s, and a run that was assigned to it would be lost without having begun.
+func TestNewLeaderGivesNoRunsToTheDeadOne(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		leader, s := c.Leader(), siteOf(t, c.Followers()[0])
+		target := startSlowTarget(t, 0)
+		s.applyJobs(fmt.Sprintf(`{name: report, concurrency: allow, on_lost: fail, target: {http: {url: %q}}}`, target.url))
+		time.Sleep(2 * time.Second) // the nodes register for runs
+
+		c.Cut(leader)
+		c.Leader(leader)
+		const runs = 9
+		for range runs {
+			call(s, &jobs.RunJob, &jobs.RunJobRequest{Job: "report"})
+		}
+
+		time.Sleep(time.Second)
+		require.EqualValues(t, runs, target.begun.Load(), "requests")
 	})
 }
 

@@ -36,9 +36,9 @@ type Quorum struct {
 	Voters int `json:"voters"`
 	Needed int `json:"needed"`
 	Alive  int `json:"alive"`
-	// State is "healthy", "degraded" (a voter is down or behind) or "lost".
+	// State is "healthy", "degraded" (a voter is down, behind or stopping) or "lost".
 	State string `json:"state"`
-	// MayFail is how many more voters may fail before writes stop. A voter that is behind counts as failed.
+	// MayFail is how many more voters may fail before writes stop. A voter that is behind or stopping counts as failed.
 	MayFail int `json:"may_fail"`
 }
 
@@ -142,9 +142,9 @@ type Report struct {
 	// Lag is the lag of AppliedIndex. Older versions do not send it.
 	Lag *Lag `json:"lag,omitempty"`
 	// Syncs is nil before the node's first write to its log. Older versions do not send it.
-	Syncs *Syncs `json:"syncs,omitempty"`
-	// StepsAside is true while the node is in maintenance or stopping.
-	StepsAside bool `json:"steps_aside,omitempty"`
+	Syncs         *Syncs `json:"syncs,omitempty"`
+	InMaintenance bool   `json:"in_maintenance,omitempty"`
+	Stopping      bool   `json:"stopping,omitempty"`
 }
 
 // Syncs describes how long a node's recent writes to its log took.

@@ -55,7 +55,7 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 	f.StringVarP(&sub.Group, "group", "g", "", "consumer group (default: the queue's default group)")
 	f.IntVar(&sub.Workers, "concurrency", 1, "maximum concurrent commands")
 	syntax.Alias(f, "concurrency", "workers")
-	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's, with 15s in place of 5s)")
+	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's; in place of 5s, 15s or a longer step of its back-off)")
 	f.IntVarP(&count, "count", "n", 0, "exit after this many messages (0 is unlimited)")
 	raw := f.Bool("raw", false, "print only the content of each message, followed by a newline")
 

@@ -24,7 +24,7 @@ func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 	f.Int64Var(&s.MaxBytes, "max-bytes", s.MaxBytes, "maximum bytes per consumer group (default 1 GiB)")
 	f.StringVar(&s.WhenFull, "when-full", s.WhenFull, "policy when a limit is reached: refuse (default) or drop_oldest")
 	syntax.DurationFlag(f, &s.TTL, "ttl", "time after which an undelivered message expires")
-	syntax.DurationFlag(f, &s.AckWait, "ack-wait", "time to acknowledge a message before redelivery (default 5s, which gives the SDKs and \"mq sub\" 15s)")
+	syntax.DurationFlag(f, &s.AckWait, "ack-wait", "time to acknowledge a message before redelivery (default 5s, which gives the SDKs and \"mq sub\" 15s or a longer step of the back-off)")
 	f.Var((*durationList)(&s.BackOff), "back-off", "delay before each retry of a failed message, such as 1s,10s,1m; the last value repeats")
 	f.Int64Var(&s.MaxDeliveries, "max-deliveries", s.MaxDeliveries, "deliveries after which a message becomes a dead letter (default 16)")
 	f.StringVar(&s.DeadLetters, "dead-letters", s.DeadLetters, "policy for dead letters: keep (default) or drop")

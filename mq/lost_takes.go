@@ -33,6 +33,14 @@ func (ps *poolSet) returnLostTakes(ctx context.Context, req *api.TakeRequest) er
 	return nil
 }
 
+// beginReturn runs returnLostTakes in the background. The channel gets its result.
+func (ps *poolSet) beginReturn(ctx context.Context, req *api.TakeRequest) <-chan error {
+	result := make(chan error, 1)
+	request := *req // the caller may return first
+	go func() { result <- ps.returnLostTakes(ctx, &request) }()
+	return result
+}
+
 func (ps *poolSet) findLostTakes(ctx context.Context, req *api.TakeRequest) ([]queuetable.Receipt, error) {
 	// A stale view may lack the take, which is among the last things that the other node did.
 	view, err := ps.view(ctx, false /* stale */)

@@ -72,11 +72,8 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 		defer account.Budget.RemoveWaiterOf(user)
 	}
 
-	if err := s.pools.returnLostTakes(ctx, req); err != nil {
-		return nil, err
-	}
 	if req.ReturnOnly {
-		return &api.Taken{Messages: []api.Message{}}, nil
+		return &api.Taken{Messages: []api.Message{}}, s.pools.returnLostTakes(ctx, req)
 	}
 
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
@@ -97,10 +94,26 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 		groupRequests = member.requests
 	}
 	defer func() { s.receivers.release(key, direct) }()
-	defer s.pools.join(key, w)()
+
+	// Stored messages must wait until those of lost takes are back, which needs a leader. The others do not.
+	leave := func() {}
+	defer func() { leave() }()
+	var returned <-chan error
+	if req.LostTakes == 0 {
+		leave = s.pools.join(key, w)
+	} else {
+		returning, stop := context.WithCancel(ctx)
+		defer stop()
+		returned = s.pools.beginReturn(returning, req)
+	}
 
 	for {
 		select {
+		case err := <-returned:
+			if err != nil {
+				return nil, err
+			}
+			leave = s.pools.join(key, w)
 		case d := <-w.result:
 			if d.err != nil {
 				return nil, d.err

@@ -95,7 +95,7 @@ func (ex *executor) handOverHostRuns() {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
 	for _, attempt := range ex.active {
-		if attempt.onHosts {
+		if attempt.canHandOver {
 			attempt.stop(errHandedOver)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/runlog"
@@ -43,7 +44,7 @@ type activeRun struct {
 	stop  context.CancelCauseFunc
 	// actsOutside is false for messages and hosts. Those take effect through the log, which drops repetitions.
 	actsOutside bool
-	onHosts     bool
+	canHandOver bool // another node can go on with it; see handOverHostRuns
 }
 
 var errRunCancelled = errors.New("the run was cancelled")
@@ -272,19 +273,20 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	}
 
 	var timeout time.Duration
-	actsOutside, onHosts := false, false
+	actsOutside, canHandOver := false, false
 	if err != nil {
 		a = &assignment{key: k, run: new(*run)}
 	} else {
 		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
 		actsOutside = a.spec.Target.HTTP != nil || a.spec.Target.Command != nil
-		onHosts = a.spec.Target.Hosts != nil
+		wouldBeLost := a.failsWhenLost() && v.ClusterVersion() < clusterversion.HandedOverRuns
+		canHandOver = a.spec.Target.Hosts != nil && !wouldBeLost
 		a.dropLargeDefinition()
 	}
 
 	ex.observeDispatchDelay(run)
 	ctx, stop := context.WithCancelCause(ex.ctx)
-	ex.active[k] = &activeRun{token: run.Token, stop: stop, actsOutside: actsOutside, onHosts: onHosts}
+	ex.active[k] = &activeRun{token: run.Token, stop: stop, actsOutside: actsOutside, canHandOver: canHandOver}
 	ex.runners.start(func() {
 		defer stop(nil)
 		end := table.AttemptResult{Outcome: table.Failed, Reason: reasonOf(err)}

@@ -16,6 +16,7 @@ import (
 
 	"nekoq/configs"
 	hosts "nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	mq "nekoq/mq/api"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/operation"
@@ -272,15 +273,36 @@ func (s *slowSpaces) Read(p []byte) (int, error) {
 func TestStoppingNodeHandsOverARunOnHosts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := siteOf(t, nodes.Local(t, neverOffline))
-		web1 := s.host("web1", "web")
-		s.applyJobs(`{name: backup, on_lost: fail, target: {hosts: {all: true, command: reload}}}`)
-		call(s, &jobs.RunJob, &jobs.RunJobRequest{Job: "backup"})
-		task := web1.nextTask()
+		web1, task := startRunOnHost(s)
 
-		require.Less(t, <-beginStop(s.node), time.Second)
-		s.node.Start().WaitReady()
-		time.Sleep(5 * time.Second)
+		for range 12 { // more often than an attempt may be lost
+			require.Less(t, <-beginStop(s.node), time.Second)
+			s.node.Start().WaitReady()
+			time.Sleep(time.Second)
+		}
+		require.Equal(t, jobs.Running, s.runsOf("backup")[0].State)
+
 		web1.finish(task, hosts.OK, "")
 		s.awaitRun("backup", jobs.Succeeded)
 	})
+}
+
+func TestStoppingNodeKeepsARunOnHostsThatItCannotHandOver(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+			neverOffline(&n.Config)
+			n.Deps.ClusterVersion = clusterversion.HandedOverRuns - 1
+		}})
+		s := siteOf(t, c.Leader())
+		startRunOnHost(s)
+
+		assert.InDelta(t, 5, (<-beginStop(s.node)).Seconds(), 1, "seconds until the node had stopped")
+	})
+}
+
+func startRunOnHost(s *site) (*scriptedHost, hosts.Task) {
+	web1 := s.host("web1", "web")
+	s.applyJobs(`{name: backup, on_lost: fail, target: {hosts: {all: true, command: reload}}}`)
+	call(s, &jobs.RunJob, &jobs.RunJobRequest{Job: "backup"})
+	return web1, web1.nextTask()
 }

@@ -184,8 +184,8 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		mustNotRepeat := rules.FailLost && !run.NeverBegun && !result.handedOver
-		if mustNotRepeat || run.Pin != 0 || run.Losses >= MaxLost || killed {
+		mustNotRepeat := (rules.FailLost && !run.NeverBegun) || run.Losses >= MaxLost
+		if (mustNotRepeat && !result.handedOver) || run.Pin != 0 || killed {
 			return false
 		}
 	case Failed, TimedOut:

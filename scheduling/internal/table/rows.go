@@ -299,7 +299,7 @@ const (
 	Skipped
 
 	// HandedOver occurs only in an AttemptResult. It counts as Lost, but the next attempt follows the same command on
-	// hosts and repeats nothing, so it may start even with Rules.FailLost.
+	// hosts and repeats nothing, so it may start despite Rules.FailLost and MaxLost.
 	HandedOver
 )
 

@@ -332,9 +332,7 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	replies, err := network.Request(ctx, req.Topic, &message, max(req.Answers, 1))
+	replies, err := s.calls.request(ctx, network, timeout, req.Topic, &message, max(req.Answers, 1))
 	if err != nil {
 		return nil, err
 	}

@@ -183,10 +183,8 @@ func (s *Service) Ask(ctx context.Context, req *api.AskRequest) (*api.CallAnswer
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	root := groupRequestRoot + "." + streams.Token(req.Queue) + "." + cmp.Or(req.Group, defaultGroupToken)
-	replies, err := network.Request(ctx, root, &message, Everybody)
+	replies, err := s.calls.request(ctx, network, timeout, root, &message, Everybody)
 	if errs.Has(err, errs.FailedPrecond) {
 		err = errs.New(errs.FailedPrecond, "no consumer is waiting for messages of %s", req.Queue+" "+req.Group).Wrap(err)
 	}

@@ -106,6 +106,7 @@ type Service struct {
 	logs      eventLogs
 	pools     *poolSet
 	webhooks  *webhooks
+	calls     callSet
 	nats      natsLink
 	receivers directReceivers
 	members   memberRegistry
@@ -172,6 +173,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.fromBackup = queueRestorer{node: n, limiter: &s.limiter}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
+	s.calls.ended, s.calls.end = context.WithCancel(s.stopCtx)
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)
 	if d.Metrics != nil {
 		d.Metrics.MustRegister(collector{s}, &s.hosts)

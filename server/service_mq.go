@@ -60,7 +60,7 @@ var mqService = service{
 			stop:          instance[*mqtt.Service](n).Stop,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(),
 			reseal:  []reseal.Source{s.Reseal},
-			ownWork: []ownWork{{stopTaking: s.StopWebhooks, await: s.AwaitWebhooks}}, // a sole node does not wait
+			ownWork: []ownWork{mqWiring{n}.ownWork(s)},
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
 				mqWiring{n}.managementNode().ServePeers(mux)
@@ -73,7 +73,7 @@ var mqService = service{
 		w := mqWiring{n}
 		return []listener{{
 			name: compGRPC, setting: "mq.grpc.listen",
-			start: w.startGRPC, needsPort: true, finishLimit: finishLimit{timeout: grpclistener.DrainTimeout},
+			start: w.startGRPC, needsPort: true, finishLimit: finishLimit{timeout: grpclistener.DrainTimeout, fixed: true}, // as for etcd's watchers
 			clients: func() system.Connections { return clientlist.Of(compGRPC, instance[*grpcapi.Listener](n)) },
 		}, {
 			name: compAMQP, setting: "mq.amqp.listen", resolve: w.amqpAddress,
@@ -98,6 +98,16 @@ func requireMQ(n *node) (*mq.Service, error) {
 }
 
 type mqWiring struct{ *node }
+
+// ownWork has no limit of its own, so a sole node does not wait for webhooks.
+func (w mqWiring) ownWork(s *mq.Service) ownWork {
+	return ownWork{await: s.AwaitWebhooks, stopTaking: func() {
+		s.StopWebhooks()
+		if w.shutdown.isSole() {
+			s.EndCalls()
+		}
+	}}
+}
 
 func (w mqWiring) startGRPC(context.Context) (runningListener, error) {
 	deps := grpcapi.Deps{Deps: grpcDeps(w.node), Gate: w.newGate(), Operations: w.catalog.operations(), Metrics: w.metrics}

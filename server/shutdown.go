@@ -53,6 +53,9 @@ func (s *shutdown) timeout() time.Duration {
 // hookTimeout is for the lifecycle graph, which abandons a hook of the second step that ignores its deadline.
 func (s *shutdown) hookTimeout() time.Duration { return s.timeout() + time.Second }
 
+// isSole reports whether the node had no other nodes when it began to stop.
+func (s *shutdown) isSole() bool { return s.deadline.IsZero() }
+
 // stepAside is the first step.
 func (s *shutdown) stepAside(ctx context.Context) {
 	n := s.node
@@ -101,7 +104,7 @@ func (s *shutdown) drain(ctx context.Context, limit finishLimit, drain func(cont
 }
 
 func (s *shutdown) withLimit(ctx context.Context, limit finishLimit) (context.Context, context.CancelFunc) {
-	if s.deadline.IsZero() || limit.fixed || s.isSet(limit.setting) {
+	if s.isSole() || limit.fixed || s.isSet(limit.setting) {
 		return context.WithTimeout(ctx, limit.timeout)
 	}
 	return context.WithDeadline(ctx, s.deadline)

@@ -46,6 +46,9 @@ type CallRequest struct {
 // Waits returns how long the request may block for replies. Request deadlines must allow for this time.
 func (r *CallRequest) Waits() time.Duration { return cmp.Or(time.Duration(r.Timeout), CallTimeout) }
 
+// AwaitsReply makes a stopping node finish the request. Unlike a long poll, it cannot be retried without an effect.
+func (*CallRequest) AwaitsReply() {}
+
 // AskRequest sends a request message to all waiting consumers of a group and gathers their replies.
 type AskRequest struct {
 	Queue   string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
@@ -58,6 +61,9 @@ type AskRequest struct {
 
 // Waits returns how long the request may block for replies. Request deadlines must allow for this time.
 func (r *AskRequest) Waits() time.Duration { return cmp.Or(time.Duration(r.Timeout), CallTimeout) }
+
+// AwaitsReply is like [CallRequest.AwaitsReply].
+func (*AskRequest) AwaitsReply() {}
 
 // CallTimeout is the default Timeout of a [CallRequest] or [AskRequest].
 const CallTimeout = 5 * time.Second

@@ -2,9 +2,13 @@ package broker_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,7 +16,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
+	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/server"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/wait"
@@ -73,4 +80,75 @@ func TestStoppingLeaderSendsItsClientsToOtherNodes(t *testing.T) {
 	require.Empty(t, stopped, "the node waits for its webhook")
 	close(respond)
 	require.NoError(t, wait.Receive(t, "the stop", stopped))
+}
+
+// The caller would retry an interrupted call, although a responder has it.
+func TestStoppingNodeFinishesItsCalls(t *testing.T) {
+	t.Parallel()
+	three := startThree(t)
+	stopping, other := three[0], three[1]
+	other.makeDirect("payments")
+	requests, err := other.connect().SubscribeSync("payments")
+	require.NoError(t, err)
+	wait.For(t, "the responder is known", func() bool { return stopping.door().HasInterest("payments") })
+
+	results := make(chan error, 2)
+	go func() {
+		_, err := stopping.client.MQ().Call(t.Context(), client.CallTopic{Topic: "payments", Timeout: operation.Duration(time.Minute)})
+		results <- err
+	}()
+	go func() {
+		response := httptest.NewRecorder()
+		body := strings.NewReader(`{"timeout": "1m"}`)
+		stopping.app.Handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/v1/mq/topics/payments/call", body))
+		if response.Code != http.StatusOK {
+			results <- errors.New(response.Body.String())
+			return
+		}
+		results <- nil
+	}()
+	var received []*nats.Msg
+	for range cap(results) {
+		m, err := requests.NextMsg(wait.Timeout)
+		require.NoError(t, err)
+		received = append(received, m)
+	}
+
+	httpAddr, stopped := stopping.app.HTTPAddr().String(), make(chan error, 1)
+	go func() { stopped <- stopping.app.Stop(context.Background()) }()
+	wait.For(t, "the port is closed", func() bool {
+		conn, err := net.Dial("tcp", httpAddr)
+		return err != nil || conn.Close() != nil
+	})
+
+	for _, m := range received {
+		require.NoError(t, m.Respond([]byte("paid")))
+	}
+	for range received {
+		require.NoError(t, wait.Receive(t, "the reply", results))
+	}
+	require.NoError(t, wait.Receive(t, "the stop", stopped))
+}
+
+// A consumer whose node has died reports a lost take, which cannot be returned without a leader.
+func TestDirectMessagesDoNotWaitForLostTakes(t *testing.T) {
+	t.Parallel()
+	three := startThree(t)
+	survivor := three[0]
+	survivor.makeDirect("ticks", api.Binding{Queue: "prices"})
+	for _, n := range three[1:] {
+		require.NoError(t, n.app.Stop(t.Context()))
+	}
+
+	service := server.Find[*mq.Service](survivor.app)
+	var received atomic.Bool
+	go func() {
+		take := api.TakeRequest{Queue: "prices", Wait: operation.Duration(time.Minute), ConsumerID: "process", TakeID: 2, LostTakes: 1}
+		_, err := service.Take(t.Context(), &take)
+		received.Store(err == nil)
+	}()
+	wait.For(t, "a message arrives", func() bool {
+		_, _ = service.Publish(t.Context(), publication("ticks", "gold"))
+		return received.Load()
+	})
 }

@@ -373,6 +373,10 @@ func Waiting[Q, A any](ctx context.Context, req Q, do func(ctx context.Context, 
 	if !ok || w.Waits() <= 0 {
 		return do(ctx, req)
 	}
+	if r := requestOf(ctx); r != nil {
+		r.outlastsDrain = operation.AwaitsReply(req)
+	}
+
 	timedOut, err := longPoll(ctx, w.Waits()+waitGrace, nil /* watch */, func(ctx context.Context) (err error) {
 		resp, err = do(ctx, req)
 		return err

@@ -136,6 +136,9 @@ func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error)
 	base, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unhookClient := context.AfterFunc(r.parent, func() { cancel(context.Cause(r.parent)) })
 	scope := r.srv.waits.Load().ctx
+	if r.outlastsDrain {
+		scope = context.Background()
+	}
 	unhookDrain := context.AfterFunc(scope, func() { cancel(context.Cause(scope)) })
 	endWait := r.srv.connLimits.BeginWait(&r.principal, cancel)
 	waitCtx, stop := base, context.CancelFunc(func() {})

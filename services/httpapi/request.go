@@ -29,6 +29,7 @@ type request struct {
 	principal             auth.Principal
 	start                 time.Time
 	hasClientDeadline     bool             // the Request-Timeout header set the deadline
+	outlastsDrain         bool             // see operation.AwaitsReply
 	body                  *limitedBody     // nil if the request has no body
 	endSpan               func(status int) // nil when tracing is off
 	cause                 error            // first server-side error, for the access log; handler's goroutine only

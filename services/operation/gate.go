@@ -121,8 +121,12 @@ func (g *Gate) runAuthorized(ctx context.Context, op *Operation, req any, do fun
 		return g.authorizeAndRun(ctx, op, req, do)
 	}
 
-	// A result that is ready when the node stops is still returned, because it may hold messages or a lock.
 	latency.BeginWait(ctx)
+	if AwaitsReply(req) {
+		return g.authorizeAndRun(ctx, op, req, do)
+	}
+
+	// A result that is ready when the node stops is still returned, because it may hold messages or a lock.
 	ctx, cancel := until(ctx, g.stopping)
 	defer cancel()
 	err := g.authorizeAndRun(ctx, op, req, do)

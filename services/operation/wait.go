@@ -18,6 +18,13 @@ func asksToWait(req any) bool {
 	return ok && w.Waits() > 0
 }
 
+// AwaitsReply reports whether a request that blocks has already had its effect, so that a node that stops must not
+// end it as it does a long poll.
+func AwaitsReply(req any) bool {
+	_, ok := req.(interface{ AwaitsReply() })
+	return ok
+}
+
 // lifetime is an optional interface of Nodes. The cause of each context is the error for the caller.
 type lifetime interface {
 	Lifetime() (stopping, removed context.Context)

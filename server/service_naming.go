@@ -74,7 +74,7 @@ var namingService = service{
 			start: w.startDNS, needsSockets: true, knowsRemoval: true, finishLimit: finishLimit{timeout: 2 * time.Second, fixed: true},
 		}, {
 			name: compConsul, setting: "consul.listen",
-			start: w.startConsul, knowsRemoval: true, finishLimit: finishLimit{timeout: n.cfg.Consul.DrainTimeout, setting: "consul.drain_timeout"},
+			start: w.startConsul, knowsRemoval: true, finishLimit: finishLimit{timeout: n.cfg.Consul.DrainTimeout, fixed: true},
 		}, {
 			name: compPush, setting: "naming.push.listen",
 			start: w.startPush, needsSockets: true, finishLimit: finishLimit{timeout: time.Second, fixed: true},

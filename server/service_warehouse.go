@@ -42,7 +42,7 @@ var warehouseService = service{
 		return []listener{{
 			name: compEtcd, setting: "warehouse.etcd.listen",
 			start: etcdWiring{n}.start, removalTimeout: n.cfg.Etcd.DrainTimeout,
-			finishLimit: finishLimit{timeout: n.cfg.Etcd.DrainTimeout, setting: "warehouse.etcd.drain_timeout"},
+			finishLimit: finishLimit{timeout: n.cfg.Etcd.DrainTimeout, fixed: true}, // a frozen watcher would use up any time,
 			ready:       func(ctx context.Context) error { return instance[*etcd.Door](n).Ready(ctx) },
 			clients:     func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
 		}}

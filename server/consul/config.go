@@ -16,7 +16,7 @@ type Config struct {
 	DefaultWait    time.Duration `koanf:"default_wait" doc:"Wait time of a blocking query that does not specify one."`
 	MaxWait        time.Duration `koanf:"max_wait" doc:"Maximum wait time of a blocking query."`
 	MaxBodyBytes   int64         `koanf:"max_body_bytes" doc:"Maximum size of a Consul request body, in bytes. Values are also limited by warehouse.max_value_bytes."`
-	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running Consul requests. Unless it is set, a node that has other nodes waits 45s. Blocking queries end immediately."`
+	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running Consul requests. Blocking queries end immediately."`
 }
 
 // DefaultConfig returns the default settings.

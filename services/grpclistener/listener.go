@@ -26,7 +26,7 @@ import (
 const Name = "grpc"
 
 const (
-	// DrainTimeout is how long calls in progress get during the shutdown of a sole node.
+	// DrainTimeout is how long calls in progress get during shutdown, unless the node chooses a longer time.
 	DrainTimeout = 5 * time.Second
 	// requestTimeout applies to calls without a deadline, except streams.
 	requestTimeout = 30 * time.Second

@@ -24,7 +24,7 @@ type Config struct {
 	BcryptCost            int           `koanf:"bcrypt_cost" doc:"bcrypt cost of passwords set through the etcd API. 0 selects the default. Other passwords use argon2id."`
 	OpenMemberList        bool          `koanf:"open_member_list" doc:"Allow unauthenticated clients to list the cluster members while authentication is enabled. Patroni (such as Debian's 3.0.2) lists them before it authenticates."`
 	GRPCGo                bool          `koanf:"grpc_go" doc:"Serve gRPC with the grpc-go server instead of NekoQ's, as a fallback. It uses more CPU, and doors.memory_bytes does not limit its requests."`
-	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running etcd requests. Unless it is set, a node that has other nodes waits 45s."`
+	DrainTimeout          time.Duration `koanf:"drain_timeout" doc:"Maximum time that shutdown waits for running etcd requests."`
 }
 
 // DefaultConfig returns the default settings. The limits are the same as etcd's.

@@ -23,6 +23,12 @@ func (p *ports) set(field *net.Listener, port net.Listener) {
 	}
 }
 
+func (p *ports) areClosed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closed
+}
+
 // CloseNATSPort refuses new NATS clients until the next ListenForClients. It must precede the shutdown of a server,
 // which closes its connections first and its port last. In between, it would greet the clients that dial again
 // and then drop them, after which nats.js waits for 20 s before it tries another node.

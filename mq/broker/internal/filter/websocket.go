@@ -234,6 +234,9 @@ func (l *Listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer filtered.filter.close()
+	if l.ports.areClosed() { // the other clients may have been disconnected already
+		return
+	}
 	if l.deps.ServesMQTT && asksForMQTT(filtered.request) {
 		l.serveMQTT(filtered)
 		return

@@ -42,7 +42,6 @@ var writesTwice = map[string]string{
 	"scheduling.executor.commandFor": "the dispatch has a deduplication key, and a repetition tracks the same command",
 
 	// Everything is checked first, and an error says what was done.
-	"mq.Service.take":                                   "the first write only returns messages that reached no consumer, and the retry of a failed take repeats it",
 	"mq.Service.Declare":                                "the first write only creates the built-in exchanges, as any connection would",
 	"mq/amqp.connection.purgeQueue":                     inParts,
 	"services/access/rabbitmq.plan.submit":              inParts,

@@ -43,7 +43,7 @@ func TestChartUpgrades(t *testing.T) {
 	}
 }
 
-// asRestrictedUser makes Helm act as a user who has only the permissions that the last release's chart needs.
+// asRestrictedUser makes Helm act as a user who has only the permissions that an upgrade needs.
 const asRestrictedUser = "--kube-as-user=restricted"
 
 func addRestrictedUser(operator *host) {
@@ -69,7 +69,7 @@ func (d deployer) upgradeFrom(released, name string) {
 		return d.run("kubectl", "get", "statefulsets,services,secrets,serviceaccounts,roles,rolebindings,poddisruptionbudgets",
 			"--selector", "app.kubernetes.io/instance="+name, "--output", "custom-columns=NAME:metadata.name,UID:metadata.uid")
 	}
-	d.upgrade(name, released, "--set", "readReplicas=1", asRestrictedUser)
+	d.upgrade(name, released, "--set", "readReplicas=1")
 	before := objects()
 	require.Contains(d.t, before, name+"-replica")
 

@@ -87,7 +87,7 @@ func (c *Codec) decodeError(v any) error {
 // Codec either encodes or decodes the fields that are passed to it.
 type Codec struct {
 	writing bool
-	version uint32 // the highest version passed to Since for fields that are present
+	version uint32 // the highest version passed to Since or Tagged for fields that are present
 	out     []byte
 	in      Reader
 	shared  string // a copy of the record, set by ShareStrings
@@ -133,6 +133,9 @@ func (c *Codec) Bool(v *bool) {
 	}
 }
 
+// OptionalBool encodes or decodes an option that is true, false or unset.
+func (c *Codec) OptionalBool(v **bool) { Optional(c, v, (*Codec).Bool) }
+
 // String encodes or decodes a string.
 func (c *Codec) String(v *string) { String(c, v) }
 
@@ -169,24 +172,22 @@ func (c *Codec) Float(v *float64) {
 	*v = math.Float64frombits(bits)
 }
 
-// More reports whether optional trailing fields are present. Use it at the end of Fields, for fields
-// added to a row after a release:
+// More reports whether untagged optional fields are present. Released formats use it; a new field uses Tagged.
 //
 //	if c.More(a.Owner != "") {
 //		c.String(&a.Owner)
 //	}
 //
-// The new fields are encoded only if set is true, and decoded only if bytes remain. Commands that older
-// releases know must never set them, so that all releases write identical rows.
+// The fields are encoded only if set is true, which it must also be if those of a later More are set.
 func (c *Codec) More(set bool) bool {
 	if c.writing {
 		return set
 	}
-	return c.in.Len() > 0
+	return c.in.Len() > 0 && !c.in.hasPrefix(tagMarker)
 }
 
-// Since is More for fields that are added to the payload of an existing kind of command. A command
-// that sets them is rejected below the given cluster version; see state.Payload.
+// Since is More for the payload of a command. A command that sets the fields is rejected below the given
+// cluster version; see state.Payload.
 func (c *Codec) Since(version uint32, set bool) bool {
 	if !c.More(set) {
 		return false
@@ -195,7 +196,7 @@ func (c *Codec) Since(version uint32, set bool) bool {
 	return true
 }
 
-// Version returns the cluster version that the fields in b need, or 0 if none of them is under Since.
+// Version returns the cluster version that the fields in b need, or 0 if none of them is tagged or under Since.
 func Version[T any, P Pointer[T]](b []byte) (uint32, error) {
 	c := Codec{in: Reader{b: b}}
 	P(new(T)).Fields(&c)

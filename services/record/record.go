@@ -12,6 +12,8 @@
 //		c.Uint(&a.Revision)
 //	}
 //
+// A field that is added after a release is optional, and has a number; see Tagged.
+//
 // Hot paths use Reader and the Append functions directly.
 //
 // A malformed record is reported as an *errs.Damage. The package is stateless.

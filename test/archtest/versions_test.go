@@ -48,6 +48,7 @@ var versionArguments = map[string]int{
 	"(*nekoq/services/state.Registry).Handle":    2,
 	"(*nekoq/services/state.Registry).OnUpgrade": 0,
 	"(*nekoq/services/state.Tx).AtLeastVersion":  0,
+	"nekoq/services/record.Tagged":               2,
 	"nekoq/services/state.ErrVersionTooOld":      1,
 }
 

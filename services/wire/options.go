@@ -187,10 +187,14 @@ type clientHello struct {
 }
 
 // messagesVersion is the version of the methods' payload formats. It lets a server recognize older clients.
-const messagesVersion = MessagesWithStartWithin
+const messagesVersion = MessagesWithMainFirst
 
-// MessagesWithStartWithin is the first version of the payload formats in which a job has start_within.
-const MessagesWithStartWithin = 2
+// The versions of the payload formats, each named after a field that it has added. An older client drops such a
+// field when it reads an object and writes it back.
+const (
+	MessagesWithStartWithin = 2 // of a job; release 0.6.0
+	MessagesWithMainFirst   = 3 // of an app
+)
 
 type serverHello struct {
 	MaxFrame    int        `json:"max_frame"`

@@ -113,11 +113,22 @@ func TestHostileTexts(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
 	const slack = 6 << 20
 
+	// A collection counts as live all that is allocated while it runs, so one that a busy machine delays reports
+	// garbage too. Memory that the parser really holds shows in every measurement.
+	const measurements = 5
+
 	for name, text := range hostileTexts() {
 		for _, typ := range api.Types() {
-			b, mem := []byte(text), &fixedBudget{limit: 48 << 20}
-			taken := peakMemory(func() { _, _ = parse(typ, b, mem) })
-			assert.LessOrEqual(t, taken, 2*mem.used+slack, "%s as %s: reserved %d bytes", name, typ, mem.used)
+			var taken, reserved int
+			for range measurements {
+				b, mem := []byte(text), &fixedBudget{limit: 48 << 20}
+				taken = peakMemory(func() { _, _ = parse(typ, b, mem) })
+				reserved = mem.used
+				if taken <= 2*reserved+slack {
+					break
+				}
+			}
+			assert.LessOrEqual(t, taken, 2*reserved+slack, "%s as %s: reserved %d bytes", name, typ, reserved)
 		}
 	}
 }

@@ -120,6 +120,23 @@ func TestSiteHoldsTheLeaderLoopsThatActOnOtherSystems(t *testing.T) {
 	}, held, "add a new loop here, or to site.LoopRuns if the clients of a held cluster need it")
 }
 
+func TestSiteHoldsTheWritesThatActOnOtherSystems(t *testing.T) {
+	a := inProcess(t, nil)
+	setSite(t, a, state.SiteActive, state.SiteHeld)
+
+	var held []string
+	for _, o := range a.Operations() {
+		isWrite := o.Effect == operation.Write || o.Effect == operation.Repeat
+		if isWrite && a.Site().Admit(o) != nil {
+			held = append(held, o.Name)
+		}
+	}
+	require.ElementsMatch(t, []string{
+		"scheduling.run", "scheduling.backfill", "scheduling.worker_register", "hosts.dispatch", "hosts.command_retry", "hosts.uplink_attach",
+		"alerts.rule_test", "pipelines.check", "pipelines.verify", "pipelines.schema", "pipelines.poll",
+	}, held, "add a new write here if it acts on other systems, and otherwise to writesWhileHeld in internal/backup/site")
+}
+
 func TestSiteHeldSkipsJobsUntilItIsResumed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n, log := nodes.Local(t), &siteLog{}

@@ -52,19 +52,6 @@ func (g *Guard) Admit(o *operation.Operation) error {
 	}
 }
 
-func admitWhileHeld(o *operation.Operation) error {
-	switch o.Name {
-	case "scheduling.run", "scheduling.backfill", "hosts.dispatch", "hosts.command_retry", "hosts.uplink_attach", "alerts.rule_test",
-		"pipelines.check", "pipelines.verify", "pipelines.schema", "pipelines.runtimes", "pipelines.history", "pipelines.demand":
-		return errs.New(errs.FailedPrecond, heldText)
-
-	// Workers, runtimes and agents keep trying. An agent would stop the apps that the restored state lacks.
-	case "scheduling.worker_register", "pipelines.poll", "hosts.agent_watch", "hosts.agent_confirm", "apps.agent_confirm":
-		return errs.New(errs.Unavailable, heldText)
-	}
-	return nil
-}
-
 // isServedWhenStopped reports whether an operation administers the cluster without changing its data.
 func isServedWhenStopped(o *operation.Operation) bool {
 	switch o.Name {

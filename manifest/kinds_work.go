@@ -138,7 +138,6 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 				omits: []omission{
 					oneIf(p.Desired == pipelines.Stopped, "stops"),
 					oneIf(p.Counts.Read > 0, "positions"),
-					oneIf(p.ConvertsAMQP, "conversions of AMQP messages, which only pipelines of an earlier release have"),
 				},
 				deviation: when(p.Desired == pipelines.Stopped, `it stays stopped; use "nekoq pipeline start"`),
 			})

@@ -75,6 +75,7 @@ type change struct {
 	old     *api.Spec // likewise; nil for a new pipeline
 	outcome string
 
+	keepsAMQP  bool // after the change
 	ifRevision *uint64
 }
 
@@ -178,11 +179,17 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		_ = s.unseal(c.Name, c.old) // credentials whose key is lost must be sent again
 	}
 
+	if err := keepDatabaseTLS(ctx, c.spec, c.old); err != nil {
+		return err
+	}
 	restored, err := restoreHidden(c.spec, c.old)
 	if err != nil {
 		return err
 	}
 	if err := validateSubmitted(c.spec); err != nil {
+		return err
+	}
+	if err := c.prepareKeepAMQP(view, old); err != nil {
 		return err
 	}
 	resolved, err := s.grantSecrets(ctx, view, c)
@@ -220,7 +227,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if old != nil {
 		c.ReplacedTables = c.replacedTables()
 		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink) ||
-			!slices.Equal(c.spec.Accept, c.old.Accept)
+			!slices.Equal(c.spec.Accept, c.old.Accept) || c.KeepAMQP != nil
 		if err := checkRestored(restored, resolved, old); err != nil {
 			return err
 		}
@@ -366,6 +373,7 @@ func (s *Service) dryRun(ctx context.Context, r *api.ApplyRequest) (*api.Applied
 	}
 
 	hideAll(c.spec)
+	c.spec.KeepAMQP = shownKeepAMQP(c.keepsAMQP, c.spec)
 	applied := &api.Applied{Outcome: c.outcome, Pipeline: *pipeline}
 	applied.Pipeline.Spec = *c.spec
 	if c.old != nil && auth.May(ctx, s.deps.Auth, api.Get.Needs(&r.Ref)) {

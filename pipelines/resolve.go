@@ -125,6 +125,6 @@ func (r *resolved) task(p *table.Pipeline) api.Task {
 	return api.Task{
 		Pipeline: p.Name, ID: p.ID, Epoch: p.Epoch, Spec: *r.spec, Confidential: r.confidential,
 		Revision: p.Revision, InitialTables: p.TableChanges.Initial, Recopies: p.TableChanges.Recopies, Skipped: p.Skipped,
-		KeepsAMQP: p.KeepsAMQP || r.spec.Sink.Queue != "", // no earlier release had that sink
+		KeepsAMQP: keepsAMQP(p.KeepsAMQP, r.spec),
 	}
 }

@@ -260,11 +260,73 @@ func TestUpgradeChangesNoMessageOfAnExistingPipeline(t *testing.T) {
 		time.Sleep(time.Minute) // until the runtime has learnt of the version
 		require.Equal(t, before, delivered())
 		require.True(t, call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "old"}).ConvertsAMQP)
+		require.Equal(t, new(false), call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "old"}).Spec.KeepAMQP)
 
 		s.pipeline("old", `"source": {"queue": "in"}, "sink": {"queue": "out"}`)
 		time.Sleep(time.Minute)
 		s.send("in", fullMessage(user))
 		require.Equal(t, fullMessage(user), publishingOf(s.get("out")))
+	})
+}
+
+func TestKeepAMQPIsTrueFalseOrUnset(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startSite(t)
+		user, _ := s.login()
+		const toQueue = `"source": {"queue": "in"}, "sink": {"queue": "out"}`
+
+		for _, step := range []struct {
+			fields, outcome string
+			keeps           bool
+		}{
+			{inToOut + `, "keep_amqp": false`, pipelinesapi.Created, false},
+			{inToOut, pipelinesapi.Unchanged, false},
+			{inToOut + `, "keep_amqp": true`, pipelinesapi.Updated, true},
+			{inToOut + `, "keep_amqp": true`, pipelinesapi.Unchanged, true},
+			{inToOut, pipelinesapi.Unchanged, true},
+			{inToOut + `, "keep_amqp": false`, pipelinesapi.Updated, false},
+			{toQueue, pipelinesapi.Updated, true},
+			{toQueue + `, "keep_amqp": true`, pipelinesapi.Unchanged, true},
+			{inToOut, pipelinesapi.Updated, true},
+		} {
+			for _, dryRun := range []bool{true, false} {
+				request := pipelineOf(t, "p", step.fields)
+				request.DryRun = dryRun
+				applied := call(s.broker, &pipelinesapi.Apply, request)
+				require.Equal(t, step.outcome, applied.Outcome, step.fields)
+				require.Equal(t, &step.keeps, applied.Pipeline.Spec.KeepAMQP, step.fields)
+				if step.outcome == pipelinesapi.Unchanged {
+					require.Empty(t, applied.Fields, step.fields)
+				}
+			}
+
+			time.Sleep(time.Minute) // until the runtime has the definition
+			s.send("in", fullMessage(user))
+			got := publishingOf(s.get("out"))
+			if step.keeps {
+				require.Equal(t, fullMessage(user), got, step.fields)
+			} else {
+				require.NotEmpty(t, got.Headers["ce-id"], step.fields)
+			}
+		}
+
+		require.ErrorContains(t, pipelineOf(t, "p", toQueue+`, "keep_amqp": false`).Validate(), "use sink.topic")
+	})
+}
+
+func TestKeepAMQPChangesOnlyAfterTheUpgrade(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
+			configure(t, []func(*configs.Config){withPipelines})(&n.Config)
+			n.Deps.ClusterVersion = clusterversion.PipelineAMQPOption - 1
+		}}).Leader()
+		awaitVersion(t, node, clusterversion.PipelineAMQPOption-1)
+		s := siteOn(brokerOn(t, node))
+
+		s.pipeline("p", inToOut+`, "keep_amqp": true`)
+		s.pipeline("p", inToOut+`, "keep_amqp": true, "parallel": 2`)
+		_, err := client.Call(t.Context(), node.Client(), &pipelinesapi.Apply, pipelineOf(t, "p", inToOut+`, "keep_amqp": false`))
+		require.Equal(t, errs.VersionTooOld, errs.CodeOf(err), err)
 	})
 }
 

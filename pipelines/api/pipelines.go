@@ -139,7 +139,7 @@ type Pipeline struct {
 
 	Blocking uint64 `json:"blocking,omitempty" doc:"Bad records that keep tasks from running. Included in counts.errors."`
 
-	ConvertsAMQP bool `json:"converts_amqp,omitempty" doc:"Whether the pipeline turns AMQP messages into events with text headers, because it was created before cluster version 5."`
+	ConvertsAMQP bool `json:"converts_amqp,omitempty" doc:"Whether the pipeline turns AMQP messages into events with text headers, because its keep_amqp is false."`
 }
 
 // Status is what a runtime reports of a task, or the summary of all tasks of a pipeline.

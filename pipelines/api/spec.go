@@ -36,6 +36,8 @@ type Spec struct {
 	Parallel int               `json:"parallel,omitempty" doc:"Number of tasks for a queue source, 1 to 64. Defaults to 1."`
 
 	Accept []string `json:"accept,omitempty" maxCount:"16" maxBytes:"32" doc:"Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."`
+
+	KeepAMQP *bool `json:"keep_amqp,omitempty" doc:"Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true."`
 }
 
 // Accepts reports whether a finding only causes a warning.

@@ -128,6 +128,8 @@ func (s *Spec) Validate() error {
 		return errs.Invalid("parallel", s.Parallel, "1, unless the source is a queue or topic")
 	case s.Parallel > 1 && s.Sink.File != nil:
 		return errs.Invalid("parallel", s.Parallel, "1 with a file sink, because a file has one writer")
+	case s.KeepAMQP != nil && !*s.KeepAMQP && s.Sink.Queue != "":
+		return errs.Invalid("keep_amqp", false, "true, because a queue as the sink always keeps AMQP messages; to convert them, use sink.topic")
 	case s.Mode == ModeFollow && s.Source.Queue != "":
 		return errs.Invalid("mode", s.Mode,
 			"copy or copy_and_follow, because a queue cannot skip its messages; to read only new messages, use source.topic")

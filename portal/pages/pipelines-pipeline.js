@@ -56,6 +56,7 @@ function Overview({pipeline}) {
 				[t`Backlog`, (backlog || pipeline.queue_empty) && num(backlog)],
 				[t`Unread in files`, unread && bytes(unread)],
 				[t`Retained database log`, retained && bytes(retained)],
+				[t`AMQP messages`, pipeline.converts_amqp && t`Become events with text headers, because keep_amqp is false`],
 				[t`Last applied by`, pipeline.owner],
 				[t`Last error`, error && error !== pipeline.reason && html`<${LastError} of=${{...pipeline, reason: ''}} />`],
 			]} /></section>

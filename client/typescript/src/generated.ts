@@ -5418,7 +5418,7 @@ export interface Pipeline {
   backlog?: number;
   /** Bad records that keep tasks from running. Included in counts.errors. */
   blocking?: number;
-  /** Whether the pipeline turns AMQP messages into events with text headers, because it was created before cluster version 5. */
+  /** Whether the pipeline turns AMQP messages into events with text headers, because its keep_amqp is false. */
   converts_amqp?: boolean;
   /** Whether a copy is under way. */
   copying?: boolean;
@@ -5481,6 +5481,8 @@ export interface PipelineHistory {
 export interface PipelineItem {
   /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
   accept?: string[];
+  /** Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true. */
+  keep_amqp?: boolean;
   /** The pipeline runs only on runtimes that have all of these labels. */
   labels?: Record<string, string>;
   /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
@@ -5544,6 +5546,8 @@ export interface PipelinesApplyBody {
   dry_run?: boolean;
   /** Apply only if the pipeline is at this revision. 0 requires that it does not exist. */
   if_revision?: number;
+  /** Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true. */
+  keep_amqp?: boolean;
   /** The pipeline runs only on runtimes that have all of these labels. */
   labels?: Record<string, string>;
   /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
@@ -7358,6 +7362,8 @@ export interface SpanLink {
 export interface Spec {
   /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
   accept?: string[];
+  /** Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true. */
+  keep_amqp?: boolean;
   /** The pipeline runs only on runtimes that have all of these labels. */
   labels?: Record<string, string>;
   /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
@@ -11902,6 +11908,8 @@ export interface PipelinesApplyInput {
   dry_run?: boolean;
   /** Apply only if the pipeline is at this revision. 0 requires that it does not exist. */
   if_revision?: number;
+  /** Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true. */
+  keep_amqp?: boolean;
   /** The pipeline runs only on runtimes that have all of these labels. */
   labels?: Record<string, string>;
   /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
@@ -14681,7 +14689,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
   "Route": { "topic": "", "when": "" },
   "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },
-  "pipelines-apply": { "name": "", "accept": "", "dry_run": "", "if_revision": "", "labels": "", "mode": "", "on_error": "OnError", "parallel": "", "reset": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
+  "pipelines-apply": { "name": "", "accept": "", "dry_run": "", "if_revision": "", "keep_amqp": "", "labels": "", "mode": "", "on_error": "OnError", "parallel": "", "reset": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
   "pipelines-bad-record": { "name": "" },
   "pipelines-check": { "name": "" },
   "pipelines-delete": { "name": "" },
@@ -14762,7 +14770,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "CreateRequest": { "description": "", "kind": "", "name": "", "options": "Options" },
   "InstanceItem": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
   "LimitItem": { "description": "", "most": "", "name": "" },
-  "PipelineItem": { "accept": "", "labels": "", "mode": "", "name": "", "on_error": "OnError", "parallel": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
+  "PipelineItem": { "accept": "", "keep_amqp": "", "labels": "", "mode": "", "name": "", "on_error": "OnError", "parallel": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
   "PolicyItem": { "apply_to": "", "definition": "", "name": "", "operator": "", "pattern": "", "priority": "", "vhost": "" },
   "QueueItem": { "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "name": "", "rate": "", "settings": "", "ttl": "", "when_full": "" },
   "QuotaItem": { "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },

@@ -3,6 +3,8 @@ package table
 import (
 	"bytes"
 	"slices"
+	"strconv"
+	"strings"
 
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
@@ -25,6 +27,8 @@ type Apply struct {
 	Approval Approval
 	// ReplacedTables are the source's tables before this change, if it selects others without a reset.
 	ReplacedTables []string
+	// KeepAMQP is set only if it changes Pipeline.KeepsAMQP, so that other commands need no newer cluster version.
+	KeepAMQP *bool
 }
 
 // Fields is the stored form.
@@ -41,6 +45,7 @@ func (a *Apply) Fields(c *record.Codec) {
 	if c.Since(clusterversion.RuntimeProtocol, len(a.ReplacedTables) > 0) {
 		record.List(c, &a.ReplacedTables, (*record.Codec).String)
 	}
+	record.Tagged(c, 40, clusterversion.PipelineAMQPOption, &a.KeepAMQP, (*record.Codec).OptionalBool)
 }
 
 // Outcome returns what the command does to a pipeline, which is nil if it does not exist.
@@ -48,6 +53,8 @@ func (a *Apply) Outcome(old *Entry) string {
 	switch {
 	case old == nil:
 		return api.Created
+	case a.KeepAMQP != nil && *a.KeepAMQP != old.KeepsAMQP:
+		return api.Updated
 	case !a.Reset && bytes.Equal(a.Spec, old.Spec) && slices.Equal(a.Grants, old.Grants) && !a.Approval.rebinds(&old.Approval):
 		return api.Unchanged
 	}
@@ -89,6 +96,12 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 	}
 
 	note := state.Note{Kind: "pipeline", Name: []byte(a.Name), Action: state.SetAction(a.Base != 0), Before: e.Spec, After: a.Spec}
+	var details []string // what the audit log cannot see in the definition
+	if a.KeepAMQP != nil {
+		e.KeepsAMQP = *a.KeepAMQP
+		details = append(details, "keep_amqp "+strconv.FormatBool(e.KeepsAMQP))
+	}
+
 	e.Definition = a.Definition
 	e.Approval = a.Approval
 	e.Revision = tx.Next()
@@ -96,7 +109,7 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 	e.retry()
 	switch {
 	case a.Reset && a.Base != 0:
-		note.Detail = "reset"
+		details = append(details, "reset")
 		reset(tx, e)
 	case len(a.ReplacedTables) > 0:
 		if len(e.TableChanges.Initial) == 0 {
@@ -107,6 +120,7 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 		renewTokens(tx, e)
 	}
 
+	note.Detail = strings.Join(details, ", ")
 	tx.Note(note)
 	put(tx, e)
 	return result, nil

@@ -101,7 +101,7 @@ type Pipeline struct {
 	Approval     Approval
 	TableChanges TableChanges
 	Skipped      []string // fingerprints of bad records in this epoch, oldest first
-	// KeepsAMQP is false for a pipeline that was created before clusterversion.ForwardedAMQP. See api.Task.
+	// KeepsAMQP is the option keep_amqp, which Spec leaves out. A queue as the sink keeps AMQP messages regardless.
 	KeepsAMQP bool
 }
 

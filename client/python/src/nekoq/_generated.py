@@ -5258,7 +5258,7 @@ class Pipeline(TypedDict):
     blocking: NotRequired[int]
     """Bad records that keep tasks from running. Included in counts.errors."""
     converts_amqp: NotRequired[bool]
-    """Whether the pipeline turns AMQP messages into events with text headers, because it was created before cluster version 5."""
+    """Whether the pipeline turns AMQP messages into events with text headers, because its keep_amqp is false."""
     copying: NotRequired[bool]
     """Whether a copy is under way."""
     counts: Counts
@@ -5320,6 +5320,8 @@ class PipelineHistory(TypedDict):
 class PipelineItem(TypedDict):
     accept: NotRequired[list[str]]
     """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
+    keep_amqp: NotRequired[bool]
+    """Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true."""
     labels: NotRequired[dict[str, str]]
     """The pipeline runs only on runtimes that have all of these labels."""
     mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]
@@ -5383,6 +5385,8 @@ class PipelinesApplyBody(TypedDict):
     """Validate the definition and report the outcome without storing it."""
     if_revision: NotRequired[int]
     """Apply only if the pipeline is at this revision. 0 requires that it does not exist."""
+    keep_amqp: NotRequired[bool]
+    """Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true."""
     labels: NotRequired[dict[str, str]]
     """The pipeline runs only on runtimes that have all of these labels."""
     mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]
@@ -7140,6 +7144,8 @@ class SpanLink(TypedDict):
 class Spec(TypedDict):
     accept: NotRequired[list[str]]
     """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
+    keep_amqp: NotRequired[bool]
+    """Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true."""
     labels: NotRequired[dict[str, str]]
     """The pipeline runs only on runtimes that have all of these labels."""
     mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]
@@ -11839,6 +11845,8 @@ class PipelinesApplyInput(TypedDict):
     """Validate the definition and report the outcome without storing it."""
     if_revision: NotRequired[int]
     """Apply only if the pipeline is at this revision. 0 requires that it does not exist."""
+    keep_amqp: NotRequired[bool]
+    """Whether a message that was published over AMQP keeps its properties and typed headers. If false, it becomes an event with text headers. Without this field, a pipeline keeps its value, and a new one has true."""
     labels: NotRequired[dict[str, str]]
     """The pipeline runs only on runtimes that have all of these labels."""
     mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]

@@ -60,7 +60,7 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	t.OptionalRow("steps", describeSteps(p.Spec.Steps))
 	t.Row("sink", describeSink(&p.Spec.Sink))
 	if p.ConvertsAMQP {
-		t.Row("AMQP messages", "become events with text headers, because the pipeline was created before cluster version 5")
+		t.Row("AMQP messages", "become events with text headers, because keep_amqp is false")
 	}
 	if p.Spec.OnError != nil {
 		t.Row("on error", "topic "+p.Spec.OnError.Topic)

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 // Why an export leaves an object out.
@@ -60,7 +61,10 @@ var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
 	},
 	put: func(p *plan, h *api.VirtualHostItem, old *object) error {
 		spec := h.VirtualHostSpec
-		if current, exists := old.item.(*api.VirtualHostItem); exists {
+
+		// A CLI that predates the limits leaves them out of its exports.
+		knowsLimits := !wire.ClientPredates(p.ctx, wire.MessagesWithStartWithin)
+		if current, exists := old.item.(*api.VirtualHostItem); exists && knowsLimits {
 			spec.MaxBytes = declaredLimit(spec.MaxBytes, current.MaxBytes)
 			spec.MaxQueues = declaredLimit(spec.MaxQueues, current.MaxQueues)
 			spec.MaxConnections = declaredLimit(spec.MaxConnections, current.MaxConnections)

@@ -196,14 +196,18 @@ func (s *scripts) expand(t *testing.T, text string) string {
 
 // runCLI runs a command of a binary against a node, in the node's parent directory.
 func runCLI(t *testing.T, bin string, n *process.Nekoq, args ...string) (string, error) {
+	out, err := cliCommand(t, bin, n, args...).CombinedOutput()
+	return string(out), err
+}
+
+func cliCommand(t *testing.T, bin string, n *process.Nekoq, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), bin, args...)
 	cmd.Dir = filepath.Dir(n.Dir)
 	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	if n.TLS != nil {
 		cmd.Env = append(cmd.Env, "NEKOQ_CA="+filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile))
 	}
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return cmd
 }
 
 func decodeJSON(t *testing.T, text string) (value any) {

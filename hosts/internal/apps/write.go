@@ -18,6 +18,7 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 // checkRef validates the name of an app, and fills in its area.
@@ -43,6 +44,9 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	err := s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		if s.Areas().Levels(r.Area) == nil && !view.IsDraft() { // the applier knows a draft's areas
 			return errs.New(errs.NotFound, "area: area %q not found; create it first", r.Area).With(errs.Detail{Field: "area", Value: r.Area})
+		}
+		if err := s.keepMainFirst(ctx, view, r.AppRef, &spec); err != nil {
+			return err
 		}
 		if err := requireProtocol(view, &spec); err != nil {
 			return err
@@ -89,6 +93,30 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		return nil, err
 	}
 	return &api.AppliedApp{App: *app, Changed: applied.Changed}, nil
+}
+
+// keepMainFirst copies stop.main_first from the app's definition, if the caller is a Go client or CLI that does not
+// know it. Such a client drops the option when it reads an app, and the next restart would kill running tasks.
+func (s *Service) keepMainFirst(ctx context.Context, view *state.View, ref api.AppRef, spec *api.AppSpec) error {
+	if !wire.ClientPredates(ctx, wire.MessagesWithMainFirst) {
+		return nil
+	}
+	app, err := s.getApp(view, ref.String())
+	if errs.Has(err, errs.NotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	release, err := app.defining()
+	if err != nil || release == nil {
+		return err
+	}
+	current, err := app.spec(release)
+	if err == nil && current.Stop.MainFirst {
+		spec.Stop.MainFirst = true
+	}
+	return err
 }
 
 // checkUploads anticipates the applier's check of the packages for a draft.

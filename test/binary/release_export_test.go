@@ -1,0 +1,57 @@
+package binary_test
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/peer/trust"
+	"nekoq/test/harness"
+	"nekoq/test/release"
+)
+
+func TestExportWithTheCLIOfTheRelease(t *testing.T) {
+	t.Parallel()
+	testExportWithOlderCLI(t, release.Commit)
+}
+
+func TestExportWithTheCLIOfVersion4(t *testing.T) {
+	t.Parallel()
+	testExportWithOlderCLI(t, release.Version4Commit)
+}
+
+// An older CLI leaves the fields that it does not know out of an export. Applying that export must keep them.
+func testExportWithOlderCLI(t *testing.T, commit string) {
+	c := prepareCluster(t, 1)
+	c.startWith(bin)
+	n := c.Leader()
+	ca := strconv.Quote(readFile(t, filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile)))
+
+	c.write(n, "PUT", "/v1/mq/vhosts/shop", `{"max_bytes":1048576,"max_queues":5,"max_connections":0}`)
+	c.write(n, "PUT", "/v1/mq/queues/paced", `{"rate":600,"max_unacked":5}`)
+	c.write(n, "PUT", "/v1/hosts/apps/worker", `{"hosts":{"role":"none"},"command":["/bin/true"],"stop":{"main_first":true}}`)
+	c.write(n, "PUT", "/v1/pipelines/plain", `{"source":{"queue":"paced"},"sink":{"topic":"out"},"keep_amqp":false}`)
+	c.write(n, "PUT", "/v1/pipelines/verified", `{"source":{"queue":"paced"},"labels":{"runs":"nowhere"},`+
+		`"sink":{"postgres":{"url":{"value":"postgres://shop@127.0.0.1:1/shop"},"table":"orders","tls":{"ca":{"value":`+ca+`}}}}}`)
+	const export = "/v1/export?lists=virtual_hosts&lists=queues&lists=apps&lists=pipelines"
+	_, before := harness.Call(t, n, "GET", export, "")
+	for _, field := range []string{"max_queues", "max_unacked", "main_first", "keep_amqp", "tls"} {
+		require.Contains(t, before, strconv.Quote(field))
+	}
+
+	older := binaryOf(t, commit)
+	exported, err := cliCommand(t, older, n, "export", "virtual_hosts", "queues", "apps", "pipelines").Output()
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "export.yaml")
+	require.NoError(t, os.WriteFile(file, exported, 0o600))
+
+	for _, args := range [][]string{{"apply", "-f", file, "--check"}, {"apply", "-f", file}} {
+		out, err := runCLI(t, older, n, args...)
+		require.NoError(t, err, out)
+	}
+	_, after := harness.Call(t, n, "GET", export, "")
+	require.JSONEq(t, before, after)
+}

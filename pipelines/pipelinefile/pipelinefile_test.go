@@ -114,7 +114,7 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		{"source: {queue: in}", "a.yaml: line 1: name: missing"},
 		{"\nname: try", `a.yaml: line 2: name: "try" is not valid`},
 		{minimal + "---\n" + minimal, "a.yaml: line 5: name: duplicate pipeline a, first defined in a.yaml, line 1"},
-		{minimal + "on-error: {topic: x}", `on_error, labels, parallel, accept; did you mean "on_error"?`},
+		{minimal + "on-error: {topic: x}", `on_error, labels, parallel, accept, keep_amqp; did you mean "on_error"?`},
 		{minimal + "dry_run: true", `a.yaml: line 4: dry_run: unknown field`},
 		{minimal + "mode: all", `a.yaml: line 4: mode: "all" is not valid`},
 		{minimal + "parallel: 65", `a.yaml: line 4: parallel: "65" is not valid`},

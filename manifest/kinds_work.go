@@ -23,6 +23,8 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 			add(object{
 				item:  &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options},
 				omits: []omission{oneIf(g.Options.Start != 0, "counters")},
+
+				warning: when(g.Warning != "", "has a warning: "+g.Warning),
 			})
 		})
 	},

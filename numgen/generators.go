@@ -31,11 +31,8 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	}
 
 	req.Kind = cmp.Or(req.Kind, s.cfg.Load().DefaultKind)
-	opts, err := s.normalizeOptions(req.Kind, req.Options)
+	opts, err := s.normalizeOptions(ctx, req.Kind, req.Options)
 	if err != nil {
-		return nil, false, err
-	}
-	if err := checkLayoutIfNew(ctx, s.replica, &req, opts, s.clock.Now()); err != nil {
 		return nil, false, err
 	}
 
@@ -48,7 +45,12 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if err != nil {
 		return nil, false, err
 	}
-	return new(toAPIGenerator(stored)), res.Changed, nil
+	return new(s.describe(stored)), res.Changed, nil
+}
+
+// describe returns a generator as a response shows it.
+func (s *Service) describe(g table.Generator) api.Generator {
+	return withWarning(toAPIGenerator(g), s.clock.Now())
 }
 
 func toAPIGenerator(g table.Generator) api.Generator {
@@ -91,7 +93,7 @@ func checkDescription(d string) error {
 
 // normalizeOptions validates the options of a kind and fills in defaults, so that equivalent generators
 // have equal options. It rejects options of other kinds.
-func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options, error) {
+func (s *Service) normalizeOptions(ctx context.Context, kindName string, o api.Options) (api.Options, error) {
 	kind, ok := idgen.ParseKind(kindName)
 	if !ok {
 		return o, errs.Invalid("kind", kindName, "one of "+strings.Join(idgen.Kinds(), ", "))
@@ -113,7 +115,7 @@ func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options,
 	if underlying == idgen.Snowflake {
 		l, err := o.Layout(underlying, 0)
 		if err == nil {
-			err = l.Check(s.clock.Now().UnixMilli())
+			err = s.checkLayout(ctx, l)
 		}
 		if err != nil {
 			return o, err
@@ -151,6 +153,16 @@ func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options,
 		}
 	}
 	return o, nil
+}
+
+// checkLayout validates a snowflake layout. In a manifest, its time bits may have run out: otherwise a generator
+// that has ended would make every apply of its file fail, and that of an export.
+func (s *Service) checkLayout(ctx context.Context, l idgen.Layout) error {
+	now := s.clock.Now().UnixMilli()
+	if replica.DraftOf(ctx) != nil {
+		now = min(now, l.Epoch+1)
+	}
+	return l.Check(now)
 }
 
 // checkSteps validates min_step (lo) and max_step (hi). Either may be nil.
@@ -212,7 +224,7 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	if err != nil {
 		return nil, err
 	}
-	return new(withWarning(toAPIGenerator(stored), s.clock.Now())), nil
+	return new(s.describe(stored)), nil
 }
 
 // List returns a page of generators, ordered by name.
@@ -232,7 +244,7 @@ func (s *Service) List(ctx context.Context, req api.ListRequest) (*api.Generator
 			out.GoOnAt([]byte(out.Generators[len(out.Generators)-1].Name))
 			return false
 		}
-		out.Generators = append(out.Generators, withWarning(toAPIGenerator(g), s.clock.Now()))
+		out.Generators = append(out.Generators, s.describe(g))
 		return true
 	})
 	return out, err
@@ -255,7 +267,7 @@ func (s *Service) Update(ctx context.Context, req api.UpdateRequest) (*api.Gener
 	if err != nil {
 		return nil, err
 	}
-	return new(toAPIGenerator(stored)), nil
+	return new(s.describe(stored)), nil
 }
 
 // Delete removes a generator. Its element number is never reused, so a new generator with the same name
@@ -319,6 +331,10 @@ func (s *Service) Decode(ctx context.Context, req api.DecodeRequest) (*idgen.Dec
 	if err != nil {
 		return nil, err
 	}
+
+	if req.Name == "" && isSonyflake(h.layout) {
+		d.Warning = "these parts are wrong if Sonyflake has issued the ID: " + sonyflakeDiffers
+	}
 	return &d, nil
 }
 
@@ -333,13 +349,9 @@ func (s *Service) decodingHandle(ctx context.Context, req *api.DecodeRequest) (*
 	}
 
 	// Without a generator, the kind and its options determine the layout.
-	o, err := s.normalizeOptions(req.Kind, req.Options)
+	o, err := s.normalizeOptions(ctx, req.Kind, req.Options)
 	if err != nil {
 		return nil, err
 	}
-	h, err := parseGenerator(api.Generator{Kind: req.Kind, Options: o})
-	if err == nil && isSonyflake(h.layout) {
-		return nil, errSonyflake // its IDs would decode to a wrong time
-	}
-	return h, err
+	return parseGenerator(api.Generator{Kind: req.Kind, Options: o})
 }

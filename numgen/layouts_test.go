@@ -10,7 +10,7 @@ import (
 	"nekoq/numgen/idgen"
 )
 
-func TestNewLayouts(t *testing.T) {
+func TestWarningsOfLayouts(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		options api.Options
@@ -21,27 +21,21 @@ func TestNewLayouts(t *testing.T) {
 		"Sonyflake's replacement": {options: api.Options{Epoch: "2014-09-01T00:00:00Z"}},
 		"Sonyflake":               {api.Options{Epoch: "2014-09-01T00:00:00Z", TimeBits: 39, WorkerBits: 16, SequenceBits: 8}, "Sonyflake"},
 		"Sonyflake by position":   {api.Options{Epoch: "2025-01-01T00:00:00Z", TimeBits: 39, WorkerBits: 8, SequenceBits: 16}, "Sonyflake"},
-		"few time bits":           {api.Options{Epoch: "2014-09-01T00:00:00Z", TimeBits: 39}, "run out on 2032-02-01"},
-		"bits meant for seconds":  {api.Options{Epoch: "2026-12-31T00:00:00Z", TimeBits: 32}, "run out on 2027-02-18"},
+		"few time bits":           {api.Options{Epoch: "2014-09-01T00:00:00Z", TimeBits: 39}, "end on 2032-02-01"},
+		"bits meant for seconds":  {api.Options{Epoch: "2026-12-31T00:00:00Z", TimeBits: 32}, "end on 2027-02-18"},
 	} {
-		layout, err := c.options.Layout(idgen.Snowflake, 0)
-		require.NoError(t, err, name)
-		err = checkNewLayout(layout, now)
+		warning := withWarning(api.Generator{Kind: "snowflake", Options: c.options}, now).Warning
 		if c.want == "" {
-			require.NoError(t, err, name)
+			require.Empty(t, warning, name)
 		} else {
-			require.ErrorContains(t, err, c.want, name)
+			require.Contains(t, warning, c.want, name)
 		}
 	}
+	require.Empty(t, withWarning(api.Generator{Kind: "sequence"}, now).Warning)
 }
 
-func TestLayoutsThatEndSoon(t *testing.T) {
+func TestALayoutThatHasEndedIsInvalid(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	sonyflake := api.Options{Epoch: "2014-09-01T00:00:00Z", TimeBits: 39, WorkerBits: 16, SequenceBits: 8}
-	require.Contains(t, withWarning(api.Generator{Kind: "snowflake", Options: sonyflake}, now).Warning, "2032-02-01")
-	require.Empty(t, withWarning(api.Generator{Kind: "snowflake"}, now).Warning)
-	require.Empty(t, withWarning(api.Generator{Kind: "sequence"}, now).Warning)
-
 	ended, err := api.Options{TimeBits: 38, WorkerBits: 13}.Layout(idgen.Snowflake, 0)
 	require.NoError(t, err)
 	require.ErrorContains(t, ended.Check(now.UnixMilli()), "from 2018-03-21 have run out since 2026-12-06")

@@ -21,6 +21,7 @@ import (
 	"nekoq/manifest/manifestfile"
 	mqapi "nekoq/mq/api"
 	namingapi "nekoq/naming/api"
+	numgenapi "nekoq/numgen/api"
 	pipelinesapi "nekoq/pipelines/api"
 	jobsapi "nekoq/scheduling/api"
 	"nekoq/server"
@@ -124,6 +125,51 @@ func TestManifestRoundTrip(t *testing.T) {
 
 		m.apply("set: shop", applyOptions{Prune: true, Force: true})
 		assert.Equal(t, "{}\n", m.export())
+	})
+}
+
+func TestAnExportOfGeneratorsThatEndAppliesAnywhere(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		nearlyOver := time.Now().Add(time.Second - 1<<32*time.Millisecond).Format(time.RFC3339Nano)
+		ended := numgenapi.CreateRequest{Name: "ended", Kind: "snowflake", Options: numgenapi.Options{Epoch: nearlyOver, TimeBits: 32}}
+		sony := numgenapi.CreateRequest{Name: "sony", Kind: "snowflake", Options: numgenapi.Options{Epoch: nearlyOver, TimeBits: 39, WorkerBits: 16, SequenceBits: 8}}
+		assert.Contains(t, call(t, m.Client, &numgenapi.Create, &ended).Warning, "its time bits end on")
+		assert.Contains(t, call(t, m.Client, &numgenapi.Create, &sony).Warning, "Sonyflake")
+		assert.Contains(t, call(t, m.Client, &numgenapi.Decode, &numgenapi.DecodeRequest{ID: "1", Kind: sony.Kind, Options: sony.Options}).Warning, "Sonyflake")
+		time.Sleep(2 * time.Second)
+
+		exported := m.export()
+		for _, target := range []manifests{m, newManifests(t)} {
+			applied, err := target.try(exported, applyOptions{})
+			require.NoError(t, err)
+			assert.Equal(t, exported, target.export())
+			require.Len(t, applied.Notes, 2)
+			assert.Contains(t, applied.Notes[0], "generators/ended has a warning")
+		}
+
+		ended.Name = "useless"
+		_, err := client.Call(t.Context(), m.Client, &numgenapi.Create, &ended)
+		assert.ErrorContains(t, err, "have run out")
+	})
+}
+
+func TestAnExportOfAJobThatHasEndedAppliesAnywhere(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		end := time.Now().Add(time.Minute).Format(time.RFC3339)
+		m.apply("jobs: [{name: j, schedule: {every: 1h, end: '"+end+"'}, target: {worker: {queue: w}}}]", applyOptions{})
+		time.Sleep(2 * time.Minute)
+
+		exported := m.export()
+		assert.Empty(t, m.apply(exported, applyOptions{}))
+
+		other := newManifests(t)
+		other.apply(exported, applyOptions{})
+		time.Sleep(time.Minute)
+		assert.Equal(t, exported, other.export())
+		state := call(t, other.Client, &jobsapi.GetJob, &jobsapi.JobRequest{Job: "j"}).State
+		assert.Zero(t, state.Running, "it must not run after its end")
 	})
 }
 

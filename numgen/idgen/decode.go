@@ -20,6 +20,8 @@ type Decoded struct {
 	// Time is when the ID was generated, in RFC 3339 with milliseconds. It is empty for kinds without a timestamp.
 	Time  string `json:"time,omitempty"`
 	Parts []Part `json:"parts"`
+	// Warning is set by a server if the ID may come from a library whose layout only resembles the given one.
+	Warning string `json:"warning,omitempty"`
 }
 
 // RFC3339ms is RFC 3339 with milliseconds.

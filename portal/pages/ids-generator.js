@@ -15,6 +15,7 @@ export function Generator({name}) {
 			<button data-writes class="push" onClick=${() => ask('change')}>${t`Edit …`}</button>
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button>`}</div>
 		<${Answer} of=${generator}>${(g) => html`<p class="soft"><${Badge}>${g.kind}<//> ${g.description}</p>
+			${g.warning && html`<p class="note warn sentence">${g.warning}</p>`}
 			<${Take} name=${name} />
 			<section><h2>${t`Options`}</h2><dl class="facts">${Object.entries(g.options).map(([option, value]) => html`
 				<dt class="mono">${option}</dt><dd class="mono">${value}</dd>`)}

@@ -1854,6 +1854,7 @@ export interface Decoded {
   kind: string;
   parts: Part[];
   time?: string;
+  warning?: string;
 }
 
 export interface Defined {
@@ -2466,7 +2467,7 @@ export interface Generator {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
-  /** When a generator is read or listed: set if its time bits run out within ten years. */
+  /** Set if its time bits run out within ten years, or if it has Sonyflake's split of bits. */
   warning?: string;
 }
 
@@ -4199,7 +4200,7 @@ export interface Made {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
-  /** When a generator is read or listed: set if its time bits run out within ten years. */
+  /** Set if its time bits run out within ten years, or if it has Sonyflake's split of bits. */
   warning?: string;
 }
 
@@ -5270,7 +5271,7 @@ export interface Options {
   start?: string;
   /** For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}. */
   template?: string;
-  /** For snowflake: bits for the time in milliseconds, 32 to 48. They must last ten more years. Default: 41. */
+  /** For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41. */
   time_bits?: number;
   /** For format: IANA time zone of the dates. Default: UTC. */
   time_zone?: string;

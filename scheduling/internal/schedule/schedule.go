@@ -299,6 +299,9 @@ func (s *Schedule) isEverDue() bool {
 		from = time.Date(firstQuartzYear-1, time.January, 1, 0, 0, 0, 0, time.UTC)
 	case !s.start.IsZero():
 		from = s.start.Add(-1)
+	case s.kind == byInterval && !s.end.IsZero() && s.end.Before(s.first):
+		// The anchor is the time of the request. Rejecting this would make a job's file fail from its end on.
+		return true
 	case !s.first.IsZero():
 		from = s.first.Add(-1)
 	case !s.end.IsZero():

@@ -1782,6 +1782,7 @@ class Decoded(TypedDict):
     kind: str
     parts: list[Part]
     time: NotRequired[str]
+    warning: NotRequired[str]
 
 
 class Defined(TypedDict):
@@ -2370,7 +2371,7 @@ class Generator(TypedDict):
     updated_revision: int
     """Store revision at which the generator was last changed."""
     warning: NotRequired[str]
-    """When a generator is read or listed: set if its time bits run out within ten years."""
+    """Set if its time bits run out within ten years, or if it has Sonyflake's split of bits."""
 
 
 class GeneratorList(TypedDict):
@@ -4080,7 +4081,7 @@ class Made(TypedDict):
     updated_revision: int
     """Store revision at which the generator was last changed."""
     warning: NotRequired[str]
-    """When a generator is read or listed: set if its time bits run out within ten years."""
+    """Set if its time bits run out within ten years, or if it has Sonyflake's split of bits."""
 
 
 class Maintenance(TypedDict):
@@ -5114,7 +5115,7 @@ class Options(TypedDict):
     template: NotRequired[str]
     """For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."""
     time_bits: NotRequired[int]
-    """For snowflake: bits for the time in milliseconds, 32 to 48. They must last ten more years. Default: 41."""
+    """For snowflake: bits for the time in milliseconds, 32 to 48. Default: 41."""
     time_zone: NotRequired[str]
     """For format: IANA time zone of the dates. Default: UTC."""
     worker_bits: NotRequired[int]

@@ -60,6 +60,9 @@ different ones are a conflict.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Name = args[0]
 			g, err := c.Numgen().Create(ctx, req)
+			if err == nil {
+				a.warnOf(g)
+			}
 			return a.PrintResponse(err, g, func(t *output.Table) { t.Confirm("created "+g.Kind+" generator", g.Name) })
 		}),
 	}
@@ -68,6 +71,12 @@ different ones are a conflict.`,
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(idgen.Kinds(), cobra.ShellCompDirectiveNoFileComp))
 	addOptionFlags(cmd, &req.Options)
 	return cmd
+}
+
+func (a *app) warnOf(g *ids.Generator) {
+	if g.Warning != "" {
+		a.Notef("warning: %s: %s", g.Name, g.Warning)
+	}
 }
 
 func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
@@ -136,9 +145,7 @@ func (a *app) idList() *cobra.Command {
 				return l.Generators, l.NextPageToken
 			})
 			for _, g := range all {
-				if g.Warning != "" {
-					a.Notef("warning: %s: %s", g.Name, g.Warning)
-				}
+				a.warnOf(&g)
 			}
 			return a.PrintResponse(err, ids.GeneratorList{Generators: all}, func(t *output.Table) {
 				t.Row("NAME", "KIND", "OPTIONS", "CREATED", "DESCRIPTION")
@@ -203,6 +210,9 @@ func (a *app) idDecode() *cobra.Command {
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				d, err := c.Numgen().Decode(ctx, req)
+				if err == nil && d.Warning != "" {
+					a.Notef("warning: %s", d.Warning)
+				}
 				return a.PrintResponse(err, d, func(t *output.Table) {
 					t.Row("kind", d.Kind)
 					t.OptionalRow("time", d.Time)

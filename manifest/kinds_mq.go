@@ -11,6 +11,7 @@ import (
 	"nekoq/manifest/internal/table"
 	mqservice "nekoq/mq"
 	mq "nekoq/mq/api"
+	pipelines "nekoq/pipelines/api"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
@@ -149,6 +150,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 			}
 			add(object{
 				item:      item,
+				listed:    q,
 				revision:  q.Revision,
 				foreign:   originOf(d, "", q.Name),
 				omits:     omissionsOfQueue(q),
@@ -204,21 +206,53 @@ func putQueue(p *plan, q *api.QueueItem, old *object) error {
 		}
 	}
 
-	// The default group comes last, because a named one replaces it in a new queue.
-	groups := slices.Sorted(slices.Values(q.Groups))
-	for _, group := range slices.Backward(groups) {
+	for _, group := range q.Groups {
 		if err := run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Group: group}); err != nil {
 			return err
 		}
 	}
-	return nil
+	if len(q.Groups) == 0 || !p.usesDefaultGroup(q) {
+		return nil
+	}
+
+	// A new group has replaced the default group if that was unused. Bring it back as it was.
+	restore := &mq.SetGroupRequest{Queue: q.Name}
+	if was, exists := old.listed.(*mq.Queue); exists && slices.ContainsFunc(was.Groups, isPausedDefault) {
+		restore.Paused = new(true)
+	}
+	return run(p, &mq.SetGroup, restore)
 }
 
-// unlistedGroups returns the consumer groups that a queue keeps. An item without groups lists the default one.
-func unlistedGroups(_ *plan, e *entry) (kept []string) {
-	listed := e.item.(*api.QueueItem).Groups
+func isPausedDefault(g mq.Group) bool { return g.Name == "" && g.Paused }
+
+// usesDefaultGroup reports whether the manifest lists a queue's default group, or a webhook or a pipeline that consumes it.
+func (p *plan) usesDefaultGroup(q *api.QueueItem) bool {
+	if p.consumedByDefault == nil {
+		p.consumedByDefault = queuesConsumedByDefault(&p.req.Manifest)
+	}
+	return len(q.Groups) == 0 || slices.Contains(q.Groups, "") || p.consumedByDefault[q.Name]
+}
+
+func queuesConsumedByDefault(m *api.Manifest) map[string]bool {
+	queues := map[string]bool{}
+	for i := range m.Webhooks {
+		if hook := &m.Webhooks[i]; hook.Group == "" {
+			queues[cmp.Or(hook.Queue, hook.Name)] = true
+		}
+	}
+	for i := range m.Pipelines {
+		if item := &m.Pipelines[i]; item.Source.Group == "" {
+			queues[pipelines.SourceQueue(item.Name, &item.Source)] = true
+		}
+	}
+	return queues
+}
+
+// unlistedGroups returns the consumer groups that a queue keeps although the manifest does not use them.
+func unlistedGroups(p *plan, e *entry) (kept []string) {
+	item := e.item.(*api.QueueItem)
 	for _, group := range e.now.item.(*api.QueueItem).Groups {
-		if slices.Contains(listed, group) || (group == "" && len(listed) == 0) {
+		if slices.Contains(item.Groups, group) || (group == "" && p.usesDefaultGroup(item)) {
 			continue
 		}
 
@@ -226,7 +260,7 @@ func unlistedGroups(_ *plan, e *entry) (kept []string) {
 		if group == "" {
 			name = "default group"
 		}
-		kept = append(kept, "its "+name+` stays and collects messages, because an apply deletes no group; list it, or use "nekoq mq groups delete"`)
+		kept = append(kept, "its "+name+` stays and collects messages; list it, or use "nekoq mq groups delete"`)
 	}
 	return kept
 }

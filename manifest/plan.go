@@ -30,6 +30,8 @@ type plan struct {
 
 	staysInSet int // items of the set that the manifest does not list, and that stay in it
 
+	consumedByDefault map[string]bool // see usesDefaultGroup, which fills it
+
 	batch  *batch
 	report *report
 }

@@ -7,7 +7,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/replica"
 )
 
 // keepsDefaultGroup reports whether a queue's default group must stay when a named group is created. The applier
@@ -18,19 +17,22 @@ func (d *consumerDirectory) keepsDefaultGroup(ctx context.Context, queue, group 
 		return false, err
 	}
 	_, groupExists := topology.Read(view).GetGroup(queue, group)
+	_, hasDefault := topology.Read(view).GetGroup(queue, topology.DefaultGroup)
 	_, hasWebhook := view.Get(topology.Webhooks, topology.GroupKey(queue, topology.DefaultGroup))
 	isSupported := view.ClusterVersion() >= clusterversion.KeptDefaultGroup
 	view.Release()
 
-	// This topology is never a draft's, so a queue that is created together with its groups gets only those.
-	_, hasDefault := d.topology().GetGroup(queue, topology.DefaultGroup)
 	if groupExists || !hasDefault || !isSupported {
 		return false, nil
 	}
-	if hasWebhook || replica.DraftOf(ctx) != nil { // a manifest deletes no group
+	if hasWebhook {
 		return true, nil
 	}
 
+	// A queue that only the draft of a manifest has cannot have consumers yet.
+	if _, exists := d.topology().GetQueue(queue); !exists {
+		return false, nil
+	}
 	list, err := d.list(ctx, &api.ListConsumersRequest{Queue: queue})
 	if err != nil {
 		return false, err

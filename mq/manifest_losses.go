@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table"
@@ -61,7 +62,8 @@ func (c Change) QueueLosses(name string) ([]string, error) {
 	losses := c.lossesByLimits(name, &old, &queue)
 	_, hadDefault := topology.Read(c.Before).GetGroup(name, topology.DefaultGroup)
 	_, hasDefault := topology.Read(c.After).GetGroup(name, topology.DefaultGroup)
-	if hadDefault && !hasDefault { // see keepsDefaultGroup
+	mayBeInUse := c.Before.ClusterVersion() < clusterversion.KeptDefaultGroup // see keepsDefaultGroup
+	if hadDefault && !hasDefault && mayBeInUse {
 		losses = append(losses, "its new group replaces the default group while nodes of an earlier release run, so consumers that name no group fail")
 	}
 	return losses, nil

@@ -352,35 +352,70 @@ func TestManifestNamesWhatAnEventLogLoses(t *testing.T) {
 	})
 }
 
-func TestANewGroupKeepsTheDefaultGroupOfItsConsumers(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		m := newManifests(t)
-		groupsOf := func(queue string) (names []string) {
-			for _, g := range call(t, m.Client, &mqapi.GetQueue, &mqapi.GetQueueRequest{Queue: queue}).Groups {
-				names = append(names, g.Name)
+func TestANewGroupReplacesOnlyAnUnusedDefaultGroup(t *testing.T) {
+	ways := map[string]func(m manifests){
+		"manifest": byHand("queues: [{name: q, groups: [g, h]}]"),
+		"request": func(m manifests) {
+			for _, group := range []string{"g", "h"} {
+				call(m.t, m.Client, &mqapi.SetGroup, &mqapi.SetGroupRequest{Queue: "q", Group: group})
 			}
-			return names
-		}
-		m.apply("queues: [{name: listed}, {name: awaited}, {name: unused}, {name: new, groups: [g]}]", applyOptions{})
-		assert.Equal(t, []string{"g"}, groupsOf("new"))
+		},
+	}
+	uses := map[string]func(m manifests){
+		"unused":  func(manifests) {},
+		"message": enqueue("q", 1),
+		"webhook": signWebhook,
+		"consumer": func(m manifests) {
+			wait := &mqapi.TakeRequest{Queue: "q", Wait: operation.Duration(time.Minute)}
+			go func() { _, _ = client.Call(m.t.Context(), m.Client, &mqapi.Take, wait) }()
+			time.Sleep(time.Second)
+		},
+	}
 
-		applied, err := m.try("queues: [{name: listed, groups: [g]}]", applyOptions{})
-		require.NoError(t, err)
-		assert.Equal(t, []string{"", "g"}, groupsOf("listed"))
-		require.Len(t, applied.Kept, 1)
-		assert.Contains(t, applied.Kept[0].Reason, "its default group stays")
+	for way, addGroups := range ways {
+		for name, use := range uses {
+			t.Run(way+"/"+name, func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) {
+					m := newManifests(t)
+					m.apply(aQueue, applyOptions{})
+					use(m)
+					addGroups(m)
 
-		taken := make(chan error)
-		go func() {
-			_, err := client.Call(t.Context(), m.Client, &mqapi.Take, &mqapi.TakeRequest{Queue: "awaited", Wait: operation.Duration(10 * time.Second)})
-			taken <- err
-		}()
-		time.Sleep(time.Second)
-		for _, queue := range []string{"awaited", "unused"} {
-			call(t, m.Client, &mqapi.SetGroup, &mqapi.SetGroupRequest{Queue: queue, Group: "g"})
+					want := []string{"", "g", "h"}
+					if name == "unused" {
+						want = want[1:]
+					}
+					assert.Equal(t, want, m.groupsOf("q"))
+				})
+			})
 		}
-		assert.Equal(t, []string{"", "g"}, groupsOf("awaited"))
-		assert.Equal(t, []string{"g"}, groupsOf("unused"))
-		require.NoError(t, <-taken)
-	})
+	}
+}
+
+func TestAManifestKeepsTheDefaultGroupThatItUses(t *testing.T) {
+	for name, text := range map[string]string{
+		"listed":   "queues: [{name: q, groups: ['', g]}]",
+		"webhook":  "queues: [{name: q, groups: [g]}]\nwebhooks: [{queue: q, url: 'http://127.0.0.1:1/', disabled: true}]",
+		"pipeline": "queues: [{name: q, groups: [g]}]\npipelines: [{name: p, source: {queue: q}, sink: {topic: out}}]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				m := newManifests(t)
+				m.apply(aQueue, applyOptions{})
+				call(t, m.Client, &mqapi.SetGroup, &mqapi.SetGroupRequest{Queue: "q", Paused: new(true)})
+
+				m.apply(text, applyOptions{})
+				require.Equal(t, []string{"", "g"}, m.groupsOf("q"))
+				assert.True(t, call(t, m.Client, &mqapi.GetQueue, &mqapi.GetQueueRequest{Queue: "q"}).Groups[0].Paused)
+				assert.Empty(t, m.apply(text, applyOptions{}))
+			})
+		})
+	}
+}
+
+func (m manifests) groupsOf(queue string) (names []string) {
+	for _, g := range call(m.t, m.Client, &mqapi.GetQueue, &mqapi.GetQueueRequest{Queue: queue}).Groups {
+		names = append(names, g.Name)
+	}
+	return names
 }

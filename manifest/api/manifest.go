@@ -141,7 +141,7 @@ type QueueItem struct {
 	Name string `json:"name" maxBytes:"521" doc:"Name of the queue; in another virtual host, amq.vhost/HOST/NAME."`
 	mq.QueueSpec
 	Settings json.RawMessage `json:"settings,omitempty" maxBytes:"2048" doc:"Keys of a policy that apply to this queue alone."`
-	Groups   []string        `json:"groups,omitempty" maxCount:"10000" maxBytes:"128" doc:"Consumer groups to create. Others stay. An empty name is the default group."`
+	Groups   []string        `json:"groups,omitempty" maxCount:"10000" maxBytes:"128" doc:"Consumer groups to create. Others stay, except for an unused default group. An empty name is the default group."`
 }
 
 // BindingItem describes a binding, which all its fields identify.

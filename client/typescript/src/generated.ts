@@ -5903,7 +5903,7 @@ export interface QueueItem {
   dead_retention?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
-  /** Consumer groups to create. Others stay. An empty name is the default group. */
+  /** Consumer groups to create. Others stay, except for an unused default group. An empty name is the default group. */
   groups?: string[];
   /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
   max_bytes?: number;

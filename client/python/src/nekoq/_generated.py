@@ -5738,7 +5738,7 @@ class QueueItem(TypedDict):
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     groups: NotRequired[list[str]]
-    """Consumer groups to create. Others stay. An empty name is the default group."""
+    """Consumer groups to create. Others stay, except for an unused default group. An empty name is the default group."""
     max_bytes: NotRequired[int]
     """Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."""
     max_deliveries: NotRequired[int]

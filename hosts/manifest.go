@@ -7,6 +7,8 @@ import (
 )
 
 // CountReleases returns how many releases an app has in a view.
+//
+// Deprecated: manifests no longer count them. List them with [api.ListReleases].
 func CountReleases(v *state.View, app api.AppRef) (int, error) {
 	releases, err := table.Releases(v, app.String())
 	return len(releases), err

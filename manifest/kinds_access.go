@@ -163,8 +163,10 @@ var userKind = define(kindOf[*api.UserItem]{
 			req.Password = u.Password // setting it ends the user's sessions
 		}
 
-		// Hashing is costly, and a check by someone who may only read does not compare passwords.
-		if p.req.Check && p.may(access.SetUser.Needs(req)) && p.trial.IsExceeded() {
+		// Hashing is costly, and a check by someone who may only read does not compare passwords. It must still
+		// try a removal, to learn whether the apply would ask.
+		needsHash := req.Password != nil && *req.Password != ""
+		if needsHash && p.req.Check && p.may(access.SetUser.Needs(req)) && p.trial.IsExceeded() {
 			req.Password = nil
 		}
 		return run(p, &access.SetUser, req)

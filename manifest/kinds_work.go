@@ -119,7 +119,7 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 	remove: func(p *plan, j *jobs.NamedSpec, _ *object) error {
 		return run(p, &jobs.DeleteJob, &jobs.DeleteJobRequest{Area: j.Area, Job: j.Name})
 	},
-	loses: losses{onRemoval: lossOfJob, onPut: lossOfJobChange},
+	loses: losses{onRemoval: lossOfJob, onPut: warnOfJobChange, removalOnlyWarns: true},
 })
 
 var pipelineKind = define(kindOf[*api.PipelineItem]{
@@ -206,7 +206,7 @@ var appKind = define(kindOf[*api.AppItem]{
 	},
 	put:    putApp,
 	remove: func(p *plan, a *api.AppItem, _ *object) error { return run(p, &hosts.DeleteApp, &a.AppRef) },
-	loses:  losses{onRemoval: lossOfApp, onPut: losesNothing},
+	loses:  onlyDefinition, // its earlier releases are earlier versions of its file
 })
 
 // putApp lets the draft have the packages that a dry run takes as uploaded, and then applies the app.

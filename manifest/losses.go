@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/manifest/api"
 	mqservice "nekoq/mq"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
@@ -16,6 +17,9 @@ import (
 type losses struct {
 	onRemoval lossFunc
 	onPut     lossFunc // also of a new object, whose entry has the zero object as old
+
+	// removalOnlyWarns is set if a removal is so ordinary that a question would make teams confirm everything.
+	removalOnlyWarns bool
 }
 
 // lossFunc returns a clause for each thing that the change of an entry destroys, with its amount.
@@ -53,11 +57,27 @@ func (p *plan) warnOfLosses(before *state.View) error {
 			return e.failure(err)
 		}
 		change := &p.report.Changes[i]
+		if change.Action == api.Deleted && e.kind.loses.removalOnlyWarns {
+			a.warnWithoutAsking(e, lost)
+			continue
+		}
 		for _, loss := range lost {
 			change.Warning = appendWarning(change.Warning, loss)
 		}
 	}
 	return nil
+}
+
+// warnWithoutAsking reports losses in a note, because every client asks about a change that has a warning.
+func (a *assessment) warnWithoutAsking(e *entry, lost []string) {
+	if len(lost) == 0 {
+		return
+	}
+	action := api.Changed
+	if e.now == nil {
+		action = api.Deleted
+	}
+	a.report.notef("warning: %s is %s, although %s", e.id(), action, strings.Join(lost, "; "))
 }
 
 func (a *assessment) lossesOf(e *entry) (declared []string, err error) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	hostsservice "nekoq/hosts"
 	"nekoq/internal/vhost"
 	"nekoq/manifest/api"
 	mqservice "nekoq/mq"
@@ -192,18 +191,15 @@ func lossOfPipeline(a *assessment, e *entry) ([]string, error) {
 	}
 }
 
-func lossOfApp(a *assessment, e *entry) ([]string, error) {
-	releases, err := hostsservice.CountReleases(a.Before, e.old.item.(*api.AppItem).AppRef)
-	return amount("it has earlier releases to roll back to", releases-1), err
-}
-
+// lossOfJob leaves out the history, because every job that has run has one.
 func lossOfJob(a *assessment, e *entry) ([]string, error) {
 	job := e.old.item.(*jobs.NamedSpec)
-	unfinished, finished, err := scheduling.CountRuns(a.Before, job.Area, job.Name)
-	return slices.Concat(amount("it has unfinished runs", unfinished), amount("it has a history of runs", finished)), err
+	unfinished, _, err := scheduling.CountRuns(a.Before, job.Area, job.Name)
+	return amount("it has unfinished runs", unfinished), err
 }
 
-func lossOfJobChange(a *assessment, e *entry) (lost []string, _ error) {
+// warnOfJobChange returns no loss, because whether a run waits can change between a check and the apply.
+func warnOfJobChange(a *assessment, e *entry) ([]string, error) {
 	was, existed := e.old.item.(*jobs.NamedSpec)
 	if !existed {
 		return nil, nil
@@ -213,13 +209,7 @@ func lossOfJobChange(a *assessment, e *entry) (lost []string, _ error) {
 	hasEarlierDeadline := job.StartWithin != 0 && (was.StartWithin == 0 || job.StartWithin < was.StartWithin)
 	mayDropMore := job.Misfire != was.Misfire && job.Misfire != (jobs.Misfire{}) && job.Misfire != (jobs.Misfire{Policy: "all"})
 	if hasEarlierDeadline || mayDropMore {
-		lost = amount("its new start_within or misfire may drop the runs that wait", e.old.listed.(*jobs.JobState).Waiting)
+		a.warnWithoutAsking(e, amount("its new start_within or misfire may drop the runs that wait", e.old.listed.(*jobs.JobState).Waiting))
 	}
-
-	keep := cmp.Or(job.KeepRuns, scheduling.DefaultKeepRuns)
-	if keep >= cmp.Or(was.KeepRuns, scheduling.DefaultKeepRuns) {
-		return lost, nil
-	}
-	_, finished, err := scheduling.CountRuns(a.Before, was.Area, was.Name)
-	return append(lost, amount("its new keep_runs drops runs from its history", finished-keep)...), err
+	return nil, nil
 }

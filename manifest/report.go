@@ -3,7 +3,9 @@ package manifest
 import (
 	"fmt"
 	"slices"
+	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
@@ -88,13 +90,25 @@ func (r *report) checkConfirmed(req *api.ApplyManifestRequest) error {
 	for _, id := range req.Confirmed {
 		confirmed[id] = true
 	}
+	var first api.ItemChange
+	var missing []string
 	for _, c := range r.Changes {
-		if c.Warning != "" && !confirmed[c.ID()] {
-			return errs.New(errs.FailedPrecond, "%s needs a confirmation for %s %q: %s; nothing was changed", activity(c.Action), c.List, c.Name, c.Warning).
-				With(errs.Detail{Field: "force", Help: "review a dry run, and set force (nekoq apply --yes)"})
+		if c.Warning == "" || confirmed[c.ID()] {
+			continue
 		}
+		if len(missing) == 0 {
+			first = c
+		}
+		missing = append(missing, strconv.Quote(c.ID()))
 	}
-	return nil
+	if len(missing) == 0 {
+		return nil
+	}
+
+	// Released clients recognize this error by its field.
+	wayOut := "review a dry run, and list " + statetable.Abridge(missing) + " in confirmed (nekoq apply --confirm)"
+	return errs.New(errs.FailedPrecond, "%s needs a confirmation for %s %q: %s; nothing was changed", activity(first.Action), first.List, first.Name, first.Warning).
+		With(errs.Detail{Field: "force", Help: wayOut})
 }
 
 func activity(action string) string {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/manifest/api"
+	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 )
 
@@ -18,6 +19,7 @@ func TestEachWarningNeedsItsConfirmation(t *testing.T) {
 
 	require.ErrorContains(t, r.checkConfirmed(&api.ApplyManifestRequest{}), `queues "a"`)
 	require.ErrorContains(t, r.checkConfirmed(&api.ApplyManifestRequest{Confirmed: []string{"queues/a", "topics/b"}}), `queues "b"`)
+	require.Contains(t, errs.From(r.checkConfirmed(&api.ApplyManifestRequest{})).Details[0].Help, `list "queues/a", "queues/b" in confirmed`)
 	require.NoError(t, r.checkConfirmed(&api.ApplyManifestRequest{Confirmed: []string{"queues/b", "queues/a"}}))
 	require.NoError(t, r.checkConfirmed(&api.ApplyManifestRequest{Force: true}))
 	require.NoError(t, r.checkConfirmed(&api.ApplyManifestRequest{DryRun: true}))

@@ -206,25 +206,8 @@ var lossCases = []lossCase{
 		id:     "policies/e in /", warning: `it affects queue "q": it will be deleted with its webhooks (1) once it is unused for 1h0m0s`,
 	},
 	{
-		name: "runs that wait", first: fmt.Sprintf(aJob, 9), second: strings.Replace(fmt.Sprintf(aJob, 9), "keep_runs", "start_within: 1s, keep_runs", 1),
-		use: func(m manifests) {
-			call(m.t, m.Client, &jobsapi.RunJob, &jobsapi.RunJobRequest{Job: "j"})
-			time.Sleep(2 * time.Second)
-		},
-		id: "jobs/default/j", warning: "its new start_within or misfire may drop the runs that wait (1)",
-	},
-	{
 		name: "the queue of a pipeline", first: aPipeline, use: publishThree, second: "topics: [{name: t}, {name: out}]",
 		id: "pipelines/p", warning: "its queue holds messages (3)",
-	},
-	{
-		name: "releases", first: "apps: [{name: a, command: [/bin/true]}]", use: byHand("apps: [{name: a, command: [/bin/false]}]"),
-		id: "apps/default/a", warning: "it has earlier releases to roll back to (1)",
-	},
-	{name: "runs", first: fmt.Sprintf(aJob, 9), use: runThrice, id: "jobs/default/j", warning: "it has a history of runs (3)"},
-	{
-		name: "fewer runs", first: fmt.Sprintf(aJob, 9), use: runThrice, second: fmt.Sprintf(aJob, 1),
-		id: "jobs/default/j", warning: "its new keep_runs drops runs from its history (2)",
 	},
 }
 
@@ -235,6 +218,8 @@ var losesNoData = map[string]string{
 	"roles":         "only etcd's clients can give one more than its rules",
 	"services":      "its instances stay, and the secrets of its check are like those of a webhook",
 	"instances":     "it has only the secrets of its checks",
+	"jobs":          "see TestJobsAndAppsNeedNoConfirmation",
+	"apps":          "see TestJobsAndAppsNeedNoConfirmation",
 	"alerts":        "it has only its secret",
 	"user_groups":   "only a definition",
 	"quotas":        "a lower one only rejects writes",
@@ -273,11 +258,21 @@ func (m manifests) warnings(text string, options applyOptions) map[string]string
 	return warnings
 }
 
+// theChecker is the user with which the manual checks pull requests.
+const theChecker = `
+roles: [{name: checker, rules: ["allow read *", "deny * secret"]}]
+users: [{name: checker, password: its-password, roles: [checker]}]`
+
 func TestManifestLosses(t *testing.T) {
 	for _, c := range lossCases {
 		t.Run(c.name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
-				m := newManifests(t)
+				a := inProcess(t, nil)
+				enableAuth(t, a)
+				m := manifests{t, dial(t, a, basic("root", "secret"))}
+				m.apply(theChecker, applyOptions{})
+				checker := manifests{t, dial(t, a, basic("checker", "its-password"))}
+
 				m.apply("set: s\n"+c.first, applyOptions{})
 				if c.use != nil {
 					c.use(m)
@@ -287,6 +282,7 @@ func TestManifestLosses(t *testing.T) {
 				options := applyOptions{Prune: true}
 				warnings := m.warnings(second, options)
 				require.Equal(t, c.warning, warnings[c.id], "%v", warnings)
+				assert.Equal(t, warnings, checker.warnings(second, applyOptions{Prune: true, Check: true}), "a check must foresee the question")
 				m.rejects(second, options, "needs a confirmation")
 
 				for id := range warnings {
@@ -316,6 +312,57 @@ func TestManifestAsksOnlyIfSomethingIsLost(t *testing.T) {
 		}
 		m.rejects("queues: [{name: q, settings: {max-length: 1}}]", applyOptions{}, "applying needs a confirmation")
 	})
+}
+
+func TestJobsAndAppsNeedNoConfirmation(t *testing.T) {
+	runAndWait := func(m manifests) {
+		call(m.t, m.Client, &jobsapi.RunJob, &jobsapi.RunJobRequest{Job: "j"})
+		time.Sleep(2 * time.Second)
+	}
+	job := fmt.Sprintf(aJob, 9)
+	const withHeader = "jobs: [{name: j, target: {http: {url: 'http://127.0.0.1:1/', headers: {Authorization: %s}}}}]"
+
+	for _, c := range []lossCase{
+		{name: "history", first: job, use: runThrice},
+		{name: "fewer runs", first: job, use: runThrice, second: fmt.Sprintf(aJob, 1)},
+		{name: "releases", first: "apps: [{name: a, command: [/bin/true]}]", use: byHand("apps: [{name: a, command: [/bin/false]}]")},
+		{name: "unfinished runs", first: job, use: runAndWait, warning: "jobs/default/j is deleted, although it has unfinished runs (1)"},
+		{
+			name: "runs that wait", first: job, use: runAndWait, second: strings.Replace(job, "keep_runs", "start_within: 1s, keep_runs", 1),
+			warning: "jobs/default/j is changed, although its new start_within or misfire may drop the runs that wait (1)",
+		},
+		{
+			name: "a secret", first: fmt.Sprintf(withHeader, "one"),
+			use: func(m manifests) {
+				spec := call(m.t, m.Client, &jobsapi.GetJob, &jobsapi.JobRequest{Job: "j"}).JobSpec
+				spec.Target.HTTP.Headers["Authorization"] = "rotated"
+				call(m.t, m.Client, &jobsapi.SetJob, &jobsapi.SetJobRequest{Job: "j", JobSpec: spec})
+			},
+			warning: "jobs/default/j is deleted, although it has secrets that may be in no manifest (target.http.headers.Authorization)",
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				m := newManifests(t)
+				m.apply("set: s\n"+c.first, applyOptions{})
+				c.use(m)
+
+				var notes []string
+				if c.warning != "" {
+					notes = []string{"warning: " + c.warning}
+				}
+				confirmed := []string{"jobs/default/j"} // as scripts for 0.6.0 do
+				for _, options := range []applyOptions{{DryRun: true}, {DryRun: true, Confirmed: confirmed}, {}} {
+					options.Prune = true
+					applied, err := m.try("set: s\n"+c.second, options)
+					require.NoError(t, err)
+					require.Len(t, applied.Changes, 1)
+					assert.Empty(t, applied.Changes[0].Warning, "clients ask about such a change")
+					assert.Equal(t, notes, applied.Notes)
+				}
+			})
+		})
+	}
 }
 
 func TestPruningTheOwnerOfStoredWorkNeedsAConfirmation(t *testing.T) {

@@ -48,7 +48,7 @@ type AppliedManifest struct {
 	Changes   []ItemChange `json:"changes" doc:"The items that change, in the order in which they do."`
 	Unchanged int          `json:"unchanged" doc:"Number of items that are already as described."`
 	Kept      []KeptItem   `json:"kept,omitempty" doc:"What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."`
-	Notes     []string     `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value."`
+	Notes     []string     `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value, and warnings that need no confirmation."`
 	Revision  uint64       `json:"revision,omitempty" doc:"Store revision after the change. Absent if nothing was written."`
 }
 

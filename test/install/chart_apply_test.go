@@ -68,9 +68,14 @@ func TestChartAppliesAManifest(t *testing.T) {
 	require.ErrorAs(t, err, &exit)
 	require.NotContains(t, retried, exit.ExitCode(), err)
 
-	log, err = apply(invoices + ",manifest.prune=true,manifest.assumeYes=true")
+	log, err = apply(invoices + ",manifest.prune=true,manifest.confirm[0]=queues/orders")
 	require.NoError(t, err)
 	require.Contains(t, log, "deleted queues/orders")
+
+	operator.run("nekoq", "mq", "pub", "--queue", "invoices", "hello")
+	log, err = apply(withManifest + ",manifest.prune=true,manifest.assumeYes=true")
+	require.NoError(t, err)
+	require.Contains(t, log, "deleted queues/invoices")
 }
 
 // runApplyHook runs the hook's container once, with the installed ConfigMap and Secret, and returns its output.
@@ -109,4 +114,5 @@ func TestChartAppliesAManifestOnlyWhenItIsSafe(t *testing.T) {
 	assert.Equal(t, []string{"post-install", "post-upgrade", "post-rollback"}, events("bootstrap=true"))
 	assert.NotContains(t, events("bootstrap=false"), "post-install", "the pods wait for a restore")
 	assert.NotContains(t, events("manifest.assumeYes=true"), "post-rollback", "the yes was for another change")
+	assert.NotContains(t, events("manifest.confirm[0]=queues/orders"), "post-rollback")
 }

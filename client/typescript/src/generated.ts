@@ -607,7 +607,7 @@ export interface AppliedManifest {
   changes: ItemChange[];
   /** What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run. */
   kept?: KeptItem[];
-  /** What is left to do, such as secrets that have no value. */
+  /** What is left to do, such as secrets that have no value, and warnings that need no confirmation. */
   notes?: string[];
   /** Store revision after the change. Absent if nothing was written. */
   revision?: number;

@@ -70,9 +70,10 @@ manifest:
   content:
   # A ConfigMap with more files, whose keys end in .yaml, .json or .toml.
   existingConfigMap: ""
-  # The flags --set, --prune and --yes of `nekoq apply`. The default set is helm-NAME, even if a file names another.
+  # The flags --set, --prune, --confirm and --yes of `nekoq apply`. The default set is helm-NAME, even if a file names another.
   set: ""
   prune: false
+  confirm: []
   assumeYes: false
   # For the hook's container. The default limit of its memory is 128Mi.
   env: []

@@ -584,7 +584,7 @@ class AppliedManifest(TypedDict):
     kept: NotRequired[list[KeptItem]]
     """What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."""
     notes: NotRequired[list[str]]
-    """What is left to do, such as secrets that have no value."""
+    """What is left to do, such as secrets that have no value, and warnings that need no confirmation."""
     revision: NotRequired[int]
     """Store revision after the change. Absent if nothing was written."""
     unchanged: int

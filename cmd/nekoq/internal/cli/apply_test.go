@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,6 +31,35 @@ func TestApplyChecksAndAsksBeforeItDeletesMessages(t *testing.T) {
 	require.Contains(t, s.run("", "export", "topics").out, "name: t\n")
 	require.Equal(t, exit.Usage, s.run("topics: []", "apply", "-f", "-", "--prune").code, "standard input names no set")
 	require.Contains(t, apply("topics: []", "yes\n", exit.OK, "--prune"), "deleted topics/t")
+}
+
+func TestAnUnattendedApplyNeedsTheNamesOfItsLosses(t *testing.T) {
+	s := newTerminal(t)
+	s.ok(t, "set: s\ntopics: [{name: a, keep_messages: 5}, {name: b, keep_messages: 5}]", "apply -f -")
+	s.ok(t, "", "mq pub a hello")
+	s.ok(t, "", "mq pub b hello")
+
+	file := filepath.Join(t.TempDir(), "shop.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("set: s"), 0o600))
+	apply := func(code int, flags string) string {
+		t.Helper()
+		r := s.run("yes\n", append([]string{"apply", "-f", file, "--prune"}, strings.Fields(flags)...)...)
+		require.Equal(t, code, r.code, "%s: %s", flags, r.errOut)
+		return r.errOut
+	}
+
+	const both = " --confirm topics/a --confirm topics/b"
+	apply(exit.Conflict, "--check")
+	apply(exit.OK, "--dry-run")
+	require.Contains(t, apply(exit.Error, "--check --unattended"), "add"+both)
+	require.Contains(t, apply(exit.Error, "--check --unattended --confirm topics/a"), "add --confirm topics/b (")
+	require.Empty(t, apply(exit.Conflict, "--check --unattended"+both))
+	require.Empty(t, apply(exit.Conflict, "--check --unattended --yes"))
+
+	require.Contains(t, apply(exit.Conflict, "--unattended"), "add"+both)
+	require.Contains(t, apply(exit.Conflict, "--unattended --confirm topics/b"), "add --confirm topics/a (")
+	require.NotContains(t, apply(exit.OK, "--confirm topics/a"), "topics/a", "it asks only about the other")
+	require.Contains(t, apply(exit.OK, "--unattended"+both), "--confirm topics/a names no item that changes")
 }
 
 func TestEveryDryRunShowsThePathOfAField(t *testing.T) {

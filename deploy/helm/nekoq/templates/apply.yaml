@@ -29,7 +29,7 @@ data:
 {{- $events = without $events "post-install" }}
 {{- end }}
 {{- /* A yes from the past must not delete what was created since. */}}
-{{- if $manifest.assumeYes }}
+{{- if or $manifest.assumeYes $manifest.confirm }}
 {{- $events = without $events "post-rollback" }}
 {{- end }}
 
@@ -70,6 +70,9 @@ spec:
             {{- end }}
             {{- if $manifest.prune }}
             - --prune
+            {{- end }}
+            {{- range $manifest.confirm }}
+            - {{ print "--confirm=" . | quote }}
             {{- end }}
             {{- if $manifest.assumeYes }}
             - --yes

@@ -29,9 +29,10 @@ pipeline and app files work too. All changes take effect, or none. See docs/mani
 The cluster remembers which set has applied an item. The set is named by --set, or by the field "set" of
 a file, or else after the only file or directory. --prune deletes what that set no longer lists.
 
-A change that destroys something, such as messages, keys or the history of a job, is named with its amount,
-and needs a confirmation or --yes.`,
-		Example: "  nekoq apply -f shop.yaml --dry-run\n  nekoq apply -f shop/ --prune\n  nekoq apply -f shop.yaml --check",
+A change that destroys something, such as messages or keys, is named with its amount, and needs a
+confirmation: your answer, --confirm for that item, or --yes for all items.`,
+		Example: "  nekoq apply -f shop.yaml --dry-run\n  nekoq apply -f shop/ --prune\n  nekoq apply -f shop.yaml --check\n" +
+			"  nekoq apply -f shop/ --prune --unattended --confirm queues/mail",
 	}
 	var req api.ApplyManifestRequest
 	f := cmd.Flags()
@@ -41,6 +42,8 @@ and needs a confirmation or --yes.`,
 	f.BoolVar(&req.DryRun, "dry-run", false, "show the changes without making them")
 	f.BoolVar(&req.Prune, "prune", false, "delete the items that the set applied earlier and no longer lists")
 	f.BoolVarP(&req.Force, "yes", "y", false, "do not ask before a change that destroys something")
+	f.StringArrayVar(&req.Confirmed, "confirm", nil, "do not ask before the change of this `ITEM`, such as queues/mail (repeatable)")
+	unattended := f.Bool("unattended", false, "fail instead of asking; with --check or --dry-run, fail if the apply would ask")
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
@@ -58,7 +61,7 @@ and needs a confirmation or --yes.`,
 
 		req.DryRun = req.DryRun || req.Check
 		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			changes, err := Run(ctx, s, c, files, req)
+			changes, err := run(ctx, s, c, files, req, *unattended)
 			switch {
 			case !req.Check:
 				return err
@@ -76,21 +79,29 @@ and needs a confirmation or --yes.`,
 
 // Run applies files, prints the changes and returns their number.
 func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
+	return run(ctx, s, c, files, req, false /* unattended */)
+}
+
+func run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest, unattended bool) (int, error) {
 	s.Warn(files.Warnings())
 	applied, err := files.Apply(ctx, c, req)
 	if needsConfirmation(err) {
-		req.Confirmed, err = confirm(ctx, s, c, files, req)
-		if err != nil {
-			return 0, err
-		}
-		applied, err = files.Apply(ctx, c, req)
+		applied, err = confirmAndApply(ctx, s, c, files, req, unattended)
 	}
 	if err != nil {
 		return 0, err
 	}
 
-	defer printNotes(s, applied.Notes)
-	return len(applied.Changes), s.Print(applied, func(t *output.Table) { printApplied(t, files, applied, req.DryRun) })
+	if err := s.Print(applied, func(t *output.Table) { printApplied(t, files, applied, req.DryRun) }); err != nil {
+		return 0, err
+	}
+	printNotes(s, applied.Notes)
+	warnOfUnusedConfirmations(s, req.Confirmed, applied)
+
+	if asked := unconfirmed(&req, applied); unattended && req.DryRun && len(asked) > 0 {
+		return 0, errUnconfirmed("the apply would ask for a confirmation", asked)
+	}
+	return len(applied.Changes), nil
 }
 
 func printApplied(t *output.Table, files *manifestfile.Files, applied *api.AppliedManifest, dryRun bool) {
@@ -109,30 +120,6 @@ func printApplied(t *output.Table, files *manifestfile.Files, applied *api.Appli
 	}
 	changes.ExplainNumbers(files.BareNumbers())
 	changes.Summarize("no items")
-}
-
-func needsConfirmation(err error) bool {
-	return errs.Has(err, errs.FailedPrecond) && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == "force" })
-}
-
-// confirm asks about the changes that have a warning, and returns their IDs.
-func confirm(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (ids []string, _ error) {
-	req.DryRun = true
-	planned, err := files.Apply(ctx, c, req)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, change := range planned.Changes {
-		if change.Warning != "" {
-			ids = append(ids, change.ID())
-			fmt.Fprintln(s.Stderr, output.Neutralize(change.ID()+" will be "+change.Action+", although "+change.Warning))
-		}
-	}
-	if len(ids) > 0 && !s.Confirm(`Type "yes" to continue: `, "yes") {
-		return nil, errs.New(errs.FailedPrecond, "not confirmed, so nothing was changed; --yes applies without asking")
-	}
-	return ids, nil
 }
 
 func printNotes(s *invocation.State, notes []string) {

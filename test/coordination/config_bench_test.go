@@ -224,3 +224,27 @@ func BenchmarkEffective(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkPublishBesideReferences publishes an item that nothing refers to.
+func BenchmarkPublishBesideReferences(b *testing.B) {
+	for _, referrers := range []int{0, 10_000} {
+		b.Run(fmt.Sprint(referrers), func(b *testing.B) {
+			sw := localswitch.ForTest(b)
+			f := &configFixture{sw: sw, conf: sw.Client().Conf(), ctx: b.Context()}
+			publish := func(path, content string) {
+				if _, err := f.tryPublish(path, content); err != nil {
+					b.Fatal(err)
+				}
+			}
+
+			publish("default/mysql/host", "db.internal")
+			for i := range referrers {
+				publish(fmt.Sprintf("default/app%d/db.json", i), `{"host": "${mysql/host}"}`)
+			}
+
+			for n := 0; b.Loop(); n++ {
+				publish("default/other/flag", fmt.Sprint(n))
+			}
+		})
+	}
+}

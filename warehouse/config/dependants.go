@@ -19,6 +19,15 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
+// A check that reaches its time limit accepts the change with a warning. If it failed, an item with very many
+// dependants could never be changed again.
+const (
+	maxCheckTime = 5 * time.Second
+	// maxRecheckTime applies after a concurrent change, and must fit in before the next one. The values that the first
+	// check has parsed are not parsed again.
+	maxRecheckTime = time.Second
+)
+
 // dependantsChecker rejects a change after which a client would get an invalid value for an item with
 // references. It works on commands rather than on requests, so it is the same for every operation,
 // transaction and manifest.
@@ -40,7 +49,7 @@ func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step, isRet
 		return checked, err
 	}
 	if isRetry {
-		c.budget = retryBudget // what the first check has found costs nothing now
+		c.timeLimit = maxRecheckTime
 	}
 
 	v, err := d.service.view(ctx, false /* stale */)
@@ -81,11 +90,12 @@ func withGuard(steps []state.Step, guard *table.Guard) []state.Step {
 type change struct {
 	ops     []table.Op
 	parents map[string]string // of the areas that it creates or moves; "" for those that it deletes
-	budget  budget            // of its check
+
+	timeLimit time.Duration // of its check
 }
 
 func changeOf(steps []state.Step) (*change, error) {
-	c := &change{parents: map[string]string{}, budget: checkBudget}
+	c := &change{parents: map[string]string{}, timeLimit: maxCheckTime}
 	for _, step := range steps {
 		if area, parent, ok := areas.ParentSetBy(step); ok {
 			c.parents[area] = parent
@@ -144,11 +154,12 @@ func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *c
 		}
 	}
 
+	deadline := d.deadline(ctx, c.timeLimit)
 	now := d.newComparison(ctx, v, c, before, after)
 	if err := newReviewSet(d.service, v).checkChange(ctx, c.ops, now); err != nil {
 		return nil, nil, err
 	}
-	if err := now.check(); err != nil {
+	if err := now.check(deadline); err != nil {
 		return nil, nil, err
 	}
 	warnings := now.warnings
@@ -157,12 +168,20 @@ func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *c
 	if scheduled, last := newlyScheduled(indexOf(v), after); len(scheduled) > 0 {
 		earlier := after.afterPublishing(dueBy(v, last, scheduled))
 		then := d.newComparison(ctx, v, c, earlier, earlier.afterPublishing(scheduled))
-		if err := then.check(); err != nil {
+		if err := then.check(deadline); err != nil {
 			return nil, nil, err
 		}
 		warnings = append(warnings, then.warnings...)
 	}
 	return guardOf(v.Revision(), c, now), warnings, nil
+}
+
+// deadline returns when a check must end. It leaves half of the request's time for the write.
+func (d *dependantsChecker) deadline(ctx context.Context, limit time.Duration) time.Time {
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/2)
+	}
+	return d.service.clock.Now().Add(limit)
 }
 
 func (c *change) deletesArea(area string) bool {
@@ -172,7 +191,7 @@ func (c *change) deletesArea(area string) bool {
 
 // checkOps is Check for a dry run. It returns the warnings.
 func (d *dependantsChecker) checkOps(ctx context.Context, v *state.View, ops ...table.Op) ([]string, error) {
-	_, warnings, err := d.checkChange(ctx, v, &change{ops: ops, budget: checkBudget})
+	_, warnings, err := d.checkChange(ctx, v, &change{ops: ops, timeLimit: maxCheckTime})
 	return warnings, err
 }
 
@@ -287,23 +306,20 @@ func (s *snapshot) afterPublishing(items []api.Address) *snapshot {
 type callerAccess struct {
 	allows   func(auth.Demand) bool
 	supplied map[string]bool // by hash
-
-	// unattended is set for the publication of scheduled releases. The node may read everything, but the
-	// authors of those releases see the outcome, so it uses no permission.
-	unattended bool
 }
 
 func newCallerAccess(ctx context.Context, authorizer auth.Authorizer, c *change) *callerAccess {
-	access := &callerAccess{
-		supplied:   c.suppliedContents(),
-		unattended: slices.ContainsFunc(c.ops, func(o table.Op) bool { return o.Verb == table.DoFire }),
-	}
+	access := &callerAccess{supplied: c.suppliedContents()}
+
+	// The node that publishes scheduled releases may read everything. Their authors see the outcome, so it uses no permission.
+	isScheduled := slices.ContainsFunc(c.ops, func(o table.Op) bool { return o.Verb == table.DoFire })
+	usesPermissions := !isScheduled || auth.AllowsAll(authorizer)
 
 	decided := map[auth.Demand]bool{}
 	access.allows = func(need auth.Demand) bool {
 		allowed, known := decided[need]
 		if !known {
-			allowed = !access.unattended && authorizer.Allow(ctx, auth.FromContext(ctx), need.Action, need.Resource) == nil
+			allowed = usesPermissions && authorizer.Allow(ctx, auth.FromContext(ctx), need.Action, need.Resource) == nil
 			decided[need] = allowed
 		}
 		return allowed
@@ -311,8 +327,12 @@ func newCallerAccess(ctx context.Context, authorizer auth.Authorizer, c *change)
 	return access
 }
 
-// knows reports whether the caller has supplied a secret content, or may read it.
+// knows reports whether a check may use a content. It may not use a secret that the caller has not supplied and may
+// not read, since whether a change is accepted would confirm a guess.
 func (c *callerAccess) knows(p *selection) bool {
+	if !p.content.Secret {
+		return true
+	}
 	return c.supplied[p.content.Hash] || c.allows(auth.Demand{Action: auth.Read, Resource: api.SecretResource(p.address)})
 }
 
@@ -326,10 +346,6 @@ func (c *callerAccess) maySee(p *selection) bool {
 
 func (c *callerAccess) mayRead(a api.Address) bool {
 	return !slices.ContainsFunc(api.GetItem.Needs(&api.ItemRequest{Address: a}), func(need auth.Demand) bool { return !c.allows(need) })
-}
-
-func (c *callerAccess) maySetSchema(a api.Address) bool {
-	return c.allows(auth.Demand{Action: auth.Admin, Resource: api.Resource(a.Area, a.Group, a.Key)})
 }
 
 func comparePaths(a, b api.Address) int { return strings.Compare(a.Path(), b.Path()) }

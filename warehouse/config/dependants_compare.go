@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
-	"strings"
+	"time"
 
 	"nekoq/services/errs"
 	"nekoq/services/state"
@@ -16,34 +15,8 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// budget is the time that some work may still take, in estimated nanoseconds. Unlike a clock, an estimate gives
-// the same result on a loaded node.
-type budget int
-
-// errOverBudget means that a value was not checked.
-var errOverBudget = errors.New("config: the budget of the check is spent")
-
-func (b *budget) spend(cost int) error {
-	if cost > int(*b) {
-		return errOverBudget
-	}
-	*b -= budget(cost)
-	return nil
-}
-
-const (
-	checkBudget = 1_000_000_000   // well within a client's default timeout
-	retryBudget = checkBudget / 5 // short enough to fit between concurrent changes
-
-	lookupCost       = 100
-	resolveCost      = 20_000
-	followCost       = 2_000
-	resolvedByteCost = 4
-	maskedByteCost   = 100
-)
-
-// comparison checks that no value with references is in a worse condition after a change than before it, for
-// any area and any combination of canary releases.
+// comparison checks that no value with references is in a worse condition after a change than before it. It looks
+// at the released value of each area, and at the value for the clients of each canary release alone.
 type comparison struct {
 	ctx           context.Context
 	checker       *dependantsChecker
@@ -59,13 +32,9 @@ type comparison struct {
 	changedAreas   map[string]bool       // those, the moved ones, and those with a changed item
 	unstoredAreas  map[itemName][]string // of the items that only the snapshots have
 
-	families  map[itemName]*family
-	audiences map[string][]audience // by the canaries that they divide
-
-	budget    *budget
-	unchecked map[itemName]bool // for lack of budget
-	warnings  []string
-	warned    map[api.Address]bool
+	families map[itemName]*family
+	warnings []string
+	warned   map[warningKey]bool
 }
 
 func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, req *change, before, after *snapshot) *comparison {
@@ -79,10 +48,7 @@ func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, re
 		changedAreas:   map[string]bool{},
 		unstoredAreas:  map[itemName][]string{},
 		families:       map[itemName]*family{},
-		audiences:      map[string][]audience{},
-		budget:         &req.budget,
-		unchecked:      map[itemName]bool{},
-		warned:         map[api.Address]bool{},
+		warned:         map[warningKey]bool{},
 	}
 
 	for a, row := range after.Rows {
@@ -142,71 +108,73 @@ func (r rejectedItems) Error() string {
 	return fmt.Sprintf("caused by %d of the changed items", len(r))
 }
 
-func (c *comparison) spend(cost int) error {
-	if err := c.ctx.Err(); err != nil {
-		return errs.From(err)
-	}
-	return c.budget.spend(cost)
-}
+// errTimeIsUp ends a check that has reached its deadline.
+var errTimeIsUp = errors.New("config: the time for the check is up")
 
-// pendingCheck is a dependant with some of the areas in which it must be checked.
-type pendingCheck struct {
-	name   itemName
-	inputs *inputs
-	areas  []string
-}
-
-// check looks at every dependant in the areas of the change before it looks at those below, since the budget may end.
-func (c *comparison) check() error {
+// check returns the rejection of the change, if any, and collects its warnings.
+func (c *comparison) check(deadline time.Time) error {
 	if len(c.changedAreas) == 0 {
 		return nil
 	}
 
-	var later []pendingCheck
-	for _, name := range c.dependants() {
-		in, err := c.inputsOf(name)
-		if errors.Is(err, errOverBudget) {
-			c.unchecked[name] = true
-			continue
-		}
-		if err != nil {
-			return err
-		}
-
-		var first, others []string
-		for _, area := range in.areas(c.moved) {
-			if c.changedAreas[area] {
-				first = append(first, area)
-			} else {
-				others = append(others, area)
-			}
-		}
-		if err := c.checkPending(pendingCheck{name, in, first}); err != nil {
-			return err
-		}
-		later = append(later, pendingCheck{name, in, others})
+	err := c.checkDependants(deadline)
+	if errors.Is(err, errTimeIsUp) {
+		c.warnOfTimeLimit()
+		err = c.checkOwnContents()
 	}
-
-	for _, pending := range later {
-		if err := c.checkPending(pending); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
-	c.warnOfUnchecked()
 	c.warnOfFilters()
 	return nil
 }
 
-func (c *comparison) checkPending(p pendingCheck) error {
-	err := c.checkName(p.name, p.inputs, p.areas)
-	if errors.Is(err, errOverBudget) {
-		c.unchecked[p.name] = true
-		return nil
+// checkDependants looks at every dependant in the areas of the change before it looks at other areas, since the
+// time may not suffice for all.
+func (c *comparison) checkDependants(deadline time.Time) error {
+	dependants := c.dependants()
+	for _, inChangedArea := range []bool{true, false} {
+		for _, name := range dependants {
+			if err := c.checkTime(deadline); err != nil {
+				return err
+			}
+
+			in := c.inputsOf(name)
+			areas := slices.DeleteFunc(in.areas(c.moved), func(area string) bool { return c.changedAreas[area] != inChangedArea })
+			err := c.checkName(name, in, areas, deadline)
+			if isInvalid(err) {
+				return errs.From(err).Wrap(c.changedAmong(in))
+			}
+			if err != nil {
+				return err
+			}
+		}
 	}
-	if isInvalid(err) {
-		return errs.From(err).Wrap(c.changedAmong(p.inputs))
+	return nil
+}
+
+// checkOwnContents checks the releases that the change itself publishes. In a transaction, nothing else validates them.
+func (c *comparison) checkOwnContents() error {
+	for _, a := range slices.SortedFunc(maps.Keys(c.changed), comparePaths) {
+		err := c.checkValue(nameOf(a), reader{area: a.Area})
+		if isInvalid(err) {
+			return errs.From(err).Wrap(rejectedItems{a})
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
+}
+
+func (c *comparison) checkTime(deadline time.Time) error {
+	if err := c.ctx.Err(); err != nil {
+		return errs.From(err)
+	}
+	if c.checker.service.clock.Now().After(deadline) {
+		return errTimeIsUp
+	}
+	return nil
 }
 
 func (c *comparison) changedAmong(in *inputs) rejectedItems {
@@ -214,19 +182,13 @@ func (c *comparison) changedAmong(in *inputs) rejectedItems {
 	return slices.DeleteFunc(all, func(a api.Address) bool { return !in.names[nameOf(a)] })
 }
 
-func (c *comparison) checkName(name itemName, in *inputs, areas []string) error {
+func (c *comparison) checkName(name itemName, in *inputs, areas []string, deadline time.Time) error {
 	for _, area := range areas {
-		if err := c.spend(lookupCost * len(in.families)); err != nil {
-			return err
-		}
-		canaries := in.canaries(slices.Concat(c.levelsBefore(area), c.after.levels(area)))
-		audiences, err := c.audiencesOf(canaries)
-		if err != nil {
-			return err
-		}
-
-		for _, audience := range audiences {
-			if err := c.checkValue(name, reader{area: area, canaries: audience.among(canaries)}); err != nil {
+		for _, audience := range in.audiences(slices.Concat(c.levelsBefore(area), c.after.levels(area))) {
+			if err := c.checkTime(deadline); err != nil {
+				return err
+			}
+			if err := c.checkValue(name, reader{area: area, audience: audience}); err != nil {
 				return err
 			}
 		}
@@ -244,62 +206,60 @@ func (c *comparison) levelsBefore(area string) []string {
 	return nil
 }
 
-func (c *comparison) audiencesOf(canaries []canary) ([]audience, error) {
-	var key strings.Builder
-	for _, g := range canaries {
-		fmt.Fprintf(&key, "%s %d\n", g.salt, g.Revision)
-	}
-	if err := c.spend(key.Len()); err != nil {
-		return nil, err
-	}
-
-	audiences, known := c.audiences[key.String()]
-	if known {
-		return audiences, nil
-	}
-	if err := c.spend(audiencesCost(canaries)); err != nil {
-		return nil, err
-	}
-	audiences = audiencesOf(canaries)
-	c.audiences[key.String()] = audiences
-	return audiences, nil
-}
-
-// reader stands for the clients of one area that the same canary releases select.
+// reader stands for the clients that get the same values.
 type reader struct {
 	area     string
-	canaries map[*api.Gray]bool
+	audience audience
 }
 
 // checkValue checks the value that a reader gets for a name.
 func (c *comparison) checkValue(name itemName, r reader) error {
-	after, err := c.judge(c.after, c.after.levels, name, r, c.budget)
-	if err != nil || (after.condition == valid && len(after.missing) == 0) {
+	after, err := c.judge(c.after, c.after.levels, name, r)
+	if err != nil {
 		return err
 	}
+	if after.lacksSecret {
+		c.warnOfSkipped(after, r)
+		if !c.bringsSyntaxError(after, r) {
+			after.finding = finding{}
+		}
+	}
+	if after.condition == valid && len(after.missing) == 0 {
+		return nil
+	}
 
-	// What has been found must be decided, even beyond the budget.
-	spare := budget(math.MaxInt)
-	before, err := c.judge(c.before, c.levelsBeforeFor(r), name, r, &spare)
-	*c.budget -= math.MaxInt - spare
+	before, err := c.judge(c.before, c.levelsBeforeFor(r), name, r)
 	if err != nil {
 		return err
 	}
 
 	isNew := c.isNew(&after.selection)
-	isAsWritten := isNew && after.address.Area == r.area && after.viaCanary == nil
+	isAsWritten := c.isAsWritten(after, r)
 	if after.condition <= tolerated(before, isNew, isAsWritten) {
 		if !isNew && !before.absent {
 			c.warnOfMissing(before, after, r)
 		}
-		c.warnOfStandIn(after, r)
+		if before.lacksSecret && after.condition != valid { // with its secret, it may have been valid
+			c.warnOfSkipped(after, r)
+		}
 		return nil
 	}
 	if c.forced {
-		c.warnOf(after.address, "this change makes "+c.describeBreak(after, r))
+		c.warnOf(after.address, brokenWarning, "this change makes "+c.describeBreak(after, r))
 		return nil
 	}
 	return c.rejection(after, r, isAsWritten)
+}
+
+// isAsWritten reports whether the change publishes a value's own content, and its author has aimed at this reader.
+func (c *comparison) isAsWritten(v *verdict, r reader) bool {
+	return c.isNew(&v.selection) && v.address.Area == r.area && v.viaCanary == nil
+}
+
+// bringsSyntaxError reports whether a value cannot be parsed, and the change itself supplies its content. A publish rejects
+// such a content even if it refers to a secret that the caller may not read, and so must a transaction.
+func (c *comparison) bringsSyntaxError(v *verdict, r reader) bool {
+	return v.condition == malformed && c.isAsWritten(v, r) && c.caller.supplied[v.content.Hash]
 }
 
 // levelsBeforeFor applies levelsBefore only to the reader's own area. A reference to a new area was unresolved.
@@ -316,19 +276,19 @@ func (c *comparison) levelsBeforeFor(r reader) func(string) []string {
 type verdict struct {
 	finding
 	selection
-	absent     bool
-	unresolved bool       // the finding is about its references, and quotes nothing
-	viaCanary  *selection // a canary release that it refers to; the changed one, if any
-	viaNew     bool       // it refers to a content that the change starts to serve
-	hasSecret  bool
-	isMasked   bool     // the finding is about the stand-in of a secret
-	missing    []string // its references to items that do not exist
+	absent      bool
+	unresolved  bool       // the finding is about its references, and quotes nothing
+	viaCanary   *selection // a canary release that it refers to; the changed one, if any
+	viaNew      bool       // it refers to a content that the change starts to serve
+	hasSecret   bool
+	lacksSecret bool     // it has a secret that the caller does not know, whose reference was left in the text
+	missing     []string // its references to items that do not exist
 
 	unescaped func() (api.Reference, bool) // see resolver.unescapedReference
 }
 
 // tolerated returns the worst condition that a change may leave. isNew means that the change publishes the
-// dependant's own content, and isAsWritten that this is also the value that its author has aimed at.
+// dependant's own content.
 func tolerated(before *verdict, isNew, isAsWritten bool) condition {
 	switch {
 	case before.absent, isAsWritten:
@@ -339,43 +299,39 @@ func tolerated(before *verdict, isNew, isAsWritten bool) condition {
 	return before.condition
 }
 
-// resolverOf returns a resolver for what a reader gets in a snapshot. It masks the secrets that the caller does not know.
+// resolverOf returns a resolver for what a reader gets in a snapshot.
 func (c *comparison) resolverOf(s *snapshot, levels func(string) []string, r reader) *resolver {
 	res := c.checker.service.newResolver(c.ctx, c.view, nil /* client */)
 	res.view = s
 	res.item = s.Item
 	res.areaLevels = levels
-	res.isSelected = func(_ *table.Row, g *api.Gray) bool { return r.canaries[g] }
-	res.isMasked = func(target *selection) bool {
-		return target.content.Secret && !res.measureOnly && !c.caller.knows(target)
-	}
+	res.isSelected = func(row *table.Row, g *api.Gray) bool { return r.audience != "" && r.audience == audienceOf(row, g) }
+	res.mayFollow = c.caller.knows
 	return res
 }
 
 // judge resolves and validates the value that a reader gets in a snapshot.
-func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemName, r reader, b *budget) (*verdict, error) {
+func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemName, r reader) (*verdict, error) {
 	res := c.resolverOf(s, levels, r)
 	defer res.scratch.Release()
 
 	p, found := res.selectNearest(r.area, name.group, name.key)
 	v := &verdict{selection: p, absent: !found, hasSecret: p.content.Secret}
 	if !found || !p.content.Refs {
-		return v, b.spend(lookupCost) // a content without references was validated when it was written
+		return v, nil // a content without references was validated when it was written
 	}
-	if err := b.spend(resolveCost); err != nil {
-		return nil, err
+	if !c.caller.knows(&p) {
+		v.lacksSecret = true
+		return v, nil
 	}
 
-	maskedBytes := 0
-	res.measureOnly = p.content.Type == api.Text && res.schemaOf(p.address) == nil // any text is valid
+	schema := res.schemaOf(p.address)
+	res.measureOnly = p.content.Type == api.Text && schema == nil // any text is valid
 	res.mayFollow = func(target *selection) bool {
 		c.noteInput(v, target)
-		if res.isMasked(target) {
-			maskedBytes += max(target.content.Size, 1)
-		}
-		return true
+		return c.caller.knows(target)
 	}
-	resolved, problems, err := res.resolve(r.area, &p)
+	content, problems, err := res.resolve(r.area, &p)
 	if errors.Is(err, errUndecryptable) {
 		v.setUnresolved("a secret cannot be decrypted")
 		return v, nil
@@ -383,31 +339,13 @@ func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemN
 	if err != nil {
 		return nil, err
 	}
-	*b -= budget(followCost*len(res.loadedHashes) + resolvedByteCost*len(resolved) + maskedByteCost*maskedBytes + res.size/8)
 
-	v.isMasked = maskedBytes > 0
 	v.noteProblems(problems)
 	if v.unresolved || res.measureOnly {
 		return v, nil
 	}
 
-	value := &resolvedValue{typ: p.content.Type, content: resolved, schema: c.schemaFor(res, &p)}
-	if value.schema != nil && v.isMasked {
-		other := c.resolverOf(s, levels, r)
-		defer other.scratch.Release()
-		other.masker.isVariant = true
-		if value.variant, _, err = other.resolve(r.area, &p); err != nil {
-			return nil, err
-		}
-	}
-
-	v.finding, err = c.checker.findings.grade(c.ctx, value, func(cost int) error {
-		if c.isNew(&p) && p.address.Area == r.area { // in a transaction, this is its only validation
-			*b -= budget(cost)
-			return nil
-		}
-		return b.spend(cost)
-	})
+	v.finding, err = c.checker.findings.grade(c.ctx, &resolvedValue{typ: p.content.Type, content: content, schema: schema})
 	if v.condition == mismatched && len(v.missing) > 0 {
 		v.condition = incomplete
 	}
@@ -415,19 +353,12 @@ func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemN
 	return v, err
 }
 
-// schemaFor returns the schema of a dependant, unless it is a secret that the caller could probe with a schema.
-func (c *comparison) schemaFor(res *resolver, p *selection) jsonSchema {
-	if p.content.Secret && !c.caller.knows(p) && c.caller.maySetSchema(p.address) {
-		return nil
-	}
-	return res.schemaOf(p.address)
-}
-
 // noteInput records that a value is made of target.
 func (c *comparison) noteInput(v *verdict, target *selection) {
 	isNew := c.isNew(target)
 	v.viaNew = v.viaNew || isNew
 	v.hasSecret = v.hasSecret || target.content.Secret
+	v.lacksSecret = v.lacksSecret || !c.caller.knows(target)
 	if target.canary != "" && (v.viaCanary == nil || isNew) {
 		v.viaCanary = target
 	}

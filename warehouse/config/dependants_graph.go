@@ -1,114 +1,13 @@
 package config
 
 import (
-	"cmp"
+	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
-	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
-
-// itemName is a group and a key. Which item it means depends on the reader's area.
-type itemName struct{ group, key string }
-
-func nameOf(a api.Address) itemName { return itemName{a.Group, a.Key} }
-
-func (n itemName) bucket() table.Bucket { return table.BucketOf(n.group, n.key) }
-
-func sortedNames(set map[itemName]bool) []itemName {
-	return slices.SortedFunc(maps.Keys(set), func(a, b itemName) int {
-		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.key, b.key))
-	})
-}
-
-// references are those of one content.
-type references struct {
-	names []itemName
-	areas []string // those that they name
-}
-
-func parseReferences(c *api.Content, b []byte) (refs references) {
-	seen := map[itemName]bool{}
-	areas := map[string]bool{}
-	for ref, ok := nextReference(c, b, 0); ok; ref, ok = nextReference(c, b, ref.End) {
-		if ref.Escaped {
-			continue
-		}
-		if ref.Area != "" && !areas[ref.Area] {
-			areas[ref.Area] = true
-			refs.areas = append(refs.areas, ref.Area)
-		}
-		if name := (itemName{ref.Group, ref.Key}); !seen[name] {
-			seen[name] = true
-			refs.names = append(refs.names, name)
-		}
-	}
-	return refs
-}
-
-// maxCachedReferenceBytes limits a referenceCache, which starts over when it is full.
-const maxCachedReferenceBytes = 32 << 20
-
-// referenceCache remembers the references of contents. They cannot be part of the state's index, because a
-// secret must be decrypted to find them.
-type referenceCache struct {
-	mu        sync.Mutex
-	byContent map[api.Content]references
-	bytes     int
-}
-
-func (c *referenceCache) get(content api.Content) (references, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	refs, ok := c.byContent[content]
-	return refs, ok
-}
-
-func (c *referenceCache) put(content api.Content, refs references) {
-	const entryOverhead, nameOverhead = 128, 40
-	size := entryOverhead
-	for _, name := range refs.names {
-		size += nameOverhead + len(name.group) + len(name.key)
-	}
-	for _, area := range refs.areas {
-		size += nameOverhead + len(area)
-	}
-	if size > maxCachedReferenceBytes {
-		return
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.byContent == nil || c.bytes+size > maxCachedReferenceBytes {
-		c.byContent = map[api.Content]references{}
-		c.bytes = 0
-	}
-	c.byContent[content] = refs
-	c.bytes += size
-}
-
-// referencesIn returns the references of a stored content. A secret that cannot be decrypted has none, because no
-// client gets it.
-func (d *dependantsChecker) referencesIn(r state.Reader, a api.Address, content *api.Content, key []byte) references {
-	if !content.Refs {
-		return references{}
-	}
-	if refs, cached := d.references.get(*content); cached {
-		return refs
-	}
-
-	stored, _ := table.Content(r, key)
-	plain, err := decryptContent(d.service.keys, a, content, stored)
-	if err != nil {
-		return references{}
-	}
-	refs := parseReferences(content, plain)
-	d.references.put(*content, refs)
-	return refs
-}
 
 // referencesOf returns the references of each content that an item serves in a snapshot.
 func (c *comparison) referencesOf(s *snapshot, row *table.Row) (all []references) {
@@ -124,29 +23,27 @@ func (c *comparison) referencesOf(s *snapshot, row *table.Row) (all []references
 	return all
 }
 
-// referrers iterates over the items that have references after the change.
-func (c *comparison) referrers(yield func(*table.Row) bool) {
-	for row := range indexOf(c.view).Referrers {
-		if c.after.Rows[row.Address] == nil && !yield(row) {
-			return
-		}
+// referrersOf returns the items that may refer to one of the targets after the change.
+func (c *comparison) referrersOf(targets []table.Target) map[api.Address]*table.Row {
+	rows := c.checker.referrers(c.view).Of(targets)
+	maps.Copy(rows, c.after.Rows) // the index has them as they were before
+	return rows
+}
+
+// areaTargets returns the areas that the change creates or deletes.
+func (c *comparison) areaTargets() (targets []table.Target) {
+	for area := range c.addedOrRemoved {
+		targets = append(targets, table.Target{Area: area})
 	}
-	for _, row := range c.after.Rows {
-		if row.IsReferrer() && !yield(row) {
-			return
-		}
-	}
+	return targets
 }
 
 // dependants returns the names with references whose value the change may alter, directly or through others.
-// Those of the changed items come first.
 func (c *comparison) dependants() []itemName {
-	changed := map[itemName]bool{}
+	affected := map[itemName]bool{}
 	for a := range c.changed {
-		changed[nameOf(a)] = true
+		affected[nameOf(a)] = true
 	}
-
-	affected := maps.Clone(changed)
 	for area := range c.swappedAncestors() {
 		indexOf(c.view).AscendIn(area, "", "", func(_ string, row *table.Row) bool {
 			affected[nameOf(row.Address)] = true
@@ -154,31 +51,47 @@ func (c *comparison) dependants() []itemName {
 		})
 	}
 
-	// Each round adds at least one level. What lies deeper than the limit is invalid with or without the change.
 	found := map[itemName]bool{}
-	for range api.MaxRefDepth + 1 {
-		known := len(affected)
-		for row := range c.referrers {
-			name := nameOf(row.Address)
-			if affected[name] || c.refersTo(row, affected) {
-				found[name] = true
-				affected[name] = true
-			}
-		}
-		if len(affected) == known {
-			break
+	targets := c.areaTargets()
+	for name := range affected {
+		targets = append(targets, name.target())
+		if slices.ContainsFunc(c.rowsAfter(name), (*table.Row).IsReferrer) {
+			found[name] = true
 		}
 	}
 
-	var own, others []itemName
-	for _, name := range sortedNames(found) {
-		if changed[name] {
-			own = append(own, name)
-		} else {
-			others = append(others, name)
+	// Each round adds at least one level. What lies deeper than the limit is invalid with or without the change.
+	for depth := 0; depth <= api.MaxRefDepth && len(targets) > 0; depth++ {
+		candidates := c.referrersOf(targets)
+		targets = nil
+		for a, row := range candidates {
+			if name := nameOf(a); !affected[name] && c.refersTo(row, affected) {
+				found[name] = true
+				affected[name] = true
+				targets = append(targets, name.target())
+			}
 		}
 	}
-	return append(own, others...)
+	return sortedNames(found)
+}
+
+// areasWith returns the areas that have an item of a name, before or after the change.
+func (c *comparison) areasWith(name itemName) []string {
+	areas := slices.Clone(c.unstoredAreas[name])
+	for row := range indexOf(c.view).Named(name.group, name.key) {
+		areas = append(areas, row.Area)
+	}
+	return areas
+}
+
+// rowsAfter returns the items of a name in all areas after the change.
+func (c *comparison) rowsAfter(name itemName) (rows []*table.Row) {
+	for _, area := range c.areasWith(name) {
+		if row, exists := c.after.Item(name.in(area)); exists {
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 // swappedAncestors returns the areas that a moved area inherits from in another way than before.
@@ -210,13 +123,26 @@ func (c *comparison) refersTo(row *table.Row, names map[itemName]bool) bool {
 	return false
 }
 
+// audience identifies the clients of a canary release. It is empty for the clients that no canary selects.
+type audience string
+
+// audienceOf is the same for canaries with the same rule, because no client gets one without the other. That is how
+// an item and its dependant are tried together. A percentage selects other clients for each canary.
+func audienceOf(row *table.Row, g *api.Gray) audience {
+	rule := fmt.Sprintf("%q %q", g.Rule.IPs, g.Rule.Labels)
+	if g.Rule.Percent != 0 && g.Rule.Percent < 100 {
+		rule += fmt.Sprintf(" %v of %s/%s", g.Rule.Percent, row.Path(), g.Name)
+	}
+	return audience(rule)
+}
+
 // family describes the items of one name, in all areas, before and after the change.
 type family struct {
 	refersTo      map[itemName]bool
-	namedAreas    []string            // those that references name
-	areas         []string            // those with an item
-	affectedAreas []string            // those of them that inherit from an area with a change
-	canaries      map[string][]canary // by area
+	namedAreas    []string              // those that references name
+	areas         []string              // those with an item
+	affectedAreas []string              // those of them that inherit from an area with a change
+	canaries      map[string][]audience // by area
 }
 
 func (c *comparison) familyOf(name itemName) *family {
@@ -224,18 +150,14 @@ func (c *comparison) familyOf(name itemName) *family {
 		return f
 	}
 
-	areas := slices.Clone(c.unstoredAreas[name])
-	for row := range indexOf(c.view).Named(name.group, name.key) {
-		areas = append(areas, row.Area)
-	}
-
-	f := &family{refersTo: map[itemName]bool{}, areas: areas, canaries: map[string][]canary{}}
+	areas := c.areasWith(name)
+	f := &family{refersTo: map[itemName]bool{}, areas: areas, canaries: map[string][]audience{}}
 	for _, area := range areas {
 		if c.isAffected(area) {
 			f.affectedAreas = append(f.affectedAreas, area)
 		}
 
-		a := api.Address{Area: area, Group: name.group, Key: name.key}
+		a := name.in(area)
 		old, existed := c.before.Item(a)
 		if existed {
 			f.add(old, c.referencesOf(c.before, old))
@@ -256,8 +178,7 @@ func (f *family) add(row *table.Row, all []references) {
 		}
 	}
 	for i := range row.Gray {
-		g := &row.Gray[i]
-		f.canaries[row.Area] = append(f.canaries[row.Area], canary{Gray: g, salt: row.Path() + "/" + g.Name})
+		f.canaries[row.Area] = append(f.canaries[row.Area], audienceOf(row, &row.Gray[i]))
 	}
 }
 
@@ -274,14 +195,10 @@ type inputs struct {
 }
 
 // inputsOf follows the references of a name.
-func (c *comparison) inputsOf(name itemName) (*inputs, error) {
+func (c *comparison) inputsOf(name itemName) *inputs {
 	in := &inputs{names: map[itemName]bool{name: true}}
 	for queue := []itemName{name}; len(queue) > 0; queue = queue[1:] {
 		f := c.familyOf(queue[0])
-		if err := c.spend(lookupCost * (1 + len(f.refersTo) + len(f.areas))); err != nil {
-			return nil, err
-		}
-
 		in.families = append(in.families, f)
 		in.pinned = in.pinned || len(f.namedAreas) > 0
 		for _, next := range sortedNames(f.refersTo) {
@@ -291,7 +208,7 @@ func (c *comparison) inputsOf(name itemName) (*inputs, error) {
 			}
 		}
 	}
-	return in, nil
+	return in
 }
 
 // areas returns the areas in which the value must be checked. Any other area has the value of one of them, or
@@ -309,17 +226,17 @@ func (in *inputs) areas(moved []string) []string {
 	return slices.Compact(areas)
 }
 
-// canaries returns the canary releases that can contribute to the value in an area with the given levels.
-func (in *inputs) canaries(levels []string) (all []canary) {
-	levels = slices.Compact(slices.Sorted(slices.Values(levels)))
+// audiences returns the clients without a canary, and those of each canary that can contribute to the value in an
+// area with the given levels.
+func (in *inputs) audiences(levels []string) []audience {
+	all := []audience{""}
 	for _, f := range in.families {
-		areas := levels
-		if in.pinned {
-			areas = slices.Sorted(maps.Keys(f.canaries))
-		}
-		for _, area := range areas {
-			all = append(all, f.canaries[area]...)
+		for area, canaries := range f.canaries {
+			if in.pinned || slices.Contains(levels, area) {
+				all = append(all, canaries...)
+			}
 		}
 	}
-	return all
+	slices.Sort(all)
+	return slices.Compact(all)
 }

@@ -98,28 +98,42 @@ func (c *comparison) escapingAdvice(v *verdict) string {
 	if !found {
 		return ""
 	}
-	if v.content.Secret && !c.caller.knows(&v.selection) {
-		ref = api.Reference{Group: "group", Key: "key"}
-	}
 	return "; " + adviseFilter(ref)
 }
 
-// warnOf adds a warning, unless the item has one.
-func (c *comparison) warnOf(a api.Address, warning string) {
-	if c.warned[a] {
+// warningKind tells the warnings about one dependant apart, so that a lesser one does not hide that it breaks.
+type warningKind int
+
+const (
+	brokenWarning warningKind = iota
+	missingWarning
+	skippedWarning
+)
+
+type warningKey struct {
+	dependant api.Address
+	kind      warningKind
+}
+
+// warnOf adds a warning, unless the item has one of that kind.
+func (c *comparison) warnOf(a api.Address, kind warningKind, warning string) {
+	key := warningKey{a, kind}
+	if c.warned[key] {
 		return
 	}
-	c.warned[a] = true
+	c.warned[key] = true
 	c.warn(warning)
 }
+
+const moreWarnings = "further warnings are left out"
 
 func (c *comparison) warn(warning string) {
 	switch {
 	case slices.Contains(c.warnings, warning):
 	case len(c.warnings) < maxProblems:
 		c.warnings = append(c.warnings, warning)
-	case len(c.warnings) == maxProblems:
-		c.warnings = append(c.warnings, "further warnings are left out")
+	case !slices.Contains(c.warnings, moreWarnings):
+		c.warnings = append(c.warnings, moreWarnings)
 	}
 }
 
@@ -137,29 +151,23 @@ func (c *comparison) warnOfMissing(before, after *verdict, r reader) {
 			what = strings.Join(lost, ", ")
 		}
 	}
-	c.warnOf(after.address, "this change leaves "+what+" unresolved in "+dependant+", so clients get the reference as text")
+	c.warnOf(after.address, missingWarning, "this change leaves "+what+" unresolved in "+dependant+", so clients get the reference as text")
 }
 
-// warnOfStandIn warns of a value that was tolerated as unparsable, although only a stand-in may have made it so.
-func (c *comparison) warnOfStandIn(v *verdict, r reader) {
-	if !v.isMasked || v.condition != malformed || v.unresolved {
-		return
-	}
-
+// warnOfSkipped warns of a value that was not checked because of a secret.
+func (c *comparison) warnOfSkipped(v *verdict, r reader) {
 	dependant := unreadableDependant
 	if c.mayName(v, r) {
 		dependant = "the dependant " + v.address.Path() + " " + c.whereOf(v, r)
 	}
-	c.warnOf(v.address, "this change could not be checked against "+dependant+
-		", which has a secret that you may not read; ask a user who may read it to validate that item")
+	c.warnOf(v.address, skippedWarning, "this change was not checked against "+dependant+
+		", because its value has a secret that you may not read; ask a user who may read the secret to validate that item")
 }
 
-func (c *comparison) warnOfUnchecked() {
-	if len(c.unchecked) > 0 {
-		c.warnings = append(c.warnings, fmt.Sprintf(
-			"%d of the items that depend on this change were not checked in full, because that would take too long; "+
-				"validate those that matter", len(c.unchecked)))
-	}
+// warnOfTimeLimit puts its warning first, where no others can crowd it out.
+func (c *comparison) warnOfTimeLimit() {
+	c.warnings = slices.Insert(c.warnings, 0,
+		"some of the items that depend on this change were not checked, because that would take too long; validate those that matter")
 }
 
 // warnOfFilters warns of mistyped filters in the contents that the change starts to serve.

@@ -154,77 +154,89 @@ func TestTheFilterStaysTextInOlderContents(t *testing.T) {
 	})
 }
 
-// It runs in real time, because a schema needs a child process.
-func TestAnUnreadableSecretHidesNoBreak(t *testing.T) {
-	c := startCentre(t)
-	operator := c.as("operator")
-	require.NoError(t, c.trySecret(password, withQuote))
-	require.ErrorContains(t, operator.try(database, quotedPassword), "not valid json")
-
-	require.NoError(t, c.trySecret(password, "good"))
-	c.publish(maximum, "10")
-	c.publish(database, `{"password": "${mysql/password}", "max": ${shop/_max}}`)
-	schema := `{"properties": {"password": {"const": "good"}, "max": {"maximum": 100}}}`
-	require.NoError(t, errorOf(c.Settings(c.ctx, api.SettingsRequest{Address: database, Schema: &schema})))
-
-	require.NoError(t, operator.try(maximum, "20"))
-	require.ErrorContains(t, operator.try(maximum, "5000"), "does not match the item's schema")
-	require.ErrorContains(t, operator.try(maximum, "many"), "not valid json")
-}
-
-func TestASchemaRevealsNoBooleanSecret(t *testing.T) {
-	c := startCentre(t)
-	require.NoError(t, c.trySecret(password, "false"))
-	c.publish(maximum, "1")
-	c.publish(database, `{"secret": ${mysql/password}, "guess": ${shop/_max}}`)
-	schema := `{"if": {"properties": {"guess": {"const": 2}}}, "then": {"properties": {"secret": {"const": true}}}}`
-	require.NoError(t, errorOf(c.Settings(c.ctx, api.SettingsRequest{Address: database, Schema: &schema})))
-
-	require.ErrorContains(t, c.try(maximum, "2"), "does not match the item's schema")
-	require.NoError(t, c.as("operator").try(maximum, "2"))
-}
-
-func TestACheckThatIsTooLargeOnlyWarns(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		c := startCentre(t)
-		c.publish(password, "first")
-		c.publish(api.Address{Area: "default", Group: "shop", Key: "text"}, "${mysql/password}")
-		c.publish(api.Address{Area: "default", Group: "shop", Key: "db.yaml"}, "password: ${mysql/password}")
-
-		large := api.PublishRequest{Address: password, Bytes: []byte(strings.Repeat("x", 3<<20))}
-		require.Contains(t, c.problemsOf(c.Publish(c.ctx, large)), "1 of the items that depend on this change were not checked")
-	})
-}
-
-func TestAStandInIsValidWhereItsSecretIs(t *testing.T) {
-	for key, format := range map[string]struct {
-		content string
-		secrets []string
-	}{
-		"db.json": {`[${mysql/password}, "${shop/_max}"]`, []string{"1e5", "-2.50E-7", "0e0", `{"a": 3e+8}`, "false", "null"}},
-		"db.yaml": {`[${mysql/password}, "${shop/_max}"]`, []string{`"\x41\e\U0001F600"`}},
-		"db.toml": {`a = [${mysql/password}, "${shop/_max}"]`, []string{"1_0e5", "0xdead_beef", "0o17", "0b10", "2027-09-30T23:59:00.5Z"}},
+func TestAValueWithAnUnreadableSecretIsSkipped(t *testing.T) {
+	const content = `["${mysql/password}", ${shop/_max}]`
+	for name, prepare := range map[string]func(*centre){
+		"it refers to a secret": func(c *centre) {
+			require.NoError(c.t, c.trySecret(password, "first"))
+			c.publish(database, content)
+		},
+		"it is a secret": func(c *centre) {
+			c.publish(password, "first")
+			require.NoError(c.t, c.trySecret(database, content))
+		},
 	} {
-		virtual.Test(t, func(t *testing.T) {
-			c := startCentre(t)
-			require.NoError(t, c.trySecret(password, "1"))
-			c.publish(api.Address{Area: "default", Group: "shop", Key: key}, format.content)
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := startCentre(t)
+				c.publish(maximum, "1")
+				prepare(c)
+				require.ErrorContains(t, c.try(maximum, "many"), "not valid json")
 
-			for _, secret := range format.secrets {
-				require.NoError(t, c.trySecret(password, secret))
-				require.ErrorContains(t, c.as("operator").try(maximum, withQuote), key, secret)
-			}
+				problems := c.problemsOf(c.Publish(c.as("operator").ctx, api.PublishRequest{Address: maximum, Bytes: []byte("many")}))
+				require.Contains(t, problems, "not checked against the dependant default/shop/db.json")
+				require.NotContains(t, problems, "first")
+				require.Contains(t, c.readProblems(database), "not valid json")
+			})
 		})
 	}
 }
 
-func TestAnUnparsableStandInCausesAWarning(t *testing.T) {
+func TestASkippedValueHidesNoOther(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
-		require.NoError(t, c.trySecret(password, "inf"))
-		c.publish(api.Address{Area: "default", Group: "shop", Key: "db.toml"}, `a = [${mysql/password}, "${shop/_max}"]`)
+		c.publish(password, "first")
+		require.NoError(t, c.trySecret(database, quotedPassword))
 
-		problems := c.problemsOf(c.Publish(c.as("operator").ctx, api.PublishRequest{Address: maximum, Bytes: []byte(withQuote)}))
-		require.Contains(t, problems, "could not be checked against the dependant default/shop/db.toml")
+		problems := c.problemsOf(c.Publish(c.as("dba").ctx, api.PublishRequest{Address: password, Bytes: []byte("second")}))
+		require.Contains(t, problems, "not checked against an item that depends on it")
+		require.NotContains(t, problems, "shop")
+
+		c.publish(asiaDatabase, quotedPassword)
+		require.ErrorContains(t, c.as("dba").try(password, withQuote), "that you may not read")
+	})
+}
+
+// A user who may replace a secret but not read it knows only the new one.
+func TestReplacingAnUnreadableSecret(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		dba := c.as("dba")
+		require.NoError(t, c.trySecret(password, "first"))
+		c.publish(maximum, "1")
+		c.publish(database, `["${mysql/password}", ${shop/_max}]`)
+		require.ErrorContains(t, dba.trySecret(password, withQuote), "would make invalid")
+
+		c.publishUnchecked(maximum, "many")
+		require.NoError(t, dba.trySecret(password, "second"), "the dependant is invalid already")
+	})
+}
+
+func TestAnUnreadableSecretLetsNoSyntaxErrorIntoATransaction(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		require.NoError(t, c.trySecret(password, "first"))
+
+		publish := func(content string) error {
+			step := func(ctx context.Context) error {
+				return errorOf(c.Publish(ctx, api.PublishRequest{Address: database, Bytes: []byte(content)}))
+			}
+			return errorOf(replica.Together(c.as("operator").ctx, c.replica, []func(context.Context) error{step}))
+		}
+		require.ErrorContains(t, publish(quotedPassword+"}"), "not valid json")
+		require.NoError(t, publish(quotedPassword))
+	})
+}
+
+func TestACheckThatTakesTooLongOnlyWarns(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		require.NoError(t, c.trySecret(maximum, "1"))
+		c.publish(password, "first")
+		c.publish(api.Address{Area: "default", Group: "shop", Key: "a"}, "${shop/_max} ${mysql/password}")
+		c.publish(database, quotedPassword)
+
+		change := api.PublishRequest{Address: password, Bytes: []byte(withQuote)}
+		require.Contains(t, c.problemsOf(c.Publish(c.as("slow").ctx, change)), "were not checked, because that would take too long")
 	})
 }

@@ -35,9 +35,14 @@ type centre struct {
 }
 
 // testRules restricts two users: dba to the group mysql, and both dba and operator to what is not secret.
+// The user slow waits six seconds for each decision about a secret.
 type testRules struct{}
 
 func (testRules) Allow(_ context.Context, p auth.Principal, _ auth.Action, r auth.Resource) error {
+	if p.Name == "slow" && r.Kind == "secret" {
+		time.Sleep(6 * time.Second)
+	}
+
 	isRestricted := p.Name == "dba" || p.Name == "operator"
 	isOutsideMySQL := r.Name != "default/mysql/password"
 	if (isRestricted && r.Kind == "secret") || (p.Name == "dba" && isOutsideMySQL) {
@@ -214,6 +219,23 @@ func TestChangesThatBreakADependant(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEachCanaryIsCheckedAlone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "1")
+		c.publish(maximum, "2")
+		c.publish(database, `[${mysql/password}${shop/_max}, 3]`)
+
+		// Only a client of both canaries would get [, 3].
+		require.NoError(t, c.tryCanary(password, "beta", ""))
+		tenth := api.GrayRequest{Address: maximum, Name: "tenth", Rule: &api.Rule{Percent: 10}, Bytes: []byte{}}
+		require.NoError(t, errorOf(c.Gray(c.ctx, tenth)))
+
+		require.ErrorContains(t, c.tryCanary(maximum, "gamma", "x"), "the canary release gamma of default/shop/_max")
+		require.ErrorContains(t, c.tryCanary(maximum, "beta", ""), "not valid json", "the same rule selects the same clients")
+	})
 }
 
 func TestTheFilterEscapesNestedReferences(t *testing.T) {
@@ -407,7 +429,7 @@ func TestARejectionRevealsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		require.NoError(t, c.trySecret(password, "first"))
-		require.NoError(t, c.trySecret(database, quotedPassword))
+		c.publish(database, quotedPassword)
 
 		err := c.as("dba").trySecret(password, withQuote)
 		require.ErrorContains(t, err, "that you may not read")

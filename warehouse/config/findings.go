@@ -41,21 +41,6 @@ type resolvedValue struct {
 	typ     string
 	content []byte
 	schema  jsonSchema
-	variant []byte // if there is a schema and secrets are masked: the content with other stand-ins
-}
-
-// cost estimates the nanoseconds that grading takes.
-func (v *resolvedValue) cost() int {
-	const schemaCall, schemaByte = 300_000, 300
-
-	perByte := 500
-	if v.typ == api.JSON {
-		perByte = 5
-	}
-	if v.schema == nil {
-		return perByte * len(v.content)
-	}
-	return schemaCall + schemaByte*len(v.schema) + (2*perByte+schemaByte)*(len(v.content)+len(v.variant))
 }
 
 func (v *resolvedValue) grade(ctx context.Context) (finding, error) {
@@ -63,11 +48,7 @@ func (v *resolvedValue) grade(ctx context.Context) (finding, error) {
 	err := validateContent(ctx, v.typ, v.content, nil /* schema */)
 	if err == nil && v.schema != nil {
 		f.condition = mismatched
-		if v.variant != nil {
-			err = v.schema.checkMasked(ctx, v.typ, v.content, v.variant)
-		} else {
-			err = validateContent(ctx, v.typ, v.content, v.schema)
-		}
+		err = validateContent(ctx, v.typ, v.content, v.schema)
 	}
 
 	if err == nil {
@@ -96,24 +77,27 @@ type findingCache struct {
 	bytes  int
 }
 
-// grade returns the finding for a value. If it is not known yet, spend must first accept its cost.
-func (c *findingCache) grade(ctx context.Context, v *resolvedValue, spend func(cost int) error) (finding, error) {
-	key := hashOf(v.typ, v.content) + hashOf(api.JSON, v.schema) + hashOf(v.typ, v.variant)
-	c.mu.Lock()
-	f, known := c.byHash[key]
-	c.mu.Unlock()
-	if known {
+func (v *resolvedValue) hash() string { return hashOf(v.typ, v.content) + hashOf(api.JSON, v.schema) }
+
+// grade returns the finding for a value, which it parses only the first time.
+func (c *findingCache) grade(ctx context.Context, v *resolvedValue) (finding, error) {
+	key := v.hash()
+	if f, known := c.get(key); known {
 		return f, nil
 	}
 
-	if err := spend(v.cost()); err != nil {
-		return f, err
-	}
 	f, err := v.grade(ctx)
 	if err == nil && !f.exceededLimit {
 		c.put(key, f)
 	}
 	return f, err
+}
+
+func (c *findingCache) get(key string) (finding, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f, known := c.byHash[key]
+	return f, known
 }
 
 func (c *findingCache) put(key string, f finding) {
@@ -132,8 +116,8 @@ func (c *findingCache) put(key string, f finding) {
 
 // Limits of the grading that one read does. A read must not wait for a busy sandbox.
 const (
-	readBudget  = 50_000_000 // estimated nanoseconds
-	readTimeout = 500 * time.Millisecond
+	maxReadParse = 256 << 10 // bytes of a value; the parsers cannot be interrupted, and only that of JSON is fast
+	readTimeout  = 500 * time.Millisecond
 )
 
 // addProblems adds to the values of a read what is wrong with them although all references were followed. These
@@ -143,10 +127,22 @@ func (d *dependantsChecker) addProblems(res *resolver, area string, list []match
 	defer cancel()
 
 	// A change wakes all listeners at once. One of them grades the new values, and the others do not wait for it.
-	var remaining budget
-	if d.gradingRead.TryLock() {
+	isGrader := d.gradingRead.TryLock()
+	if isGrader {
 		defer d.gradingRead.Unlock()
-		remaining = readBudget
+	}
+	findingOf := func(v *resolvedValue) finding {
+		isQuick := v.typ == api.JSON || len(v.content) <= maxReadParse
+		if !isGrader || !isQuick || ctx.Err() != nil {
+			f, _ := d.findings.get(v.hash())
+			return f
+		}
+
+		f, err := d.findings.grade(ctx, v)
+		if err != nil || f.exceededLimit {
+			return finding{}
+		}
+		return f
 	}
 
 	for i := range list {
@@ -158,9 +154,8 @@ func (d *dependantsChecker) addProblems(res *resolver, area string, list []match
 		values = values[1:]
 
 		if m.content.Refs && v.Type != api.Text && v.Bytes != nil && len(v.Problems) == 0 {
-			value := &resolvedValue{typ: v.Type, content: v.Bytes, schema: res.schemaOf(m.address)}
-			f, err := d.findings.grade(ctx, value, remaining.spend)
-			if err == nil && f.condition != valid && !f.exceededLimit {
+			f := findingOf(&resolvedValue{typ: v.Type, content: v.Bytes, schema: res.schemaOf(m.address)})
+			if f.condition != valid {
 				v.Problems = append(v.Problems, "with its references resolved: "+f.summary(v.Type))
 			}
 		}

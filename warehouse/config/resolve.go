@@ -37,9 +37,6 @@ type resolver struct {
 	isSelected func(*table.Row, *api.Gray) bool
 	mayFollow  func(target *selection) bool
 
-	// Only the check of dependants sets these.
-	isMasked    func(target *selection) bool
-	masker      masker
 	measureOnly bool // resolve returns only the problems
 	size        int  // of the last resolved content
 
@@ -273,8 +270,7 @@ type expansion struct {
 	remaining int // bytes that may still be written
 	problems  []problem
 	stack     []string
-	escapes   int  // references with the filter json that are being followed
-	masking   bool // the text that is being written belongs to a masked secret
+	escapes   int // references with the filter json that are being followed
 }
 
 // referenceCost is deducted from expansion.remaining for each reference, so that the number of references
@@ -340,9 +336,6 @@ func (x *expansion) replace(ref *api.Reference, text []byte) error {
 
 // write appends to the result. All output must go through it, so that every byte is counted.
 func (x *expansion) write(b []byte) error {
-	if x.masking {
-		b = x.res.masker.mask(b)
-	}
 	for range x.escapes {
 		if len(b) > x.remaining { // each round can multiply the size
 			x.remaining = -1
@@ -431,10 +424,6 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 	if ref.JSON {
 		x.escapes++
 		defer func() { x.escapes-- }()
-	}
-	if x.res.isMasked != nil {
-		defer func(outer bool) { x.masking = outer }(x.masking)
-		x.masking = x.res.isMasked(&p)
 	}
 	if !p.content.Refs {
 		return nil, x.write(b)

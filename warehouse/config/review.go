@@ -65,6 +65,9 @@ func (r *reviewSet) useOf(a api.Address) *use {
 	if len(r.groups) == 0 || r.groups[a.Group] != "" {
 		return nil
 	}
+	if !r.service.dependants.referrers(r.view).Has(nameOf(a).target()) {
+		return nil // without a search through all items under review
+	}
 	if r.uses == nil {
 		r.uses = r.service.uses.get(r, false /* onlyServed */)
 	}
@@ -203,7 +206,7 @@ func (r *reviewSet) checkNamedAreas(c *comparison) error {
 		return nil
 	}
 
-	for row := range indexOf(r.view).Referrers {
+	for _, row := range c.checker.referrers(r.view).Of(c.areaTargets()) {
 		group := r.groupOf(row.Address)
 		if group == "" {
 			continue

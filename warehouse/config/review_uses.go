@@ -65,9 +65,9 @@ func (s *useSearch) follow(row *table.Row, reviewed string) {
 		if !content.Refs {
 			continue
 		}
-		names := s.set.service.dependants.referencesIn(s.set.view, row.Address, content, key).names
-		s.incomplete = s.incomplete || (content.Secret && len(names) == 0)
-		s.add(names, &use{group: reviewed, referrer: row.Address})
+		refs := s.set.service.dependants.referencesIn(s.set.view, row.Address, content, key)
+		s.incomplete = s.incomplete || refs.undecrypted
+		s.add(refs.names, &use{group: reviewed, referrer: row.Address})
 	}
 }
 

@@ -42,29 +42,6 @@ func (s jsonSchema) checkValue(ctx context.Context, scratch *memory.Scratch, typ
 	return s.checkJSON(ctx, scratch, b)
 }
 
-// checkMasked rejects a content that does not match the schema, wherever it is the same as variant. The two
-// differ only in how their secrets are masked.
-func (s jsonSchema) checkMasked(ctx context.Context, typ string, content, variant []byte) error {
-	scratch := memory.NewScratch(ctx)
-	defer scratch.Release()
-
-	var texts [2][]byte
-	for i, b := range [][]byte{content, variant} {
-		v, err := parseContent(scratch, typ, b)
-		if err != nil {
-			return err
-		}
-		if texts[i], err = toJSON(scratch, typ, v); err != nil {
-			return err
-		}
-	}
-
-	if err := scratch.Grow(len(s) + 2*(len(texts[0])+len(texts[1]))); err != nil { // the request is copied twice
-		return err
-	}
-	return schema.ValidateExcept(withSandboxOwner(ctx), s, texts[0], texts[1])
-}
-
 // toJSON encodes a parsed content.
 func toJSON(scratch *memory.Scratch, typ string, v any) ([]byte, error) {
 	if typ == api.YAML && memory.SizeOf(v) > 2*api.MaxContent {

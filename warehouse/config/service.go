@@ -106,7 +106,7 @@ func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 // Config returns the current settings.
 func (s *Service) Config() Config { return *s.cfg.Load() }
 
-// Start starts the goroutines that watch for changes and report this node's listening clients.
+// Start starts the goroutines that watch for changes, index references and report this node's listening clients.
 func (s *Service) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
@@ -115,6 +115,7 @@ func (s *Service) Start(context.Context) error {
 		s.wg.Go(func() { s.notifyOnChange(ctx, changes) })
 	}
 	s.wg.Go(func() { s.reportLoop(ctx) })
+	s.wg.Go(func() { s.dependants.indexReferences(ctx) })
 	return nil
 }
 

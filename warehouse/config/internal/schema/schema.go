@@ -26,15 +26,6 @@ var worker = sandbox.Register("schema", maxCPUTime, handle)
 // Check rejects a text that is not a valid JSON Schema.
 func Check(ctx context.Context, schema []byte) error { return Validate(ctx, schema, nil) }
 
-// ValidateExcept is Validate for a content with stand-ins for secrets. variant is the same content with other
-// stand-ins. Findings about the values in which the two differ are ignored.
-func ValidateExcept(ctx context.Context, schema, content, variant []byte) error {
-	return Validate(ctx, schema, slices.Concat(content, []byte(variantSeparator), variant))
-}
-
-// variantSeparator cannot occur in JSON.
-const variantSeparator = "\x00"
-
 // Validate rejects a JSON text that does not match the schema. Any code other than invalid_argument means
 // that it was not validated.
 func Validate(ctx context.Context, schema, content []byte) error {

@@ -27,7 +27,7 @@ func handle(request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, errors.New(formatError(err))
 	}
-	content, variant, hasVariant := bytes.Cut(texts[size:], []byte(variantSeparator))
+	content := texts[size:]
 	if len(content) == 0 {
 		return nil, nil
 	}
@@ -35,12 +35,6 @@ func handle(request []byte) ([]byte, error) {
 	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(content))
 	if err == nil {
 		err = compiled.Validate(v)
-	}
-	if findings, ok := errors.AsType[*jsonschema.ValidationError](err); ok && hasVariant {
-		other, err := jsonschema.UnmarshalJSON(bytes.NewReader(variant))
-		if err != nil || !keepCommonFindings(findings, v, other) {
-			return nil, nil
-		}
 	}
 	if err != nil {
 		return []byte(cmp.Or(formatError(err), "validation failed")), nil

@@ -20,24 +20,16 @@ const IndexName = "conf"
 // Index holds the metadata of all items, the groups and the scopes at one revision. It is immutable and
 // may outlive its view.
 type Index struct {
-	Counters  Counters
-	items     *btree.Map[string, *Row]  // by ItemKey
-	byName    *btree.Map[string, *Row]  // by nameKey, without deleted items
-	referrers *btree.Map[string, *Row]  // by nameKey; see Row.IsReferrer
-	perArea   *btree.Map[string, int64] // number of items in each area that has any
-	groups    *btree.Map[string, api.Group]
-	reviewed  []string    // sorted names of the groups that require review; never modified in place
-	scopes    []api.Scope // in matching order; never modified in place
+	Counters Counters
+	items    *btree.Map[string, *Row]  // by ItemKey
+	byName   *btree.Map[string, *Row]  // by nameKey, without deleted items
+	perArea  *btree.Map[string, int64] // number of items in each area that has any
+	groups   *btree.Map[string, api.Group]
+	reviewed []string    // sorted names of the groups that require review; never modified in place
+	scopes   []api.Scope // in matching order; never modified in place
 
 	referenceEpoch *ReferenceEpoch
 }
-
-// ReferenceEpoch is shared by the indexes that have the same groups and the same items with references. Epochs are
-// compared by address, since a rolled-back command or a state.Draft could reach a counter's value a second time.
-type ReferenceEpoch struct{ _ byte }
-
-// ReferenceEpoch returns the index's epoch.
-func (x *Index) ReferenceEpoch() *ReferenceEpoch { return x.referenceEpoch }
 
 // Item returns an item. It reports false if the item is unknown or deleted.
 func (x *Index) Item(a api.Address) (*Row, bool) {
@@ -60,11 +52,6 @@ func (x *Index) Named(group, key string) iter.Seq[*Row] {
 	return func(yield func(*Row) bool) {
 		x.byName.Ascend(prefix, func(k string, r *Row) bool { return strings.HasPrefix(k, prefix) && yield(r) })
 	}
-}
-
-// Referrers iterates over the items that serve a content with references.
-func (x *Index) Referrers(yield func(*Row) bool) {
-	x.referrers.Scan(func(_ string, r *Row) bool { return yield(r) })
 }
 
 // ItemsByArea yields each area that has items, with their number. Deleted items do not count.
@@ -123,13 +110,12 @@ func newMutableIndex() *mutableIndex {
 
 func (i *mutableIndex) clear() {
 	i.current = Index{
-		items:     btree.NewMap[string, *Row](0),
-		byName:    btree.NewMap[string, *Row](0),
-		referrers: btree.NewMap[string, *Row](0),
-		perArea:   btree.NewMap[string, int64](0),
-		groups:    btree.NewMap[string, api.Group](0),
+		items:   btree.NewMap[string, *Row](0),
+		byName:  btree.NewMap[string, *Row](0),
+		perArea: btree.NewMap[string, int64](0),
+		groups:  btree.NewMap[string, api.Group](0),
 
-		referenceEpoch: new(ReferenceEpoch),
+		referenceEpoch: newReferenceEpoch(),
 	}
 }
 
@@ -137,6 +123,7 @@ func (i *mutableIndex) clear() {
 func (i *mutableIndex) Rebuild(r state.Reader) {
 	i.clear()
 	state.FeedIndex(i, r, Items, Groups, Scopes, Meta)
+	i.current.referenceEpoch = newReferenceEpoch() // without the epochs of all those rows
 }
 
 // Change applies the change of one row; a nil value is a deletion. It ignores a row that cannot be
@@ -163,7 +150,7 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 			i.current.groups.Set(name, api.Group(g))
 		}
 		i.updateReviewed(name)
-		i.current.referenceEpoch = new(ReferenceEpoch)
+		i.current.referenceEpoch = i.current.referenceEpoch.next(api.Address{})
 
 	case Scopes:
 		i.updateScope(name, value)
@@ -191,24 +178,17 @@ func hasReferences(row *Row) bool {
 	return false
 }
 
-// replaceByName updates byName, referrers and the reference epoch. Either row may be nil.
+// replaceByName updates byName and the reference epoch. Either row may be nil.
 func (i *mutableIndex) replaceByName(old, row *Row) {
 	if hasReferences(old) || hasReferences(row) {
-		i.current.referenceEpoch = new(ReferenceEpoch)
+		i.current.referenceEpoch = i.current.referenceEpoch.next(cmp.Or(row, old).Address)
 	}
 
 	if old != nil {
 		i.current.byName.Delete(nameKey(old.Address))
-		i.current.referrers.Delete(nameKey(old.Address))
 	}
-	if row == nil || row.Deleted {
-		return
-	}
-
-	key := nameKey(row.Address)
-	i.current.byName.Set(key, row)
-	if row.IsReferrer() {
-		i.current.referrers.Set(key, row)
+	if row != nil && !row.Deleted {
+		i.current.byName.Set(nameKey(row.Address), row)
 	}
 }
 
@@ -263,7 +243,6 @@ func (i *mutableIndex) Freeze() any {
 	frozen := i.current
 	frozen.items = i.current.items.Copy()
 	frozen.byName = i.current.byName.Copy()
-	frozen.referrers = i.current.referrers.Copy()
 	frozen.perArea = i.current.perArea.Copy()
 	frozen.groups = i.current.groups.Copy()
 	return &frozen

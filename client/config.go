@@ -123,6 +123,11 @@ func (c Conf) Delete(ctx context.Context, addr ConfAddress, comment string) (Con
 	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision}))
 }
 
+// ForceDelete deletes an item even if an item that refers to it becomes invalid. This is audited.
+func (c Conf) ForceDelete(ctx context.Context, addr ConfAddress, comment string) (ConfItem, error) {
+	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision, Force: true}))
+}
+
 // Settings changes an item's description, schema or read-only flag.
 func (c Conf) Settings(ctx context.Context, r ConfSettings) (ConfItem, error) {
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)

@@ -347,6 +347,24 @@ func TestConfigGroupShowsTheProblemOfAValue(t *testing.T) {
 	server.Open("/portal/config/db?area=default").WaitText("not valid json")
 }
 
+func TestConfigForcedDeletion(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("POST", configAPI+"/items/default/shop/max/publish", `{"content":"1"}`)
+	server.Do("POST", configAPI+"/items/default/shop/pool.json/publish", `{"content":"[${shop/max}]"}`)
+
+	page := server.Open("/portal/config/shop/max?area=default")
+	page.Click("Delete …")
+	page.Expect("400")
+	page.ClickOn("dialog button.main")
+	page.WaitText("the dependant default/shop/pool.json")
+
+	page.Expect("404") // the page may ask for the release in the moment in which it goes
+	page.ClickOn("dialog input[type=checkbox]")
+	page.ClickOn("dialog button.main")
+	page.WaitText("This item was deleted.")
+}
+
 func TestConfigAreas(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)

@@ -72,6 +72,7 @@ var audited = []struct {
 	{"config.clone", "POST", "/v1/warehouse/config/clone", `{"from_area":"eu","from_group":"shop","to_area":"us"}`, []string{"publish config us/shop/prices"}},
 	{"config.draft_deletion", "PUT", "/v1/warehouse/config/items/eu/shop/prices/draft/deletion", `{}`, []string{"draft_deletion config eu/shop/prices"}},
 	{"config.delete", "DELETE", "/v1/warehouse/config/items/eu/shop/prices", "", []string{"delete config eu/shop/prices"}},
+	{"config.delete", "DELETE", "/v1/warehouse/config/items/us/shop/prices?force=true", "", []string{"delete config us/shop/prices", "force config us/shop/prices (forced delete: broken dependants are accepted)"}},
 	{"config.group_put", "PUT", "/v1/warehouse/config/groups/shop", `{"description":"x"}`, []string{"change config shop (settings of the group)"}},
 	{"config.group_delete", "DELETE", "/v1/warehouse/config/groups/shop", "", []string{"delete config shop (settings of the group)"}},
 	{"config.group_put", "PUT", "/v1/warehouse/config/groups/shop", `{"review":true}`, []string{"change config shop (settings of the group)", "review_on config shop (the group requires review)"}},

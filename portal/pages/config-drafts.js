@@ -6,6 +6,7 @@ import {Answer, Badge, Confirm, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemLink, itemPath, nameOf} from './config-data.js';
+import {useDeletion} from './config-delete.js';
 
 /**
  * @typedef {object} Waiting
@@ -52,8 +53,8 @@ function Draft({draft, reload}) {
  * @param {{draft: Waiting, reload: () => void, close: () => void}} props
  */
 function CarryOut({draft, reload, close}) {
-	const condition = `if_revision=${draft.revision}`;
-	const send = () => draft.deletion ? call('DELETE', `${itemPath(draft)}?${condition}`) : call('POST', `${itemPath(draft)}/publish?${condition}`, {});
+	const {remove, forceOption} = useDeletion(draft, draft.revision);
+	const send = () => draft.deletion ? remove() : call('POST', `${itemPath(draft)}/publish?if_revision=${draft.revision}`, {});
 	const action = () => send().then(reload, (error) => {
 		if (error.code !== 'revision_mismatch') throw error;
 		reload();
@@ -61,7 +62,7 @@ function CarryOut({draft, reload, close}) {
 	});
 	return html`<${Confirm} danger=${draft.deletion} title=${draft.deletion ? t`Delete this item in ${draft.area}?` : t`Publish this change?`}
 		verb=${draft.deletion ? t`Delete` : t`Publish`} action=${action} close=${close}>
-		<p class="mono">${nameOf(draft)}</p><${Differences} text=${draft.diff} /><//>`;
+		<p class="mono">${nameOf(draft)}</p><${Differences} text=${draft.diff} />${forceOption}<//>`;
 }
 
 /** @type {Record<string, string>} */

@@ -6,6 +6,7 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, many, moment, num, t, translate} from '../ui/text.js';
 import {api, itemPath, nameOf, whoGets} from './config-data.js';
+import {useDeletion} from './config-delete.js';
 import {RuleFields, StayBehind, fieldsOf, ruleOf} from './config-publish.js';
 import {ItemSettings} from './config-settings.js';
 import {Stale} from './config-stale.js';
@@ -33,7 +34,6 @@ function ToCome({at, own, reload}) {
 
 function About({at, own, reload}) {
 	const [asked, ask] = useState(null), close = () => ask(null), show = (dialog) => ask({dialog, own}); // about which version
-	const remove = () => call('DELETE', `${itemPath(at)}?if_revision=${asked.own.revision}`).then(reload);
 	const draftDeletion = () => call('PUT', `${itemPath(at)}/draft/deletion?if_revision=${asked.own.revision}`, {}).then(reload);
 	const withdraw = () => call('DELETE', `${itemPath(at)}/draft?if_revision=${asked.own.revision}`).then(reload);
 	const needsDraft = own.review && !own.deletion && (own.release || own.gray?.length);
@@ -47,10 +47,15 @@ function About({at, own, reload}) {
 			<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p><//>`}
 		${asked?.dialog === 'withdraw' && html`<${Confirm} title=${t`Discard the draft?`} verb=${t`Discard`} action=${withdraw} close=${close} />`}
 		${asked?.dialog === 'settings' && html`<${ItemSettings} ...${{at, reload, close}} own=${asked.own} />`}
-		${asked?.dialog === 'delete' && html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${remove} close=${close}>
-			<p class="mono">${nameOf(at)}</p>
-			<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
-			<//>`}</div>`;
+		${asked?.dialog === 'delete' && html`<${Delete} ...${{at, reload, close}} revision=${asked.own.revision} />`}</div>`;
+}
+
+function Delete({at, revision, reload, close}) {
+	const {remove, forceOption} = useDeletion(at, revision);
+	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => remove().then(reload)} close=${close}>
+		<p class="mono">${nameOf(at)}</p>
+		<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
+		${forceOption}<//>`;
 }
 
 // History lists the releases; a click compares one with what is live.

@@ -34,19 +34,37 @@ func (c *comparison) rejection(v *verdict, r reader, isAsWritten bool) error {
 		return errs.New(errs.InvalidArgument, "content: %s: %s", v.address.Path(), reason).With(errs.Detail{Field: "content", Help: reason})
 	}
 
-	wayOut := "change the dependant first, or in the same transaction or manifest"
-	if v.viaNew {
-		wayOut = "choose another value, or " + wayOut
-	}
-	if v.viaNew && c.acceptsForce {
-		wayOut += "; to accept the break, repeat this with force"
-	}
-
+	wayOut := c.wayOut(v)
 	detail := errs.Detail{Field: dependantField, Help: wayOut}
 	if c.mayName(v, r) {
 		detail.Value = v.address.Path()
 	}
 	return errs.New(errs.InvalidArgument, "this change would make %s; %s", c.describeBreak(v, r), wayOut).With(detail)
+}
+
+// wayOut advises force only for a request that accepts it.
+func (c *comparison) wayOut(v *verdict) string {
+	advice := "change the dependant first, or in the same transaction or manifest"
+	if v.viaNew {
+		advice = "choose another value, or " + advice
+	}
+
+	switch {
+	case c.acceptsForce:
+		return advice + "; to accept the break, repeat this with force"
+	case !v.viaNew && c.deletesItem():
+		return advice + "; to accept the break, delete the item on its own, with force"
+	}
+	return advice
+}
+
+func (c *comparison) deletesItem() bool {
+	for _, row := range c.changed {
+		if row.Deleted {
+			return true
+		}
+	}
+	return false
 }
 
 // describeBreak completes the sentence "this change makes".
@@ -205,8 +223,10 @@ func checkForce(ctx context.Context, op *table.Op) error {
 	switch {
 	case op.Verb == table.DoSchedule:
 		return errs.Invalid("force", true, "no force with at; a scheduled release is checked again when it is due")
+	case !slices.Contains([]table.Verb{table.DoPublish, table.DoRollback, table.DoDelete}, op.Verb):
+		return errs.Invalid("force", true, "no force here; this operation changes nothing that clients get")
 	case replica.IsStep(ctx):
-		return errs.Invalid("force", true, "no force in a transaction; publish the item on its own")
+		return errs.Invalid("force", true, "no force in a transaction; change the item on its own")
 	}
 	return nil
 }

@@ -90,6 +90,27 @@ func TestForceIsAdvisedOnlyWhereItIsAccepted(t *testing.T) {
 	})
 }
 
+func TestForceOverridesTheCheckOfADeletion(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, "1")
+		c.publish(database, barePassword)
+		plain, forced := api.ChangeRequest{Address: password}, api.ChangeRequest{Address: password, Force: true}
+		inTransaction := func(request api.ChangeRequest) error {
+			step := func(ctx context.Context) error { return errorOf(c.Delete(ctx, request)) }
+			return errorOf(replica.Together(c.ctx, c.replica, []func(context.Context) error{step}))
+		}
+
+		require.ErrorContains(t, errorOf(c.Delete(c.ctx, plain)), "repeat this with force")
+		require.ErrorContains(t, inTransaction(plain), "delete the item on its own, with force")
+		require.ErrorContains(t, inTransaction(forced), "no force in a transaction")
+		require.ErrorContains(t, errorOf(c.DraftDeletion(c.ctx, forced)), "no force here")
+
+		require.Contains(t, c.problemsOf(c.Delete(c.ctx, forced)), "the dependant default/shop/db.json invalid")
+		require.Contains(t, c.readProblems(database), "item not found")
+	})
+}
+
 func TestDeletionsWarnOfTheirDependants(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)

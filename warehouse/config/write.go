@@ -184,7 +184,9 @@ func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.Chang
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
-	return s.writeOne(ctx, table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment})
+
+	op := table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment}
+	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) { return s.writeOne(ctx, op) })
 }
 
 // maxScheduleAhead limits how far in the future a release can be scheduled.

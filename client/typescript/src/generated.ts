@@ -9434,6 +9434,8 @@ export interface ConfigDeleteInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
+  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  force?: boolean;
 }
 
 export type ConfigDeleteOutput = Item;
@@ -9470,6 +9472,8 @@ export interface ConfigDiscardInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
+  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  force?: boolean;
 }
 
 export type ConfigDiscardOutput = Item;
@@ -9506,6 +9510,8 @@ export interface ConfigDraftDeletionInput {
   key: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
+  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  force?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
 }
@@ -9948,6 +9954,8 @@ export interface ConfigUnscheduleInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
+  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  force?: boolean;
 }
 
 export type ConfigUnscheduleOutput = Item;
@@ -14101,11 +14109,11 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "backup-upload": { method: "POST", path: "/v1/system/backups/upload", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-clone": { method: "POST", path: "/v1/warehouse/config/clone", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-compare": { method: "GET", path: "/v1/warehouse/config/compare", pathParams: [], queryParams: ["left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "config-delete": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "config-delete": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision", "force"], body: null, idempotencyKey: true, streams: false },
   "config-diff": { method: "GET", path: "/v1/warehouse/config/items/{area}/{group}/{key}/diff", pathParams: ["area", "group", "key"], queryParams: ["from", "to", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "config-discard": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/draft", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "config-discard": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/draft", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision", "force"], body: null, idempotencyKey: true, streams: false },
   "config-draft": { method: "PUT", path: "/v1/warehouse/config/items/{area}/{group}/{key}/draft", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
-  "config-draft-deletion": { method: "PUT", path: "/v1/warehouse/config/items/{area}/{group}/{key}/draft/deletion", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
+  "config-draft-deletion": { method: "PUT", path: "/v1/warehouse/config/items/{area}/{group}/{key}/draft/deletion", pathParams: ["area", "group", "key"], queryParams: ["if_revision", "force"], body: "json", idempotencyKey: true, streams: false },
   "config-drafts": { method: "GET", path: "/v1/warehouse/config/drafts", pathParams: [], queryParams: ["limit", "page_token", "area", "group"], body: null, idempotencyKey: false, streams: false },
   "config-effective": { method: "GET", path: "/v1/warehouse/config/effective/{group}", pathParams: ["group"], queryParams: ["area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"], body: null, idempotencyKey: false, streams: true },
   "config-effective-get": { method: "GET", path: "/v1/warehouse/config/effective/{group}/{key}", pathParams: ["group", "key"], queryParams: ["area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"], body: null, idempotencyKey: false, streams: true },
@@ -14129,7 +14137,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-scope-put": { method: "PUT", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "config-scopes": { method: "GET", path: "/v1/warehouse/config/scopes", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-settings": { method: "PATCH", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
-  "config-unschedule": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "config-unschedule": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision", "force"], body: null, idempotencyKey: true, streams: false },
   "config-validate": { method: "POST", path: "/v1/warehouse/config/validate", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "docs": { method: "GET", path: "/docs", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "docs-file": { method: "GET", path: "/docs/{file}", pathParams: ["file"], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -14494,11 +14502,11 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "backup-upload": { "allow_incomplete": "", "node": "" },
   "config-clone": { "comment": "", "draft": "", "dry_run": "", "from_area": "", "from_group": "", "if_exists": "", "keys": "", "to_area": "", "to_group": "" },
   "config-compare": { "left_area": "", "left_group": "", "right_area": "", "right_group": "", "effective": "", "diff": "", "stale": "", "consistency": "" },
-  "config-delete": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-delete": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },
   "config-diff": { "area": "", "group": "", "key": "", "from": "", "to": "", "stale": "", "consistency": "" },
-  "config-discard": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-discard": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },
   "config-draft": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "secret": "" },
-  "config-draft-deletion": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "" },
+  "config-draft-deletion": { "area": "", "group": "", "key": "", "if_revision": "", "force": "", "comment": "" },
   "config-drafts": { "limit": "", "page_token": "", "area": "", "group": "" },
   "config-effective": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "revision": "", "wait": "", "consistency": "" },
   "config-effective-get": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "key": "", "revision": "", "wait": "", "consistency": "" },
@@ -14525,7 +14533,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "config-scope-put": { "name": "", "new": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },
   "config-scopes": { "stale": "", "consistency": "" },
   "config-settings": { "area": "", "group": "", "key": "", "if_revision": "", "description": "", "read_only": "", "schema": "" },
-  "config-unschedule": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-unschedule": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },
   "config-validate": { "area": "", "content": "", "content_type": "", "group": "", "key": "", "which": "" },
   "docs": {  },
   "docs-file": { "file": "" },

@@ -215,6 +215,7 @@ type ChangeRequest struct {
 	Address
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
+	Force      bool    `json:"force,omitempty" in:"query" doc:"Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."`
 }
 
 // ItemContent is an item with one version of its content.

@@ -9234,6 +9234,8 @@ class ConfigDeleteInput(TypedDict):
     """Reason for the change. Maximum 256 bytes."""
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
+    force: NotRequired[bool]
+    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
 
 
 ConfigDeleteOutput: TypeAlias = Item
@@ -9265,6 +9267,8 @@ class ConfigDiscardInput(TypedDict):
     """Reason for the change. Maximum 256 bytes."""
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
+    force: NotRequired[bool]
+    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
 
 
 ConfigDiscardOutput: TypeAlias = Item
@@ -9303,6 +9307,8 @@ class ConfigDraftDeletionInput(TypedDict):
     """Key of the item. Keys that begin with _ are hidden from clients."""
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
+    force: NotRequired[bool]
+    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
 
@@ -9766,6 +9772,8 @@ class ConfigUnscheduleInput(TypedDict):
     """Reason for the change. Maximum 256 bytes."""
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
+    force: NotRequired[bool]
+    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
 
 
 ConfigUnscheduleOutput: TypeAlias = Item
@@ -13744,11 +13752,11 @@ OPERATIONS: dict[str, OperationInfo] = {
     "backup-upload": OperationInfo("POST", "/v1/system/backups/upload", (), (), "json", True, False),
     "config-clone": OperationInfo("POST", "/v1/warehouse/config/clone", (), (), "json", True, False),
     "config-compare": OperationInfo("GET", "/v1/warehouse/config/compare", (), ("left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"), None, False, False),
-    "config-delete": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),
+    "config-delete": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("comment", "if_revision", "force"), None, True, False),
     "config-diff": OperationInfo("GET", "/v1/warehouse/config/items/{area}/{group}/{key}/diff", ("area", "group", "key"), ("from", "to", "stale", "consistency"), None, False, False),
-    "config-discard": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/draft", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),
+    "config-discard": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/draft", ("area", "group", "key"), ("comment", "if_revision", "force"), None, True, False),
     "config-draft": OperationInfo("PUT", "/v1/warehouse/config/items/{area}/{group}/{key}/draft", ("area", "group", "key"), ("if_revision",), "json", True, False),
-    "config-draft-deletion": OperationInfo("PUT", "/v1/warehouse/config/items/{area}/{group}/{key}/draft/deletion", ("area", "group", "key"), ("if_revision",), "json", True, False),
+    "config-draft-deletion": OperationInfo("PUT", "/v1/warehouse/config/items/{area}/{group}/{key}/draft/deletion", ("area", "group", "key"), ("if_revision", "force"), "json", True, False),
     "config-drafts": OperationInfo("GET", "/v1/warehouse/config/drafts", (), ("limit", "page_token", "area", "group"), None, False, False),
     "config-effective": OperationInfo("GET", "/v1/warehouse/config/effective/{group}", ("group",), ("area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"), None, False, True),
     "config-effective-get": OperationInfo("GET", "/v1/warehouse/config/effective/{group}/{key}", ("group", "key"), ("area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"), None, False, True),
@@ -13772,7 +13780,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-scope-put": OperationInfo("PUT", "/v1/warehouse/config/scopes/{name}", ("name",), ("new",), "json", True, False),
     "config-scopes": OperationInfo("GET", "/v1/warehouse/config/scopes", (), ("stale", "consistency"), None, False, False),
     "config-settings": OperationInfo("PATCH", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("if_revision",), "json", True, False),
-    "config-unschedule": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),
+    "config-unschedule": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", ("area", "group", "key"), ("comment", "if_revision", "force"), None, True, False),
     "config-validate": OperationInfo("POST", "/v1/warehouse/config/validate", (), (), "json", False, False),
     "docs": OperationInfo("GET", "/docs", (), (), None, False, False),
     "docs-file": OperationInfo("GET", "/docs/{file}", ("file",), (), None, False, False),

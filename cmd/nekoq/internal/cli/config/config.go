@@ -341,16 +341,21 @@ effective" shows what clients receive.`,
 
 func (a *app) confDelete() *cobra.Command {
 	var comment string
-	var draft bool
+	var draft, force bool
 	cmd := a.itemCommand("delete", "Delete an item, retaining its history for a time",
 		func(c client.Conf, ctx context.Context, addr client.ConfAddress) (client.ConfItem, error) {
 			if draft {
 				return c.DraftDeletion(ctx, addr, comment)
 			}
+			if force {
+				return c.ForceDelete(ctx, addr, comment)
+			}
 			return c.Delete(ctx, addr, comment)
 		})
+	cmd.Flags().BoolVar(&force, "force", false, "delete even if an item that refers to this one becomes invalid; this is audited")
 	cmd.Flags().BoolVar(&draft, "draft", false, "only draft the deletion, in place of the item's draft, for another user to carry out")
 	cmd.Flags().StringVar(&comment, "comment", "", "comment for the history")
+	cmd.MarkFlagsMutuallyExclusive("draft", "force")
 	return cmd
 }
 

@@ -16,6 +16,7 @@ import (
 	"nekoq/warehouse/areas"
 	areasapi "nekoq/warehouse/areas/api"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/referrers"
 	"nekoq/warehouse/config/internal/table"
 )
 
@@ -34,6 +35,7 @@ const (
 type dependantsChecker struct {
 	service     *Service
 	references  referenceCache
+	referrers   referrers.Cache
 	findings    findingCache
 	gradingRead sync.Mutex // held by the read that may grade new values
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/referrers"
 	"nekoq/warehouse/config/internal/table"
 )
 
@@ -24,16 +25,16 @@ func (c *comparison) referencesOf(s *snapshot, row *table.Row) (all []references
 }
 
 // referrersOf returns the items that may refer to one of the targets after the change.
-func (c *comparison) referrersOf(targets []table.Target) map[api.Address]*table.Row {
-	rows := c.checker.referrers(c.view).Of(targets)
+func (c *comparison) referrersOf(targets []referrers.Target) map[api.Address]*table.Row {
+	rows := c.checker.referrersIn(c.view).Of(targets)
 	maps.Copy(rows, c.after.Rows) // the index has them as they were before
 	return rows
 }
 
 // areaTargets returns the areas that the change creates or deletes.
-func (c *comparison) areaTargets() (targets []table.Target) {
+func (c *comparison) areaTargets() (targets []referrers.Target) {
 	for area := range c.addedOrRemoved {
-		targets = append(targets, table.Target{Area: area})
+		targets = append(targets, referrers.Target{Area: area})
 	}
 	return targets
 }

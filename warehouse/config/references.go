@@ -10,6 +10,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/referrers"
 	"nekoq/warehouse/config/internal/table"
 )
 
@@ -24,7 +25,7 @@ func (n itemName) in(area string) api.Address {
 
 func (n itemName) bucket() table.Bucket { return table.BucketOf(n.group, n.key) }
 
-func (n itemName) target() table.Target { return table.Target{Group: n.group, Key: n.key} }
+func (n itemName) target() referrers.Target { return referrers.Target{Group: n.group, Key: n.key} }
 
 func sortedNames(set map[itemName]bool) []itemName {
 	return slices.SortedFunc(maps.Keys(set), func(a, b itemName) int {
@@ -119,9 +120,14 @@ func (d *dependantsChecker) referencesIn(r state.Reader, a api.Address, content 
 	return refs
 }
 
-// referrers returns a view's index of references.
-func (d *dependantsChecker) referrers(v *state.View) *table.Referrers {
-	return indexOf(v).Referrers(func(row *table.Row) (targets []table.Target, complete bool) {
+// referrersIn returns a view's index of references.
+func (d *dependantsChecker) referrersIn(v *state.View) *referrers.Index {
+	cache := &d.referrers
+	if v.IsDraft() { // its items have their own chain of epochs, so the next publish would have to index everything again
+		cache = &referrers.Cache{}
+	}
+
+	return cache.Get(indexOf(v), func(row *table.Row) (targets []referrers.Target, complete bool) {
 		for content, key := range row.CurrentContents {
 			refs := d.referencesIn(v, row.Address, content, key)
 			if refs.undecrypted {
@@ -131,7 +137,7 @@ func (d *dependantsChecker) referrers(v *state.View) *table.Referrers {
 				targets = append(targets, name.target())
 			}
 			for _, area := range refs.areas {
-				targets = append(targets, table.Target{Area: area})
+				targets = append(targets, referrers.Target{Area: area})
 			}
 		}
 		return targets, true
@@ -144,7 +150,7 @@ func (d *dependantsChecker) indexReferences(ctx context.Context) {
 	for {
 		changed := d.service.notifier.Next()
 		if v, err := d.service.view(ctx, true /* stale */); err == nil {
-			d.referrers(v)
+			d.referrersIn(v)
 			v.Release()
 		}
 		if !wake.Wait(ctx, changed) {

@@ -65,7 +65,7 @@ func (r *reviewSet) useOf(a api.Address) *use {
 	if len(r.groups) == 0 || r.groups[a.Group] != "" {
 		return nil
 	}
-	if !r.service.dependants.referrers(r.view).Has(nameOf(a).target()) {
+	if !r.view.IsDraft() && !r.service.dependants.referrersIn(r.view).Has(nameOf(a).target()) {
 		return nil // without a search through all items under review
 	}
 	if r.uses == nil {
@@ -206,7 +206,7 @@ func (r *reviewSet) checkNamedAreas(c *comparison) error {
 		return nil
 	}
 
-	for _, row := range c.checker.referrers(r.view).Of(c.areaTargets()) {
+	for _, row := range c.checker.referrersIn(r.view).Of(c.areaTargets()) {
 		group := r.groupOf(row.Address)
 		if group == "" {
 			continue

@@ -102,7 +102,8 @@ func (x *Index) Scopes() []api.Scope { return x.scopes }
 // mutableIndex implements state.Index. It keeps an Index up to date as rows change.
 type mutableIndex struct{ current Index }
 
-func newMutableIndex() *mutableIndex {
+// NewIndex returns an empty index, whose frozen copies have the type *Index.
+func NewIndex() state.Index {
 	i := &mutableIndex{}
 	i.clear()
 	return i
@@ -115,7 +116,7 @@ func (i *mutableIndex) clear() {
 		perArea: btree.NewMap[string, int64](0),
 		groups:  btree.NewMap[string, api.Group](0),
 
-		referenceEpoch: newReferenceEpoch(),
+		referenceEpoch: new(ReferenceEpoch),
 	}
 }
 
@@ -123,7 +124,7 @@ func (i *mutableIndex) clear() {
 func (i *mutableIndex) Rebuild(r state.Reader) {
 	i.clear()
 	state.FeedIndex(i, r, Items, Groups, Scopes, Meta)
-	i.current.referenceEpoch = newReferenceEpoch() // without the epochs of all those rows
+	i.current.referenceEpoch = new(ReferenceEpoch) // without the epochs of all those rows
 }
 
 // Change applies the change of one row; a nil value is a deletion. It ignores a row that cannot be
@@ -165,22 +166,9 @@ func (i *mutableIndex) Change(t state.TableID, key, value []byte) {
 	}
 }
 
-// hasReferences reports whether any current content of a row, which may be nil, has references.
-func hasReferences(row *Row) bool {
-	if row == nil {
-		return false
-	}
-	for c := range row.CurrentContents {
-		if c.Refs {
-			return true
-		}
-	}
-	return false
-}
-
 // replaceByName updates byName and the reference epoch. Either row may be nil.
 func (i *mutableIndex) replaceByName(old, row *Row) {
-	if hasReferences(old) || hasReferences(row) {
+	if old.HasReferences() || row.HasReferences() {
 		i.current.referenceEpoch = i.current.referenceEpoch.next(cmp.Or(row, old).Address)
 	}
 

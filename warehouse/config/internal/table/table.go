@@ -103,7 +103,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Unaudited("looking at a draft is a read", KindLook)
 	reg.OnRestored(resumeReleases)
 
-	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, func() state.Index { return newMutableIndex() })
+	reg.AddIndex(IndexName, []state.TableID{Items, Groups, Scopes, Meta}, NewIndex)
 	areas.AddUser("config items", usesArea)
 	areas.AddUser("configuration scopes", scopeUsesArea)
 	areas.OnCreateOrDelete(markArea)
@@ -187,6 +187,19 @@ func (r *Row) ServedContents(yield func(c *api.Content, key []byte) bool) {
 			return
 		}
 	}
+}
+
+// HasReferences reports whether any current content of a row, which may be nil, has references.
+func (r *Row) HasReferences() bool {
+	if r == nil {
+		return false
+	}
+	for c := range r.CurrentContents {
+		if c.Refs {
+			return true
+		}
+	}
+	return false
 }
 
 // IsReferrer reports whether a content that clients may get has references.

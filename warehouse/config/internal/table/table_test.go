@@ -83,7 +83,7 @@ func (s *store) rebuilt() {
 	s.t.Helper()
 	v := s.m.View()
 	defer v.Release()
-	fresh := newMutableIndex()
+	fresh := NewIndex().(*mutableIndex)
 	fresh.Rebuild(v)
 	if a, b := dump(fresh.Freeze().(*Index)), dump(v.Frozen(IndexName).(*Index)); a != b {
 		s.t.Fatalf("rebuilt %s\nincremental %s", a, b)

@@ -1,4 +1,4 @@
-package table
+package referrers
 
 import (
 	"slices"
@@ -8,41 +8,44 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/record"
+	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/table"
 )
 
 // referringItems is an index whose items have their only reference in their description.
 type referringItems struct {
-	*mutableIndex
+	state.Index
+	cache         Cache
 	parsed        int
 	undecryptable bool
 }
 
 func (r *referringItems) put(id int, target string) {
-	row := &Row{ID: uint64(id)}
+	row := &table.Row{ID: uint64(id)}
 	row.Address = api.Address{Area: "default", Group: "shop", Key: strconv.Itoa(id)}
 	row.Description = target
 	row.Release = &api.Release{Content: api.Content{Refs: true}}
-	r.Change(Items, ItemKey(row.Address), record.Encode(row))
+	r.Change(table.Items, table.ItemKey(row.Address), record.Encode(row))
 }
 
-func (r *referringItems) frozen() *Index { return r.Freeze().(*Index) }
+func (r *referringItems) frozen() *table.Index { return r.Freeze().(*table.Index) }
 
 // referrersIn returns the sorted keys of the items that may refer to a target.
-func (r *referringItems) referrersIn(x *Index, target string) (keys []string) {
-	referrers := x.Referrers(func(row *Row) ([]Target, bool) {
+func (r *referringItems) referrersIn(items *table.Index, target string) (keys []string) {
+	index := r.cache.Get(items, func(row *table.Row) ([]Target, bool) {
 		r.parsed++
 		return []Target{{Key: row.Description}}, !r.undecryptable
 	})
-	for a := range referrers.Of([]Target{{Key: target}}) {
+	for a := range index.Of([]Target{{Key: target}}) {
 		keys = append(keys, a.Key)
 	}
 	slices.Sort(keys)
 	return keys
 }
 
-func TestReferrersParseOnlyWhatHasChanged(t *testing.T) {
-	items := &referringItems{mutableIndex: newMutableIndex()}
+func TestOnlyChangedItemsAreParsed(t *testing.T) {
+	items := &referringItems{Index: table.NewIndex()}
 	for id := range 100 {
 		items.put(id, "host")
 	}
@@ -61,8 +64,19 @@ func TestReferrersParseOnlyWhatHasChanged(t *testing.T) {
 	require.Empty(t, items.referrersIn(older, "port"))
 }
 
+// That happens when a node installs a snapshot.
+func TestUnrelatedItemsReplaceTheIndex(t *testing.T) {
+	items := &referringItems{Index: table.NewIndex()}
+	items.put(1, "host")
+	require.Equal(t, []string{"1"}, items.referrersIn(items.frozen(), "host"))
+
+	items.Index = table.NewIndex()
+	items.put(2, "host")
+	require.Equal(t, []string{"2"}, items.referrersIn(items.frozen(), "host"))
+}
+
 func TestAnUndecryptableItemMayReferToAnything(t *testing.T) {
-	items := &referringItems{mutableIndex: newMutableIndex(), undecryptable: true}
+	items := &referringItems{Index: table.NewIndex(), undecryptable: true}
 	items.put(1, "host")
 	require.Equal(t, []string{"1"}, items.referrersIn(items.frozen(), "port"))
 
@@ -73,10 +87,10 @@ func TestAnUndecryptableItemMayReferToAnything(t *testing.T) {
 }
 
 func TestAnItemWithTooManyReferencesMayReferToAnything(t *testing.T) {
-	items := &referringItems{mutableIndex: newMutableIndex()}
+	items := &referringItems{Index: table.NewIndex()}
 	items.put(1, "")
 
-	referrers := items.frozen().Referrers(func(*Row) ([]Target, bool) { return make([]Target, maxIndexedReferences+1), true })
-	require.True(t, referrers.Has(Target{Key: "port"}))
-	require.Zero(t, referrers.edges.Len())
+	index := items.cache.Get(items.frozen(), func(*table.Row) ([]Target, bool) { return make([]Target, maxIndexedReferences+1), true })
+	require.True(t, index.Has(Target{Key: "port"}))
+	require.Zero(t, index.edges.Len())
 }

@@ -8,11 +8,12 @@ import (
 	"sync"
 
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/referrers"
 	"nekoq/warehouse/config/internal/table"
 )
 
 // maxUsedNames limits the distinct names that the items under review may refer to. Beyond it, every item needs review.
-const maxUsedNames = 1_000_000
+const maxUsedNames = referrers.MaxReferences
 
 // use is the reason why an item outside of reviewSet.groups needs review.
 type use struct {

@@ -75,8 +75,8 @@ func (c *Cache) baseFor(items *table.Index) (*Index, map[api.Address]bool) {
 	return newIndex(), all
 }
 
-// maxIndexedReferences limits an Index to about 100 MB, since one content can have a million references.
-const maxIndexedReferences = 2_000_000
+// MaxReferences limits the memory of an Index, since a single content can have a million references.
+const MaxReferences = 1_000_000
 
 // Index finds the items that refer to a target. It is immutable.
 type Index struct {
@@ -84,7 +84,7 @@ type Index struct {
 	byItem *btree.Map[string, indexedItem] // by table.ItemKey
 
 	// These items may refer to anything.
-	overflow    map[api.Address]*table.Row // their references exceed maxIndexedReferences
+	overflow    map[api.Address]*table.Row // their references exceed MaxReferences
 	undecrypted map[api.Address]*table.Row
 }
 
@@ -132,7 +132,7 @@ func (x *Index) add(row *table.Row, targetsOf TargetsOf) {
 		x.undecrypted[row.Address] = row
 		return
 	}
-	if x.edges.Len()+len(targets) > maxIndexedReferences {
+	if x.edges.Len()+len(targets) > MaxReferences {
 		x.overflow[row.Address] = row
 		return
 	}

@@ -90,7 +90,7 @@ func TestAnItemWithTooManyReferencesMayReferToAnything(t *testing.T) {
 	items := &referringItems{Index: table.NewIndex()}
 	items.put(1, "")
 
-	index := items.cache.Get(items.frozen(), func(*table.Row) ([]Target, bool) { return make([]Target, maxIndexedReferences+1), true })
+	index := items.cache.Get(items.frozen(), func(*table.Row) ([]Target, bool) { return make([]Target, MaxReferences+1), true })
 	require.True(t, index.Has(Target{Key: "port"}))
 	require.Zero(t, index.edges.Len())
 }

@@ -114,7 +114,11 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 		})
 	},
 	put: func(p *plan, j *jobs.NamedSpec, old *object) error {
-		return run(p, &jobs.SetJob, &jobs.SetJobRequest{Area: j.Area, Job: j.Name, JobSpec: j.JobSpec, IfRevision: &old.revision})
+		job, err := call(p.draft, &jobs.SetJob, &jobs.SetJobRequest{Area: j.Area, Job: j.Name, JobSpec: j.JobSpec, IfRevision: &old.revision})
+		if err == nil && job.Warning != "" {
+			p.report.notef("jobs/%s has a warning: %s", inArea(j.Area, j.Name), job.Warning)
+		}
+		return err
 	},
 	remove: func(p *plan, j *jobs.NamedSpec, _ *object) error {
 		return run(p, &jobs.DeleteJob, &jobs.DeleteJobRequest{Area: j.Area, Job: j.Name})

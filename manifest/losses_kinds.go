@@ -207,9 +207,23 @@ func warnOfJobChange(a *assessment, e *entry) ([]string, error) {
 	job := e.now.item.(*jobs.NamedSpec)
 
 	hasEarlierDeadline := job.StartWithin != 0 && (was.StartWithin == 0 || job.StartWithin < was.StartWithin)
-	mayDropMore := job.Misfire != was.Misfire && job.Misfire != (jobs.Misfire{}) && job.Misfire != (jobs.Misfire{Policy: "all"})
-	if hasEarlierDeadline || mayDropMore {
+	if hasEarlierDeadline || mayDropMore(was.Misfire, job.Misfire) {
 		a.warnWithoutAsking(e, amount("its new start_within or misfire may drop the runs that wait", e.old.listed.(*jobs.JobState).Waiting))
 	}
 	return nil, nil
+}
+
+// mayDropMore reports whether a change of a job's misfire options can drop runs that wait.
+func mayDropMore(was, now jobs.Misfire) bool {
+	keptAll := was.ApplyToWaiting != nil && !*was.ApplyToWaiting
+	keepsAll := now.ApplyToWaiting != nil && !*now.ApplyToWaiting
+	was.ApplyToWaiting, now.ApplyToWaiting = nil, nil
+
+	switch {
+	case keepsAll, now == jobs.Misfire{Policy: "all"}:
+		return false
+	case keptAll:
+		return true
+	}
+	return now != was && now != jobs.Misfire{}
 }

@@ -69,7 +69,7 @@ func TestAJobThatMissedItsRunIsFailing(t *testing.T) {
 	page.Click("mail")
 	page.WaitText("The last run was missed")
 	page.Click("Definition")
-	page.WaitFor(`[...document.querySelectorAll('option:checked')].some((o) => o.text.startsWith('keep waiting runs'))`)
+	page.WaitFor(`[...document.querySelectorAll('option:checked')].some((o) => o.text.startsWith('keep it'))`)
 
 	page.Click("Pause")
 	waitMetrics(t, server, "nekoq_jobs_failing 0")

@@ -112,11 +112,12 @@ func TestJobOnHosts(t *testing.T) {
 	page.WaitFor(`[...document.querySelectorAll('textarea')].some((e) => e.value === 'role=web')`)
 	page.Fill("Failed hosts tolerated", "0")
 	page.Fill("Hosts per batch", "10%")
+	page.Click("Apply the job's timeout and concurrency policy on each host")
 	page.CheckAccess()
 	page.Picture("jobs-hosts")
 	page.Click("Save")
 	page.WaitText("Versions (2)")
 
 	require.Contains(t, server.Do("GET", "/v1/scheduling/jobs/reload", ""),
-		`{"hosts":{"labels":{"role":"web"},"command":"reload","args":["nginx"],"expire":"1h0m0s","batch":"10%","max_failed":0,"names":[]}}`)
+		`{"hosts":{"labels":{"role":"web"},"command":"reload","args":["nginx"],"expire":"1h0m0s","batch":"10%","max_failed":0,"bound_to_run":false,"names":[]}}`)
 }

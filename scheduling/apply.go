@@ -69,7 +69,10 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		if err != nil {
 			return nil, err
 		}
-		change.Warning = scheduleWarning(j.Schedule, area, j.Name, s.clock.Now(), "en")
+		change.Warning = joinWarnings(
+			scheduleWarning(j.Schedule, area, j.Name, s.clock.Now(), "en"),
+			busyWorkerWarning(view, area, j.Name, &j.JobSpec),
+		)
 
 		// The request's size does not bound the diffs, because a small definition may replace a large one.
 		if n := jsonSize(change.Diff) + len(fielddiff.Text(change.Fields)); diffBytes+n > maxDiffBytes {
@@ -115,6 +118,14 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		applied.Revision = res.Revision
 	}
 	return applied, nil
+}
+
+// joinWarnings combines two warnings, either of which may be empty.
+func joinWarnings(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + "; " + second
 }
 
 // withJobIndex adds the index of the job at fault to an error, so that the client can name its file and line.

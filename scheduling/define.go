@@ -35,6 +35,11 @@ func (s *Service) buildDefinition(
 	if err := s.checkEmail(spec.Email, r.ClusterVersion()); err != nil {
 		return nil, err
 	}
+	spec, err := resolveOptions(r, area, name, spec)
+	if err != nil {
+		return nil, err
+	}
+
 	d := &table.Definition{Area: area, Name: name, SendsEmail: spec.Email != nil}
 	if err := s.setRules(&d.Rules, area, spec); err != nil {
 		return nil, err
@@ -177,6 +182,7 @@ func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) e
 	rules.Grace = boundedMillis(&problems, "misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
 	rules.MissedWindow = boundedMillis(&problems, "misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
 	rules.MaxMissed = boundedCount(&problems, "misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
+	rules.ApplyToWaiting = spec.Misfire.ApplyToWaiting
 
 	if len(problems) > 0 {
 		return problems[0]

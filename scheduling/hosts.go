@@ -123,7 +123,7 @@ func (s *Service) authorizeHostsBackfill(ctx context.Context, v *state.View, job
 
 // hostRules are the limits of an attempt on hosts that its definition does not tell.
 type hostRules struct {
-	isStrict     bool           // see table.Head.StrictDefaults
+	isStrict     bool           // table.Head.StrictDefaults, for a definition that lacks bound_to_run
 	startBy      table.Deadline // for hosts that were sent the command
 	offlineUntil table.Deadline // ends the wait for offline hosts
 }

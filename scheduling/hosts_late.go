@@ -96,7 +96,7 @@ func hostAttemptOf(a *assignment, timeout time.Duration) (attempt HostAttempt) {
 	if a.hostRules.startBy.At != table.Never {
 		attempt.StartBy = timeOf(a.hostRules.startBy.At)
 	}
-	if !a.hostRules.isStrict {
+	if !boundToRun.valueIn(a.spec, a.hostRules.isStrict) {
 		return attempt
 	}
 

@@ -95,6 +95,7 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 		return nil, err
 	}
 	spec = hideSecrets(spec)
+	showOptions(spec, head, v.ClusterVersion())
 	out := &api.Job{
 		Area:    head.Area,
 		Name:    head.Name,
@@ -148,20 +149,21 @@ func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 	return s.setJob(ctx, req)
 }
 
-// setJob stores exactly the definition in req.
+// setJob stores the definition in req, without the help for older clients.
 func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
 	area := api.AreaOf(req.Area)
-	view, err := s.view(ctx, !hasSecrets(&req.JobSpec)) // secrets are compared with the newest version
+	view, err := s.view(ctx, false /* stale */) // hidden secrets and unset options come from the newest version
 	if err != nil {
 		return nil, err
 	}
 	d, err := s.buildDefinition(ctx, view, area, req.Job, &req.JobSpec, new(int))
+	workerWarning := busyWorkerWarning(view, area, req.Job, &req.JobSpec)
 	view.Release()
 	if err != nil {
 		return nil, err
 	}
 	warning := scheduleWarning(req.Schedule, area, req.Job, s.clock.Now(), "en")
-	if err := expectJSON(ctx, len(d.Definition)+len(warning)); err != nil {
+	if err := expectJSON(ctx, len(d.Definition)+len(warning)+len(workerWarning)); err != nil {
 		return nil, err
 	}
 
@@ -173,7 +175,13 @@ func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 	if _, _, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set); err != nil {
 		return nil, s.hideJobs(ctx, err)
 	}
-	return s.GetJob(ctx, &api.JobRequest{Area: area, Job: req.Job, Stale: true})
+
+	job, err := s.GetJob(ctx, &api.JobRequest{Area: area, Job: req.Job, Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	job.Warning = workerWarning
+	return job, nil
 }
 
 // expectJSON declares the size of the response when the operation is a step of a transaction: n bytes,
@@ -403,7 +411,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 	job, err := s.setJob(ctx, &api.SetJobRequest{Area: area, Job: req.Job, JobSpec: *spec, IfRevision: req.IfRevision})
 	if err == nil && !s.mayReadJob(ctx, area, req.Job) {
 		job.JobSpec = api.JobSpec{}
-		job.State.Warning = "" // it describes the schedule
+		job.State.Warning, job.Warning = "", "" // they describe the definition
 	}
 	return job, err
 }

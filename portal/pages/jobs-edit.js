@@ -100,14 +100,19 @@ const overlaps = () => ({forbid: t`skip the new run`, allow: t`run both`, replac
 // Care is what becomes of runs that don't go well.
 function Care({spec, set}) {
 	const value = (text) => text === '' ? undefined : text;
-	const queues = spec.concurrency === 'queue';
+	const setMisfire = (part) => set({misfire: {...spec.misfire, ...part}});
+	const waiting = spec.misfire?.apply_to_waiting;
+	const canLoseRuns = spec.target?.worker && spec.misfire?.policy === 'skip' && (waiting ?? spec.concurrency !== 'queue');
 	return html`<section><h2>${t`Failure handling`}</h2><div class="fields">
 		<${Field} name="concurrency" label=${t`If the previous run is still active`}><select value=${spec.concurrency || 'forbid'} onChange=${(e) => set({concurrency: e.target.value})}>
 			${Object.entries(overlaps()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
-		<${Field} name="misfire" label=${t`If runs were missed (misfire policy)`}><select value=${spec.misfire?.policy || (queues ? '' : 'once')}
-			onChange=${(e) => set({misfire: {...spec.misfire, policy: value(e.target.value)}})}>
-			${queues && html`<option value="">${t`keep waiting runs; after an outage, run the latest`}</option>`}
+		<${Field} name="misfire" label=${t`If runs were missed (misfire policy)`}><select value=${spec.misfire?.policy || 'once'} onChange=${(e) => setMisfire({policy: e.target.value})}>
 			${Object.entries(misses()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
+		<${Field} name="misfire.apply_to_waiting" label=${t`If a run has to wait`} hint=${canLoseRuns && t`A busy worker can cost this job a run.`}>
+			<select value=${String(waiting ?? '')} onChange=${(e) => setMisfire({apply_to_waiting: e.target.value === 'true'})}>
+				${waiting === undefined && html`<option value="">${t`default for the concurrency policy`}</option>`}
+				<option value="false">${t`keep it, and start it late`}</option>
+				<option value="true">${t`apply the misfire policy`}</option></select><//>
 		<${Field} name="start_within" label=${t`Start deadline`} hint=${t`A run that has not started within this time, such as 10m, is skipped.`}>
 			<input class="mono" value=${spec.start_within ?? ''} onInput=${(e) => set({start_within: value(e.target.value)})} /><//>
 		<${Field} name="timeout" label=${t`Timeout`}><input class="mono" value=${spec.timeout ?? ''} placeholder="1h" onInput=${(e) => set({timeout: value(e.target.value)})} /><//>

@@ -40,7 +40,8 @@ export function Target({target = {}, set}) {
 			${(!now.type || Boolean(now.args?.length)) && args()}${(now.type || now.input) && long('input', t`Input`, template)}
 			<div class="fields">${field('batch', t`Hosts per batch`, t`For example, 3 or 10%. Leave empty for all at once.`)}
 				<${Field} name="target.hosts.max_failed" label=${t`Failed hosts tolerated`} hint=${t`With more, the remaining batches are skipped.`}><input type="number" min="0" value=${now.max_failed ?? ''}
-					onInput=${(e) => put('max_failed', e.target.value && Number(e.target.value))} /><//></div>`}</section>`;
+					onInput=${(e) => put('max_failed', e.target.value && Number(e.target.value))} /><//></div>
+			<label class="row"><input type="checkbox" checked=${now.bound_to_run ?? true} onChange=${(e) => put('bound_to_run', e.target.checked)} />${t`Apply the job's timeout and concurrency policy on each host`}</label>`}</section>`;
 }
 
 // Pairs keeps its text, since half a line is no pair yet.

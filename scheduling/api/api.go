@@ -94,6 +94,8 @@ type Misfire struct {
 	Grace  operation.Duration `json:"grace,omitempty" doc:"A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."`
 	Window operation.Duration `json:"window,omitempty" doc:"With the policy all: the maximum age of a missed time that still runs. By default, 24h for all but the latest time of an outage, and none for waiting runs."`
 	Most   int                `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs."`
+
+	ApplyToWaiting *bool `json:"apply_to_waiting,omitempty" doc:"Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue."`
 }
 
 // Retry is the retry policy for failed runs.
@@ -198,6 +200,10 @@ type Job struct {
 	Version uint64   `json:"version" doc:"Version of the definition, starting at 1."`
 	State   JobState `json:"state" doc:"Current state of the job."`
 	Changed
+
+	// Warning is no list, because REST shows an empty one in every read. Programs that write a job back without the
+	// fields that they know to be read-only would then send it, and be rejected.
+	Warning string `json:"warning,omitempty" doc:"Only in the response to a write: why the definition that was sent may not do what its author expects, such as that a busy worker can cost the job a run."`
 }
 
 // JobState is the current state of a job.
@@ -297,7 +303,7 @@ type JobChange struct {
 
 	DiffOmitted bool   `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
 	NewOwner    string `json:"new_owner,omitempty" doc:"User who takes over a job whose definition is unchanged."`
-	Warning     string `json:"warning,omitempty" doc:"Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."`
+	Warning     string `json:"warning,omitempty" doc:"Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run."`
 
 	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that differ from the stored definition."`
 }

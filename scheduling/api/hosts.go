@@ -25,6 +25,8 @@ type HostsTarget struct {
 	Expire    operation.Duration `json:"expire,omitempty" doc:"How long to wait for offline hosts, up to 72h. By default they fail at once."`
 	Batch     string             `json:"batch,omitempty" maxBytes:"8" doc:"Hosts in each batch, such as 3 or 10%. By default all hosts run in parallel."`
 	MaxFailed *int               `json:"max_failed,omitempty" doc:"Skip the remaining batches when more than this many hosts have not succeeded. Requires batch. By default all batches run."`
+
+	BoundToRun *bool `json:"bound_to_run,omitempty" doc:"Whether the job's timeout and concurrency policy apply to the command on each host. If false, only the target's timeout ends the command, and the next run does not wait for it. If unset, an existing job keeps its value, and a new job gets true."`
 }
 
 // Name returns the command, or else the message type.

@@ -181,6 +181,24 @@ func TestCommandOfAnOlderJobOutlastsItsAttempt(t *testing.T) {
 	})
 }
 
+func TestBoundToRunDecidesWhetherTheJobsTimeoutEndsACommand(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startHosts(t)
+		db := s.host("db", "db")
+
+		for _, step := range []struct {
+			field   string
+			isBound bool
+		}{{", bound_to_run: false", false}, {"", false}, {", bound_to_run: true", true}} {
+			s.applyJobs(`{name: migrate, timeout: 1m, concurrency: allow, target: {hosts: {all: true, command: migrate, timeout: 1h` + step.field + `}}}`)
+			succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
+			task := db.nextTask()
+			require.Equal(t, step.isBound, db.confirm(task).TimeLeft <= operation.Duration(time.Minute), "after applying %q", step.field)
+			db.finish(task, api.OK, "")
+		}
+	})
+}
+
 func TestRunOfAnOlderJobDoesNotWaitForTheCommandThatItReplaces(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startWithOlderJobs(t, `{name: migrate, concurrency: replace, target: {hosts: {all: true, command: migrate}}}`)

@@ -2891,6 +2891,8 @@ export interface HostsTarget {
   args?: string[];
   /** Hosts in each batch, such as 3 or 10%. By default all hosts run in parallel. */
   batch?: string;
+  /** Whether the job's timeout and concurrency policy apply to the command on each host. If false, only the target's timeout ends the command, and the next run does not wait for it. If unset, an existing job keeps its value, and a new job gets true. */
+  bound_to_run?: boolean;
   /** Name of a command in the hosts' allow-lists. */
   command?: string;
   /** Also pass the command and the labels down to attached clusters. */
@@ -3408,6 +3410,8 @@ export interface Job {
   updated?: string;
   /** Version of the definition, starting at 1. */
   version: number;
+  /** Only in the response to a write: why the definition that was sent may not do what its author expects, such as that a busy worker can cost the job a run. */
+  warning?: string;
 }
 
 export interface JobChange {
@@ -3427,7 +3431,7 @@ export interface JobChange {
   new_owner?: string;
   /** Version of the job after the change. */
   version?: number;
-  /** Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed. */
+  /** Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run. */
   warning?: string;
 }
 
@@ -4471,6 +4475,8 @@ export interface Migrations {
 }
 
 export interface Misfire {
+  /** Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue. */
+  apply_to_waiting?: boolean;
   /** A scheduled time that is late by less than this still runs and is not a misfire. Default 10s. */
   grace?: string;
   /** With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs. */
@@ -14725,12 +14731,12 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "scheduling-alarm-set": { "alarm": "", "new": "", "if_revision": "", "actor": "", "area": "", "blocked": "", "email": "", "failures": "", "labels": "", "on": "", "owner": "", "repeat": "", "revision": "", "secret": "", "silence": "", "topic": "", "updated": "", "url": "" },
   "Dependency": { "area": "", "job": "", "on": "" },
   "Email": { "on": "", "to": "" },
-  "Misfire": { "grace": "", "most": "", "policy": "", "window": "" },
+  "Misfire": { "apply_to_waiting": "", "grace": "", "most": "", "policy": "", "window": "" },
   "Retry": { "max_wait": "", "most": "", "wait": "" },
   "Routing": { "key": "", "mode": "", "shards": "" },
   "Schedule": { "after_end": "", "at": "", "cron": "", "end": "", "every": "", "exclude": "", "include": "", "jitter": "", "quartz": "", "start": "", "zone": "" },
   "CommandTarget": { "args": "", "dir": "", "env": "", "program": "", "stdin": "" },
-  "HostsTarget": { "all": "", "area": "", "args": "", "batch": "", "command": "", "deep": "", "expire": "", "input": "", "labels": "", "max_failed": "", "names": "", "timeout": "", "type": "" },
+  "HostsTarget": { "all": "", "area": "", "args": "", "batch": "", "bound_to_run": "", "command": "", "deep": "", "expire": "", "input": "", "labels": "", "max_failed": "", "names": "", "timeout": "", "type": "" },
   "HTTPTarget": { "addresses": "", "body": "", "contains": "", "headers": "", "method": "", "redirects": "", "secret": "", "service": "", "success": "", "url": "" },
   "MessageTarget": { "content": "", "headers": "", "key": "", "topic": "" },
   "WorkerTarget": { "input": "", "queue": "" },

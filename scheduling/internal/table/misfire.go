@@ -6,8 +6,8 @@ import (
 	"nekoq/services/state"
 )
 
-// Misfire options that a job names apply to its waiting runs. Their defaults are meant for outages, and must not drop
-// runs that the job has asked to keep. A job without Head.StrictDefaults has named its options for outages alone.
+// With misfire.apply_to_waiting, the misfire options that a job names apply to its waiting runs. The defaults of
+// window and most are meant for outages, and must not drop runs that the job has asked to keep.
 
 // bytesPerRow converts the size of a definition that was read into rows, for MaxScanned.
 const bytesPerRow = 64
@@ -33,13 +33,23 @@ func ReadNamedMisfire(r state.Reader, job uint32, head *Head) (named NamedMisfir
 	return definition.Misfire, len(version.Definition) / bytesPerRow, nil
 }
 
+// judgesWaitingRuns reports whether the misfire policy applies to waiting runs. WaitingRules has one exception.
+func (h *Head) judgesWaitingRuns() bool {
+	if h.Rules.ApplyToWaiting != nil {
+		return *h.Rules.ApplyToWaiting
+	}
+	return h.StrictDefaults
+}
+
 // WaitingRules returns the rules that judge a job's waiting runs, and the cost of reading them in rows.
 func WaitingRules(r state.Reader, job uint32, head *Head) (rules Rules, scanned int, err error) {
-	if !head.StrictDefaults {
+	if !head.judgesWaitingRuns() {
 		return head.Rules.withoutMisfireDefaults(NamedMisfire{}), 0, nil
 	}
 
-	runsLatest := head.Rules.Missed == MissedOnce && head.Rules.Concurrency != Queue
+	// If its definition lacks apply_to_waiting, a queue keeps its runs unless it names a policy.
+	needsNamedPolicy := head.Rules.Concurrency == Queue && head.Rules.ApplyToWaiting == nil
+	runsLatest := head.Rules.Missed == MissedOnce && !needsNamedPolicy
 	if runsLatest || head.Rules.Missed == MissedSkip {
 		return head.Rules, 0, nil
 	}

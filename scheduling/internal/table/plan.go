@@ -215,7 +215,7 @@ func (rt *runTx) startDueRuns(head *Head, plan *Plan, f *Firing, holders []uint6
 	switch policy := head.Rules.Missed; {
 	case policy == MissedAll && len(f.Runs) > 1:
 		alwaysQueue = true
-	case policy == MissedAll && meetsOpenRuns && head.StrictDefaults:
+	case policy == MissedAll && meetsOpenRuns && head.judgesWaitingRuns():
 		alwaysQueue, err = rt.isStalled(f.Job)
 	case policy == MissedOnce && meetsOpenRuns && rt.hasDeadlines():
 		place, err = rt.endMissed(head, plan, f.Job, true /* isDueAgain */)

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -98,6 +99,9 @@ type Rules struct {
 	// part of other records.
 	StartWithin uint64
 
+	// ApplyToWaiting is misfire.apply_to_waiting, or nil if the definition lacks it. Fields does not include it either.
+	ApplyToWaiting *bool
+
 	// RunsLatest makes MissedAll run the latest due time even beyond MissedWindow. It is not stored: the leader sets it.
 	RunsLatest bool
 }
@@ -141,8 +145,8 @@ type Head struct {
 	Rules      Rules
 	SendsEmail bool // each finished run gets a row in Emails
 
-	// StrictDefaults applies the misfire policy to waiting runs, and the timeout and concurrency policy to
-	// commands on hosts. Jobs from before clusterversion.StartDeadlines never get it.
+	// StrictDefaults is set if the job was created at clusterversion.StartDeadlines or later. It decides the options
+	// that definitions from before clusterversion.JobOptions lack; see options.go in package scheduling.
 	StrictDefaults bool
 }
 
@@ -163,7 +167,10 @@ func (h *Head) Fields(c *record.Codec) {
 		c.Uint(&h.Rules.StartWithin)
 		c.Bool(&h.StrictDefaults)
 	}
+	record.Tagged(c, 1, clusterversion.JobOptions, &h.Rules.ApplyToWaiting, optionalBool)
 }
+
+func optionalBool(c *record.Codec, v **bool) { record.Optional(c, v, (*record.Codec).Bool) }
 
 // Version is a row of Versions: one version of a job's definition.
 type Version struct {

@@ -30,6 +30,16 @@ type Definition struct {
 	SendsEmail bool
 }
 
+// Fields defines the stored encoding. Set.Fields adds SendsEmail and Rules.StartWithin.
+func (d *Definition) Fields(c *record.Codec) {
+	c.String(&d.Area)
+	c.String(&d.Name)
+	c.Bytes(&d.Definition)
+	d.Rules.Fields(c)
+	record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
+	record.Tagged(c, 2, clusterversion.JobOptions, &d.Rules.ApplyToWaiting, optionalBool)
+}
+
 // Deletion identifies a job to delete.
 type Deletion struct {
 	Area, Name string
@@ -38,13 +48,7 @@ type Deletion struct {
 
 // Fields defines the stored encoding.
 func (s *Set) Fields(c *record.Codec) {
-	record.List(c, &s.Jobs, func(c *record.Codec, d *Definition) {
-		c.String(&d.Area)
-		c.String(&d.Name)
-		c.Bytes(&d.Definition)
-		d.Rules.Fields(c)
-		record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
-	})
+	record.List(c, &s.Jobs, record.Struct)
 	record.List(c, &s.Delete, func(c *record.Codec, d *Deletion) {
 		c.String(&d.Area)
 		c.String(&d.Name)

@@ -119,6 +119,11 @@ func TestFormats(t *testing.T) {
 			TrackedCommand: TrackedCommand{Key: RunKey{4, 1, 0}, Command: 7}, Result: Result{Outcome: Succeeded, Output: "ok"}, Certain: true,
 		})},
 		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, Confirms: true}, TTL: 1000})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.JobOptions).Payload},
+		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{
+			{Area: "default", Name: "f", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(false) })},
+			{Area: "default", Name: "g", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(true) })},
+		}})},
 	})
 }
 

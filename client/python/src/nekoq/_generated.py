@@ -2791,6 +2791,8 @@ class HostsTarget(TypedDict):
     """Arguments of the command; each is a template. No shell interprets them."""
     batch: NotRequired[str]
     """Hosts in each batch, such as 3 or 10%. By default all hosts run in parallel."""
+    bound_to_run: NotRequired[bool]
+    """Whether the job's timeout and concurrency policy apply to the command on each host. If false, only the target's timeout ends the command, and the next run does not wait for it. If unset, an existing job keeps its value, and a new job gets true."""
     command: NotRequired[str]
     """Name of a command in the hosts' allow-lists."""
     deep: NotRequired[bool]
@@ -3303,6 +3305,8 @@ class Job(TypedDict):
     """Time of the last change."""
     version: int
     """Version of the definition, starting at 1."""
+    warning: NotRequired[str]
+    """Only in the response to a write: why the definition that was sent may not do what its author expects, such as that a busy worker can cost the job a run."""
 
 
 class JobChange(TypedDict):
@@ -3323,7 +3327,7 @@ class JobChange(TypedDict):
     version: NotRequired[int]
     """Version of the job after the change."""
     warning: NotRequired[str]
-    """Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."""
+    """Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run."""
 
 
 class JobList(TypedDict):
@@ -4349,6 +4353,8 @@ class Migrations(TypedDict):
 
 
 class Misfire(TypedDict):
+    apply_to_waiting: NotRequired[bool]
+    """Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue."""
     grace: NotRequired[str]
     """A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."""
     most: NotRequired[int]

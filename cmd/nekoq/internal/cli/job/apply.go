@@ -106,9 +106,7 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 		a.Notef("more jobs would be deleted than the %d shown", api.MaxApply)
 	}
 	hideSecrets(resp, values)
-	for _, change := range resp.Changes {
-		a.warnAboutSchedule(change.Area, change.Name, change.Warning)
-	}
+	a.Warn(warningsOf(resp.Changes))
 
 	return a.Print(resp, func(t *output.Table) {
 		changes := output.Changes{Table: t, DryRun: req.DryRun}
@@ -133,6 +131,25 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 		changes.ExplainNumbers(values.BareNumbers())
 		changes.Summarize("no jobs")
 	})
+}
+
+// warningsOf returns each warning once, with the jobs that it is about. All lines of a crontab get the same one.
+func warningsOf(changes []api.JobChange) (warnings []string) {
+	jobs := map[string][]string{}
+	for _, change := range changes {
+		if change.Warning == "" {
+			continue
+		}
+		if jobs[change.Warning] == nil {
+			warnings = append(warnings, change.Warning)
+		}
+		jobs[change.Warning] = append(jobs[change.Warning], "job "+joinJob(change.Area, change.Name))
+	}
+
+	for i, warning := range warnings {
+		warnings[i] = strings.Join(jobs[warning], ", ") + ": " + warning
+	}
+	return warnings
 }
 
 // hideSecrets removes the values of references from the changes.

@@ -123,7 +123,7 @@ func (a *app) jobList() *cobra.Command {
 		}
 		jobs, err := listJobs(ctx, c, req)
 		for i := range jobs {
-			a.warnAboutSchedule(jobs[i].Area, jobs[i].Name, jobs[i].State.Warning)
+			a.warnAboutJob(jobs[i].Area, jobs[i].Name, jobs[i].State.Warning)
 		}
 		return a.PrintResponse(err, api.JobList{Jobs: jobs}, func(t *output.Table) {
 			t.Row("JOB", "SCHEDULE", "NEXT", "LAST RUN", "ENDED", "STATUS")
@@ -137,8 +137,8 @@ func (a *app) jobList() *cobra.Command {
 	return cmd
 }
 
-// warnAboutSchedule prints the server's warning about the schedule of a job, if there is one.
-func (a *app) warnAboutSchedule(area, name, warning string) {
+// warnAboutJob prints a warning of the server about a job, if there is one.
+func (a *app) warnAboutJob(area, name, warning string) {
 	if warning != "" {
 		a.Warn([]string{"job " + joinJob(area, name) + ": " + warning})
 	}

@@ -41,7 +41,8 @@ func (a *app) jobRollback() *cobra.Command {
 			}
 			job, err := client.Call(ctx, c, &api.Rollback, &api.RollbackRequest{Area: area, Job: name, Version: version})
 			if err == nil {
-				a.warnAboutSchedule(area, name, job.State.Warning)
+				a.warnAboutJob(area, name, job.State.Warning)
+				a.warnAboutJob(area, name, job.Warning)
 			}
 			return a.PrintResponse(err, job, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s rolled back to version %d, saved as version %d", args[0], version, job.Version))

@@ -1,0 +1,160 @@
+package scheduling
+
+import (
+	"nekoq/internal/clusterversion"
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/state"
+)
+
+// option is a field of a job that is true, false or unset. Unset keeps the job's value, because a file or a client
+// that predates the field would otherwise change what the job does.
+//
+// A definition from before clusterversion.JobOptions lacks the options. Their values are then implied by
+// table.Head.StrictDefaults, as in the release that stored it.
+type option struct {
+	name      string
+	field     func(spec *api.JobSpec) **bool // returns nil if the job's target has no such option
+	forNewJob func(spec *api.JobSpec) bool
+	implied   func(spec *api.JobSpec, isStrict bool) bool
+}
+
+var options = []*option{applyToWaiting, boundToRun}
+
+var applyToWaiting = &option{
+	name:  "misfire.apply_to_waiting",
+	field: func(spec *api.JobSpec) **bool { return &spec.Misfire.ApplyToWaiting },
+	forNewJob: func(spec *api.JobSpec) bool {
+		// Without limits, the policy all drops no waiting run, and keeps more of them than queue_most does.
+		dropsNothing := spec.Misfire.Policy == "all" && spec.Misfire.Window == 0 && spec.Misfire.Most == 0
+		return spec.Concurrency != api.Queue || dropsNothing
+	},
+	implied: func(spec *api.JobSpec, isStrict bool) bool {
+		return isStrict && (spec.Concurrency != api.Queue || spec.Misfire.Policy != "")
+	},
+}
+
+var boundToRun = &option{
+	name: "target.hosts.bound_to_run",
+	field: func(spec *api.JobSpec) **bool {
+		if spec.Target.Hosts == nil {
+			return nil
+		}
+		return &spec.Target.Hosts.BoundToRun
+	},
+	forNewJob: func(*api.JobSpec) bool { return true },
+	implied:   func(_ *api.JobSpec, isStrict bool) bool { return isStrict },
+}
+
+// isSetIn reports whether a definition has a value for the option.
+func (o *option) isSetIn(spec *api.JobSpec) bool {
+	field := o.field(spec)
+	return field != nil && *field != nil
+}
+
+// valueIn returns the value that a stored definition runs with.
+func (o *option) valueIn(stored *api.JobSpec, isStrict bool) bool {
+	if o.isSetIn(stored) {
+		return **o.field(stored)
+	}
+	return o.implied(stored, isStrict)
+}
+
+// showOptions fills in the options that a stored definition lacks. While the cluster may have older nodes, it leaves
+// out the defaults: such a node would reject the field when a client writes the job back through it.
+func showOptions(stored *api.JobSpec, head *table.Head, version uint32) {
+	for _, o := range options {
+		field := o.field(stored)
+		if field == nil {
+			continue
+		}
+
+		value := o.valueIn(stored, head.StrictDefaults)
+		if version >= clusterversion.JobOptions || value != o.forNewJob(stored) {
+			*field = &value
+		}
+	}
+}
+
+// jobBefore is what the options of a new definition depend on.
+type jobBefore struct {
+	stored   *api.JobSpec // nil for a new job
+	isStrict bool         // table.Head.StrictDefaults, which a new job is about to get
+	version  uint32       // of the cluster
+}
+
+func readJobBefore(r state.Reader, area, name string) (jobBefore, error) {
+	version := r.ClusterVersion()
+	job, exists := table.FindJob(r, area, name)
+	if !exists {
+		return jobBefore{isStrict: version >= clusterversion.StartDeadlines, version: version}, nil
+	}
+
+	head, _, err := table.ReadHead(r, job)
+	if err != nil {
+		return jobBefore{}, err
+	}
+	_, stored, err := readSpec(r, job, head.Version)
+	return jobBefore{stored: stored, isStrict: head.StrictDefaults, version: version}, err
+}
+
+// valueAfter returns the value that an option has once the job is defined by sent.
+func (b jobBefore) valueAfter(o *option, sent *api.JobSpec) bool {
+	switch {
+	case o.isSetIn(sent):
+		return **o.field(sent)
+	case b.version < clusterversion.JobOptions:
+		return o.implied(sent, b.isStrict)
+	case b.stored == nil || o.field(b.stored) == nil:
+		return o.forNewJob(sent)
+	}
+	return o.valueIn(b.stored, b.isStrict)
+}
+
+// resolveOptions returns a copy of a definition with the options that must be stored.
+func resolveOptions(r state.Reader, area, name string, sent *api.JobSpec) (*api.JobSpec, error) {
+	before, err := readJobBefore(r, area, name)
+	if err != nil {
+		return nil, err
+	}
+	resolved := *sent
+	if sent.Target.Hosts != nil {
+		resolved.Target.Hosts = new(*sent.Target.Hosts)
+	}
+
+	for _, o := range options {
+		field := o.field(&resolved)
+		if field == nil {
+			continue
+		}
+
+		// A definition that lacks an option goes on without it for as long as it can. Otherwise applying the same
+		// file, or an export, would create a version, and older nodes could not apply the command.
+		value := before.valueAfter(o, sent)
+		isImplied := value == o.implied(sent, before.isStrict)
+		wasLacking := before.stored != nil && !o.isSetIn(before.stored)
+		switch {
+		case isImplied && (wasLacking || before.version < clusterversion.JobOptions):
+			*field = nil
+		case before.version < clusterversion.JobOptions:
+			return nil, state.ErrVersionTooOld(o.name, clusterversion.JobOptions, before.version)
+		default:
+			*field = &value
+		}
+	}
+	return &resolved, nil
+}
+
+// busyWorkerWarning returns the warning about a definition whose author may not know that skip drops waiting runs, or "".
+func busyWorkerWarning(r state.Reader, area, name string, sent *api.JobSpec) string {
+	if sent.Target.Worker == nil || sent.Misfire.Policy != "skip" || applyToWaiting.isSetIn(sent) {
+		return ""
+	}
+	before, err := readJobBefore(r, area, name) // resolveOptions reports the error
+	if err != nil || !before.valueAfter(applyToWaiting, sent) {
+		return ""
+	}
+
+	return "a busy worker can cost the job a run, because misfire.policy skip also drops a run that waits longer than " +
+		"misfire.grace; set misfire.apply_to_waiting to false to keep such runs, or to true to accept that"
+}

@@ -173,6 +173,24 @@ func TestAnExportOfAJobThatHasEndedAppliesAnywhere(t *testing.T) {
 	})
 }
 
+func TestAnExportWithADependantThatIsInvalidInOneAreaAppliesAnywhere(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		m.apply(`config: [{name: default/g/port, content: "80"}, {name: default/g/a.json, content: '{"port": ${g/port}}'}]`, applyOptions{})
+		m.rejects("{areas: [{name: eu}], config: [{name: eu/g/port, content: abc}]}", applyOptions{}, "invalid in area eu")
+
+		m.apply("areas: [{name: eu}]", applyOptions{})
+		override := configapi.Address{Area: "eu", Group: "g", Key: "port"}
+		call(t, m.Client, &configapi.Publish, &configapi.PublishRequest{Address: override, Bytes: []byte("abc"), Force: true})
+
+		exported, other := m.export(), newManifests(t)
+		applied, err := other.try(exported, applyOptions{})
+		require.NoError(t, err)
+		assert.Contains(t, strings.Join(applied.Notes, "\n"), "default/g/a.json invalid in area eu")
+		assert.Equal(t, exported, other.export())
+	})
+}
+
 func TestManifestErrorsNameTheLineAndChangeNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		m := newManifests(t)

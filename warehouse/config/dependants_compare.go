@@ -244,7 +244,10 @@ func (c *comparison) checkValue(name itemName, r reader) error {
 		}
 		return nil
 	}
-	if c.forced {
+
+	// No client loses a value if both the area and the dependant are new, as when an export is applied to an empty cluster.
+	hasNoClients := c.addedOrRemoved[r.area] && before.absent && !isAsWritten
+	if c.forced || hasNoClients {
 		c.warnOf(after.address, brokenWarning, "this change makes "+c.describeBreak(after, r))
 		return nil
 	}

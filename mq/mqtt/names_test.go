@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -130,14 +131,57 @@ func TestControlCharactersReachNoSubscriber(t *testing.T) {
 	watcher := b.connect(mqtt.Options{}).subscribe("home/#", 1)
 	worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 0)
 
-	sender := b.connect(mqtt.Options{})
-	sender.send(mqtt.Message{Topic: "home/a\n", QoS: 1})
-	require.Contains(t, sender.expectClose(0x81), "U+000A")
-
 	want := mqtt.Message{Topic: "home/a%01/b", Properties: mqtt.Properties{{ID: mqtt.UserProperty, Name: "trace", Value: "a%09b"}}}
 	require.NoError(t, b.nats().PublishMsg(&nats.Msg{Subject: "home.a\x01.b", Header: nats.Header{"trace": {"a\tb"}}}))
 	require.Equal(t, want, watcher.receive())
 	require.Equal(t, want, worker.receive())
+}
+
+// A publisher that was disconnected for a message would send it again for ever.
+func TestPublisherMaySendControlCharacters(t *testing.T) {
+	t.Parallel()
+	const text, escaped = "a\r\n\t\x01\u0085\uffffb", "a%0D%0A%09%01%C2%85%EF%BF%BFb"
+	messageWith := func(text string) mqtt.Message {
+		return mqtt.Message{Topic: "home/" + text, Properties: mqtt.Properties{
+			{ID: mqtt.ContentType, Value: text},
+			{ID: mqtt.ResponseTopic, Value: text},
+			{ID: mqtt.UserProperty, Name: text, Value: text},
+			{ID: mqtt.UserProperty, Name: "error", Value: "one\r\nNats-Rollup: all"},
+		}}
+	}
+	want := messageWith(escaped)
+	want.Properties[3].Value = "one%0D%0ANats-Rollup: all"
+
+	b := startBroker(t, withNATS(t))
+	overNATS, err := b.nats().SubscribeSync("home.>")
+	require.NoError(t, err)
+	watcher := b.connect(mqtt.Options{}).subscribe("home/"+text, 1)
+	expect := func(d *device) {
+		t.Helper()
+		got := d.receive()
+		require.Equal(t, want.Topic, got.Topic)
+		require.Equal(t, want.Properties, got.Properties)
+	}
+
+	sent := messageWith(text)
+	sender := b.connect(mqtt.Options{Will: new(sent)})
+	sender.send(sent) // past the log
+	expect(watcher)
+
+	b.makeQueue("home", "work", api.QueueSpec{})
+	worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 0)
+	sent.QoS = 1
+	sender.send(sent)
+	require.Zero(t, sender.expect(mqtt.PubAck).Code)
+	expect(watcher)
+	expect(worker)
+
+	copied, err := overNATS.NextMsg(time.Minute)
+	require.NoError(t, err)
+	require.Equal(t, "one  Nats-Rollup: all", copied.Header.Get("error"))
+
+	sender.Close()
+	expect(watcher)
 }
 
 // startAtVersion returns a cluster of one node that stays at an older cluster version until upgrade is called.

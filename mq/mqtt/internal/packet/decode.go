@@ -102,8 +102,8 @@ func (r *reader) will(v Version, flags byte) *Publish {
 		QoS:    willQoS(flags),
 		Retain: flags&willRetainFlag != 0, // [MQTT-3.1.2-14] [MQTT-3.1.2-15]
 	}
-	will.Properties = r.messageProperties(v, inWill)
-	will.Topic = r.topic() // [MQTT-3.1.3-11]
+	will.Properties = r.properties(v, inWill)
+	will.Topic = string(r.text()) // [MQTT-3.1.3-11]
 	will.Payload = r.binary()
 	return will
 }
@@ -133,7 +133,7 @@ const (
 func DecodePublish(v Version, flags byte, body []byte) (Publish, error) {
 	r := reader{rest: body}
 	p := Publish{
-		Topic:  r.topic(), // [MQTT-3.3.2-1]
+		Topic:  string(r.text()), // [MQTT-3.3.2-1]
 		QoS:    (flags & qosBits) >> qosShift,
 		Retain: flags&retainFlag != 0,
 		Dup:    flags&dupFlag != 0,
@@ -148,7 +148,7 @@ func DecodePublish(v Version, flags byte, body []byte) (Publish, error) {
 	if p.QoS > 0 { // [MQTT-2.2.1-2]
 		p.ID = r.packetID()
 	}
-	p.Properties = r.messageProperties(v, inPublish)
+	p.Properties = r.properties(v, inPublish)
 	p.Payload = r.take(len(r.rest))
 	return p, r.end()
 }
@@ -230,10 +230,8 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 		if len(s.Filters) == maxFilters {
 			return s, QuotaExceeded.Errorf("the packet has more than %d topic filters; use wildcards", maxFilters)
 		}
-		text := r.text() // [MQTT-3.8.3-1] [MQTT-3.10.3-1]
-		filter := Filter{Text: string(text)}
+		filter := Filter{Text: string(r.text())} // [MQTT-3.8.3-1] [MQTT-3.10.3-1]
 		if t == TypeSubscribe {
-			r.rejectDisallowed("topic filter", text) // UNSUBSCRIBE must be able to remove any stored filter
 			r.options(v, &filter)
 		}
 		s.Filters = append(s.Filters, filter)

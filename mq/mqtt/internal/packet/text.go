@@ -7,10 +7,10 @@ import (
 )
 
 // A receiver may close its connection on a control character or a non-character (section 1.5.4), as libmosquitto
-// does. A retained or unacknowledged message would then stop it for ever. So the decoder rejects them in messages
-// and filters (section 5.4.9), and the encoder escapes those that come from other protocols or from the state.
+// does. A retained or unacknowledged message would then stop it for ever, so the encoder escapes them.
 //
-// Strings that no other client gets, such as a client ID, may have them.
+// The decoder accepts them. A publisher that was disconnected for one would reconnect and send the same message
+// again, and none of its later messages would ever arrive.
 
 // firstRune returns the size of the first character, and whether every receiver takes it.
 func firstRune[T string | []byte](text T) (size int, isAllowed bool) {
@@ -36,40 +36,15 @@ func indexDisallowed[T string | []byte](text T) int {
 	return -1
 }
 
-// rejectDisallowed fails if a string has such a character. field names the string.
-func (r *reader) rejectDisallowed(field string, text []byte) {
-	if i := indexDisallowed(text); i >= 0 {
-		character, _ := utf8.DecodeRune(text[i:])
-		r.fail(Malformed, "the %s %.60q has %U; remove control characters and non-characters, which disconnect subscribers",
-			field, text, character)
-	}
-}
-
-// topic reads a topic name.
-func (r *reader) topic() string {
-	text := r.text()
-	r.rejectDisallowed("topic", text)
-	return string(text)
-}
-
-// messageProperties reads the properties of a PUBLISH or a will.
-func (r *reader) messageProperties(v Version, allowed propertySet) Properties {
-	properties := r.properties(v, allowed)
-	r.rejectDisallowed("property", properties.firstDisallowed())
-	return properties
-}
-
-// firstDisallowed returns the first string of a message's properties that a receiver may reject, or nil.
-func (p Properties) firstDisallowed() []byte {
+// hasDisallowed reports whether a receiver may reject a string of a message's properties.
+func (p Properties) hasDisallowed() bool {
 	for property := range p.All() {
-		if indexDisallowed(property.Name) >= 0 {
-			return property.Name
-		}
-		if property.ID != CorrelationData && indexDisallowed(property.Value) >= 0 {
-			return property.Value
+		isText := property.ID != CorrelationData
+		if isText && (indexDisallowed(property.Name) >= 0 || indexDisallowed(property.Value) >= 0) {
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // escape percent-encodes what a receiver may reject, and drops the characters beyond limit bytes.
@@ -117,7 +92,7 @@ func (m *Publish) escaped() *Publish {
 }
 
 func (p Properties) escaped() (out Properties) {
-	if p.firstDisallowed() == nil {
+	if !p.hasDisallowed() {
 		return p
 	}
 

@@ -67,13 +67,26 @@ function markWithinLines(lines) {
 	return lines;
 }
 
+// A control character is invisible, and a bidirectional one reorders its line, so a reviewer would read another text than clients get.
+const controls = /(?![\t\n]|\r$)[\p{Cc}\p{Bidi_Control}]/gu;
+
+/**
+ * escapeControls shows the control characters in the lines of a text as escapes such as \u202e.
+ * @param {string} text
+ */
+export const escapeControls = (text) => text.split('\n')
+	.map((line) => line.replace(controls, (c) => '\\u' + c.charCodeAt(0).toString(16).padStart(4, '0'))).join('\n');
+
 const markedLine = (line, mark) => !mark ? line
 	: [line.slice(0, mark[0]), html`<b>${line.slice(mark[0], line.length - mark[1])}</b>`, line.slice(line.length - mark[1])];
+
+// shownLines compares the texts as they are, since a control character and the text of its escape must differ.
+const shownLines = (from, to) => markWithinLines(compareLines(from, to).map(([sign, line, a, b]) => [sign, escapeControls(line), a, b]));
 
 const context = 3; // equal lines around each change
 
 export function Diff({from, to}) {
-	const lines = useMemo(() => markWithinLines(compareLines(from, to)), [from, to]);
+	const lines = useMemo(() => shownLines(from, to), [from, to]);
 	if (from === to) return html`<p class="empty">${t`No differences.`}</p>`;
 
 	const near = lines.map(() => false);
@@ -110,7 +123,7 @@ function Side({line, number, is}) {
 // Sides shows the old text on the left and the new one on the right. left and right say what they are; with always they stand
 // there even when nothing differs.
 export function Sides({from, to, left, right, always}) {
-	const pairs = useMemo(() => pairLines(markWithinLines(compareLines(from, to))), [from, to]);
+	const pairs = useMemo(() => pairLines(shownLines(from, to)), [from, to]);
 	if (from === to && !always) return html`<p class="empty">${t`No differences.`}</p>`;
 
 	const near = pairs.map(() => false);

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/services/access/api"
 	"nekoq/services/testkit/virtual"
 )
@@ -59,5 +61,30 @@ func TestConfigReview(t *testing.T) {
 		s.ok(t, "", as(author, "config publish default/shop/color white"))
 		require.Contains(t, s.ok(t, "", "audit --action review_off").out, "switched off the review of config shop")
 		require.Contains(t, s.ok(t, "", "config group put shop --description Store").errOut, "no longer includes lib")
+	})
+}
+
+func TestConfigContentCannotControlTheTerminal(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const content, shown = "evil\r\x1b[2K\u202e\u009bfine\n", `evil\r\x1b[2K\u202e\u009bfine`
+		s := newTerminal(t)
+		s.ok(t, "", "config publish default/shop/color red")
+		s.ok(t, "", "config publish default/other/color red")
+		s.ok(t, "", "config draft default/shop/color green")
+
+		require.Contains(t, s.ok(t, content, "config publish default/shop/color -").errOut, shown, "what the stale draft undoes")
+		for _, line := range []string{
+			"config diff default/shop/color", "config diff default/shop/color --from 1 --to 2", "config get default/shop/color",
+			"config compare default/other default/shop --diff", "config drafts", "config publish-drafts default/shop",
+		} {
+			r := s.ok(t, "", line)
+			require.Contains(t, r.out+r.errOut, shown, line)
+			require.False(t, strings.ContainsAny(r.out+r.errOut, "\r\x1b\u202e\u009b"), line)
+		}
+
+		var piped strings.Builder
+		env := invocation.Env{Stdout: &piped, Stderr: io.Discard, Connect: on(s.sw), Environ: []string{"XDG_CONFIG_HOME=" + t.TempDir()}}
+		require.Zero(t, Main(t.Context(), strings.Fields("config diff default/shop/color --from 1 --to 2"), env))
+		require.Contains(t, piped.String(), "+"+content)
 	})
 }

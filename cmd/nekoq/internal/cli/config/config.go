@@ -143,7 +143,7 @@ func (a *app) updateItem(
 		}
 		item, err := call(ctx, conf, addr)
 		a.warnOfStale(item.Warnings)
-		a.warnOfProblems(item.Problems)
+		a.Warn(item.Problems)
 		return a.PrintResponse(err, item, func(t *output.Table) { printItem(t, &item) })
 	})
 }
@@ -151,14 +151,8 @@ func (a *app) updateItem(
 // warnOfStale prints each warning to standard error, with the changes that the stale content undoes.
 func (a *app) warnOfStale(warnings []api.StaleWarning) {
 	for _, w := range warnings {
-		a.Notef("warning: %s", w.Message)
-		fmt.Fprint(a.Stderr, w.Diff)
-	}
-}
-
-func (a *app) warnOfProblems(problems []string) {
-	for _, problem := range problems {
-		a.Notef("warning: %s", problem)
+		a.Warn([]string{w.Message})
+		fmt.Fprint(a.Stderr, output.Neutralize(w.Diff))
 	}
 }
 
@@ -327,8 +321,7 @@ effective" shows what clients receive.`,
 				case resp.Secret && !reveal:
 					return errs.New(errs.FailedPrecond, "%s is secret; --reveal shows it", addr.Path())
 				}
-				_, err = a.Stdout.Write(resp.Bytes)
-				return err
+				return a.WriteUntrusted(a.Stdout, string(resp.Bytes))
 			})
 		},
 	}

@@ -32,11 +32,11 @@ func (a *app) printOutcome(err error, o *client.ConfOutcome) error {
 
 	for _, s := range o.Steps {
 		if s.Warning != "" {
-			a.Notef("%s: %s", s.Path(), s.Warning)
-			fmt.Fprint(a.Stderr, s.Diff)
+			a.Notef("%s: %s", s.Path(), output.Neutralize(s.Warning))
+			fmt.Fprint(a.Stderr, output.Neutralize(s.Diff))
 		}
 	}
-	a.warnOfProblems(o.Problems)
+	a.Warn(o.Problems)
 	return a.Print(o, func(t *output.Table) {
 		t.Row("ITEM", "ACTION")
 		for _, s := range o.Steps {
@@ -89,7 +89,7 @@ func (a *app) confCompare() *cobra.Command {
 					for _, k := range resp.Keys {
 						t.Row(k.Key, k.Status)
 						if k.Unified != "" {
-							t.Text(strings.TrimSuffix(k.Unified, "\n") + "\n")
+							t.Text(strings.TrimSuffix(output.Neutralize(k.Unified), "\n") + "\n")
 						}
 					}
 				})

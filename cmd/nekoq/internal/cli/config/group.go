@@ -65,7 +65,7 @@ stays on until --review=false. With either, the settings that you do not give ar
 		if err == nil && len(lost) > 0 {
 			a.Warn([]string{"the group no longer includes " + strings.Join(lost, ", ") + "; to keep that, repeat the command with --quote"})
 		}
-		a.warnOfProblems(resp.Warnings)
+		a.Warn(resp.Warnings)
 		return a.PrintResponse(err, resp, func(t *output.Table) {
 			if g.Review == nil || len(resp.Quotes) > 0 {
 				t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", "))

@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -60,8 +59,7 @@ func (a *app) confDiff() *cobra.Command {
 					return a.PrintResponse(err, d, nil)
 				}
 				a.warnIfStale(ctx, conf, addr, to)
-				_, err = io.WriteString(a.Stdout, d.Unified)
-				return err
+				return a.WriteUntrusted(a.Stdout, d.Unified) // an author must not hide a line from its reviewer
 			})
 		},
 	}

@@ -3,12 +3,14 @@ package manifest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 
 	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
+	"nekoq/services/operation"
+	configservice "nekoq/warehouse/config"
 	config "nekoq/warehouse/config/api"
 )
 
@@ -28,7 +30,7 @@ func (p *plan) mayOnlyDraft(address config.Address) bool {
 
 // draftForReview saves a content as the draft of an item that needs review. It returns errAwaitsReview on success.
 func draftForReview(p *plan, publish *config.PublishRequest) error {
-	item, err := call(p.draft, &config.WriteDraft, &config.WriteRequest{
+	item, err := changeItem(p, &config.WriteDraft, &config.WriteRequest{
 		Address: publish.Address,
 		Type:    publish.Type,
 		Bytes:   publish.Bytes,
@@ -115,15 +117,76 @@ func putSettingsOfDraft(p *plan, address config.Address, c, was *api.ConfigItem)
 // draftDeletion proposes the deletion of an item that needs review. It returns errAwaitsReview on success.
 func draftDeletion(p *plan, item *config.Item) error {
 	if item.Deletion == nil {
-		if err := run(p, &config.DraftDeletion, &config.ChangeRequest{Address: item.Address}); err != nil {
+		if _, err := changeItem(p, &config.DraftDeletion, &config.ChangeRequest{Address: item.Address}); err != nil {
 			return err
 		}
-	}
-	if item.Draft != nil {
-		p.Losses = append(p.Losses, fmt.Sprintf("it has an unpublished draft (%d bytes)", item.Draft.Size))
 	}
 
 	p.report.notef(`config %s is not deleted, because group %s requires review; another user must delete it: see "nekoq config drafts %[2]s"`,
 		item.Path(), item.Review)
 	return errAwaitsReview
+}
+
+// changeItem calls an operation that may replace another user's draft, and reports its warning.
+func changeItem[Q any](p *plan, op *operation.Call[Q, config.Item], req *Q) (*config.Item, error) {
+	item, err := call(p.draft, op, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range item.Problems {
+		p.report.notef("config: %s", warning)
+	}
+	return item, nil
+}
+
+// findDraft returns the draft that an item has now, if it had one when it was listed. listed may be nil.
+func findDraft(p *plan, listed *config.Item) (draft configservice.PendingDraft, found bool) {
+	if listed == nil || listed.Draft == nil {
+		return draft, false
+	}
+
+	view := p.View()
+	defer view.Release()
+	return configservice.FindDraft(view, listed.Address)
+}
+
+// settleDraft deals with the draft of an item whose release has the file's content. Such a draft may be that of a
+// reverted commit, which would otherwise go out with the group's other drafts.
+//
+// An apply saves drafts only where review is required. Any other draft was written by hand, so it stays even if
+// its author is the caller.
+func settleDraft(p *plan, listed *config.Item) error {
+	draft, found := findDraft(p, listed)
+	if !found || draft.IsRelease {
+		return nil
+	}
+
+	if listed.Review == "" || draft.Author != config.UserOf(auth.FromContext(p.ctx).Actor()) {
+		p.report.notef(`config: the draft of %s by %s differs from the file, and still waits to be published; see "nekoq config diff %[1]s"`,
+			draft.Path(), draft.Author)
+		return nil
+	}
+
+	// Another user may replace the draft before the commit. A revision that this apply has assigned cannot tell.
+	discard := &config.ChangeRequest{Address: draft.Address}
+	if draft.Revision == listed.Revision {
+		discard.IfRevision = &draft.Revision
+	}
+	p.report.notef("config: this withdraws your draft of %s, because the file has the released content", draft.Path())
+	return run(p, &config.DiscardDraft, discard)
+}
+
+// noteDroppedDrafts warns of the drafts that an apply without pruning leaves in the items that its set has dropped.
+func (p *plan) noteDroppedDrafts(dropped []*table.Item) error {
+	members, err := p.membersOfKind(configKind, dropped)
+	for _, m := range members {
+		if m.object == nil {
+			continue
+		}
+		if draft, found := findDraft(p, m.object.listed.(*config.Item)); found {
+			p.report.notef("config: the draft of %s by %s still waits to be published, although the file no longer lists the item; "+
+				"discard it, or apply with pruning", draft.Path(), draft.Author)
+		}
+	}
+	return err
 }

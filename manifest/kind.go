@@ -93,6 +93,8 @@ type object struct {
 	warning  string // for whoever applies it
 	blocked  string // why work does not run, as its service says
 	idle     bool   // it is work that cannot run
+
+	isProposal bool // it is foreign only until its review, as each new item of a manifest is
 }
 
 func (o *object) exists() bool { return o.item != nil }

@@ -92,7 +92,7 @@ var configKind = define(kindOf[*api.ConfigItem]{
 	},
 	put:    putConfig,
 	remove: removeConfig,
-	loses:  losses{onRemoval: lossOfConfig, onPut: lossOfConfig},
+	loses:  losses{onRemoval: lossOfConfig, onPut: losesNothing},
 })
 
 func configName(c *api.ConfigItem) string {
@@ -154,6 +154,7 @@ func configObject(d *draft, i *config.Item) object {
 		o.warning = "has no value yet, so clients get an inherited one or none; fill in its content, or publish it"
 	default:
 		o.foreign = "without a release"
+		o.isProposal = i.Review != ""
 	}
 	return o
 }
@@ -258,7 +259,7 @@ func contentActionOf(c, was *api.ConfigItem) contentAction {
 func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem, old *object) error {
 	listed, _ := old.listed.(*config.Item)
 	if listed != nil && listed.Deletion != nil { // the manifest lists it again
-		if err := run(p, &config.DiscardDraft, &config.ChangeRequest{Address: address}); err != nil {
+		if _, err := changeItem(p, &config.DiscardDraft, &config.ChangeRequest{Address: address}); err != nil {
 			return err
 		}
 	}
@@ -269,7 +270,10 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem, old 
 	case publishContent:
 		publish.Bytes = []byte(*c.Content)
 		if draftsOnly {
-			return draftUnlessPublished(p, publish, listed, was)
+			if err := draftUnlessPublished(p, publish, listed, was); err != nil {
+				return err
+			}
+			return settleDraft(p, listed)
 		}
 
 		item, err := call(p.draft, &config.Publish, publish)
@@ -285,7 +289,7 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem, old 
 		if was.Content == nil || *was.Content != *c.Content {
 			noteOlderContent(p, item)
 		}
-		return nil
+		return settleDraft(p, listed)
 	case keepSecret:
 		if draftsOnly && listed.Review != "" {
 			return nil
@@ -333,7 +337,7 @@ func removeConfig(p *plan, c *api.ConfigItem, old *object) error {
 	if listed.Review != "" && p.mayOnlyDraft(address) {
 		return draftDeletion(p, listed)
 	}
-	err = run(p, &config.DeleteItem, &config.ChangeRequest{Address: address})
+	_, err = changeItem(p, &config.DeleteItem, &config.ChangeRequest{Address: address})
 	if config.NeedsReview(err) {
 		return draftDeletion(p, listed)
 	}

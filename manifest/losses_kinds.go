@@ -72,35 +72,17 @@ func lossOfGenerator(a *assessment, e *entry) ([]string, error) {
 	return []string{fmt.Sprintf("it holds a counter (at %d), so a new generator would repeat its numbers", next)}, err
 }
 
-// lossOfConfig leaves out the releases, which a rollback can restore.
+// lossOfConfig leaves out the releases, which a rollback can restore. It also leaves out a draft that waits for its
+// review: reverting the commit that has added an item must not stop CI.
 func lossOfConfig(_ *assessment, e *entry) (lost []string, _ error) {
-	was, existed := e.old.listed.(*config.Item)
-	if !existed {
-		return nil, nil
-	}
-	item := &config.Item{}
-	if e.now != nil {
-		item = e.now.listed.(*config.Item)
-	}
-
-	if losesDraft(was, item) {
+	was := e.old.listed.(*config.Item)
+	if was.Draft != nil && !was.AwaitsValue() && was.Review == "" {
 		lost = append(lost, fmt.Sprintf("it has an unpublished draft (%d bytes)", was.Draft.Size))
 	}
-	if was.Scheduled != nil && item.Scheduled == nil {
+	if was.Scheduled != nil {
 		lost = append(lost, fmt.Sprintf("it has a scheduled release (%d bytes)", was.Scheduled.Size))
 	}
-	return append(lost, amount("it has canary releases", len(was.Gray)-len(item.Gray))...), nil
-}
-
-// losesDraft reports whether an item's draft is gone without having been published, or replaced by that of another user.
-func losesDraft(was, now *config.Item) bool {
-	switch {
-	case was.Draft == nil, was.AwaitsValue():
-		return false
-	case now.Draft == nil:
-		return now.Release == nil || now.Release.Content != was.Draft.Content
-	}
-	return now.Draft.Content != was.Draft.Content && config.UserOf(now.Draft.Actor) != config.UserOf(was.Draft.Actor)
+	return append(lost, amount("it has canary releases", len(was.Gray))...), nil
 }
 
 func lossOfConfigGroup(_ *assessment, e *entry) ([]string, error) {

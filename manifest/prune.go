@@ -31,6 +31,11 @@ func (p *plan) updateSet(before *state.View) error {
 		return err
 	}
 	p.joinSet(dropped, before)
+	if !p.req.Prune {
+		if err := p.noteDroppedDrafts(dropped[configKind.list]); err != nil {
+			return err
+		}
+	}
 
 	switch {
 	case len(dropped) == 0 || !p.namesKept():
@@ -157,7 +162,8 @@ func setsList(sets []string) string {
 
 // doubt returns why an item may be missing from the manifest by mistake, or "".
 func (p *plan) doubt(m *member) string {
-	return cmp.Or(p.requester.otherFile(m.Item), when(m.object.foreign != "", "an export leaves it out"))
+	isLeftOut := m.object.foreign != "" && !m.object.isProposal
+	return cmp.Or(p.requester.otherFile(m.Item), when(isLeftOut, "an export leaves it out"))
 }
 
 // removeAll prunes the dropped items of one kind. It takes the objects that it deletes out of bystanders.

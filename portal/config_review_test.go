@@ -54,9 +54,14 @@ func TestConfigReview(t *testing.T) {
 	page.WaitText("No drafts are waiting.")
 	require.Equal(t, "Go away!", published(server, "default/shop/greeting"))
 
+	server.Do("PUT", item+"/draft"+asAnn, `{"content":"Bye\r\u202e!"}`)
+	page.Go("/portal/config?show=drafts")
+	page.WaitText(`+Bye\u000d\u202e!`)
+
 	page.Go("/portal/config/shop/greeting?area=default")
 	page.WaitText("Group shop requires review")
 	page.Click("Delete …")
+	page.WaitText("This change replaces the draft by ann.")
 	page.Click("Save as draft")
 	page.WaitText("Deletion drafted by http:bob")
 	page.Go("/portal/config?show=drafts")

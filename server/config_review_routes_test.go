@@ -300,9 +300,6 @@ func TestManifestLeavesDraftsForReview(t *testing.T) {
 			assert.Empty(r, ci.apply(first, inSet))
 			require.Equal(r, "a=one b=two pw=hunter2", r.served())
 
-			r.draft(r.ann, "shop/b", "by hand")
-			ci.rejects("config: [{name: default/shop/b, content: three}]", applyOptions{}, "it has an unpublished draft")
-
 			for range 2 {
 				assert.Equal(r, []string{"changed config/default/shop/a deletion"}, ci.apply(second, inSet))
 			}

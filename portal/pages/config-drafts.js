@@ -1,6 +1,7 @@
 // @ts-check
 // The drafts that wait, each with its author and its differences. The page does not follow changes, so that what is published is what was read.
 import {html, useState} from '../lib/preact.js';
+import {escapeControls} from '../ui/diff.js';
 import {useSelf} from '../ui/login.js';
 import {Answer, Badge, Confirm, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
@@ -74,4 +75,4 @@ const lineClasses = {'+': 'add', '-': 'del'};
  */
 const Differences = ({text}) => !text ? html`<p class="empty">${t`No differences.`}</p>`
 	: html`<div class="diff" tabindex="0" role="group" aria-label=${t`changes`}>
-		${text.trimEnd().split('\n').map((line) => html`<div class=${lineClasses[line[0]]}>${line}</div>`)}</div>`;
+		${escapeControls(text).trimEnd().split('\n').map((line) => html`<div class=${lineClasses[line[0]]}>${line}</div>`)}</div>`;

@@ -1,6 +1,7 @@
 // The editor of one value. What is typed stays in the browser until it is saved as a draft, or published.
 import {html, useLayoutEffect, useState} from '../lib/preact.js';
 import {draft} from '../ui/address.js';
+import {escapeControls} from '../ui/diff.js';
 import {useModule} from '../ui/modules.js';
 import {Confirm, Problem, When} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
@@ -8,7 +9,7 @@ import {call, useAction, useCheck} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemPath, nameOf} from './config-data.js';
 import Publish from './config-publish.js';
-import {Stale} from './config-stale.js';
+import {Replaces, Stale} from './config-stale.js';
 
 const largestChecked = 500_000; // characters; longer texts are checked when they are published
 const typeOf = (key, own) => own?.draft?.type ?? own?.release?.type ?? key.split('.').at(-1);
@@ -56,6 +57,7 @@ export default function Editing({at, own, above, now, start, reload}) {
 		${stale && html`<div class="note warn">
 			${t`This item changed while you were editing. The review compares your text with the latest version.`}
 			<button class="bare" onClick=${review}>${t`Review`}</button></div>`}
+		${typed && html`<${Replaces} own=${own} />`}
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
 		${editor ? html`<${editor.default} key=${round} value=${text} language=${editor.languageOf('.' + typeOf(at.key, own), start)}
 			label=${t`Content of ${at.key}`} change=${fixed ? undefined : write} save=${review} />` : html`<div class="wait"></div>`}
@@ -77,7 +79,7 @@ function State({own, typed}) {
 function Discard({at, own, done, close}) {
 	const [{revision}] = useState(own), discard = () => call('DELETE', `${itemPath(at)}/draft?if_revision=${revision}`).then(done); // as one saw it
 	return html`<${Confirm} danger title=${t`Discard the draft?`} verb=${t`Discard`} action=${discard} close=${close}>
-		<p class="soft">${t`The published configuration does not change.`}</p><//>`;
+		<p class="soft">${t`The published configuration does not change.`}</p><${Replaces} own=${own} /><//>`;
 }
 
 // Verdict is what the server says of the text: the place of a mistake, references that lead nowhere, and what clients would get.
@@ -85,4 +87,4 @@ const Verdict = ({check}) => check && html`
 	${check.error && html`<div class="note bad" role="alert">${check.error.replace(/^content: /, '')}</div>`}
 	${check.problems?.map((problem) => html`<div class="note warn">${problem}</div>`)}
 	${check.resolved && html`<details class="resolved"><summary>${t`Preview with references resolved`}</summary>
-		<pre class="mono">${check.resolved}</pre></details>`}`;
+		<pre class="mono">${escapeControls(check.resolved)}</pre></details>`}`;

@@ -6,7 +6,7 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {itemPath, nameOf, whoGets} from './config-data.js';
-import {Stale, isStale} from './config-stale.js';
+import {Replaces, Stale, isStale} from './config-stale.js';
 
 // nextHour is a time as an input wants it, in the browser's zone. It is at least five minutes away, so that it is still ahead when it is confirmed.
 function nextHour() {
@@ -80,6 +80,7 @@ export default function Publish({at, own, above, now, text, typed, check, done, 
 	const mustForce = check?.breaks_dependant && choice.to === 'all' && !choice.endGray;
 	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, close}}
 		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${(replaced && !choice.replace) || (mustForce && !choice.force)}>
+		${typed && choice.to !== 'some' && html`<${Replaces} own=${own} />`}
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
 		${mustForce && html`<div class="note bad">${check.error}</div><${Force} checked=${choice.force} change=${(force) => set({...choice, force})} />`}
 		<${ForWhom} choice=${choice} set=${set} gray=${own?.gray} />

@@ -9,7 +9,7 @@ import {api, itemPath, nameOf, whoGets} from './config-data.js';
 import {useDeletion} from './config-delete.js';
 import {RuleFields, StayBehind, fieldsOf, ruleOf} from './config-publish.js';
 import {ItemSettings} from './config-settings.js';
-import {Stale} from './config-stale.js';
+import {Replaces, Stale} from './config-stale.js';
 
 const compare = (left, right) => setQuery({left, right}, false);
 
@@ -44,18 +44,18 @@ function About({at, own, reload}) {
 			<button data-writes class="bare" onClick=${() => show(needsDraft ? 'draft' : 'delete')} disabled=${own.read_only}>${t`Delete …`}</button>
 			${own.deletion && html`<button data-writes class="bare" onClick=${() => show('withdraw')}>${t`Discard`}</button>`}</p>
 		${asked?.dialog === 'draft' && html`<${Confirm} title=${t`Draft the deletion?`} verb=${t`Save as draft`} action=${draftDeletion} close=${close}>
-			<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p><//>`}
+			<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p><${Replaces} own=${own} /><//>`}
 		${asked?.dialog === 'withdraw' && html`<${Confirm} title=${t`Discard the draft?`} verb=${t`Discard`} action=${withdraw} close=${close} />`}
 		${asked?.dialog === 'settings' && html`<${ItemSettings} ...${{at, reload, close}} own=${asked.own} />`}
-		${asked?.dialog === 'delete' && html`<${Delete} ...${{at, reload, close}} revision=${asked.own.revision} />`}</div>`;
+		${asked?.dialog === 'delete' && html`<${Delete} ...${{at, reload, close}} own=${asked.own} />`}</div>`;
 }
 
-function Delete({at, revision, reload, close}) {
-	const {remove, forceOption} = useDeletion(at, revision);
+function Delete({at, own, reload, close}) {
+	const {remove, forceOption} = useDeletion(at, own.revision);
 	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => remove().then(reload)} close=${close}>
 		<p class="mono">${nameOf(at)}</p>
 		<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
-		${forceOption}<//>`;
+		${own.draft && html`<${Replaces} own=${own} />`}${forceOption}<//>`;
 }
 
 // History lists the releases; a click compares one with what is live.

@@ -1,6 +1,8 @@
 // @ts-check
-// The warning about a draft, a scheduled release or a canary release that was prepared from an older release.
+// The warnings about a content that was prepared from an older release, and about replacing another user's draft.
 import {html} from '../lib/preact.js';
+import {escapeControls} from '../ui/diff.js';
+import {useSelf} from '../ui/login.js';
 import {Badge} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -43,5 +45,16 @@ export function Stale({at, which}) {
  */
 export function Undone({diff}) {
 	if (!diff) return null;
-	return html`<details><summary>${t`Changes that it undoes`}</summary><pre class="mono">${diff}</pre></details>`;
+	return html`<details><summary>${t`Changes that it undoes`}</summary><pre class="mono">${escapeControls(diff)}</pre></details>`;
+}
+
+/**
+ * Replaces warns, before a change, that the draft or drafted deletion which it ends is that of another user.
+ * @param {{own?: {draft?: {actor: string}, deletion?: {actor: string}}}} props
+ */
+export function Replaces({own}) {
+	const user = /** @type {{user?: string}?} */ (useSelf())?.user, actor = (own?.draft ?? own?.deletion)?.actor;
+	const author = actor?.slice(actor.indexOf(':') + 1);
+	if (!author || !user || author === user) return null;
+	return html`<div class="note warn">${t`This change replaces the draft by ${author}.`}</div>`;
 }

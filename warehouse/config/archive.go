@@ -429,8 +429,8 @@ func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table
 		p := &item.Parts[i]
 		part, err := s.preparePart(p, check)
 		if err == nil && p.Kind == api.PartScheduled && part.Kind == api.PartDraft && slices.ContainsFunc(item.Parts, isDraft) {
-			batch.warnings[item.Address] = "the overdue scheduled release is not imported, because the item also has a draft; " +
-				"its content remains in the archive"
+			batch.warn(item.Address, "the overdue scheduled release is not imported, because the item also has a draft; "+
+				"its content remains in the archive")
 			continue
 		}
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"strings"
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
@@ -29,8 +30,15 @@ type importBatch struct {
 	comment  string
 	by       string
 	pending  candidates // the contents that the batch publishes
-	warnings map[api.Address]string
+	warnings map[api.Address][]string
 	sources  map[api.Address]api.Content // of a clone, by the address of the copy
+}
+
+// warn adds a warning to the step of an item, unless it is empty.
+func (b *importBatch) warn(a api.Address, warning string) {
+	if warning != "" {
+		b.warnings[a] = append(b.warnings[a], warning)
+	}
 }
 
 // keepFilters leaves ${group/key|json} as text in a copy of a content in which it is text. row may be nil.
@@ -145,7 +153,7 @@ func itemError(item *api.Archived, err error) error {
 func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBatch, out *api.Outcome) (ops []table.Op, err error) {
 	total := int64(0)
 	seen := map[api.Address]bool{}
-	batch.warnings = map[api.Address]string{}
+	batch.warnings = map[api.Address][]string{}
 	batch.pending = s.pendingContents(v, batch)
 	for i := range batch.items {
 		if err := ctx.Err(); err != nil {
@@ -162,7 +170,7 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		if err != nil {
 			return nil, itemError(item, err)
 		}
-		out.Steps = append(out.Steps, api.Step{Address: item.Address, Did: action, Warning: batch.warnings[item.Address]})
+		out.Steps = append(out.Steps, api.Step{Address: item.Address, Did: action, Warning: strings.Join(batch.warnings[item.Address], "; ")})
 		if op == nil {
 			continue
 		}
@@ -242,14 +250,16 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		return nil, "", err
 	}
 	if v.ClusterVersion() < clusterversion.StaleDrafts && slices.ContainsFunc(op.Parts, isStalePart) {
-		batch.warnings[item.Address] = "it has a stale draft, scheduled or canary release, which undoes later releases; " +
-			"publishing it causes no warning, because not all nodes are upgraded"
+		batch.warn(item.Address, "it has a stale draft, scheduled or canary release, which undoes later releases; "+
+			"publishing it causes no warning, because not all nodes are upgraded")
 	}
 	if secret {
 		if err := s.encryptOp(ctx, v, row, exists, &op); err != nil {
 			return nil, "", err
 		}
 	}
+
+	batch.warn(item.Address, staleReporter{ctx, s}.draftWarning(v, &op))
 
 	switch {
 	case !exists:
@@ -268,7 +278,7 @@ func (b *importBatch) omitSettings(item *api.Archived, row *table.Row) {
 	changesDescription := item.Description != "" && item.Description != row.Description
 	changesSchema := item.Schema != "" && hashOf(api.JSON, []byte(item.Schema)) != row.SchemaHash()
 	if changesDescription || changesSchema {
-		b.warnings[item.Address] = "its description and schema are not imported, because changing them needs the permission admin"
+		b.warn(item.Address, "its description and schema are not imported, because changing them needs the permission admin")
 	}
 	item.Description = ""
 	item.Schema = ""

@@ -153,6 +153,8 @@ type written struct {
 	table.WriteResult
 	revision uint64
 	problems []string // from the check of dependants
+
+	draftWarning string // for a batch of one op
 }
 
 // write proposes ops as one atomic batch, unless they would break a dependant. Every change of an item goes through it,
@@ -165,9 +167,13 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 	}
 
 	var reason *use
+	var draftWarning string
 	err := withReviewSet(ctx, s, func(r *reviewSet) error {
 		r.mark(ops)
 		reason = r.firstUse(ops)
+		if len(ops) == 1 {
+			draftWarning = staleReporter{ctx, s}.draftWarning(r.view, &ops[0])
+		}
 		return nil
 	})
 	if err != nil {
@@ -192,7 +198,7 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 		return written{}, err
 	}
 	result, err := record.Decode[table.WriteResult](res.Data)
-	return written{result, res.Revision, problems}, err
+	return written{result, res.Revision, problems, draftWarning}, err
 }
 
 // writeOne proposes one op and returns the updated item.
@@ -207,6 +213,9 @@ func (s *Service) writeOne(ctx context.Context, op table.Op) (*api.Item, error) 
 	}
 	w.Item.Warnings = staleReporter{ctx, s}.afterWrite(w.Item)
 	w.Item.Problems = w.problems
+	if w.draftWarning != "" {
+		w.Item.Problems = append(w.Item.Problems, w.draftWarning)
+	}
 	w.Item.Review = ops[0].UsedBy
 	return w.Item, nil
 }

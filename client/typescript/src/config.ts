@@ -104,7 +104,7 @@ export class Config {
     checkOptions(options, ["area", "contentType", "secret", "force", "signal"]);
     const { area = "default", contentType, secret, force, signal } = options;
     const release = { content, content_type: contentType, secret, ...(force && { force }) };
-    await this.#transport.call("config-publish", { area, group, key, ...release }, { signal });
+    this.#logProblems(await this.#transport.call("config-publish", { area, group, key, ...release }, { signal }));
   }
 
   /** Saves a draft, which clients do not receive until it is published. */
@@ -112,7 +112,12 @@ export class Config {
     checkOptions(options, ["area", "contentType", "secret", "comment", "signal"]);
     const { area = "default", contentType, secret, comment, signal } = options;
     const draft = { content, content_type: contentType, secret, comment };
-    await this.#transport.call("config-draft", { area, group, key, ...draft }, { signal });
+    this.#logProblems(await this.#transport.call("config-draft", { area, group, key, ...draft }, { signal }));
+  }
+
+  /** Logs the warnings of a change, such as that it has replaced another user's draft. */
+  #logProblems({ problems = [] }: { problems?: string[] }): void {
+    for (const problem of problems) this.#transport.settings.warn(`config: ${problem}`);
   }
 
   /** Returns the drafts that wait, with their authors and differences. */

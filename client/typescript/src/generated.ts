@@ -3249,7 +3249,7 @@ export interface Item {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
-  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  /** In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it. */
   problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
@@ -3305,7 +3305,7 @@ export interface ItemContent {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
-  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  /** In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it. */
   problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
@@ -3801,7 +3801,7 @@ export interface Level {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
-  /** In the response to a change: warnings about references, in this item or in those that refer to it. */
+  /** In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it. */
   problems?: string[];
   /** Whether changes to the item's content are rejected. */
   read_only?: boolean;
@@ -8290,7 +8290,7 @@ export interface WarehouseStep {
   group: string;
   /** Key of the item. Keys that begin with _ are hidden from clients. */
   key: string;
-  /** What an import omitted from the item, or which releases a stale content undoes. */
+  /** What an import omitted from the item, what it does to another user's draft, or which releases a stale content undoes. */
   warning?: string;
 }
 

@@ -184,7 +184,7 @@ type Item struct {
 
 	Review   string         `json:"review,omitempty" doc:"Set if only a second user can publish a change of the item: the group that requires review, and has or uses the item."`
 	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."`
-	Problems []string       `json:"problems,omitempty" doc:"In the response to a change: warnings about references, in this item or in those that refer to it."`
+	Problems []string       `json:"problems,omitempty" doc:"In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it."`
 }
 
 // StaleWarning says that a content was prepared from an older release, and what publishing it undoes.
@@ -480,7 +480,7 @@ type ImportRequest struct {
 type Step struct {
 	Address
 	Did     string `json:"did" enum:"create,change,skip,same" doc:"Action for the item: create, change, skip (it already exists) or same (it already has this content)."`
-	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, or which releases a stale content undoes."`
+	Warning string `json:"warning,omitempty" doc:"What an import omitted from the item, what it does to another user's draft, or which releases a stale content undoes."`
 	Diff    string `json:"diff,omitempty" doc:"For a stale draft, import or clone: the changes that it undoes, as in an item's warnings. Only the first 64 have one."`
 }
 

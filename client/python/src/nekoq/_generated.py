@@ -3150,7 +3150,7 @@ class Item(TypedDict):
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
     problems: NotRequired[list[str]]
-    """In the response to a change: warnings about references, in this item or in those that refer to it."""
+    """In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -3201,7 +3201,7 @@ class ItemContent(TypedDict):
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
     problems: NotRequired[list[str]]
-    """In the response to a change: warnings about references, in this item or in those that refer to it."""
+    """In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -3692,7 +3692,7 @@ class Level(TypedDict):
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
     problems: NotRequired[list[str]]
-    """In the response to a change: warnings about references, in this item or in those that refer to it."""
+    """In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it."""
     read_only: NotRequired[bool]
     """Whether changes to the item's content are rejected."""
     release: NotRequired[Release]
@@ -8063,7 +8063,7 @@ class WarehouseStep(TypedDict):
     key: str
     """Key of the item. Keys that begin with _ are hidden from clients."""
     warning: NotRequired[str]
-    """What an import omitted from the item, or which releases a stale content undoes."""
+    """What an import omitted from the item, what it does to another user's draft, or which releases a stale content undoes."""
 
 
 class Webhook(TypedDict):

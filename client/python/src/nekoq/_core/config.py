@@ -62,6 +62,12 @@ class ConfigValues(Mapping[str, str]):
         return json.loads(self[key])
 
 
+def _log_problems(item: Any) -> None:
+    """Log the warnings of a change, such as that it has replaced another user's draft."""
+    for problem in item.get("problems") or ():
+        log.warning("config: %s", problem)
+
+
 class Config:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -81,7 +87,7 @@ class Config:
         item = {"area": area, "group": group, "key": key}
         release = {"content": content, "content_type": content_type, "secret": secret}
         options = {"force": force or None}  # an older server rejects the field
-        await self._transport.call("config-publish", item | release | options)
+        _log_problems(await self._transport.call("config-publish", item | release | options))
 
     async def draft(
         self,
@@ -97,7 +103,8 @@ class Config:
         """Save a draft, which clients do not receive until it is published."""
         item = {"area": area, "group": group, "key": key}
         draft = {"content": content, "content_type": content_type, "secret": secret}
-        await self._transport.call("config-draft", {**item, **draft, "comment": comment})
+        saved = await self._transport.call("config-draft", {**item, **draft, "comment": comment})
+        _log_problems(saved)
 
     async def drafts(
         self, group: str | None = None, *, area: str | None = None

@@ -140,6 +140,15 @@ def test_withheld_secret_is_not_a_missing_key(secure: Secure, connect: Connect, 
         values.get("password", "default")
 
 
+def test_replacing_a_draft_logs_its_author(
+    secure: Secure, connect: Connect, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    secure.root.config.draft(name, "color", "red")
+    other = connect(secure.http, **secure.account(name, "allow read,write config"))
+    other.config.draft(name, "color", "green")
+    assert f"replaces the draft of default/{name}/color by root" in caplog.text
+
+
 def test_review(secure: Secure, connect: Connect, name: str) -> None:
     author = connect(secure.http, **secure.account(name, "allow read,write config"))
     reviewer = secure.root.config

@@ -57,6 +57,15 @@ it("works with a secure server", async ({ t, name, connect, startProxy, makeDire
     await root.call("config-delete", { area: "default", group: name, key: "color" });
   });
 
+  await t.test("logs the author of a draft that it replaces", async () => {
+    const warnings = [];
+    const other = connect(server.url, { ...(await account("other", "allow read,write config")), logger: { warn: (text) => warnings.push(text) } });
+    await root.config.draft(name, "size", "small");
+    await other.config.draft(name, "size", "large");
+    assert.deepEqual(warnings, [`nekoq: config: this replaces the draft of default/${name}/size by root`]);
+    await root.call("config-delete", { area: "default", group: name, key: "size" });
+  });
+
   await t.test("reads the environment, and logs in again after a 401", async () => {
     const variables = { NEKOQ_URL: https, NEKOQ_CA: cert, NEKOQ_USER: `root:${password}` };
     Object.assign(process.env, variables);

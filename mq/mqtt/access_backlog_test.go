@@ -179,3 +179,31 @@ func TestSubscriptionFromBeforeTheUpgradeOutlastsANarrowerPermission(t *testing.
 	b.setRules("ann", "allow read mqtt")
 	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
 }
+
+func TestWideFilterFollowsGrantsAndRevocations(t *testing.T) {
+	for _, filter := range []string{"dev/+/cfg", "$share/g/dev/+/cfg"} {
+		for qos := range byte(2) {
+			virtual.Test(t, func(t *testing.T) {
+				const own = "allow read mqtt/dev/%u/#"
+				b := startBroker(t)
+				ann := b.connect(lasting("m7", b.addUser("ann", own))).subscribe(filter, qos)
+				root := b.connect(mqtt.Options{})
+
+				root.publish("dev/bob/cfg", "hidden")
+				root.publish("dev/ann/cfg", "own")
+				require.Equal(t, "own", ann.receive().Payload)
+
+				b.setRules("ann", own, "allow read mqtt/dev/bob/#")
+				root.publish("dev/bob/cfg", "granted")
+				require.Equal(t, "granted", ann.receive().Payload)
+
+				b.setRules("ann", own)
+				root.publish("dev/bob/cfg", "revoked")
+				b.setRules("ann", own, "allow read mqtt/dev/bob/#", "deny read mqtt/dev/bob/cfg")
+				root.publish("dev/bob/cfg", "denied")
+				root.publish("dev/ann/cfg", "last")
+				require.Equal(t, "last", ann.receive().Payload)
+			})
+		}
+	}
+}

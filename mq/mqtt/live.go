@@ -16,6 +16,7 @@ import (
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/access/accesstable"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -155,7 +156,7 @@ func (l *liveSubscriptions) deliverExcept(m *message, isSkipped func(*subscripti
 	overlaps := map[*connection]*mqtttable.Options{} // what the matching subscriptions of a client add up to
 	l.tree.Match(m.Topic, func(s *subscription) {
 		switch c := s.conn; {
-		case isSkipped(s):
+		case isSkipped(s), !f.isCandidate(s):
 		case c.liveFilters == 1:
 			var options mqtttable.Options
 			options.Add(s.Subscription, m.qos, m.retain)
@@ -210,7 +211,7 @@ func (s *subscription) optionsForNATS() *mqtttable.Options {
 func (g *members) choose(f *fanOut) (chosen *subscription) {
 	for range g.all {
 		s := g.all[int(g.turn.Add(1))%len(g.all)]
-		if !f.mayRead(s.conn) || !s.conn.peer.Accepts(f.messageFor(s.conn, s.optionsForNATS()).size) {
+		if !f.isCandidate(s) || !f.mayRead(s.conn) || !s.conn.peer.Accepts(f.messageFor(s.conn, s.optionsForNATS()).size) {
 			continue
 		}
 
@@ -256,8 +257,9 @@ type fanOut struct {
 	*message
 	service    *Service
 	permission readPermission
-	properties packet.Properties // without subscription identifiers
-	out        liveMessage       // for the current subscriber
+	candidates *accesstable.MQTTCandidates // nil until it is needed
+	properties packet.Properties           // without subscription identifiers
+	out        liveMessage                 // for the current subscriber
 	lags       bool
 }
 
@@ -267,6 +269,20 @@ func (l *liveSubscriptions) newFanOut(m *message) *fanOut {
 	f.out.Escape()
 	f.properties = f.out.Properties
 	return f
+}
+
+// isCandidate returns false for a subscriber that certainly may not read the message. It is much cheaper than mayRead.
+func (f *fanOut) isCandidate(s *subscription) bool {
+	demand := f.permission.demand
+	if demand == nil || s.Coverage == mqtttable.Whole {
+		return true
+	}
+
+	if f.candidates == nil {
+		users := f.service.deps.Replica.Current(accesstable.IndexName).(*accesstable.Directory)
+		f.candidates = users.CandidatesFor(f.Topic, demand.Resource.Topic)
+	}
+	return f.candidates.Include(s.conn.caller.Name, s.conn.clientID)
 }
 
 func (f *fanOut) mayRead(c *connection) bool { return f.permission.check(c) == nil }

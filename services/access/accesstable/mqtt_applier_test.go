@@ -42,6 +42,7 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 	}
 
 	results := map[bool]int{}
+	skipped := 0
 	for range 5000 {
 		d := directoryWith(Role{Name: "a", Rules: randomRules()}, Role{Name: "b", Rules: randomRules()})
 		rights := rightsOfHolder(d).NarrowedBy(randomRules())
@@ -54,6 +55,37 @@ func TestApplierAgreesWithTheListener(t *testing.T) {
 		got, _ := d.ForApplier(rights).AllowsMQTT(&q)
 		require.Equal(t, want, got, "%+v with %v and the token %v", q, rights.rules.parsed(), rights.Token.Rules)
 		results[want]++
+
+		d.users.Set("ann", rights.account)
+		if !d.CandidatesFor(q.Filter, q.Topic).Include(q.User, q.ClientID) {
+			require.False(t, want, "a reader is no candidate: %+v with %v", q, rights.rules.parsed())
+			skipped++
+		}
 	}
+	require.Greater(t, skipped, 200)
 	require.Greater(t, min(results[true], results[false]), 200)
+}
+
+func TestCandidatesOfAFleet(t *testing.T) {
+	for rule, want := range map[string][]string{
+		"allow read mqtt/dev/%u/#":      {"ann"},
+		"allow read mqtt/+/+/to-%c":     {"bob"},
+		"allow read mqtt/dev/+/+":       {"ann", "bob"},
+		"allow read topic/dev":          {"ann", "bob"},
+		"allow read topic/firmware":     nil,
+		"allow read mqtt/news/#":        nil,
+		"allow write mqtt/dev/#":        nil,
+		"allow read topic/dev via amqp": nil,
+		"deny read mqtt/dev/#":          nil,
+	} {
+		d := directoryWith(Role{Name: "fleet", Rules: []string{rule}})
+		var got []string
+		for _, user := range []string{"ann", "bob"} {
+			d.users.Set(user, d.newAccount(User{Name: user, Roles: []string{"fleet"}}, nil))
+			if d.CandidatesFor("dev/ann/to-bob1", "dev").Include(user, user+"1") {
+				got = append(got, user)
+			}
+		}
+		require.Equal(t, want, got, rule)
+	}
 }

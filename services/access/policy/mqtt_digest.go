@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // MQTTDigest finds the few rules that can decide about an MQTT topic. It takes a few times the memory of their text,
 // whereas parsed rules take up to 30 times as much. Appliers use it, so a change of its results needs a new cluster version.
@@ -14,6 +17,8 @@ type digestEntry struct {
 	names    Span // the topics that the rule is about; for a filter, From is its text
 	isFilter bool
 	deny     bool
+
+	allowsReading, hasPlaceholder bool // see GrantsFor
 }
 
 // NewMQTTDigest returns the digest of rules that were parsed from text.
@@ -23,17 +28,21 @@ func NewMQTTDigest(rules []Rule) *MQTTDigest {
 		r := &rules[i]
 		switch {
 		case len(r.filter) > 0:
-			d.add(digestEntry{text: r.Text, names: Span{From: r.Names.From}, isFilter: true, deny: r.Deny})
+			d.add(r, digestEntry{names: Span{From: r.Names.From}, isFilter: true, deny: r.Deny})
 		case r.Kind == "topic":
-			d.add(digestEntry{text: r.Text, names: r.Names})
+			d.add(r, digestEntry{names: r.Names})
 		case r.Kind == MQTT, r.Kind == "*", r.Kind == "system" && r.Names.overlaps(otherSubjects):
-			d.add(digestEntry{text: r.Text})
+			d.add(r, digestEntry{})
 		}
 	}
 	return d
 }
 
-func (d *MQTTDigest) add(e digestEntry) {
+func (d *MQTTDigest) add(r *Rule, e digestEntry) {
+	e.text = r.Text
+	e.allowsReading = r.allowsReadingMQTT()
+	e.hasPlaceholder = slices.ContainsFunc(r.filter, level.hasPlaceholder)
+
 	d.entries = append(d.entries, e)
 	d.Bytes += len(e.text)
 }

@@ -91,7 +91,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Fanouts, "mqtt_fanouts")
 	reg.Table(Gaps, "mqtt_gaps")
 	reg.Table(Cursors, "mqtt_cursors")
-	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return new(Filters) })
+	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups, Sessions}, func() state.Index { return new(Filters) })
 	reg.Current(IndexFilters)
 	reg.OnClockBack(onClockBack)
 	reg.OnUpgrade(clusterversion.RetainedLimit, onRetainedLimit)
@@ -132,6 +132,8 @@ type Filters struct {
 	sessions mqtttopic.Tree[target]
 	groups   mqtttopic.Tree[uint64] // backlogs of shared subscriptions
 	members  mqtttopic.Tree[uint64] // backlogs of their sessions, by the filter with $share/NAME/
+
+	subscribers subscribers
 }
 
 // target is a subscription with the backlog of its session.
@@ -149,11 +151,15 @@ func (f *Filters) IsShared(topic string) (found bool) {
 // Rebuild implements state.Index.
 func (f *Filters) Rebuild(r state.Reader) {
 	*f = Filters{}
-	state.FeedIndex(f, r, Subscriptions, Groups)
+	state.FeedIndex(f, r, Subscriptions, Groups, Sessions)
 }
 
 // Change implements state.Index.
 func (f *Filters) Change(t state.TableID, key, value []byte) {
+	if t == Sessions {
+		f.subscribers.change(string(key), value)
+		return
+	}
 	if t == Groups {
 		filter, _ := mqtttopic.CutShare(string(key))
 		if value == nil {
@@ -180,7 +186,7 @@ func (f *Filters) Change(t state.TableID, key, value []byte) {
 
 // Freeze implements state.Index.
 func (f *Filters) Freeze() any {
-	return &Filters{sessions: f.sessions.Copy(), groups: f.groups.Copy(), members: f.members.Copy()}
+	return &Filters{sessions: f.sessions.Copy(), groups: f.groups.Copy(), members: f.members.Copy(), subscribers: f.subscribers.copy()}
 }
 
 // Save implements state.Index.

@@ -172,7 +172,7 @@ func (u *update) match(from uint64, topic string, p *Publication) (all []recipie
 
 	isLive = true
 	if p.QoS > 0 {
-		matched, work := filters.matchSessions(topic, from)
+		matched, work := filters.matchSessions(topic, from, candidatesOf(u, filters, topic))
 		sessions := mergeBySession(matched, p)
 		u.tx.Spend(work + matchCost*len(matched))
 		u.rows += len(matched) - len(sessions) // overlapping subscriptions write nothing, but take time
@@ -192,14 +192,19 @@ func (u *update) match(from uint64, topic string, p *Publication) (all []recipie
 }
 
 // matchSessions returns the subscriptions, other than shared ones, that get a message from a publisher's backlog.
-func (f *Filters) matchSessions(topic string, from uint64) (matched []target, work int) {
+func (f *Filters) matchSessions(topic string, from uint64, readers *candidates) (matched []target, work int) {
+	skipped := 0
 	work = f.sessions.Match(topic, func(t target) {
 		if t.NoLocal && t.backlog == from { // [MQTT-3.8.3-3]
 			return
 		}
+		if t.isPartial() && !readers.include(t.backlog) {
+			skipped++
+			return
+		}
 		matched = append(matched, t)
 	})
-	return matched, work
+	return matched, work + matchCost*skipped
 }
 
 // mergeBySession returns one recipient for all subscriptions of a session. It sorts matched.

@@ -149,9 +149,10 @@ func (a *audience) checkMembers(g *backlog, r *recipient, end int) admission {
 	}
 
 	filters := a.tx.Index(IndexFilters).(*Filters)
+	readers := candidatesOf(a.update, filters, a.topic)
 	for member := range filters.members.Subscribers(g.Name) { // in ascending order
 		switch {
-		case member <= r.checkedMember:
+		case member <= r.checkedMember, !readers.include(member):
 			continue
 		case a.rows >= end:
 			return unchecked

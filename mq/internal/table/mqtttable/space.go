@@ -116,7 +116,7 @@ func (p *Publish) findBacklog(v *state.View, topic string, from uint64) (name st
 	var recipients []recipient
 	filters.groups.Match(topic, func(group uint64) { recipients = append(recipients, recipient{backlog: group, isGroup: true}) })
 
-	matched, _ := filters.matchSessions(topic, from)
+	matched, _ := filters.matchSessions(topic, from, &candidates{})
 	for _, r := range mergeBySession(matched, &p.Publication) {
 		if r.QoS > 0 {
 			recipients = append(recipients, r)

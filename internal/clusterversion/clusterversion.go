@@ -155,12 +155,11 @@ const (
 const (
 	// Messaging.
 	HolderDeadlines = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
+	MQTTCandidates  = 6 // a publish skips the subscribers that have no allow rule for its topic
 
 	// The other services.
-	ConfigCheckInputs  = 6 // the check of dependants is guarded by what it has read, and a deletion can skip it
 	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are
-	WithdrawnDrafts    = 6 // an apply withdraws its own user's draft
 	StopMainFirst      = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
 )

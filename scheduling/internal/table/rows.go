@@ -167,10 +167,8 @@ func (h *Head) Fields(c *record.Codec) {
 		c.Uint(&h.Rules.StartWithin)
 		c.Bool(&h.StrictDefaults)
 	}
-	record.Tagged(c, 1, clusterversion.JobOptions, &h.Rules.ApplyToWaiting, optionalBool)
+	record.Tagged(c, 1, clusterversion.JobOptions, &h.Rules.ApplyToWaiting, (*record.Codec).OptionalBool)
 }
-
-func optionalBool(c *record.Codec, v **bool) { record.Optional(c, v, (*record.Codec).Bool) }
 
 // Version is a row of Versions: one version of a job's definition.
 type Version struct {

@@ -37,7 +37,7 @@ func (d *Definition) Fields(c *record.Codec) {
 	c.Bytes(&d.Definition)
 	d.Rules.Fields(c)
 	record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
-	record.Tagged(c, 2, clusterversion.JobOptions, &d.Rules.ApplyToWaiting, optionalBool)
+	record.Tagged(c, 2, clusterversion.JobOptions, &d.Rules.ApplyToWaiting, (*record.Codec).OptionalBool)
 }
 
 // Deletion identifies a job to delete.

@@ -49,7 +49,7 @@ type candidates struct {
 
 func candidatesOf(u *update, filters *Filters, topic string) *candidates {
 	// Skipping changes how much of a batch one command applies, on which all nodes must agree.
-	if !u.tx.AtLeastVersion(clusterversion.WithdrawnDrafts) {
+	if !u.tx.AtLeastVersion(clusterversion.MQTTCandidates) {
 		return &candidates{}
 	}
 	return &candidates{update: u, topic: topic, subscribers: &filters.subscribers}

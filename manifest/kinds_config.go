@@ -255,6 +255,13 @@ func contentActionOf(c, was *api.ConfigItem) contentAction {
 	}
 }
 
+// keepsRelease reports whether an item repeats the stored release, which is no secret.
+func keepsRelease(c, was *api.ConfigItem) bool {
+	isSecret := was.Secret != nil || (c.Secret != nil && *c.Secret)
+	keepsType := c.Type == "" || c.Type == was.Type
+	return !isSecret && keepsType && was.Content != nil && *was.Content == *c.Content
+}
+
 // publishConfig returns errAwaitsReview if it has left a draft instead.
 func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem, old *object) error {
 	listed, _ := old.listed.(*config.Item)
@@ -279,6 +286,10 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem, old 
 		item, err := call(p.draft, &config.Publish, publish)
 		if config.NeedsReview(err) {
 			return draftForReview(p, publish)
+		}
+		if errs.Has(err, errs.InvalidArgument) && keepsRelease(c, was) { // a forced change of another item can do that
+			p.report.notef("config %s is unchanged, but invalid: %s", address.Path(), errs.From(err).Message)
+			return settleDraft(p, listed)
 		}
 		if err != nil {
 			return err

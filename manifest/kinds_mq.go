@@ -211,16 +211,45 @@ func putQueue(p *plan, q *api.QueueItem, old *object) error {
 			return err
 		}
 	}
-	if len(q.Groups) == 0 || !p.usesDefaultGroup(q) {
+	if len(q.Groups) == 0 {
 		return nil
 	}
+	stored, _ := old.listed.(*mq.Queue)
+	return restoreDefaultGroup(p, q, stored)
+}
 
-	// A new group has replaced the default group if that was unused. Bring it back as it was.
+// restoreDefaultGroup brings back an unused default group that a new group has replaced, if something is going to use
+// it. stored is nil for a new queue.
+func restoreDefaultGroup(p *plan, q *api.QueueItem, stored *mq.Queue) (err error) {
+	isNeeded := p.usesDefaultGroup(q)
+	hadOnlyDefault := stored != nil && len(stored.Groups) == 1 && stored.Groups[0].Name == ""
+	if !isNeeded && hadOnlyDefault {
+		isNeeded, err = p.hasUnlistedPipelineOn(q.Name)
+	}
+	if err != nil || !isNeeded {
+		return err
+	}
+
 	restore := &mq.SetGroupRequest{Queue: q.Name}
-	if was, exists := old.listed.(*mq.Queue); exists && slices.ContainsFunc(was.Groups, isPausedDefault) {
+	if stored != nil && slices.ContainsFunc(stored.Groups, isPausedDefault) {
 		restore.Paused = new(true)
 	}
 	return run(p, &mq.SetGroup, restore)
+}
+
+// hasUnlistedPipelineOn reports whether a pipeline outside the manifest has a queue's default group as its source.
+// A stopped one is no waiting consumer, and would miss all later messages.
+func (p *plan) hasUnlistedPipelineOn(queue string) (found bool, err error) {
+	err = each(p.draft, &pipelines.List, &pipelines.ListRequest{}, func(stored *pipelines.Pipeline) {
+		source := &stored.Spec.Source
+		if source.Group == "" && pipelines.SourceQueue(stored.Name, source) == queue {
+			found = found || !slices.ContainsFunc(p.req.Pipelines, func(item api.PipelineItem) bool { return item.Name == stored.Name })
+		}
+	})
+	if errs.Has(err, errs.ServiceOff) {
+		return false, nil
+	}
+	return found, err
 }
 
 func isPausedDefault(g mq.Group) bool { return g.Name == "" && g.Paused }

@@ -460,6 +460,31 @@ func TestAManifestKeepsTheDefaultGroupThatItUses(t *testing.T) {
 	}
 }
 
+func TestAManifestKeepsTheDefaultGroupOfAnotherPipeline(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		m.apply(aQueue, applyOptions{})
+		m.apply("set: other\npipelines: [{name: p, source: {queue: q}, sink: {topic: out}, labels: {runs: nowhere}}]", applyOptions{})
+
+		m.apply("queues: [{name: q, groups: [g]}]", applyOptions{})
+		require.Equal(t, []string{"", "g"}, m.groupsOf("q"))
+	})
+}
+
+func TestAnItemThatAForcedChangeHasBrokenStopsNoApply(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		const dependant = `config: [{name: default/app/c.json, content: '{"port": ${db/port}}'}]`
+		m.apply("set: db\nconfig: [{name: default/db/port, content: '5432'}]", applyOptions{})
+		m.apply(dependant, applyOptions{})
+		call(t, m.Client, &configapi.DeleteItem, &configapi.ChangeRequest{Address: itemAt("db/port"), Force: true})
+
+		require.Contains(t, m.notes(dependant, applyOptions{}), "default/app/c.json is unchanged, but invalid")
+		_, err := m.try(strings.Replace(dependant, `"port"`, `"other"`, 1), applyOptions{})
+		require.ErrorContains(t, err, "not valid json")
+	})
+}
+
 func (m manifests) groupsOf(queue string) (names []string) {
 	for _, g := range call(m.t, m.Client, &mqapi.GetQueue, &mqapi.GetQueueRequest{Queue: queue}).Groups {
 		names = append(names, g.Name)

@@ -75,8 +75,8 @@ type change struct {
 	old     *api.Spec // likewise; nil for a new pipeline
 	outcome string
 
-	keepsAMQP  bool // after the change
-	ifRevision *uint64
+	shownKeepAMQP *bool // after the change
+	ifRevision    *uint64
 }
 
 // checkRevision enforces if_revision. The applier rejects the command if Base changes afterwards.
@@ -373,7 +373,7 @@ func (s *Service) dryRun(ctx context.Context, r *api.ApplyRequest) (*api.Applied
 	}
 
 	hideAll(c.spec)
-	c.spec.KeepAMQP = shownKeepAMQP(c.keepsAMQP, c.spec)
+	c.spec.KeepAMQP = c.shownKeepAMQP
 	applied := &api.Applied{Outcome: c.outcome, Pipeline: *pipeline}
 	applied.Pipeline.Spec = *c.spec
 	if c.old != nil && auth.May(ctx, s.deps.Auth, api.Get.Needs(&r.Ref)) {

@@ -11,9 +11,10 @@ import (
 func keepsAMQP(stored bool, spec *api.Spec) bool { return stored || spec.Sink.Queue != "" }
 
 // shownKeepAMQP returns the field keep_amqp of a response. It leaves the default out if the source has no messages.
-func shownKeepAMQP(keeps bool, spec *api.Spec) *bool {
+// It leaves any value out while the cluster may have older nodes, which would reject it when a client writes it back.
+func shownKeepAMQP(keeps bool, spec *api.Spec, version uint32) *bool {
 	readsMessages := spec.Source.Queue != "" || spec.Source.Topic != ""
-	if keeps && !readsMessages {
+	if version < clusterversion.PipelineAMQPOption || (keeps && !readsMessages) {
 		return nil
 	}
 	return &keeps
@@ -34,13 +35,14 @@ func (c *change) prepareKeepAMQP(view *state.View, old *table.Entry) error {
 		wanted = *requested
 	}
 
-	c.keepsAMQP = keepsAMQP(stored, c.spec)
+	keeps := keepsAMQP(stored, c.spec)
 	switch {
-	case keepsAMQP(wanted, c.spec) == c.keepsAMQP:
+	case keepsAMQP(wanted, c.spec) == keeps:
 	case version >= clusterversion.PipelineAMQPOption:
-		c.KeepAMQP, c.keepsAMQP = &wanted, wanted
+		c.KeepAMQP, keeps = &wanted, wanted
 	case requested != nil:
 		return state.ErrVersionTooOld("a change of keep_amqp", clusterversion.PipelineAMQPOption, version)
 	}
+	c.shownKeepAMQP = shownKeepAMQP(keeps, c.spec, version)
 	return nil
 }

@@ -33,14 +33,14 @@ type described struct {
 }
 
 // load returns a pipeline without its status.
-func (s *Service) load(e *table.Entry) (*described, error) {
+func (s *Service) load(view *state.View, e *table.Entry) (*described, error) {
 	spec, err := storedSpec(&e.Pipeline)
 	if err != nil {
 		return nil, err
 	}
 	_ = s.unseal(e.Name, spec) // the status names a missing key
 	hideAll(spec)
-	spec.KeepAMQP = shownKeepAMQP(keepsAMQP(e.KeepsAMQP, spec), spec)
+	spec.KeepAMQP = shownKeepAMQP(keepsAMQP(e.KeepsAMQP, spec), spec, view.ClusterVersion())
 
 	d := &described{
 		Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running, Owner: e.Approval.Owner.User},
@@ -64,8 +64,8 @@ func (s *Service) load(e *table.Entry) (*described, error) {
 }
 
 func (s *Service) loadOne(ctx context.Context, c replica.Consistency, name string) (d *described, err error) {
-	err = s.readPipeline(ctx, c, name, func(_ *state.View, e *table.Entry) error {
-		d, err = s.load(e)
+	err = s.readPipeline(ctx, c, name, func(view *state.View, e *table.Entry) error {
+		d, err = s.load(view, e)
 		return err
 	})
 	return d, err
@@ -76,7 +76,7 @@ func (s *Service) loadEach(ctx context.Context, c replica.Consistency, from stri
 	return replica.WithView(ctx, s.deps.Replica, c, func(view *state.View) (failure error) {
 		err := table.Scan(view, from, func(e *table.Entry) bool {
 			var d *described
-			if d, failure = s.load(e); failure == nil && view.IsDraft() { // the leader knows no draft, so this is its only status
+			if d, failure = s.load(view, e); failure == nil && view.IsDraft() { // the leader knows no draft, so this is its only status
 				r, err := s.resolveStored(ctx, view, &e.Pipeline)
 				if err == nil {
 					err = s.checkApproval(e, r)

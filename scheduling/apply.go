@@ -71,7 +71,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		}
 		change.Warning = joinWarnings(
 			scheduleWarning(j.Schedule, area, j.Name, s.clock.Now(), "en"),
-			busyWorkerWarning(view, area, j.Name, &j.JobSpec),
+			waitingRunsWarning(view, area, j.Name, &j.JobSpec),
 		)
 
 		// The request's size does not bound the diffs, because a small definition may replace a large one.

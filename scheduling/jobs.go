@@ -95,7 +95,7 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 		return nil, err
 	}
 	spec = hideSecrets(spec)
-	showOptions(spec, head, v.ClusterVersion())
+	fillOptions(spec, head, v.ClusterVersion())
 	out := &api.Job{
 		Area:    head.Area,
 		Name:    head.Name,
@@ -157,13 +157,13 @@ func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 		return nil, err
 	}
 	d, err := s.buildDefinition(ctx, view, area, req.Job, &req.JobSpec, new(int))
-	workerWarning := busyWorkerWarning(view, area, req.Job, &req.JobSpec)
+	runsWarning := waitingRunsWarning(view, area, req.Job, &req.JobSpec)
 	view.Release()
 	if err != nil {
 		return nil, err
 	}
 	warning := scheduleWarning(req.Schedule, area, req.Job, s.clock.Now(), "en")
-	if err := expectJSON(ctx, len(d.Definition)+len(warning)+len(workerWarning)); err != nil {
+	if err := expectJSON(ctx, len(d.Definition)+len(warning)+len(runsWarning)); err != nil {
 		return nil, err
 	}
 
@@ -180,7 +180,7 @@ func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 	if err != nil {
 		return nil, err
 	}
-	job.Warning = workerWarning
+	job.Warning = runsWarning
 	return job, nil
 }
 
@@ -383,7 +383,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 	area := api.AreaOf(req.Area)
 	var spec *api.JobSpec
 	err := s.withView(ctx, func(v *state.View) error {
-		job, _, _, err := findJob(v, area, req.Job)
+		job, head, _, err := findJob(v, area, req.Job)
 		if err != nil {
 			return err
 		}
@@ -394,6 +394,9 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 		}
 		if err == nil {
 			spec, err = decryptSpec(s.keys, area, req.Job, stored.Definition)
+		}
+		if err == nil {
+			fillOptions(spec, head, v.ClusterVersion()) // unset ones would keep the values that are to be undone
 		}
 		return err
 	})

@@ -30,8 +30,14 @@ var applyToWaiting = &option{
 		return spec.Concurrency != api.Queue || dropsNothing
 	},
 	implied: func(spec *api.JobSpec, isStrict bool) bool {
-		return isStrict && (spec.Concurrency != api.Queue || spec.Misfire.Policy != "")
+		return isStrict && !isQueueWithoutPolicy(spec)
 	},
+}
+
+// isQueueWithoutPolicy reports whether a job keeps its waiting runs whatever apply_to_waiting says. Most jobs show
+// true, so a user who edits only their concurrency to queue would otherwise lose the runs that it is meant to keep.
+func isQueueWithoutPolicy(spec *api.JobSpec) bool {
+	return spec.Concurrency == api.Queue && spec.Misfire.Policy == ""
 }
 
 var boundToRun = &option{
@@ -60,18 +66,15 @@ func (o *option) valueIn(stored *api.JobSpec, isStrict bool) bool {
 	return o.implied(stored, isStrict)
 }
 
-// showOptions fills in the options that a stored definition lacks. While the cluster may have older nodes, it leaves
-// out the defaults: such a node would reject the field when a client writes the job back through it.
-func showOptions(stored *api.JobSpec, head *table.Head, version uint32) {
+// fillOptions gives a stored definition the options that it lacks. Below clusterversion.JobOptions it adds none,
+// because an older node would reject them when a client writes the job back through it.
+func fillOptions(stored *api.JobSpec, head *table.Head, version uint32) {
+	if version < clusterversion.JobOptions {
+		return
+	}
 	for _, o := range options {
-		field := o.field(stored)
-		if field == nil {
-			continue
-		}
-
-		value := o.valueIn(stored, head.StrictDefaults)
-		if version >= clusterversion.JobOptions || value != o.forNewJob(stored) {
-			*field = &value
+		if field := o.field(stored); field != nil {
+			*field = new(o.valueIn(stored, head.StrictDefaults))
 		}
 	}
 }
@@ -101,6 +104,8 @@ func readJobBefore(r state.Reader, area, name string) (jobBefore, error) {
 // valueAfter returns the value that an option has once the job is defined by sent.
 func (b jobBefore) valueAfter(o *option, sent *api.JobSpec) bool {
 	switch {
+	case o == applyToWaiting && isQueueWithoutPolicy(sent):
+		return false
 	case o.isSetIn(sent):
 		return **o.field(sent)
 	case b.version < clusterversion.JobOptions:
@@ -145,8 +150,13 @@ func resolveOptions(r state.Reader, area, name string, sent *api.JobSpec) (*api.
 	return &resolved, nil
 }
 
-// busyWorkerWarning returns the warning about a definition whose author may not know that skip drops waiting runs, or "".
-func busyWorkerWarning(r state.Reader, area, name string, sent *api.JobSpec) string {
+// waitingRunsWarning returns the warning about a definition whose author may expect other waiting runs to be dropped, or "".
+func waitingRunsWarning(r state.Reader, area, name string, sent *api.JobSpec) string {
+	if applyToWaiting.isSetIn(sent) && *sent.Misfire.ApplyToWaiting && isQueueWithoutPolicy(sent) {
+		return "misfire.apply_to_waiting is stored as false, because a job with the concurrency policy queue keeps its waiting " +
+			"runs unless it names a misfire.policy; name one to drop such runs, or set the field to false"
+	}
+
 	if sent.Target.Worker == nil || sent.Misfire.Policy != "skip" || applyToWaiting.isSetIn(sent) {
 		return ""
 	}

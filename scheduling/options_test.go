@@ -28,7 +28,7 @@ func (b *deadlineBench) shown() (api.JobSpec, uint64) {
 	_, spec, err := readSpec(view, 1, head.Version)
 	require.NoError(b.t, err)
 
-	showOptions(spec, head, view.ClusterVersion())
+	fillOptions(spec, head, view.ClusterVersion())
 	return *spec, head.Version
 }
 
@@ -47,7 +47,8 @@ func TestApplyToWaitingDecidesWhetherANewJobKeepsItsRuns(t *testing.T) {
 		"queue, once":         {queued(api.Misfire{Policy: "once"}), every},
 		"queue, all, limited": {queued(api.Misfire{Policy: "all", Most: 1}), every},
 		"a short queue, all":  {api.JobSpec{Concurrency: api.Queue, Misfire: api.Misfire{Policy: "all"}}, every},
-		"queue, true":         {queued(api.Misfire{ApplyToWaiting: new(true)}), []int{180}},
+		"queue, true":         {queued(api.Misfire{ApplyToWaiting: new(true)}), every},
+		"queue, once, true":   {queued(api.Misfire{Policy: "once", ApplyToWaiting: new(true)}), []int{180}},
 		"queue, skip, true":   {queued(api.Misfire{Policy: "skip", ApplyToWaiting: new(true)}), nil},
 		"queue, start_within": {api.JobSpec{Concurrency: api.Queue, QueueMost: 9, StartWithin: seconds(60)}, []int{180}},
 		"allow, skip":         {api.JobSpec{Concurrency: api.Allow, Misfire: api.Misfire{Policy: "skip"}}, nil},
@@ -85,12 +86,10 @@ func TestAJobOfAnyAgeBehavesLikeANewOneWithItsShownDefinition(t *testing.T) {
 			require.EqualValues(t, 1, version, name)
 			old.pass(210)
 
-			for _, exported := range []api.JobSpec{mixed, shown} {
-				fresh := newDeadlineBench(t).upgradeTo(clusterversion.JobOptions)
-				fresh.setMinutely(exported)
-				fresh.pass(210)
-				require.Equal(t, old.dueIn(api.Waiting), fresh.dueIn(api.Waiting), name)
-			}
+			fresh := newDeadlineBench(t).upgradeTo(clusterversion.JobOptions)
+			fresh.setMinutely(shown)
+			fresh.pass(210)
+			require.Equal(t, old.dueIn(api.Waiting), fresh.dueIn(api.Waiting), name)
 		}
 	}
 }
@@ -111,6 +110,26 @@ func TestAnUnsetOptionKeepsItsValue(t *testing.T) {
 	require.Empty(t, b.dueIn(api.Waiting))
 	_, version := b.shown()
 	require.EqualValues(t, 3, version)
+}
+
+func TestAJobThatIsChangedToAQueueKeepsItsRuns(t *testing.T) {
+	for _, created := range []uint32{clusterversion.StartDeadlines, clusterversion.JobOptions} {
+		for _, before := range []api.JobSpec{{}, queued(api.Misfire{Policy: "skip", ApplyToWaiting: new(true)})} {
+			for _, sent := range []*bool{nil, new(true)} { // an edited export has the old value
+				b := newDeadlineBench(t).upgradeTo(created)
+				b.setMinutely(before)
+				if created < clusterversion.JobOptions {
+					b.upgradeTo(clusterversion.JobOptions)
+				}
+
+				b.setMinutely(queued(api.Misfire{ApplyToWaiting: sent}))
+				b.pass(210)
+				require.Equal(t, []int{60, 120, 180}, b.dueIn(api.Waiting))
+				shown, _ := b.shown()
+				require.Equal(t, new(false), shown.Misfire.ApplyToWaiting)
+			}
+		}
+	}
 }
 
 func TestAClusterWithOlderNodesStoresNoOption(t *testing.T) {
@@ -137,7 +156,8 @@ func TestWarningOfABusyWorker(t *testing.T) {
 
 	worker := api.Target{Worker: &api.WorkerTarget{Queue: "q"}}
 	skip := api.Misfire{Policy: "skip"}
-	require.NotEmpty(t, busyWorkerWarning(view, "default", "job", &api.JobSpec{Target: worker, Misfire: skip}))
+	require.NotEmpty(t, waitingRunsWarning(view, "default", "job", &api.JobSpec{Target: worker, Misfire: skip}))
+	require.Contains(t, waitingRunsWarning(view, "default", "job", new(queued(api.Misfire{ApplyToWaiting: new(true)}))), "stored as false")
 
 	for name, spec := range map[string]*api.JobSpec{
 		"queue":          {Target: worker, Misfire: skip, Concurrency: api.Queue},
@@ -145,6 +165,6 @@ func TestWarningOfABusyWorker(t *testing.T) {
 		"default policy": {Target: worker},
 		"no worker":      {Target: api.Target{HTTP: &api.HTTPTarget{}}, Misfire: skip},
 	} {
-		require.Empty(t, busyWorkerWarning(view, "default", "job", spec), name)
+		require.Empty(t, waitingRunsWarning(view, "default", "job", spec), name)
 	}
 }

@@ -95,7 +95,7 @@ type Misfire struct {
 	Window operation.Duration `json:"window,omitempty" doc:"With the policy all: the maximum age of a missed time that still runs. By default, 24h for all but the latest time of an outage, and none for waiting runs."`
 	Most   int                `json:"most,omitempty" minimum:"1" maximum:"1000" doc:"With the policy all: the maximum number of catch-up runs; the newest are kept. By default, 100 after an outage, and no limit for waiting runs."`
 
-	ApplyToWaiting *bool `json:"apply_to_waiting,omitempty" doc:"Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue."`
+	ApplyToWaiting *bool `json:"apply_to_waiting,omitempty" doc:"Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue. With queue, true requires that the job names its misfire policy."`
 }
 
 // Retry is the retry policy for failed runs.

@@ -24,15 +24,18 @@ func jobFileOf(t *testing.T, text string) string {
 	return file
 }
 
-// 0.5.0 and 0.6.0 ran the same file differently, and had no field that said so.
-func TestJobsOfAReleaseShowAndKeepTheirOptions(t *testing.T) {
+func TestJobsOfTheReleaseShowAndKeepTheirOptions(t *testing.T) {
 	t.Parallel()
-	t.Run("0.5.0", func(t *testing.T) { testJobOptions(t, release.Version4Commit, false) })
-	t.Run("0.6.0", func(t *testing.T) { testJobOptions(t, release.Commit, true) })
+	testJobOptions(t, release.Commit, true)
 }
 
-func testJobOptions(t *testing.T, commit string, value bool) {
+func TestJobsOfVersion4ShowAndKeepTheirOptions(t *testing.T) {
 	t.Parallel()
+	testJobOptions(t, release.Version4Commit, false)
+}
+
+// 0.5.0 and 0.6.0 ran the same file differently, and had no field that said so.
+func testJobOptions(t *testing.T, commit string, value bool) {
 	c, s := startRelease(t, commit, 0)
 	n := c.Nodes[0]
 	run := func(cli string, args ...string) string {
@@ -72,15 +75,19 @@ func testJobOptions(t *testing.T, commit string, value bool) {
 	}
 	requireOptions(value, "1")
 
-	// The release's CLI does not know the fields, and the first version has none.
+	// The release's CLI does not know the fields, and so keeps them.
 	other := strconv.FormatBool(!value)
 	run(bin, "apply", "-f", jobFileOf(t, `jobs:
 - {name: report, concurrency: queue, misfire: {policy: skip, apply_to_waiting: `+other+`}, target: {worker: {queue: nobody}}}
 - {name: reload, target: {hosts: {all: true, command: reload, bound_to_run: `+other+`}}}`))
 	run(s.cli, "job", "apply", "-f", jobFileOf(t, run(s.cli, "job", "export")))
 	run(s.cli, "apply", "-f", original)
-	run(bin, "job", "rollback", "report", "1")
 	requireOptions(!value, "2")
+
+	// The first version lacks the fields, but had their values.
+	run(bin, "job", "rollback", "report", "1")
+	run(bin, "job", "rollback", "reload", "1")
+	requireOptions(value, "3")
 
 	// The export describes the jobs completely.
 	run(bin, "job", "delete", "report")
@@ -97,24 +104,21 @@ func TestJobsInAClusterWithANodeOfTheRelease(t *testing.T) {
 	c.moveLeadership(upgraded)
 	apply := func(text string) (string, error) { return runCLI(t, bin, upgraded, "apply", "-f", jobFileOf(t, text)) }
 
-	// A new queue cannot keep its runs yet, and the export says so.
+	// A new queue cannot keep its runs yet.
 	out, err := apply(jobsWithoutOptions)
 	require.NoError(t, err, out)
 	require.Contains(t, out, "busy worker")
-	exported, err := runCLI(t, bin, upgraded, "job", "export")
-	require.NoError(t, err, exported)
-	require.Contains(t, exported, "apply_to_waiting: true")
-
-	out, err = apply(strings.ReplaceAll(exported, "nobody", "somebody"))
+	out, err = apply(strings.ReplaceAll(jobsWithoutOptions, "policy: skip", "policy: skip, apply_to_waiting: true"))
 	require.NoError(t, err, out)
-	out, err = apply(strings.ReplaceAll(exported, "apply_to_waiting: true", "apply_to_waiting: false"))
+	out, err = apply(strings.ReplaceAll(jobsWithoutOptions, "policy: skip", "policy: skip, apply_to_waiting: false"))
 	require.Error(t, err, out)
 	require.Contains(t, out, "cluster version 6 is required for misfire.apply_to_waiting")
 
-	// A job with the defaults can be written back through a node that does not know the fields.
-	exported, err = runCLI(t, bin, upgraded, "job", "export", "--prefix", "reload")
-	require.NoError(t, err, exported)
-	out, err = runCLI(t, bin, old, "job", "apply", "-f", jobFileOf(t, exported))
+	// What the upgraded node returns can be written back through a node that does not know the new fields.
+	c.write(upgraded, "PUT", "/v1/pipelines/copy", `{"source":{"queue":"in"},"sink":{"topic":"out"}}`)
+	exported, err := cliCommand(t, bin, upgraded, "export", "jobs", "pipelines").Output()
+	require.NoError(t, err)
+	out, err = runCLI(t, bin, old, "apply", "-f", jobFileOf(t, string(exported)))
 	require.NoError(t, err, out)
 	c.RequireEqualHashes()
 }

@@ -33,7 +33,7 @@ func ReadNamedMisfire(r state.Reader, job uint32, head *Head) (named NamedMisfir
 	return definition.Misfire, len(version.Definition) / bytesPerRow, nil
 }
 
-// judgesWaitingRuns reports whether the misfire policy applies to waiting runs. WaitingRules has one exception.
+// judgesWaitingRuns reports whether the misfire policy applies to waiting runs.
 func (h *Head) judgesWaitingRuns() bool {
 	if h.Rules.ApplyToWaiting != nil {
 		return *h.Rules.ApplyToWaiting
@@ -47,9 +47,7 @@ func WaitingRules(r state.Reader, job uint32, head *Head) (rules Rules, scanned 
 		return head.Rules.withoutMisfireDefaults(NamedMisfire{}), 0, nil
 	}
 
-	// If its definition lacks apply_to_waiting, a queue keeps its runs unless it names a policy.
-	needsNamedPolicy := head.Rules.Concurrency == Queue && head.Rules.ApplyToWaiting == nil
-	runsLatest := head.Rules.Missed == MissedOnce && !needsNamedPolicy
+	runsLatest := head.Rules.Missed == MissedOnce && head.Rules.Concurrency != Queue
 	if runsLatest || head.Rules.Missed == MissedSkip {
 		return head.Rules, 0, nil
 	}

@@ -4354,7 +4354,7 @@ class Migrations(TypedDict):
 
 class Misfire(TypedDict):
     apply_to_waiting: NotRequired[bool]
-    """Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue."""
+    """Whether the policy also applies to runs that wait for a worker, a limit or an earlier run. If false, it applies only to outages, and waiting runs start late. If unset, an existing job keeps its value. A new job gets true, unless that could drop the waiting runs of the concurrency policy queue. With queue, true requires that the job names its misfire policy."""
     grace: NotRequired[str]
     """A scheduled time that is late by less than this still runs and is not a misfire. Default 10s."""
     most: NotRequired[int]

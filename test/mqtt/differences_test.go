@@ -44,6 +44,16 @@ var differences = map[string]struct {
 		},
 		"SUBACK 0x01 PUBACK 0x00", "SUBACK 0x8f DISCONNECT 0x90",
 	},
+	"control characters": {
+		func(b *broker) {
+			fatal := []bool{isFatal(b.connect().subscribe("a\n", 0))}
+			for _, topic := range []string{"a\t", "a\x7f", "a\u0085", "a\ufdd0", "a\U0001ffff"} {
+				fatal = append(fatal, isFatal(b.connect().publish(message(topic, "", 1))))
+			}
+			b.note(fatal)
+		},
+		"[true true true true true true]", "[false false false false false false]",
+	},
 	"no subscribers": {
 		func(b *broker) {
 			d := b.connect()

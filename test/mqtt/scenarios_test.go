@@ -213,10 +213,10 @@ var commonScenarios = map[string]scenario{
 		}
 	},
 	"protocol errors": func(b *broker) {
-		for _, filter := range []string{"", "a#", "a/#/b", "a+", "+a/b", "a\x00", "\xff", "a\n"} {
+		for _, filter := range []string{"", "a#", "a/#/b", "a+", "+a/b", "a\x00", "\xff"} {
 			b.note(filter, isFatal(b.connect().subscribe(filter, 0)))
 		}
-		for _, topic := range []string{"", "a/+", "a/#", "a\t", "a\x7f", "a\u0085", "a\ufdd0", "a\U0001ffff"} {
+		for _, topic := range []string{"", "a/+", "a/#", "a\x00"} {
 			b.note(topic, isFatal(b.connect().publish(message(topic, "", 1))))
 		}
 	},

@@ -154,12 +154,17 @@ const (
 // Version 6, which is not released yet.
 const (
 	// Messaging.
-	HolderDeadlines = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
-	MQTTCandidates  = 6 // a publish skips the subscribers that have no allow rule for its topic
+	DropReasons        = 6 // a group counts its dropped messages by reason
+	HolderDeadlines    = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
+	MessageStates      = 6 // a hold records when its state began, and a message can be retried or rejected by its ID
+	MQTTCandidates     = 6 // a publish skips the subscribers that have no allow rule for its topic
+	QueueAgeAlerts     = 6 // an alert rule can watch the age of a queue's oldest message
+	QueueDeduplication = 6 // a queue has a dedupe_window, and a publish straight to it can have IDs and a delay
 
 	// The other services.
 	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are
+	RunResults         = 6 // a run keeps its worker's whole result
 	StopMainFirst      = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
 )

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -99,14 +98,12 @@ func (r *JobRun) ResultJSON(v any) error {
 		return nil
 	}
 
-	var encoded strings.Builder
-	encoder := json.NewEncoder(&encoded)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(v); err != nil {
+	encoded, err := compactJSON(v)
+	if err != nil {
 		return errs.New(errs.InvalidArgument, "the result has no JSON form: %v; pass a text to Result", err).Wrap(err)
 	}
 
-	text := strings.TrimSuffix(encoded.String(), "\n")
+	text := string(encoded)
 	if text == "null" {
 		text = ""
 	}

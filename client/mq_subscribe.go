@@ -27,8 +27,14 @@ type Subscription struct {
 	//
 	// The ack deadline is extended for as long as Handle runs. If that fails, ctx is canceled a fifth of the
 	// ack wait before another consumer may get the message, and Handle should return within that time.
-	// An error after ctx was canceled is no failure: the message is redelivered without the back-off.
+	// An error after that or after Grace is no failure: the message is redelivered without the back-off.
+	//
+	// To receive a typed body, use HandleJSON.
 	Handle func(ctx context.Context, m *Message) error
+	// Timeout limits each call of Handle. It is the deadline of ctx, and a call that passes it has failed, whatever
+	// it returns. If the call is still running a second later, it is abandoned: its worker takes the next message,
+	// even one with the same ordering key, and Subscribe does not wait for it. Default: no limit.
+	Timeout time.Duration
 	// Workers is the number of concurrent calls of Handle. Default 1. Messages with the same ordering key
 	// of an order_by topic are handled sequentially.
 	Workers int
@@ -84,6 +90,9 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	}
 	if s.Workers < 0 || s.Prefetch < 0 || s.Prefetch > 1000 || s.Workers > 1000 {
 		return errs.New(errs.InvalidArgument, "Workers, Prefetch: want 1 to 1000, got %d and %d", s.Workers, s.Prefetch)
+	}
+	if s.Timeout < 0 {
+		return errs.Invalid("Timeout", s.Timeout, "a positive duration, or 0 for no limit")
 	}
 	s.Workers = cmp.Or(s.Workers, 1)
 	s.Prefetch = max(s.Prefetch, s.Workers)
@@ -303,24 +312,33 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		c.finish(outcome{d: d, action: api.Return}) // the server either rejects the receipt or releases the message
 		return
 	}
+	if c.sub.Timeout > 0 {
+		c.finish(c.handleWithTimeout(ctx, d))
+		return
+	}
 	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(ctx, d, err)) })
 }
 
-// outcomeOf converts the result of a handler, and logs a failure. A handler that was interrupted has not failed.
+// outcomeOf converts the result of a handler. A handler that was interrupted has not failed.
 func (c *consumer) outcomeOf(ctx context.Context, d *delivery, err error) outcome {
-	if err != nil && c.wasInterrupted(ctx, err) {
+	switch {
+	case err == nil:
+		return outcome{d: d, action: api.Ack}
+	case c.wasInterrupted(ctx, err):
 		return outcome{d: d, action: api.Retry, reason: reasonLost}
+	default:
+		return c.failureOf(d, err)
 	}
+}
 
-	o := outcome{d: d, action: api.Ack}
-	if err != nil {
-		o.action, o.delay, o.reason = api.Retry, -1, truncate(err.Error(), maxReasonBytes)
-		if e, ok := errors.AsType[*actionError](err); ok {
-			o.action, o.delay = e.action, e.delay
-		}
-		c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue,
-			"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
+// failureOf converts the error of a handler, and logs it.
+func (c *consumer) failureOf(d *delivery, err error) outcome {
+	o := outcome{d: d, action: api.Retry, delay: -1, reason: truncate(err.Error(), maxReasonBytes)}
+	if e, ok := errors.AsType[*actionError](err); ok {
+		o.action, o.delay = e.action, e.delay
 	}
+	c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue,
+		"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	return o
 }
 

@@ -10,7 +10,7 @@ import type { MqMessage } from "./generated.js";
 import { asContext, checkOptions } from "./options.js";
 import { Receiver } from "./receiver.js";
 import { checkRange } from "./settings.js";
-import { type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
+import { Alarm, type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
 
 const MAX_BATCH = 1000;
@@ -21,7 +21,7 @@ const MAX_BUSY_TIME = 20;
 const MAX_REASON_BYTES = 256;
 const MAX_DELAY = 100 * 365 * 864e5;
 const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
-/** How long a shutdown waits for the handlers that it has interrupted. */
+/** How long a consumer waits for a handler that it has interrupted. */
 const STOP_TIME = 1000;
 
 export interface ConsumeOptions extends Stoppable {
@@ -34,6 +34,11 @@ export interface ConsumeOptions extends Stoppable {
   ackWait?: Duration;
   /** How long running handlers may continue at shutdown. Default: 10 s. */
   grace?: Duration;
+  /**
+   * A handler that runs for longer has failed, and `message.signal` aborts. If it is still running a second later, it
+   * is abandoned, and the next message takes its place, even one with the same ordering key. Default: no limit.
+   */
+  timeout?: Duration;
 }
 
 /** Throw it in a handler to have the message delivered again after `delay`. */
@@ -55,6 +60,9 @@ export class Reject extends Error {
   override readonly name = "Reject";
 }
 
+/** The errors of `Message.json`, with which another delivery would fail again. */
+const decodingErrors = new WeakSet<Error>();
+
 export class Message {
   readonly id: string;
   readonly body: Buffer;
@@ -74,6 +82,8 @@ export class Message {
   watched = false;
   /** @internal */
   readonly receivedAt = performance.now();
+  /** @internal When the time limit of its running handler ends. */
+  timesOutAt = Infinity;
   #lost: AbortController | undefined;
   #mayKnowOfLoss = false;
 
@@ -94,13 +104,22 @@ export class Message {
     return this.body.toString();
   }
 
-  /** Parses the body. Integers beyond 2^53 become strings. */
-  json(): unknown {
-    return parseJSON(this.text);
+  /**
+   * Parses the body. Integers beyond 2^53 become strings, and `T` is not checked at run time. A body that is not
+   * JSON throws a SyntaxError. Unless the handler catches it, the message becomes a dead letter.
+   */
+  json<T = unknown>(): T {
+    try {
+      return parseJSON(this.text) as T;
+    } catch (error) {
+      decodingErrors.add(error as Error);
+      throw error;
+    }
   }
 
   /** Becomes true before another consumer may get the message. The handler should then return, and the message is delivered again. */
   get lost(): boolean {
+    if (performance.now() >= this.timesOutAt) this.lose(); // a busy handler keeps timers from firing
     const { isLost } = this;
     this.#mayKnowOfLoss ||= isLost;
     return isLost;
@@ -117,7 +136,7 @@ export class Message {
     return this.#lost?.signal.aborted ?? false;
   }
 
-  /** Aborts when the message is lost, which includes the end of the grace period. */
+  /** Aborts when the message is lost, which includes the end of the handler's time limit or of the grace period. */
   get signal(): AbortSignal {
     this.#mayKnowOfLoss = true;
     return (this.#lost ??= new AbortController()).signal;
@@ -152,7 +171,7 @@ const LOST_BUT_RUNNING: Outcome = { ...LOST, delay: "2s" };
 /** Returns the outcome that a handler has asked for by throwing, if any. */
 function requestedOutcome(error: unknown): Outcome | undefined {
   try {
-    if (error instanceof Reject) return { action: "reject", reason: clip(error.message, MAX_REASON_BYTES) };
+    if (error instanceof Reject) return reject(error.message);
     return error instanceof Retry ? retry(error.message, error.delay) : undefined;
   } catch {
     return undefined; // a getter or a proxy has thrown
@@ -165,6 +184,10 @@ function isAbortError(error: unknown): boolean {
   } catch {
     return false; // a getter or a proxy has thrown
   }
+}
+
+function reject(reason: string): Outcome {
+  return { action: "reject", reason: clip(reason, MAX_REASON_BYTES) };
 }
 
 function retry(reason: string, delay?: number): Outcome {
@@ -193,6 +216,7 @@ export class Consumer extends Background {
   readonly #concurrency: number;
   readonly #prefetch: number | undefined;
   readonly #grace: number;
+  readonly #timeout: number | undefined;
   readonly #stopReporting = new AbortController();
   #reporting = true;
   #workers = 0;
@@ -216,7 +240,7 @@ export class Consumer extends Background {
 
   constructor(supervisor: Supervisor, queue: string, handler: (message: Message) => unknown, options: ConsumeOptions) {
     super(supervisor, `consumer of "${queue}"`);
-    const { group, concurrency = 1, prefetch, ackWait, grace = "10s" } = options;
+    const { group, concurrency = 1, prefetch, ackWait, grace = "10s", timeout } = options;
     if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     checkRange("concurrency", concurrency, 1, MAX_BATCH);
     if (prefetch !== undefined) checkRange("prefetch", prefetch, concurrency, MAX_BATCH);
@@ -227,6 +251,8 @@ export class Consumer extends Background {
     this.#concurrency = concurrency;
     this.#prefetch = prefetch;
     this.#grace = milliseconds("grace", grace);
+    this.#timeout = timeout === undefined ? undefined : milliseconds("timeout", timeout);
+    if (this.#timeout === 0) throw new RangeError("timeout is 0; use a positive duration, or leave it out for no limit");
   }
 
   /** @internal Starts, after a first request has shown that the queue exists and may be read. */
@@ -318,7 +344,7 @@ export class Consumer extends Background {
       this.#running.add(message);
       // A follower does not wait, because its predecessor may be with another consumer by then.
       if (!message.hasTimeToStart && !message.follows) await this.#awaitExtension(message);
-      const outcome = message.hasTimeToStart && !message.isLost ? await this.#handle(message) : RETURN;
+      const outcome = message.hasTimeToStart && !message.isLost ? await this.#handleInTime(message) : RETURN;
       if (this.#running.has(message)) this.#finish(message, outcome);
 
       // Synchronous handlers must leave the event loop time for extensions.
@@ -352,6 +378,29 @@ export class Consumer extends Background {
     }
   }
 
+  /** Applies the time limit, if there is one. The worker must go on even if the handler never ends. */
+  async #handleInTime(message: Message): Promise<Outcome> {
+    if (this.#timeout === undefined) return this.#handle(message);
+
+    const timesOutAt = (message.timesOutAt = performance.now() + this.#timeout);
+    const cancellation = new Alarm(() => message.lose());
+    cancellation.set(timesOutAt);
+    let abandonment!: Alarm;
+    const abandoned = new Promise<undefined>((resolve) => (abandonment = new Alarm(() => resolve(undefined))));
+    abandonment.set(timesOutAt + STOP_TIME);
+
+    const outcome = await Promise.race([this.#handle(message), abandoned]);
+    cancellation.clear();
+    abandonment.clear();
+    message.timesOutAt = Infinity;
+    if (outcome && performance.now() < timesOutAt) return outcome;
+
+    const reason = `timeout: the handler exceeded its time limit of ${this.#timeout / 1000}s`;
+    this.warn(`message ${message.id} failed: ${reason}`);
+    if (!outcome) this.warn(`the handler of message ${message.id} does not stop, and runs beside others`);
+    return retry(reason);
+  }
+
   async #handle(message: Message): Promise<Outcome> {
     message.watched = message.stored;
     if (message.watched) this.#watch(message);
@@ -366,6 +415,7 @@ export class Consumer extends Background {
 
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
+      if (decodingErrors.has(error as Error)) return reject(`cannot decode the body: ${describe(error)}`);
       return requested ?? retry(describe(error));
     } finally {
       const elapsed = performance.now() - started;

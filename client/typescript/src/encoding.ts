@@ -1,6 +1,5 @@
 // Conversions between JavaScript values and the REST API's requests and responses.
 
-import { randomUUID } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 
 import { classOf, type Code, NekoQError, UnavailableError } from "./errors.js";
@@ -53,22 +52,6 @@ export function parseJSON(text: string): unknown {
 
   const isInexact = (token: string) => /^-?[1-9]\d{15,19}$/.test(token) && !Number.isSafeInteger(Number(token));
   return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isInexact(token) ? `"${token}"` : token)));
-}
-
-/** Like JSON.stringify, but it writes bytes as base64, a bigint as a number, a Set as an array and a Map as an object. */
-export function formatJSON(root: unknown): string {
-  // JSON.stringify cannot write a bigint, so each becomes a marked string first.
-  let marker = "";
-  function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
-    const original = this[key]; // before toJSON, which a Buffer has
-    if (original instanceof Uint8Array) return toBuffer(original).toString("base64");
-    if (typeof value === "bigint") return `${(marker ||= randomUUID())}${value}`;
-    if (value instanceof Set) return [...value];
-    return value instanceof Map ? Object.fromEntries(value) : value;
-  }
-
-  const text = JSON.stringify(root, replace) ?? "";
-  return marker ? text.replace(new RegExp(`"${marker}(-?\\d+)"`, "g"), "$1") : text;
 }
 
 function toURL(name: string, value: unknown): string {

@@ -3,9 +3,10 @@
 import { randomUUID } from "node:crypto";
 
 import { Background, type Stoppable, type Supervisor } from "./background.js";
-import { clip, formatJSON } from "./encoding.js";
+import { clip } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
+import { formatJSON } from "./json.js";
 import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
 import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";

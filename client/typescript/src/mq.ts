@@ -2,9 +2,9 @@ import { randomUUID } from "node:crypto";
 
 import type { Supervisor } from "./background.js";
 import { type ConsumeOptions, Consumer, Message } from "./consumer.js";
-import { type Data, toBuffer } from "./encoding.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
+import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
 import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
 import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
@@ -32,7 +32,8 @@ export interface MessageOptions {
 }
 
 export interface NewMessage extends MessageOptions {
-  body: Data;
+  /** A string or bytes are sent unchanged, and any other value as JSON. */
+  body: unknown;
 }
 
 export interface PublishOptions extends Abortable {
@@ -49,10 +50,16 @@ export interface Publication {
   messages?: api.NewMessage[];
 }
 
-export function encodeMessage(body: Data, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
+function encodeBody(body: unknown): Pick<api.NewMessage, "text" | "data"> {
+  if (typeof body === "string") return { text: body };
+  if (isBinary(body)) return { data: toBase64(body) || undefined };
+  if (body instanceof Message) throw new TypeError("the body is a Message; pass its body");
+  return { text: formatStrictJSON(body) };
+}
+
+export function encodeMessage(body: unknown, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
   return {
-    text: typeof body === "string" ? body : undefined,
-    data: typeof body === "string" ? undefined : toBuffer(body).toString("base64") || undefined,
+    ...encodeBody(body),
     key,
     headers: traceparent ? { traceparent, ...headers } : headers,
     id: id || randomUUID(),
@@ -138,17 +145,18 @@ export class MQ {
     return this.#supervisor.transport.call("mq-unbind", { ...toInput("mq-unbind", filter), topic, queue }, { signal });
   }
 
-  /** Stores a message and returns its ID, which is empty for an at_most_once topic. */
-  async publish(topic: string, body: Data, options: MessageOptions & PublishOptions = {}): Promise<string> {
+  /** Stores a message and returns its ID, which is empty for an at_most_once topic. A body is sent as JSON, unless it is a string or bytes. */
+  async publish(topic: string, body: unknown, options: MessageOptions & PublishOptions = {}): Promise<string> {
     checkOptions(options, [...MESSAGE_OPTIONS, ...PUBLISH_OPTIONS]);
     return (await this.#send(topic, [encodeMessage(body, options, options.traceparent)], options)).ids[0] ?? "";
   }
 
-  /** Stores up to 1,000 messages, all or none, and returns their IDs. */
-  async publishMany(topic: string, messages: readonly (NewMessage | Data)[], options: PublishOptions = {}): Promise<string[]> {
+  /** Stores up to 1,000 messages, all or none, and returns their IDs. Pass a JSON body as `{ body }`. */
+  async publishMany(topic: string, messages: readonly (NewMessage | string | Binary)[], options: PublishOptions = {}): Promise<string[]> {
     checkOptions(options, PUBLISH_OPTIONS);
     const encoded = messages.map((one) => {
-      const message: NewMessage = typeof one === "string" || one instanceof Uint8Array ? { body: one } : one;
+      const message: NewMessage = typeof one === "string" || isBinary(one) ? { body: one } : one;
+      if (message?.body === undefined) throw new TypeError("a message has no body; pass each JSON body as { body }");
       if (!(message instanceof Message)) checkOptions(message, ["body", ...MESSAGE_OPTIONS]);
       return encodeMessage(message.body, message, options.traceparent);
     });
@@ -159,7 +167,7 @@ export class MQ {
   }
 
   /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
-  async enqueue(queue: string, body: Data, options: EnqueueOptions = {}): Promise<string> {
+  async enqueue(queue: string, body: unknown, options: EnqueueOptions = {}): Promise<string> {
     const { signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, ["key", "headers", "priority", "ttl", "traceparent", "signal"]);
 
     // Only topics deduplicate; the idempotency key makes a retry safe.
@@ -173,7 +181,7 @@ export class MQ {
    * handler has finished. After an error it is delivered again with the queue's back-off; see also `Retry` and `Reject`.
    */
   async consume(queue: string, handler: (message: Message) => unknown, options: ConsumeOptions = {}): Promise<Consumer> {
-    checkOptions(options, ["group", "concurrency", "prefetch", "ackWait", "grace", "signal"]);
+    checkOptions(options, ["group", "concurrency", "prefetch", "ackWait", "grace", "timeout", "signal"]);
     return new Consumer(this.#supervisor, queue, handler, options).open(options.signal);
   }
 

@@ -2,7 +2,6 @@
 
 import type { ConfigSetOptions } from "./config.js";
 import type { Message } from "./consumer.js";
-import type { Data } from "./encoding.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
 import { encodeMessage, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
@@ -30,7 +29,7 @@ export function kv(transaction: Pick<Transaction, "when" | "then" | "holding">):
 
 export function publish(
   topic: string,
-  body: Data,
+  body: unknown,
   options: MessageOptions & Pick<PublishOptions, "delay" | "traceparent"> = {},
 ): Step<api.Published> {
   if ("unrouted" in options) throw new TypeError("a step has no option unrouted; read unrouted in its answer");

@@ -3,6 +3,7 @@
 import "./config.mjs";
 import "./connections.mjs";
 import "./discovery.mjs";
+import "./handlers.mjs";
 import "./jobs.mjs";
 import "./lifecycle.mjs";
 import "./mq.mjs";

@@ -23,7 +23,7 @@ def kv(
 
 def publish(
     topic: str,
-    body: str | bytes,
+    body: object,
     *,
     key: str | None = None,
     headers: Mapping[str, str | Sequence[str]] | None = None,

@@ -73,6 +73,16 @@ func TestCommandForEachMessage(t *testing.T) {
 	require.Regexp(t, `bad`, s.mq("", "pull", "mail"))
 }
 
+func TestCommandThatExceedsItsTimeoutFails(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "queues", "update", "mail", "--max-deliveries", "1")
+	s.mq("", "pub", "--queue", "mail", "export")
+
+	s.mq("", "sub", "mail", "-n", "1", "--handler-timeout", "100ms", "--", "sleep", "600")
+	require.Contains(t, s.mq("", "dlq", "list", "mail", "-o", "json"), "timeout: the handler exceeded its time limit of 100ms")
+	require.Contains(t, s.run("", "mq", "sub", "mail", "--handler-timeout", "1m").errOut, "requires a command")
+}
+
 // systemd sends SIGTERM to the consumer and to its commands.
 func TestCommandStoppedWithItsConsumerSkipsTheBackOff(t *testing.T) {
 	for ending, want := range map[string]string{"kill -TERM $$": "export", "exit 1": "no messages"} {

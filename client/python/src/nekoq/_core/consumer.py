@@ -10,26 +10,27 @@ import time
 from base64 import b64decode
 from collections import deque
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast, overload
 
 from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration
+from .json_decoding import decode
 from .receiver import Receiver
-from .runtime import Handler, Scope, sleep
+from .runtime import Handler, Scope, T, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
 
 MAX_BATCH = 1000
+MAX_DELAY = 100 * 365 * 86400
 _MAX_AUTO_PREFETCH = 256
 _PREFETCH_SECONDS = 0.25
 _STALL_SECONDS = 1.0
 _UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned message is dropped
 _MAX_REASON_BYTES = 256
-_MAX_DELAY = 100 * 365 * 86400
 _BACKLOG_TIMEOUT = 10.0
 _NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ack_wait"
-_STOP_SECONDS = 1.0  # how long a shutdown waits for the handlers that it has interrupted
+_STOP_SECONDS = 1.0  # how long a consumer waits for a handler that it has interrupted
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
@@ -41,7 +42,7 @@ class Retry(Exception):  # noqa: N818
 
     def __init__(self, reason: str = "", *, delay: float | None = None) -> None:
         # Checked in the handler, because a delay that the server rejects would stop the consumer.
-        if delay is not None and not (isinstance(delay, int | float) and delay <= _MAX_DELAY):
+        if delay is not None and not (isinstance(delay, int | float) and delay <= MAX_DELAY):
             raise ValueError(f"delay is {delay!r}; it must be seconds, and at most 100 years")
         super().__init__(reason)
         self.delay = delay
@@ -84,13 +85,31 @@ class Message:
 
     _is_lost = False
     _loss_noticed = False
+    _decoding_error = cast(ValueError | None, None)  # an annotation would make it a field
 
     @property
     def text(self) -> str:
         return self.body.decode()
 
-    def json(self) -> Any:
-        return json.loads(self.body)
+    @overload
+    def json(self, into: type[T]) -> T: ...
+
+    @overload
+    def json(self, into: object = None) -> Any: ...
+
+    def json(self, into: object = None) -> Any:
+        """Parse the body. With `into`, check it against that type, and return an instance.
+
+        The type can be a dataclass, TypedDict, NamedTuple, Pydantic model or built-in type, such as
+        `list[Order]`. Unknown fields are ignored. A body that does not fit raises a ValueError.
+        Unless the handler catches it, the message becomes a dead letter.
+        """
+        try:
+            parsed = json.loads(self.body)
+            return parsed if into is None else decode(parsed, into)
+        except ValueError as error:
+            self._decoding_error = error
+            raise
 
 
 def _message(item: Any) -> Message:
@@ -132,6 +151,20 @@ def _outcome_of(error: Exception) -> _Outcome:
     return _Outcome("retry", "-1s", reason)  # a negative delay selects the queue's back-off
 
 
+@dataclass
+class _TimeLimit:
+    """The time limit of a running handler."""
+
+    scope: Scope  # of its worker
+    ends_at: float
+    is_cancelled: bool = False
+
+    @property
+    def check_at(self) -> float:
+        """When to cancel the handler or, after that, to abandon it."""
+        return self.ends_at + _STOP_SECONDS if self.is_cancelled else self.ends_at
+
+
 class Consumer(Background):
     """Handles messages until it is closed. Then it returns those that it has not started."""
 
@@ -145,6 +178,7 @@ class Consumer(Background):
         concurrency: int,
         prefetch: int | None,
         grace: float,
+        timeout: float | None,
     ) -> None:
         super().__init__(transport, f"consumer of {source['queue']!r}")
         self._source = source
@@ -153,6 +187,7 @@ class Consumer(Background):
         self._concurrency = concurrency
         self._prefetch = prefetch
         self._grace = grace
+        self._timeout = timeout
         self._workers = [self._runtime.scope() for _ in range(concurrency)]
         self._reporter = self._runtime.scope()
         self._watchdog = self._runtime.scope()
@@ -168,6 +203,7 @@ class Consumer(Background):
 
         self._followers: set[Message] = set()  # held messages that have waited in a lane
         self._watched: dict[Message, Scope] = {}  # in a handler, with the scope of its worker
+        self._limits: dict[Message, _TimeLimit] = {}  # in a handler, if there is a timeout
         self._watch_at = math.inf
 
         self._unstarted: dict[Message, float] = {}  # in order, with the time when they were taken
@@ -315,8 +351,12 @@ class Consumer(Background):
     # Handling
 
     async def _keep_working(self, worker: int) -> None:
-        """Give a worker a new scope whenever a lost message has cancelled its last one."""
-        while not self._stopping:
+        """Give a worker a new scope whenever a lost message has cancelled its last one.
+
+        The loop ends if `_abandon` has given its place to another.
+        """
+        scope = self._workers[worker]
+        while not self._stopping and self._workers[worker] is scope:
             scope = self._workers[worker] = self._runtime.scope()
             await scope.run(self._work(scope))
 
@@ -362,6 +402,9 @@ class Consumer(Background):
             if _is_stored(message):
                 self._watched[message] = scope
                 self._watch_at = min(self._watch_at, deadline.cancel_at)
+            if self._timeout is not None:
+                limit = self._limits[message] = _TimeLimit(scope, time.monotonic() + self._timeout)
+                self._watch_at = min(self._watch_at, limit.check_at)
             return True
 
     async def _handle(self, message: Message) -> None:
@@ -373,7 +416,10 @@ class Consumer(Background):
             outcome = _outcome_of(verdict)
         except Exception as error:
             log.exception("the handler of message %s failed", message.id)
-            outcome = _outcome_of(error)
+            if error is message._decoding_error:  # another delivery would fail in the same way
+                outcome = _outcome_of(Reject(f"cannot decode the body: {error}"))
+            else:
+                outcome = _outcome_of(error)
         finally:
             seconds = time.perf_counter() - started
             with self._state:
@@ -382,6 +428,8 @@ class Consumer(Background):
                 # Without an outcome, the handler's task was cancelled, as when the program ends.
                 if outcome is None or self._has_stopped_for_loss(message, outcome):
                     outcome = _LOST
+                if message in self._limits and time.monotonic() >= self._limits[message].ends_at:
+                    outcome = self._time_out(message)
                 if message in self._running:
                     self._finish(message, outcome)
 
@@ -394,6 +442,7 @@ class Consumer(Background):
         """Record an outcome. A message that may come again takes its successors with it."""
         self._running.discard(message)
         self._unstarted.pop(message, None)
+        self._limits.pop(message, None)
         if self._watched.pop(message, None) and time.monotonic() >= self._held[message].cancel_at:
             message.lost = True  # the handler has kept the watchdog from running
         self._outcomes[message] = outcome
@@ -420,8 +469,11 @@ class Consumer(Background):
                 for message in [m for m in self._watched if now >= self._held[m].cancel_at]:
                     log.warning("message %s is lost: %s", message.id, _NOT_EXTENDED)
                     self._lose(message, cancel=True)
-                deadlines = (self._held[message].cancel_at for message in self._watched)
-                self._watch_at = min(deadlines, default=math.inf)
+                self._enforce_limits(now)
+
+                times = [self._held[message].cancel_at for message in self._watched]
+                times += [limit.check_at for limit in self._limits.values()]
+                self._watch_at = min(times, default=math.inf)
 
     async def _await_watch(self) -> None:
         due = self._watch_at
@@ -433,6 +485,30 @@ class Consumer(Background):
         scope = self._watched.pop(message, None)
         if scope and cancel:
             scope.cancel()
+
+    def _enforce_limits(self, now: float) -> None:
+        for message, limit in list(self._limits.items()):
+            if now < limit.check_at:
+                continue
+            if limit.is_cancelled:
+                self._abandon(message, limit.scope)
+            else:
+                limit.is_cancelled = message.lost = True
+                limit.scope.cancel()
+
+    def _abandon(self, message: Message, scope: Scope) -> None:
+        """Fail a message whose handler does not stop, and replace its worker."""
+        log.warning("the handler of message %s does not stop, and runs beside others", message.id)
+        self._finish(message, self._time_out(message))
+
+        worker = self._workers.index(scope)
+        self._workers[worker] = self._runtime.scope()
+        self._spawn(self._keep_working(worker))
+
+    def _time_out(self, message: Message) -> _Outcome:
+        reason = f"timeout: the handler exceeded its time limit of {duration(self._timeout)}"
+        log.warning("message %s failed: %s", message.id, reason)
+        return _outcome_of(Retry(reason))
 
     # Reporting
 

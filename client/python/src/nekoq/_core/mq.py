@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
-from .consumer import MAX_BATCH, Consumer, Message
+from .consumer import MAX_BATCH, MAX_DELAY, Consumer, Message
 from .encoding import duration, present, to_base64
+from .json_encoding import format_json
 from .runtime import Handler
 from .topology import Topology
 from .transport import Transport
@@ -21,7 +22,7 @@ _DEFAULT_DEDUPE_SECONDS = 120
 class NewMessage:
     """A message for `publish_many`."""
 
-    body: str | bytes
+    body: object
     _: KW_ONLY
     key: str | None = None
     headers: Mapping[str, str | Sequence[str]] | None = None
@@ -30,15 +31,25 @@ class NewMessage:
     ttl: float | None = None
 
 
+def _encode_body(body: object) -> str | bytes:
+    if isinstance(body, str):
+        return body
+    if isinstance(body, bytes | bytearray | memoryview):
+        return bytes(body)
+    if isinstance(body, Message | NewMessage):  # dataclasses, which would be sent as JSON
+        raise TypeError(f"the body is a {type(body).__name__}; pass its body")
+    return format_json(body)
+
+
 def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
     headers = dict(message.headers or {})
     if traceparent:
         headers.setdefault("traceparent", traceparent)
 
-    is_text = isinstance(message.body, str)
+    body = _encode_body(message.body)
     encoded: dict[str, Any] = present(
-        text=message.body if is_text else None,
-        data=None if is_text else to_base64(message.body),
+        text=body if isinstance(body, str) else None,
+        data=to_base64(body) if isinstance(body, bytes) else None,
         key=message.key,
         headers=headers or None,
         id=message.id or os.urandom(16).hex(),
@@ -56,7 +67,7 @@ class MQ(Topology):
     async def publish(
         self,
         topic: str,
-        body: str | bytes,
+        body: object,
         *,
         key: str | None = None,
         headers: Mapping[str, str | Sequence[str]] | None = None,
@@ -69,6 +80,7 @@ class MQ(Topology):
     ) -> str:
         """Store a message and return its ID. The topic ignores a second one with the same `id`.
 
+        A string or bytes are sent unchanged, and any other body as JSON.
         A message that reaches no queue is logged. With `unrouted="error"` it is an `UnroutedError`.
         """
         message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
@@ -80,14 +92,14 @@ class MQ(Topology):
     async def publish_many(
         self,
         topic: str,
-        messages: Iterable[NewMessage | str | bytes],
+        messages: Iterable[object],
         *,
         delay: float | None = None,
         traceparent: str | None = None,
         unrouted: OnUnrouted = "warn",
     ) -> list[str]:
-        """Store up to 1,000 messages, all or none, and return their IDs."""
-        if isinstance(messages, str | bytes):
+        """Store up to 1,000 bodies or `NewMessage`s, all or none, and return their IDs."""
+        if isinstance(messages, str | bytes | bytearray | memoryview | Mapping):
             raise TypeError("messages must be a list; use publish for one message")
         if unrouted not in ("warn", "error", "ignore"):
             raise ValueError(f"unrouted is {unrouted!r}; use 'warn', 'error' or 'ignore'")
@@ -109,7 +121,7 @@ class MQ(Topology):
     async def enqueue(
         self,
         queue: str,
-        body: str | bytes,
+        body: object,
         *,
         headers: Mapping[str, str | Sequence[str]] | None = None,
         priority: int | None = None,
@@ -135,6 +147,7 @@ class MQ(Topology):
         prefetch: int | None = None,
         ack_wait: float | None = None,
         grace: float = 10,
+        timeout: float | None = None,
     ) -> Consumer:
         """Call the handler with each message of a queue, in the background.
 
@@ -145,11 +158,17 @@ class MQ(Topology):
         of a second of work. It returns those that slow handlers keep waiting for a second.
         At shutdown, running handlers have `grace` seconds to finish. Then their messages are
         lost, and are delivered again without the back-off.
+
+        A handler that runs for longer than `timeout` has failed: `message.lost` becomes true, and
+        a coroutine is cancelled. If it is still running a second later, it is abandoned, and a new
+        thread or task takes the next message, even one with the same ordering key.
         """
         if not 1 <= concurrency <= MAX_BATCH:
             raise ValueError(f"concurrency is {concurrency}; use 1 to {MAX_BATCH}")
         if prefetch is not None and not concurrency <= prefetch <= MAX_BATCH:
             raise ValueError(f"prefetch is {prefetch}; use {concurrency} to {MAX_BATCH}")
+        if timeout is not None and not 0 < timeout <= MAX_DELAY:
+            raise ValueError(f"timeout is {timeout} s; use more than 0 s and at most 100 years")
 
         source = {
             "queue": queue,
@@ -157,5 +176,5 @@ class MQ(Topology):
             "ack_wait": duration(ack_wait),
             "member": self._transport.settings.name,
         }
-        consumer = Consumer(self._transport, source, handler, concurrency, prefetch, grace)
+        consumer = Consumer(self._transport, source, handler, concurrency, prefetch, grace, timeout)
         return await consumer._open()

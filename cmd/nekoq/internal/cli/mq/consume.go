@@ -36,6 +36,7 @@ const shutdownGrace = 10 * time.Second
 
 func (a *app) mqSubscribe() *cobra.Command {
 	var count int
+	var timeout time.Duration
 	sub := client.Subscription{Grace: math.MaxInt64} // so that a handler's context ends only if its message is lost
 	cmd := &cobra.Command{
 		Use: "sub QUEUE [-- COMMAND [ARG...]]", Aliases: []string{"subscribe"},
@@ -45,7 +46,8 @@ is printed or its command succeeds; otherwise it is redelivered after the queue'
 wait. The ack deadline is extended while the command runs. If that fails, the command gets SIGTERM
 and then SIGKILL, both before another consumer may get the message. When the consumer is stopped,
 commands have 10s to finish. The message of an interrupted command is redelivered at once.
-Exit code ` + strconv.Itoa(rejectExitCode) + ` rejects the message, making it a dead letter.
+Exit code ` + strconv.Itoa(rejectExitCode) + ` rejects the message, making it a dead letter. A command that exceeds
+--handler-timeout has failed: it gets SIGTERM, and SIGKILL 5s later.
 
 The command receives the content on standard input, and NEKOQ_MESSAGE_ID, NEKOQ_MESSAGE_KEY,
 NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
@@ -56,6 +58,7 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 	f.IntVar(&sub.Workers, "concurrency", 1, "maximum concurrent commands")
 	syntax.Alias(f, "concurrency", "workers")
 	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's; in place of 5s, 15s or a longer step of its back-off)")
+	f.DurationVar(&timeout, "handler-timeout", 0, "maximum time for the command to handle one message (0 is unlimited)")
 	f.IntVarP(&count, "count", "n", 0, "exit after this many messages (0 is unlimited)")
 	raw := f.Bool("raw", false, "print only the content of each message, followed by a newline")
 
@@ -65,6 +68,12 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 		}
 		if count > 0 && sub.Workers > 1 {
 			return errs.New(errs.InvalidArgument, "--count requires --concurrency 1")
+		}
+		if timeout < 0 {
+			return errs.Invalid("--handler-timeout", timeout, "a positive duration, or 0 for no limit")
+		}
+		if timeout > 0 && len(args) == 1 {
+			return errs.New(errs.InvalidArgument, "--handler-timeout requires a command after --")
 		}
 		if len(args) > 1 { // otherwise a typo would make every message a dead letter
 			if _, err := exec.LookPath(args[1]); err != nil {
@@ -88,7 +97,7 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 			if len(args) == 1 {
 				return a.printMessage(m, *raw)
 			}
-			ctx, cancel := context.WithCancel(held)
+			ctx, cancel := withHandlerTimeout(held, timeout)
 			defer cancel()
 			defer context.AfterFunc(graceEnded, cancel)()
 			defer context.AfterFunc(cmd.Context(), func() {
@@ -101,6 +110,17 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(receiving, sub) })
 	}
 	return cmd
+}
+
+var errHandlerTimeout = errors.New("timeout: the handler exceeded its time limit")
+
+// withHandlerTimeout returns the context of one command. Subscription.Timeout would abandon a command that is slow
+// to stop, and start the next one beside it. A process can be killed instead.
+func withHandlerTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout == 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w of %v", errHandlerTimeout, timeout))
 }
 
 // endAfter returns a context that ends some time after ctx.
@@ -153,6 +173,8 @@ func (a *app) runHandler(ctx, held, shutdown context.Context, m *client.Message,
 	switch {
 	case held.Err() != nil:
 		err = context.Cause(held)
+	case errors.Is(context.Cause(ctx), errHandlerTimeout):
+		err = context.Cause(ctx)
 	case ctx.Err() != nil, wasStoppedWithConsumer(shutdown, err):
 		err = errInterrupted
 	}

@@ -60,6 +60,9 @@ var (
 	pausedDesc    = newGroupDesc("paused", "1 if the consumer group or its queue is paused.")
 	limitedDesc   = newGroupDesc("limited", "1 if ready messages wait for the rate or the max_unacked of the queue.")
 	unroutedDesc  = prometheus.NewDesc("nekoq_mq_unrouted_total", "Messages that were not routed to any queue.", []string{"topic"}, nil)
+
+	droppedByReasonDesc = prometheus.NewDesc("nekoq_mq_dropped_by_reason_total",
+		"Dropped messages and dead letters, for each reason that has occurred.", []string{"queue", "group", "reason"}, nil)
 )
 
 func newGroupDesc(name, help string) *prometheus.Desc {
@@ -79,6 +82,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- pausedDesc
 	ch <- limitedDesc
 	ch <- unroutedDesc
+	ch <- droppedByReasonDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -111,6 +115,7 @@ type groupSeries struct {
 	consumers int
 	paused    int // groups
 	limited   int // groups
+	dropped   [queuetable.DropReasonCount]uint64
 }
 
 // collectGroups exports the first maxSeries groups in name order individually, and the rest together.
@@ -128,6 +133,9 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		series, count := all[key], queuetable.ReadCount(view, g.Number)
 		for i, metric := range groupMetrics {
 			series.counters[i] += metric.value(&count)
+		}
+		for reason, dropped := range count.Drops.ByReason {
+			series.dropped[reason] += dropped
 		}
 		series.consumers += consumers[g.Number]
 		if published, ok := queuetable.OldestTime(view, g.Number); ok {
@@ -150,6 +158,12 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		ch <- prometheus.MustNewConstMetric(consumersDesc, prometheus.GaugeValue, float64(series.consumers), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(pausedDesc, prometheus.GaugeValue, float64(series.paused), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(limitedDesc, prometheus.GaugeValue, float64(series.limited), key.queue, key.group)
+
+		for reason := range queuetable.DropReasonCount {
+			if dropped := series.dropped[reason]; dropped > 0 || key.queue == othersLabel {
+				ch <- prometheus.MustNewConstMetric(droppedByReasonDesc, prometheus.CounterValue, float64(dropped), key.queue, key.group, reason.String())
+			}
+		}
 	}
 }
 

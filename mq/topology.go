@@ -412,7 +412,23 @@ func describeGroup(view *state.View, g *topology.NamedGroup, now time.Time) *api
 	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {
 		group.Oldest = new(fromUnixMillis(oldest))
 	}
+	group.Drops = describeDrops(&count.Drops)
 	return group
+}
+
+// describeDrops returns nil if the group has dropped nothing.
+func describeDrops(drops *queuetable.Drops) *api.Drops {
+	if *drops == (queuetable.Drops{}) {
+		return nil
+	}
+
+	byReason := map[string]uint64{}
+	for reason := range queuetable.DropReasonCount {
+		if dropped := drops.ByReason[reason]; dropped > 0 {
+			byReason[reason.String()] = dropped
+		}
+	}
+	return &api.Drops{ByReason: byReason, LastReason: drops.LastReason.String(), Last: fromUnixMillis(drops.LastTime)}
 }
 
 func (s *Service) readQueues(ctx context.Context, req *api.ListQueuesRequest) (*api.QueueList, error) {

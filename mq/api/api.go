@@ -203,6 +203,15 @@ type Group struct {
 	Activity *Activity `json:"activity,omitempty" doc:"Consumers and message rates, if the request asked for activity."`
 
 	WaitReason string `json:"wait_reason,omitempty" enum:"queue_paused,group_paused,max_unacked,rate" doc:"Why the group delivers nothing at this moment: a pause, or a limit of the queue that ready messages wait for. Empty if neither applies."`
+
+	Drops *Drops `json:"drops,omitempty" doc:"Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason."`
+}
+
+// Drops explains the counter Dropped of a consumer group.
+type Drops struct {
+	ByReason   map[string]uint64 `json:"by_reason" doc:"Number of dropped messages and dead letters for each reason that has occurred."`
+	LastReason string            `json:"last_reason" doc:"Reason for the last drop: queue_full, expired, dead_letters_off, dead_letter_limit, dead_letter_retention, dead_letter_unrouted, purged, cancelled, seek, replayed, stream_limit or filtered."`
+	Last       time.Time         `json:"last" doc:"Time of the last drop."`
 }
 
 // The values of Group.WaitReason.

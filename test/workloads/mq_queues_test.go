@@ -415,6 +415,26 @@ func TestUnroutedMessagesAreCounted(t *testing.T) {
 	})
 }
 
+func TestGroupShowsWhyItDroppedMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{MaxMessages: 1, WhenFull: "drop_oldest"})
+		w.publish("one")
+		require.Nil(t, w.group().Drops)
+
+		w.publish("two", "three")
+		call(w, &api.Purge, &api.PurgeRequest{Queue: "work"})
+		drops := w.group().Drops
+		require.Equal(t, map[string]uint64{"queue_full": 2, "purged": 1}, drops.ByReason)
+		require.Equal(t, "purged", drops.LastReason)
+		require.WithinDuration(t, time.Now(), drops.Last, time.Second)
+
+		_, metrics := w.http("GET", "/metrics", "")
+		require.Contains(t, metrics, `nekoq_mq_dropped_total{group="",queue="work"} 3`+"\n")
+		require.Contains(t, metrics, `nekoq_mq_dropped_by_reason_total{group="",queue="work",reason="queue_full"} 2`+"\n")
+		require.NotContains(t, metrics, `queue="work",reason="seek"`)
+	})
+}
+
 func TestSeekCountsTheMessagesThatItDrops(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{KeepMessages: 100}, api.QueueSpec{})

@@ -2172,6 +2172,15 @@ export interface DraftOf {
   revision: number;
 }
 
+export interface Drops {
+  /** Number of dropped messages and dead letters for each reason that has occurred. */
+  by_reason: Record<string, number>;
+  /** Time of the last drop. */
+  last: string;
+  /** Reason for the last drop: queue_full, expired, dead_letters_off, dead_letter_limit, dead_letter_retention, dead_letter_unrouted, purged, cancelled, seek, replayed, stream_limit or filtered. */
+  last_reason: string;
+}
+
 export interface DueTime {
   /** Scheduled time, in the schedule's time zone. */
   at: string;
@@ -4583,6 +4592,8 @@ export interface MqGroup {
   delivered: number;
   /** Messages and dead letters that were dropped, purged, cancelled or deleted. */
   dropped?: number;
+  /** Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason. */
+  drops?: Drops;
   /** Total expired messages. */
   expired?: number;
   /** Total dead letters that a dead-letter exchange has passed on. */

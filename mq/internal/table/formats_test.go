@@ -102,7 +102,8 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
-	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples()))
+	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
+		dropSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -269,5 +270,14 @@ func holderDeadlineSamples() []formats.Command {
 		{Kind: topology.KindBind, Payload: record.Encode(&topology.Binding{Topic: "numbered", Queue: "numbered"})},
 		{Kind: queuetable.KindPublish, Payload: publish.Encode()},
 		{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "numbered", Workers: []queuetable.Worker{worker}})},
+	}
+}
+
+func dropSamples() []formats.Command {
+	message := stored.EncodeMessage(&stored.Message{Key: "single"})
+	return []formats.Command{
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "single", Spec: topology.QueueSpec{MaxMessages: 1, DropOldest: true}})},
+		{Kind: queuetable.KindPublish, Payload: (&queuetable.Publish{Messages: [][]byte{message, message}}).Encode()},
+		{Kind: queuetable.KindPurge, Payload: record.Encode(&queuetable.Purge{Queue: "single"})},
 	}
 }

@@ -88,6 +88,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 	check := func(owner uint64, name string) bool {
 		got := queuetable.StoredCount(view, owner)
 		got.Published, got.Taken, got.Acked, got.Expired, got.Dropped, got.DeadDropped, got.DeadDue, got.Forwarded = 0, 0, 0, 0, 0, 0, 0, 0
+		got.Drops = queuetable.Drops{}
 		require.Equal(t, *of(owner), got, "counts of %q", name)
 		return true
 	}

@@ -80,6 +80,7 @@ func TestOnlyALostDeadLetterCountsAsDropped(t *testing.T) {
 
 	count := b.countOf("source")
 	require.Equal(t, []uint64{2, 1, 0}, []uint64{count.Forwarded, count.Dropped, count.Dead})
+	require.Equal(t, queuetable.DropDeadLetterUnrouted, count.Drops.LastReason)
 }
 
 func TestRetriesReachOnlyTheQueuesThatWereFull(t *testing.T) {

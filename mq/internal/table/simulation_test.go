@@ -407,7 +407,14 @@ func (s *simulation) check(t *rapid.T) {
 		require.Equal(t, q.states(), storedStates(t, view, group.Number), "queue %s", q.name)
 
 		got := queuetable.ReadCount(view, group.Number)
+		var explained uint64
+		for _, dropped := range got.Drops.ByReason {
+			explained += dropped
+		}
+		require.Equal(t, got.Dropped, explained, "each drop has one reason")
+
 		got.DeadDue = 0
+		got.Drops = queuetable.Drops{}
 		require.Equal(t, q.count(), got, "queue %s", q.name)
 		require.Equal(t, got.Published, got.Messages+got.Delayed+got.Dead+got.Acked+got.Dropped, "each message is in exactly one state")
 		require.True(t, q.within(got.Messages+got.Delayed, got.Bytes) && q.within(got.Prepared, got.PreparedBytes), "the limits hold")

@@ -2090,6 +2090,15 @@ class DraftOf(TypedDict):
     """Expected revision of the item. A mismatch is rejected, so that unreviewed changes are never published."""
 
 
+class Drops(TypedDict):
+    by_reason: dict[str, int]
+    """Number of dropped messages and dead letters for each reason that has occurred."""
+    last: str
+    """Time of the last drop."""
+    last_reason: str
+    """Reason for the last drop: queue_full, expired, dead_letters_off, dead_letter_limit, dead_letter_retention, dead_letter_unrouted, purged, cancelled, seek, replayed, stream_limit or filtered."""
+
+
 class DueTime(TypedDict):
     at: str
     """Scheduled time, in the schedule's time zone."""
@@ -4451,6 +4460,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "delayed": "NotRequired[int]",
     "delivered": "int",
     "dropped": "NotRequired[int]",
+    "drops": "NotRequired[Drops]",
     "expired": "NotRequired[int]",
     "forwarded": "NotRequired[int]",
     "held": "int",

@@ -84,7 +84,7 @@ func (s *StreamTx) syncMessage(g *topology.NamedGroup, queue *topology.Queue, id
 		return
 	}
 	if ref.Time < startTime || !g.Consumer.Accepts(name, &m) || !topology.Of(tx).RoutesTo(name, &m, g.Queue) {
-		removeFromGroup(tx, g.Number, at)
+		removeFromGroup(tx, g.Number, at, DropFiltered)
 		return
 	}
 	if _, present := tx.Get(Messages, at.key(g.Number)); present {

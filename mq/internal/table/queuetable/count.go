@@ -18,12 +18,14 @@ type Count struct {
 	Taken     uint64
 	Acked     uint64
 	Expired   uint64
-	Dropped   uint64
+	Dropped   uint64 // only drop raises it
 	CountV2
 	DataBytes uint64 // sum of Entry.DataBytes
 	Forwarded uint64 // dead letters that an exchange has passed on; cumulative
 
 	RetriedBytes uint64 // sum of DeadLetter.RetriedBytes
+
+	Drops Drops
 }
 
 // Unconsumed returns how many messages have left the group without an acknowledgement.
@@ -53,6 +55,9 @@ func (c *Count) decode(row []byte) error {
 	}
 	if r.Len() > 0 {
 		c.RetriedBytes = r.Uint()
+	}
+	if r.Len() > 0 {
+		c.Drops.decode(&r)
 	}
 	return r.Err("the counters of a consumer group")
 }
@@ -111,7 +116,8 @@ func (c *Count) write(tx *state.Tx, group uint64) {
 	c.chargeHost(tx, group)
 
 	// The row ends with its last part that is not zero.
-	hasRetriedBytes := c.RetriedBytes != 0
+	hasDrops := c.Drops != Drops{}
+	hasRetriedBytes := c.RetriedBytes != 0 || hasDrops
 	hasForwarded := c.Forwarded != 0 || hasRetriedBytes
 	hasDataBytes := c.DataBytes != 0 || hasForwarded
 
@@ -128,6 +134,9 @@ func (c *Count) write(tx *state.Tx, group uint64) {
 	}
 	if hasRetriedBytes {
 		row = record.AppendUints(row, c.RetriedBytes)
+	}
+	if hasDrops {
+		row = c.Drops.append(row)
 	}
 	tx.Put(Counts, stored.GroupPrefix(group), row)
 }

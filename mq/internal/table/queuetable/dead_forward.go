@@ -196,7 +196,7 @@ func (t *transferOp) forward(f *forward) (size uint64, _ error) {
 	case problem == "" && t.tx.AtLeastVersion(clusterversion.AMQPManagement):
 		count.Forwarded++
 	case problem == "", problem == noRoute && !retries:
-		count.Dropped++
+		count.drop(t.tx, DropDeadLetterUnrouted)
 	default:
 		if retries {
 			f.letter.Cause = f.cause

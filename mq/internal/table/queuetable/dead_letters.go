@@ -113,7 +113,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 	// A limit that nobody has chosen must not delete messages.
 	keep := cause == reasonDeliveryLimit && queue.HasDefaultLimit(tx)
 	if queue.DropDead && !queue.Forwards() && !keep {
-		count.Dropped++
+		count.drop(tx, dropReasonOf(cause))
 	} else {
 		letter := DeadLetter{
 			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: at.priority(), Topic: entry.Topic,
@@ -172,7 +172,7 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	letter.countIfRetried(tx, count, entry.Bytes)
 	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
 	if replaces && tx.AtLeastVersion(clusterversion.BalancedCounters) {
-		count.Dropped++
+		count.drop(tx, DropReplayed)
 	}
 	if letter.Cause != "" {
 		letter.scheduleRetry(tx, group, id, stored.WallOf(tx))
@@ -287,7 +287,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 				return nil, err
 			}
 		} else if tx.AtLeastVersion(clusterversion.BalancedCounters) {
-			count.Dropped++
+			count.drop(tx, DropPurged)
 		}
 		moved.Count++
 	}
@@ -361,7 +361,7 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *topology.Queue, grou
 	if _, present := tx.Get(Messages, at.key(group)); present {
 		letter.release(tx, id)
 		if tx.AtLeastVersion(clusterversion.BalancedCounters) {
-			count.Dropped++
+			count.drop(tx, DropReplayed)
 		}
 		return nil // a replay has already restored the message
 	}
@@ -473,9 +473,13 @@ func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, n
 	tx.Scan(DeadOrder, prefix, stored.PrefixEnd(prefix), func(k, _ []byte) bool {
 		deadSince := binary.BigEndian.Uint64(k[stored.PrefixBytes:])
 		id := stored.ReadID(k[stored.PrefixBytes+8:])
-		if expires := deadExpires(tx, queue, deadSince, now); expires > now && !deadOverLimit(queue, count) {
-			next = expires
-			return false
+		reason := DropDeadLetterRetention
+		if expires := deadExpires(tx, queue, deadSince, now); expires > now {
+			if !deadOverLimit(queue, count) {
+				next = expires
+				return false
+			}
+			reason = DropDeadLetterLimit
 		}
 		if dropped == MaxRowsPerCommand || tx.OverBudget() {
 			next = now
@@ -490,8 +494,7 @@ func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, n
 		letter.release(tx, id)
 		tx.Spend(int(unindexDead(tx, group, count, id, deadSince)))
 		count.Dead--
-		count.DeadDropped++
-		count.Dropped++
+		count.drop(tx, reason)
 		dropped++
 		return true
 	})

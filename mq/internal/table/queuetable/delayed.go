@@ -68,7 +68,7 @@ func (d *DelayedMessage) release(tx *state.Tx, changed *countCache, id stored.ID
 	return groups
 }
 
-// dropDelayed drops a delayed message from one group. If no other group waits for it, the message is
+// dropDelayed drops a delayed message from one full group. If no other group waits for it, the message is
 // deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
 	d, present, err := statetable.Read[DelayedMessage](tx, Delayed, id.Append(nil))
@@ -81,7 +81,7 @@ func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
 
 	tx.DeleteFound(DelayedFor, delayedKey(group, id))
 	d.subtractFrom(count)
-	count.Dropped++
+	count.drop(tx, DropQueueFull)
 	for _, other := range slices.Backward(d.Groups) { // groups evict in order, so the last is most likely to still have it
 		if isDelayedFor(tx, other, id) {
 			return nil
@@ -283,7 +283,7 @@ func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 		groups := d.release(tx, &changed, id)
 		if tx.AtLeastVersion(clusterversion.BalancedCounters) {
 			for _, group := range groups {
-				changed.get(tx, group).Dropped++
+				changed.get(tx, group).drop(tx, DropCancelled)
 			}
 			if err := forgetUniqueID(tx, &topic, id, d.Message); err != nil {
 				return nil, err

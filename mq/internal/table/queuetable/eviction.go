@@ -74,7 +74,7 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	if err != nil {
 		return err
 	}
-	hold, err := dropMessage(e.tx, count, v.key, &entry)
+	hold, err := dropMessage(e.tx, count, v.key, &entry, DropQueueFull)
 	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
 		hold.Acked = true
 		hold.History = nil

@@ -38,6 +38,14 @@ func (p *Purge) matches(id stored.ID, e *Entry) bool {
 	return matchesTopic && matchesID && matchesTime
 }
 
+// dropReason tells a seek from a purge. Only a seek selects the messages of one topic.
+func (p *Purge) dropReason() DropReason {
+	if p.Topic != "" {
+		return DropSeek
+	}
+	return DropPurged
+}
+
 func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {
 	_, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
@@ -46,7 +54,7 @@ func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {
 
 	count := StoredCount(tx, group.Number)
 	before := count
-	more, err := dropFirst(tx, group.Number, &count, MaxRowsPerCommand, p.matches)
+	more, err := dropFirst(tx, group.Number, &count, MaxRowsPerCommand, p.dropReason(), p.matches)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +68,7 @@ func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {
 
 // dropFirst deletes messages from the head of each priority of a group while drop returns true, and skips
 // those in flight. It reports whether it stopped early, after limit messages or at the command's budget.
-func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id stored.ID, e *Entry) bool) (more bool, err error) {
+func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, reason DropReason, drop func(id stored.ID, e *Entry) bool) (more bool, err error) {
 	prefix := stored.GroupPrefix(group)
 	rows := tx.Cursor(Messages, prefix, stored.PrefixEnd(prefix))
 	defer rows.Close()
@@ -89,7 +97,7 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id
 			rows.Seek(append(slices.Clone(prefix), at.rank+1)) // continue with the next priority
 			continue
 		}
-		if _, err := dropMessage(tx, count, key, &entry); err != nil {
+		if _, err := dropMessage(tx, count, key, &entry, reason); err != nil {
 			return false, err
 		}
 		dropped++
@@ -109,7 +117,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 }
 
 // dropMessage deletes a message and its hold, and counts the message as dropped. It returns the hold.
-func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, error) {
+func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry, reason DropReason) (Hold, error) {
 	hold, held, err := statetable.Read[Hold](tx, Held, key)
 	if err != nil {
 		return hold, err
@@ -122,7 +130,7 @@ func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, er
 		}
 	}
 	removeMessage(tx, count, key, entry, held)
-	count.Dropped++
+	count.drop(tx, reason)
 	return hold, nil
 }
 

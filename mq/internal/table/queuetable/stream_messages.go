@@ -248,7 +248,7 @@ func (s *StreamTx) Next(from stored.ID) (id stored.ID, found bool) {
 }
 
 // Remove removes a message from the stream and all its consumers, and reports whether the stream had it.
-func (s *StreamTx) Remove(id stored.ID) bool {
+func (s *StreamTx) Remove(id stored.ID, reason DropReason) bool {
 	m, ref, kept := s.Read(id)
 	if !kept {
 		return false
@@ -258,7 +258,7 @@ func (s *StreamTx) Remove(id stored.ID) bool {
 
 	if ref.Rows > 0 {
 		for _, g := range s.consumers() {
-			removeFromGroup(s.tx, g.Number, slotIn(s.tx, g.Number, &m, id))
+			removeFromGroup(s.tx, g.Number, slotIn(s.tx, g.Number, &m, id), reason)
 		}
 	}
 	return true
@@ -274,7 +274,7 @@ func slotIn(tx *state.Tx, group uint64, m *stored.Message, id stored.ID) slot {
 }
 
 // removeFromGroup removes a message from a group, even if it is in flight, and counts it as dropped.
-func removeFromGroup(tx *state.Tx, group uint64, at slot) {
+func removeFromGroup(tx *state.Tx, group uint64, at slot, reason DropReason) {
 	key := at.key(group)
 	tx.Spend(len(key))
 	row, present := tx.Get(Messages, key)
@@ -290,7 +290,7 @@ func removeFromGroup(tx *state.Tx, group uint64, at slot) {
 	}
 	count := StoredCount(tx, group)
 	removeMessage(tx, &count, key, &entry, held)
-	count.Dropped++
+	count.drop(tx, reason)
 	count.write(tx, group)
 }
 
@@ -320,7 +320,7 @@ func (s *StreamTx) enforceLimits(now uint64) (done bool) {
 			s.scheduleCheck(now+1, now)
 			return false
 		}
-		if !s.Remove(l.First) {
+		if !s.Remove(l.First, DropStreamLimit) {
 			panic(errs.Damaged("a stream", "its first message %d-%d is missing", l.First.Revision, l.First.Place))
 		}
 	}
@@ -360,7 +360,7 @@ func (r *dueRunner) handleStream(kind byte, key []byte) (done bool, err error) {
 			m, ref, _ := s.Read(stored.ReadID(key))
 			at := stored.KeptUntil(r.tx, ref.keptSince(), ref.keptSince()+m.TTL, r.now)
 			if !r.tx.AtLeastVersion(clusterversion.ClockSteps) || !Postpone(r.tx, at, r.now, kind, key) {
-				s.Remove(stored.ReadID(key))
+				s.Remove(stored.ReadID(key), DropExpired)
 			}
 		}
 	}

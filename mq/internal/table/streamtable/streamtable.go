@@ -120,7 +120,7 @@ func applyPurgeStream(tx *state.Tx, p PurgeStream) ([]byte, error) {
 		m, _, _ := s.Read(id)
 		tx.Spend(m.HeaderBytes())
 		if topology.Overlap(p.Filter, m.Subject(p.Name)) {
-			s.Remove(id)
+			s.Remove(id, queuetable.DropPurged)
 			result.Count++
 		}
 		result.From = id.Next()

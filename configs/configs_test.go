@@ -133,7 +133,7 @@ a = 1
 		`http.gzip: "1" is not valid: want true or false`,
 		`unknown setting http.listn; did you mean http.listen?`,
 		`http.max_body_bytes: "big" is not valid: want a whole number`,
-		`http.max_wait: "5" is not valid: want a duration such as 30s or 1m30s`,
+		`http.max_wait: "5" is not valid: want a duration such as 30s, 1m30s or 7d`,
 		`mode: "clutser" is not valid: want localswitch or cluster`,
 		`unknown setting node.id.a; did you mean node.id?`,
 	}, problems(t, Source{File: file, Set: []string{"http.max_wait=5"}}))

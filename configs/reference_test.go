@@ -46,7 +46,7 @@ const referenceHead = `# Settings
 3. Environment variables: ~NEKOQ_~ and the key in upper case, with two underscores for each dot. ~NEKOQ_HTTP__LISTEN~ sets ~http.listen~.
 4. ~--set key=value~, which can be repeated. ~--data-dir~, ~--mode~, ~--node-id~ and ~--insecure~ are shortcuts.
 
-In variables and ~--set~, write a list as in TOML (~["a", "b"]~) or with commas (~a,b~). Durations are strings such as ~"1m30s"~. Sizes are in bytes.
+In variables and ~--set~, write a list as in TOML (~["a", "b"]~) or with commas (~a,b~). Durations are strings such as ~"1m30s"~ or ~"7d"~. Sizes are in bytes.
 
 An unknown key is an error, which suggests the closest valid key. A variable that resembles no setting, such as ~NEKOQ_HOME~, is ignored. Every value is validated, even if its mode or service is not in use.
 

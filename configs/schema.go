@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"nekoq/services/operation"
 )
 
 // field describes one key: its location in Config and its documentation.
@@ -121,7 +123,7 @@ func (f *field) envName() string {
 func describeType(t reflect.Type) string {
 	switch {
 	case t == durationType:
-		return "a duration such as 30s or 1m30s"
+		return "a duration such as 30s, 1m30s or 7d"
 	case reflect.PointerTo(t).Implements(textType):
 		return "a string"
 	}
@@ -206,9 +208,10 @@ func assign(dst reflect.Value, raw any) bool {
 
 	if t == durationType {
 		text, ok := raw.(string)
-		d, err := time.ParseDuration(text)
+		d, err := operation.ParseDuration(text)
 		dst.SetInt(int64(d))
-		return ok && err == nil
+		hasUnit := strings.TrimRight(text, "0123456789.") == text // 500 could be meant as milliseconds
+		return ok && err == nil && (hasUnit || d == 0)
 	}
 
 	switch v := raw.(type) {

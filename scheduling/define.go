@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -60,6 +61,7 @@ func (s *Service) buildDefinition(
 	*work += spent
 
 	if spec.Schedule != nil {
+		spec.Schedule.Cron = schedule.WithoutDays(spec.Schedule.Cron)
 		if err := checkQuartzVersion(spec.Schedule, r.ClusterVersion()); err != nil {
 			return nil, err
 		}

@@ -197,6 +197,7 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 	if err := checkQuartzVersion(input, view.ClusterVersion()); err != nil {
 		return nil, err
 	}
+	input.Cron = schedule.WithoutDays(input.Cron)
 	parsed, err := parseSchedule(view, input, area, req.Job, created)
 	if err != nil {
 		return nil, err

@@ -44,13 +44,3 @@ func parseDuration(text, path string) (d operation.Duration, want string) {
 	}
 	return d, ""
 }
-
-// withoutDays rewrites a cron expression such as "@every 7d" in hours, because the macro has no unit for days.
-func withoutDays(cron string) string {
-	interval, isInterval := strings.CutPrefix(strings.TrimSpace(cron), "@every ")
-	d, err := operation.ParseDuration(strings.TrimSpace(interval))
-	if !isInterval || err != nil || !strings.Contains(interval, "d") {
-		return cron
-	}
-	return "@every " + d.String()
-}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/schedule"
 	"nekoq/services/errs"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
@@ -144,7 +145,7 @@ func parseList(file string, list *format.Node, area string, filter bind.Filter) 
 			return nil, err
 		}
 		if job.Schedule != nil {
-			job.Schedule.Cron = withoutDays(job.Schedule.Cron)
+			job.Schedule.Cron = schedule.WithoutDays(job.Schedule.Cron)
 		}
 		if job.Name == "" {
 			return nil, bind.ErrorAt(file, item.Line, "name", "missing; every job needs a name")

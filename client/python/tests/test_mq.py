@@ -71,7 +71,7 @@ def test_lost_responses(
 
 
 def test_invalid_delay_fails_only_its_message(client: nekoq.Client, name: str) -> None:
-    delays: list[Any] = [2**40, float("inf"), float("nan"), "30s", 100 * 365 * 86400]
+    delays: list[Any] = [2**40, float("inf"), float("nan"), "soon", 100 * 365 * 86400]
     make_queue(client, name, ack_wait=LONG)
     client.mq.publish_many(name, ["x"] * (len(delays) + 1))
 

@@ -1,7 +1,9 @@
 // Durations, pauses and waiting for conditions. All numbers are milliseconds.
 
-/** Milliseconds, or a text with a unit, such as "30s". */
-export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
+type Part<Unit extends string> = `${number}${Unit}` | "";
+
+/** Milliseconds, or a text with units, such as "30s", "1h30m" or "7d". A day is 24 hours. */
+export type Duration = number | Exclude<`${Part<"d">}${Part<"h">}${Part<"m">}${Part<"s">}${Part<"ms">}`, "">;
 
 const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/g;
@@ -18,7 +20,7 @@ export function parseDuration(text: string): number {
     total += Number(count) * (UNITS[unit] ?? NaN);
     return "";
   });
-  if (rest || !digits) throw new RangeError(`invalid duration ${JSON.stringify(text)}; use a form such as 30s or 1m30s`);
+  if (rest || !digits) throw new RangeError(`invalid duration ${JSON.stringify(text)}; use a form such as 30s, 1m30s or 7d`);
   return sign * total;
 }
 

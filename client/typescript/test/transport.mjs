@@ -159,5 +159,6 @@ it("rejects invalid options", () => {
 
 it("parses durations", () => {
   assert.deepEqual(["2m0s", "1h1.5s", "250ms", "1500µs", "1d", "30", "-1s"].map(parseDuration), [120e3, 3601500, 250, 1.5, 864e5, 30e3, -1000]);
+  assert.deepEqual(["1d12h", "1.5d"].map(parseDuration), [36 * 36e5, 36 * 36e5]);
   for (const text of ["", "s", "1x", "1s1"]) assert.throws(() => parseDuration(text), RangeError);
 });

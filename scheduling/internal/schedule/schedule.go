@@ -27,6 +27,7 @@ import (
 	_ "time/tzdata" // nodes in small containers have no zone files
 
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // Spec is an unparsed schedule. Exactly one of Cron, Quartz, Every, At and AfterEnd must be set.
@@ -137,6 +138,17 @@ func checkBounds(spec *Spec) error {
 		return errs.Invalid("end", spec.End.Format(time.RFC3339), "a time after start, "+spec.Start.Format(time.RFC3339))
 	}
 	return nil
+}
+
+// WithoutDays rewrites a cron expression such as "@every 7d" in hours, because nodes of older releases
+// could not parse the stored schedule, and would never run its job.
+func WithoutDays(cron string) string {
+	interval, isInterval := strings.CutPrefix(strings.TrimSpace(cron), "@every ")
+	d, err := operation.ParseDuration(strings.TrimSpace(interval))
+	if !isInterval || err != nil || !strings.Contains(interval, "d") {
+		return cron
+	}
+	return "@every " + d.String()
 }
 
 // parseTiming sets the schedule's kind and the fields that belong to it.

@@ -130,6 +130,35 @@ func (o *object) add(f field) {
 
 func (o *operation) responseName() string { return pascalCase(o.id) + "Output" }
 
+// responseTypes returns the names of the types that can occur in a response.
+func (a *API) responseTypes() map[string]bool {
+	fields := map[string][]field{}
+	for _, o := range a.objects {
+		fields[o.name] = o.fields
+	}
+
+	found := map[string]bool{}
+	var visit func(*schema)
+	visit = func(s *schema) {
+		if s == nil {
+			return
+		}
+		for _, part := range slices.Concat(s.OneOf, s.AnyOf, []*schema{s.Items, s.AdditionalProperties}) {
+			visit(part)
+		}
+		if name := typeName(s.Ref); s.Ref != "" && !found[name] {
+			found[name] = true
+			for _, f := range fields[name] {
+				visit(f.schema)
+			}
+		}
+	}
+	for _, o := range a.operations {
+		visit(o.response)
+	}
+	return found
+}
+
 func (a *API) checkNames() error {
 	var names []string
 	for _, o := range a.objects {
@@ -150,8 +179,8 @@ func (a *API) checkNames() error {
 
 // reserved lists the type names that the generated files already use.
 var reserved = []string{
-	"Any", "ErrorCode", "Literal", "NamedTuple", "NotRequired", "OperationInfo",
-	"OperationName", "Operations", "Record", "TypeAlias", "TypedDict",
+	"Any", "Duration", "ErrorCode", "Literal", "NamedTuple", "NotRequired", "OperationInfo",
+	"OperationName", "Operations", "Record", "Sequence", "TypeAlias", "TypedDict",
 }
 
 // typeName returns the name of the type for a schema's name or reference.

@@ -41,6 +41,11 @@ type schema struct {
 	Required             []string
 	AdditionalProperties *schema
 	OneOf, AnyOf         []*schema
+	PatternDescription   string `json:"x-pattern-description"`
+}
+
+func (s *schema) isDuration() bool {
+	return s != nil && strings.HasPrefix(s.PatternDescription, "a duration")
 }
 
 var binary = &schema{Type: types{"string"}, Format: "binary"}

@@ -35,10 +35,15 @@ member "body". 64-bit numbers that can exceed 2^53 are decimal strings.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
 
 if TYPE_CHECKING:
     from typing_extensions import NotRequired
+
+Duration: TypeAlias = float | timedelta | str
+"""Seconds, a timedelta, or a text such as "1h30m" or "7d". Responses have texts."""
 
 
 class OperationInfo(NamedTuple):
@@ -59,11 +64,12 @@ class OperationInfo(NamedTuple):
 func (a *API) Python() []byte {
 	b := bytes.NewBufferString(pythonHeader)
 	fmt.Fprintf(b, "\n\nErrorCode: TypeAlias = Literal[\n    %s,\n]\n", strings.Join(quoteAll(a.errorCodes), ",\n    "))
+	inResponses := a.responseTypes()
 	for _, o := range a.objects {
-		writeTypedDict(b, o)
+		writeTypedDict(b, o, inResponses[o.name])
 	}
 	for _, o := range a.operations {
-		writeTypedDict(b, o.request)
+		writeTypedDict(b, o.request, false)
 		response := "None"
 		if o.response != nil {
 			response = python.typeOf(o.response)
@@ -85,12 +91,23 @@ func (a *API) Python() []byte {
 	return b.Bytes()
 }
 
-func writeTypedDict(b *bytes.Buffer, o object) {
+// pythonType returns the type of a field. A program that reads a response can rely on its durations being strings.
+func pythonType(s *schema, inResponses bool) string {
+	switch {
+	case !inResponses && s.isDuration():
+		return "Duration"
+	case !inResponses && s != nil && s.Items.isDuration():
+		return "Sequence[Duration]" // a list[str] is no list[Duration]
+	}
+	return python.typeOf(s)
+}
+
+func writeTypedDict(b *bytes.Buffer, o object, inResponses bool) {
 	typeOf := func(f field) string {
 		if f.required {
-			return python.typeOf(f.schema)
+			return pythonType(f.schema, inResponses)
 		}
-		return "NotRequired[" + python.typeOf(f.schema) + "]"
+		return "NotRequired[" + pythonType(f.schema, inResponses) + "]"
 	}
 
 	needsQuotes := func(f field) bool {

@@ -10,6 +10,7 @@ from ._core.jobs import Run
 from ._core.kv import Entry, Event, TxnResult
 from ._core.mq import NewMessage
 from ._core.settings import Options
+from ._generated import Duration
 from ._version import __version__
 from .errors import (
     ClosedError,
@@ -35,6 +36,7 @@ __all__ = [
     "ConfigValues",
     "ConflictError",
     "Consumer",
+    "Duration",
     "Entry",
     "Error",
     "Event",

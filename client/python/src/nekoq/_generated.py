@@ -10,10 +10,15 @@ member "body". 64-bit numbers that can exceed 2^53 are decimal strings.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
 
 if TYPE_CHECKING:
     from typing_extensions import NotRequired
+
+Duration: TypeAlias = float | timedelta | str
+"""Seconds, a timedelta, or a text such as "1h30m" or "7d". Responses have texts."""
 
 
 class OperationInfo(NamedTuple):
@@ -396,17 +401,17 @@ AlertsRuleSetBody = TypedDict("AlertsRuleSetBody", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
     "email": "NotRequired[str]",
-    "for": "NotRequired[str]",
+    "for": "NotRequired[Duration]",
     "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
-    "repeat": "NotRequired[str]",
+    "repeat": "NotRequired[Duration]",
     "revision": "NotRequired[int]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
     "url": "NotRequired[str]",
-    "window": "NotRequired[str]",
+    "window": "NotRequired[Duration]",
 })
 
 
@@ -414,7 +419,7 @@ AlertsSilenceSetBody = TypedDict("AlertsSilenceSetBody", {  # noqa: RUF100, UP01
     "actor": "NotRequired[str]",
     "comment": "NotRequired[str]",
     "ends": "NotRequired[str]",
-    "for": "NotRequired[str]",
+    "for": "NotRequired[Duration]",
     "job": "NotRequired[str]",
     "rule": "NotRequired[str]",
     "starts": "NotRequired[str]",
@@ -865,7 +870,7 @@ class AuthAccountSetBody(TypedDict):
 class AuthCertificateCreateBody(TypedDict):
     request: str
     """PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Validity period of the certificate, at most one year. Default: 90 days."""
 
 
@@ -885,7 +890,7 @@ class AuthGroupSetBody(TypedDict):
 
 
 class AuthKeyCreateBody(TypedDict):
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the key. Default: no expiry."""
 
 
@@ -1718,7 +1723,7 @@ class CreateTokenRequest(TypedDict):
     """Label that describes the token's purpose."""
     rules: NotRequired[list[str]]
     """Rules that restrict the token. Default: all permissions of its user."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
@@ -2010,7 +2015,7 @@ class DispatchRequest(TypedDict):
     """For the type command: a name from the host's allow-list."""
     deep: NotRequired[bool]
     """Also pass the command and the labels down to attached clusters."""
-    expire: NotRequired[str]
+    expire: NotRequired[Duration]
     """How long to wait for offline hosts, up to 72h. By default they fail at once."""
     hosts: NotRequired[list[str]]
     """Select these hosts."""
@@ -2022,7 +2027,7 @@ class DispatchRequest(TypedDict):
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
     """Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Time limit on each host, 1s to 24h. Defaults to 1m."""
     type: NotRequired[str]
     """Message type of a processor. Defaults to command."""
@@ -2395,7 +2400,7 @@ class GeneratorList(TypedDict):
 class GrantRequest(TypedDict):
     id: NotRequired[str]
     """Lease ID, from 1 to 9223372036854775807. If omitted, the server chooses one."""
-    ttl: str
+    ttl: Duration
     """Time to live, from 1s to 9000000000s."""
 
 
@@ -2735,7 +2740,7 @@ class HostsInviteRequest(TypedDict):
     """Area of the hosts that enrol. Defaults to default."""
     labels: NotRequired[dict[str, str]]
     """Labels of the hosts that enrol."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the token, 1s to 8760h. Defaults to 1h."""
     uses: NotRequired[int]
     """Number of hosts that may enrol with the token, 1 to 5000. Defaults to 1."""
@@ -3135,7 +3140,7 @@ class InviteRequest(TypedDict):
     """ID of the new node. Default: the next free one of n1, n2, \u2026"""
     replica: NotRequired[bool]
     """Whether the node joins as a read replica, which does not vote."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the join token, from 1m to 720h. Default: 24h."""
 
 
@@ -4399,7 +4404,7 @@ class MqAskBody(TypedDict):
     """Routing key of the request message."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Maximum time to wait for replies. Default 5s."""
 
 
@@ -4414,7 +4419,7 @@ class MqCallBody(TypedDict):
     """Routing key of the request: dot-separated words, such as price.get."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Maximum time to wait for replies. Default 5s."""
 
 
@@ -4545,7 +4550,7 @@ class MqPolicySetBody(TypedDict):
 class MqPrepareBody(TypedDict):
     at: NotRequired[str]
     """Deliver the messages at this time."""
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """Deliver the messages after this delay."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
@@ -4556,7 +4561,7 @@ class MqPrepareBody(TypedDict):
 class MqPublishBody(TypedDict):
     at: NotRequired[str]
     """Deliver the messages at this time."""
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """Deliver the messages after this delay."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
@@ -4575,9 +4580,9 @@ class MqQueueConfigureBody(TypedDict):
 
 
 class MqQueueSetBody(TypedDict):
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
-    back_off: NotRequired[list[str]]
+    back_off: NotRequired[Sequence[Duration]]
     """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
@@ -4585,7 +4590,7 @@ class MqQueueSetBody(TypedDict):
     """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
-    dead_retention: NotRequired[str]
+    dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
@@ -4599,7 +4604,7 @@ class MqQueueSetBody(TypedDict):
     """Maximum messages that the consumers of each group have at a time, up to 100,000. Messages that wait for a retry do not count. Default 0 (no limit)."""
     rate: NotRequired[int]
     """Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
@@ -4628,7 +4633,7 @@ class MqSeekBody(TypedDict):
 
 
 class MqSettleBody(TypedDict):
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
@@ -4637,7 +4642,7 @@ class MqSettleBody(TypedDict):
 
 
 class MqTakeBody(TypedDict):
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
     consumer_id: NotRequired[str]
     """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait."""
@@ -4653,18 +4658,18 @@ class MqTakeBody(TypedDict):
     """Return the messages of lost_takes, and receive none. It is for a consumer that stops."""
     take_id: NotRequired[int]
     """Number of this request, for lost_takes. Start each consumer at a random number, and add 1 for every request, also for a retry. Requires consumer_id."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait for the first message. Default 0s (do not wait)."""
 
 
 class MqTopicSetBody(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
-    dedupe_window: NotRequired[str]
+    dedupe_window: NotRequired[Duration]
     """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
-    keep_age: NotRequired[str]
+    keep_age: NotRequired[Duration]
     """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
     """Maximum bytes retained for replay. Default 0 (no limit)."""
@@ -4732,7 +4737,7 @@ class MqWebhookSetBody(TypedDict):
     """Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."""
     signed: NotRequired[bool]
     """Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Request timeout, from 100ms to 10m. Default 10s."""
     updated: NotRequired[str]
     """Time of the last change."""
@@ -4959,7 +4964,7 @@ class NewMessage(TypedDict):
     """Subject to send the reply to."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Time to live of the message. It applies if it is shorter than the queue's. An event log ignores it."""
 
 
@@ -4985,7 +4990,7 @@ class NewToken(TypedDict):
 
 
 class NextBody(TypedDict):
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Alternative to the query parameter."""
 
 
@@ -5917,7 +5922,7 @@ class Redirected(TypedDict):
 
 RefuseRequest = TypedDict("RefuseRequest", {  # noqa: RUF100, UP013
     "address": "NotRequired[str]",
-    "for": "str",
+    "for": "Duration",
     "name": "NotRequired[str]",
     "node": "NotRequired[str]",
 })
@@ -5959,11 +5964,11 @@ class RegisterRequest(TypedDict):
     """Instances to register, 1 to 1,000."""
     new: NotRequired[bool]
     """Fail if one of the instances already exists. Only for persistent instances."""
-    remove_after: NotRequired[str]
+    remove_after: NotRequired[Duration]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
     tokens: NotRequired[list[str]]
     """Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since."""
-    unhealthy_after: NotRequired[str]
+    unhealthy_after: NotRequired[Duration]
     """Time without a heartbeat after which the client's instances become critical. Default: 15s."""
 
 
@@ -6094,11 +6099,11 @@ RestoreMessagesRequest = TypedDict("RestoreMessagesRequest", {  # noqa: RUF100, 
 
 
 class RestoreQueueRequest(TypedDict):
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
-    back_off: NotRequired[list[str]]
+    back_off: NotRequired[Sequence[Duration]]
     """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
@@ -6106,7 +6111,7 @@ class RestoreQueueRequest(TypedDict):
     """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
-    dead_retention: NotRequired[str]
+    dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
@@ -6126,7 +6131,7 @@ class RestoreQueueRequest(TypedDict):
     """Name of the queue."""
     rate: NotRequired[int]
     """Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
@@ -6533,13 +6538,13 @@ class SchedulingAlarmSetBody(TypedDict):
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
     """In responses: the user who set it last, and whose permissions it needs."""
-    repeat: NotRequired[str]
+    repeat: NotRequired[Duration]
     """Interval of reminders until the job recovers, 1m to 720h. By default there are none."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
     """Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key."""
-    silence: NotRequired[str]
+    silence: NotRequired[Duration]
     """Report a job as missing if no run has succeeded for this long. Default 0s (disabled)."""
     topic: NotRequired[str]
     """Topic that receives each notification as a message, with the code as its routing key."""
@@ -6588,7 +6593,7 @@ class SchedulingJobSetBody(TypedDict):
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
     """Labels for selecting jobs, such as team=shop."""
-    late_after: NotRequired[str]
+    late_after: NotRequired[Duration]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
     """Concurrency limits that the job shares with other jobs."""
@@ -6606,11 +6611,11 @@ class SchedulingJobSetBody(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
-    start_within: NotRequired[str]
+    start_within: NotRequired[Duration]
     """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."""
 
 
@@ -6749,7 +6754,7 @@ class SchedulingWorkerPollBody(TypedDict):
     """Include the new timeouts of the running runs whose jobs have changed."""
     trace_context: NotRequired[bool]
     """Include traceparent and tracestate in the assigned runs."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait for runs or cancellations, such as 10s (a third of the default lease). Default 0s (do not wait)."""
 
 
@@ -6817,7 +6822,7 @@ class SecurityRequest(TypedDict):
     """For change authority: a CA certificate issued by your organisation, followed by its chain, as PEM. If omitted, the cluster generates a CA."""
     change: Literal["secure", "authority", "key"]
     """Change to start. secure: issue certificates to an insecure cluster. authority: rotate the CA. key: rotate the cluster key."""
-    keep_old: NotRequired[str]
+    keep_old: NotRequired[Duration]
     """How long the old CA stays trusted after the last node has stopped using it. Default: 720h."""
     key: NotRequired[str]
     """Private key of the CA certificate, as PEM. It is stored encrypted and never returned."""
@@ -8017,9 +8022,9 @@ class WarehouseElectionAcquireBody(TypedDict):
     """Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."""
     stay: NotRequired[bool]
     """Keep the place in the queue if the wait expires."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."""
 
 
@@ -8030,9 +8035,9 @@ class WarehouseLockAcquireBody(TypedDict):
     """Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."""
     stay: NotRequired[bool]
     """Keep the place in the queue if the wait expires."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."""
 
 
@@ -8295,17 +8300,17 @@ AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
     "email": "NotRequired[str]",
-    "for": "NotRequired[str]",
+    "for": "NotRequired[Duration]",
     "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
-    "repeat": "NotRequired[str]",
+    "repeat": "NotRequired[Duration]",
     "revision": "NotRequired[int]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
     "url": "NotRequired[str]",
-    "window": "NotRequired[str]",
+    "window": "NotRequired[Duration]",
 })
 
 
@@ -8343,7 +8348,7 @@ AlertsSilenceSetInput = TypedDict("AlertsSilenceSetInput", {  # noqa: RUF100, UP
     "actor": "NotRequired[str]",
     "comment": "NotRequired[str]",
     "ends": "NotRequired[str]",
-    "for": "NotRequired[str]",
+    "for": "NotRequired[Duration]",
     "job": "NotRequired[str]",
     "rule": "NotRequired[str]",
     "starts": "NotRequired[str]",
@@ -8763,7 +8768,7 @@ class AuthCertificateCreateInput(TypedDict):
     """User name."""
     request: str
     """PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Validity period of the certificate, at most one year. Default: 90 days."""
 
 
@@ -8875,7 +8880,7 @@ class AuthKeyCreateInput(TypedDict):
     """Create a service account key."""
     service: str
     """Service account name."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the key. Default: no expiry."""
 
 
@@ -9040,7 +9045,7 @@ class AuthTokenCreateInput(TypedDict):
     """Label that describes the token's purpose."""
     rules: NotRequired[list[str]]
     """Rules that restrict the token. Default: all permissions of its user."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
@@ -9903,7 +9908,7 @@ class HostsDispatchInput(TypedDict):
     """For the type command: a name from the host's allow-list."""
     deep: NotRequired[bool]
     """Also pass the command and the labels down to attached clusters."""
-    expire: NotRequired[str]
+    expire: NotRequired[Duration]
     """How long to wait for offline hosts, up to 72h. By default they fail at once."""
     hosts: NotRequired[list[str]]
     """Select these hosts."""
@@ -9915,7 +9920,7 @@ class HostsDispatchInput(TypedDict):
     """Select the hosts that have all of these labels."""
     max_failed: NotRequired[int]
     """Skip the hosts that have not started when more than this many hosts have not succeeded. Requires batch. By default all batches run."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Time limit on each host, 1s to 24h. Defaults to 1m."""
     type: NotRequired[str]
     """Message type of a processor. Defaults to command."""
@@ -9965,7 +9970,7 @@ class HostsHostMetricsInput(TypedDict):
     """Name of the host."""
     node: NotRequired[str]
     """ID of the node that should respond. Defaults to the node that receives the request."""
-    since: NotRequired[str]
+    since: NotRequired[Duration]
     """How far to look back, up to 168h. Defaults to 1h."""
 
 
@@ -10004,7 +10009,7 @@ class HostsInviteCreateInput(TypedDict):
     """Area of the hosts that enrol. Defaults to default."""
     labels: NotRequired[dict[str, str]]
     """Labels of the hosts that enrol."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the token, 1s to 8760h. Defaults to 1h."""
     uses: NotRequired[int]
     """Number of hosts that may enrol with the token, 1 to 5000. Defaults to 1."""
@@ -10089,11 +10094,11 @@ LogsFindInput = TypedDict("LogsFindInput", {  # noqa: RUF100, UP013
     "q": "NotRequired[str]",
     "trace_id": "NotRequired[str]",
     "limit": "NotRequired[int]",
-    "since": "NotRequired[str]",
+    "since": "NotRequired[Duration]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
     "after": "NotRequired[str]",
-    "wait": "NotRequired[str]",
+    "wait": "NotRequired[Duration]",
     "attributes": "NotRequired[str]",
 })
 
@@ -10195,7 +10200,7 @@ class MqAskInput(TypedDict):
     """Routing key of the request message."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Maximum time to wait for replies. Default 5s."""
 
 
@@ -10262,7 +10267,7 @@ class MqCallInput(TypedDict):
     """Routing key of the request: dot-separated words, such as price.get."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Maximum time to wait for replies. Default 5s."""
 
 
@@ -10473,7 +10478,7 @@ MqLogReadInput = TypedDict("MqLogReadInput", {  # noqa: RUF100, UP013
     "since": "NotRequired[str]",
     "key": "NotRequired[str]",
     "max": "NotRequired[int]",
-    "wait": "NotRequired[str]",
+    "wait": "NotRequired[Duration]",
 })
 
 
@@ -10685,7 +10690,7 @@ class MqPrepareInput(TypedDict):
     """Name of the topic."""
     at: NotRequired[str]
     """Deliver the messages at this time."""
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """Deliver the messages after this delay."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
@@ -10719,7 +10724,7 @@ class MqPublishInput(TypedDict):
     """Name of the topic."""
     at: NotRequired[str]
     """Deliver the messages at this time."""
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """Deliver the messages after this delay."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
@@ -10825,9 +10830,9 @@ class MqQueueSetInput(TypedDict):
     """Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -."""
     if_revision: NotRequired[int]
     """Update the queue only if it is at this revision. 0 requires that the queue does not exist."""
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
-    back_off: NotRequired[list[str]]
+    back_off: NotRequired[Sequence[Duration]]
     """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
@@ -10835,7 +10840,7 @@ class MqQueueSetInput(TypedDict):
     """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
-    dead_retention: NotRequired[str]
+    dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
@@ -10849,7 +10854,7 @@ class MqQueueSetInput(TypedDict):
     """Maximum messages that the consumers of each group have at a time, up to 100,000. Messages that wait for a retry do not count. Default 0 (no limit)."""
     rate: NotRequired[int]
     """Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
@@ -10934,11 +10939,11 @@ MqRestoreMessagesOutput: TypeAlias = RestoredMessages
 
 class MqRestoreQueueInput(TypedDict):
     """Create a queue from a backup."""
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which a consumer must acknowledge a message before it is redelivered, and the delay before a failed message is retried. Default 5s. The SDKs and the CLI extend it while a handler runs, and get 15s in place of 5s."""
     amqp: NotRequired[AMQPDeclaration]
     """Set if an AMQP client declared the queue."""
-    back_off: NotRequired[list[str]]
+    back_off: NotRequired[Sequence[Duration]]
     """Delays before a failed message is retried, for the first, second and later deliveries. The last value repeats. They also replace ack_wait as the acknowledgement timeout, but for the SDKs and the CLI only if they exceed 15s, ack_wait is 5s and max_unacked is not set."""
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
@@ -10946,7 +10951,7 @@ class MqRestoreQueueInput(TypedDict):
     """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
-    dead_retention: NotRequired[str]
+    dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
@@ -10966,7 +10971,7 @@ class MqRestoreQueueInput(TypedDict):
     """Name of the queue."""
     rate: NotRequired[int]
     """Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Time after which an undelivered message expires. By default messages do not expire."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
@@ -11025,7 +11030,7 @@ class MqSettleInput(TypedDict):
     """Queue from which the messages were received."""
     action: Literal["ack", "retry", "return", "extend", "reject", "release"]
     """Action to apply: ack, retry, return, extend, reject or release."""
-    delay: NotRequired[str]
+    delay: NotRequired[Duration]
     """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
@@ -11044,7 +11049,7 @@ class MqSubscribeInput(TypedDict):
     """Consumer group. Omit it for the queue's default group."""
     prefetch: NotRequired[int]
     """Maximum unacknowledged messages for this consumer. Default 32."""
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
     member: NotRequired[str]
     """Name of the consumer."""
@@ -11061,9 +11066,9 @@ class MqTakeInput(TypedDict):
     """Receive messages."""
     queue: str
     """Name of the queue."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait for the first message. Default 0s (do not wait)."""
-    ack_wait: NotRequired[str]
+    ack_wait: NotRequired[Duration]
     """Time within which each message must be acknowledged. Defaults to the queue's ack_wait."""
     consumer_id: NotRequired[str]
     """Unique ID of the consumer's process. With it, a timeout counts as a crash, for which only the message that caused it becomes a dead letter. Set it only if the consumer settles every message. The consumer then gets the same timeout as an SDK; see the queue's ack_wait."""
@@ -11135,11 +11140,11 @@ class MqTopicSetInput(TypedDict):
     """Update the topic only if it is at this revision. 0 requires that the topic does not exist."""
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
-    dedupe_window: NotRequired[str]
+    dedupe_window: NotRequired[Duration]
     """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
-    keep_age: NotRequired[str]
+    keep_age: NotRequired[Duration]
     """Retention period of messages for replay, whether or not they were consumed. By default there is no limit of age. A topic of kind queue retains messages only if it has one of the keep limits."""
     keep_bytes: NotRequired[int]
     """Maximum bytes retained for replay. Default 0 (no limit)."""
@@ -11309,7 +11314,7 @@ class MqWebhookSetInput(TypedDict):
     """Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."""
     signed: NotRequired[bool]
     """Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Request timeout, from 100ms to 10m. Default 10s."""
     updated: NotRequired[str]
     """Time of the last change."""
@@ -11498,11 +11503,11 @@ class NamingRegisterInput(TypedDict):
     """Instances to register, 1 to 1,000."""
     new: NotRequired[bool]
     """Fail if one of the instances already exists. Only for persistent instances."""
-    remove_after: NotRequired[str]
+    remove_after: NotRequired[Duration]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
     tokens: NotRequired[list[str]]
     """Tokens of the client's earlier registrations of these instances, in the same order. If set, an instance stays with a client that has registered it since."""
-    unhealthy_after: NotRequired[str]
+    unhealthy_after: NotRequired[Duration]
     """Time without a heartbeat after which the client's instances become critical. Default: 15s."""
 
 
@@ -12135,13 +12140,13 @@ class SchedulingAlarmSetInput(TypedDict):
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
     """In responses: the user who set it last, and whose permissions it needs."""
-    repeat: NotRequired[str]
+    repeat: NotRequired[Duration]
     """Interval of reminders until the job recovers, 1m to 720h. By default there are none."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     secret: NotRequired[str]
     """Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key."""
-    silence: NotRequired[str]
+    silence: NotRequired[Duration]
     """Report a job as missing if no run has succeeded for this long. Default 0s (disabled)."""
     topic: NotRequired[str]
     """Topic that receives each notification as a message, with the code as its routing key."""
@@ -12309,7 +12314,7 @@ class SchedulingJobSetInput(TypedDict):
     """Minimum number of runs retained in the history. Default 100."""
     labels: NotRequired[dict[str, str]]
     """Labels for selecting jobs, such as team=shop."""
-    late_after: NotRequired[str]
+    late_after: NotRequired[Duration]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
     """Concurrency limits that the job shares with other jobs."""
@@ -12327,11 +12332,11 @@ class SchedulingJobSetInput(TypedDict):
     """Selection of the worker or host for each run."""
     schedule: NotRequired[Schedule]
     """Schedule of the job. A job with neither schedule nor after runs only on demand."""
-    start_within: NotRequired[str]
+    start_within: NotRequired[Duration]
     """Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."""
     target: Target
     """Action that each run performs."""
-    timeout: NotRequired[str]
+    timeout: NotRequired[Duration]
     """Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."""
 
 
@@ -12611,7 +12616,7 @@ class SchedulingWorkerPollInput(TypedDict):
     """Report progress and poll for runs."""
     worker: str
     """ID of the worker."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait for runs or cancellations, such as 10s (a third of the default lease). Default 0s (do not wait)."""
     done: NotRequired[list[DoneRun]]
     """Finished runs. Repeat them in each poll until a response arrives."""
@@ -12759,7 +12764,7 @@ SystemClientsRedirectOutput: TypeAlias = Redirected
 
 SystemClientsRefuseInput = TypedDict("SystemClientsRefuseInput", {  # noqa: RUF100, UP013
     "address": "NotRequired[str]",
-    "for": "str",
+    "for": "Duration",
     "name": "NotRequired[str]",
     "node": "NotRequired[str]",
 })
@@ -12820,9 +12825,9 @@ class SystemHistoryInput(TypedDict):
     """Comma-separated series names. Default: all of writes (state changes per second), requests, errors, ids (per second), request_p99, commit_p99, sync_p99 (seconds), cpu (cores), memory, state_bytes (bytes) and files."""
     cluster: NotRequired[bool]
     """Aggregate the metrics of all responding nodes: latencies are those of the slowest node, writes are the same on every node, and the rest are summed."""
-    since: NotRequired[str]
+    since: NotRequired[Duration]
     """How far to look back. Default and maximum: 1h."""
-    step: NotRequired[str]
+    step: NotRequired[Duration]
     """Interval between points, a multiple of the default of 10s. Within an interval, rates are averaged, and latencies and sizes use the maximum."""
 
 
@@ -12837,7 +12842,7 @@ class SystemInviteInput(TypedDict):
     """ID of the new node. Default: the next free one of n1, n2, \u2026"""
     replica: NotRequired[bool]
     """Whether the node joins as a read replica, which does not vote."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """Lifetime of the join token, from 1m to 720h. Default: 24h."""
 
 
@@ -12950,7 +12955,7 @@ class SystemSecurityChangeInput(TypedDict):
     """For change authority: a CA certificate issued by your organisation, followed by its chain, as PEM. If omitted, the cluster generates a CA."""
     change: Literal["secure", "authority", "key"]
     """Change to start. secure: issue certificates to an insecure cluster. authority: rotate the CA. key: rotate the cluster key."""
-    keep_old: NotRequired[str]
+    keep_old: NotRequired[Duration]
     """How long the old CA stays trusted after the last node has stopped using it. Default: 720h."""
     key: NotRequired[str]
     """Private key of the CA certificate, as PEM. It is stored encrypted and never returned."""
@@ -13051,14 +13056,14 @@ TracesFindInput = TypedDict("TracesFindInput", {  # noqa: RUF100, UP013
     "service": "NotRequired[str]",
     "operation": "NotRequired[str]",
     "failed": "NotRequired[bool]",
-    "min_duration": "NotRequired[str]",
+    "min_duration": "NotRequired[Duration]",
     "order": "NotRequired[Literal['newest', 'slowest']]",
     "limit": "NotRequired[int]",
-    "since": "NotRequired[str]",
+    "since": "NotRequired[Duration]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
     "attributes": "NotRequired[str]",
-    "max_duration": "NotRequired[str]",
+    "max_duration": "NotRequired[Duration]",
     "succeeded": "NotRequired[bool]",
 })
 
@@ -13085,7 +13090,7 @@ TracesJaegerSamplingOutput: TypeAlias = SamplingStrategy
 
 
 TracesMapInput = TypedDict("TracesMapInput", {  # noqa: RUF100, UP013
-    "since": "NotRequired[str]",
+    "since": "NotRequired[Duration]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
 })
@@ -13098,7 +13103,7 @@ TracesMetricsInput = TypedDict("TracesMetricsInput", {  # noqa: RUF100, UP013
     "service": "NotRequired[str]",
     "operation": "NotRequired[str]",
     "step": "NotRequired[Literal['minute', 'hour', 'day']]",
-    "since": "NotRequired[str]",
+    "since": "NotRequired[Duration]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
 })
@@ -13144,7 +13149,7 @@ TracesSamplingSetOutput: TypeAlias = Sampling
 
 
 TracesServicesInput = TypedDict("TracesServicesInput", {  # noqa: RUF100, UP013
-    "since": "NotRequired[str]",
+    "since": "NotRequired[Duration]",
     "from": "NotRequired[str]",
     "to": "NotRequired[str]",
 })
@@ -13238,7 +13243,7 @@ class WarehouseElectionAcquireInput(TypedDict):
     """Campaign in an election."""
     name: str
     """Name of the lock or election."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."""
     holder: str
     """Name of the caller, such as host1:4711. Other clients can see it."""
@@ -13246,7 +13251,7 @@ class WarehouseElectionAcquireInput(TypedDict):
     """Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."""
     stay: NotRequired[bool]
     """Keep the place in the queue if the wait expires."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."""
 
 
@@ -13400,7 +13405,7 @@ class WarehouseLeaseGrantInput(TypedDict):
     """Grant a lease."""
     id: NotRequired[str]
     """Lease ID, from 1 to 9223372036854775807. If omitted, the server chooses one."""
-    ttl: str
+    ttl: Duration
     """Time to live, from 1s to 9000000000s."""
 
 
@@ -13455,7 +13460,7 @@ class WarehouseLockAcquireInput(TypedDict):
     """Acquire a lock."""
     name: str
     """Name of the lock or election."""
-    wait: NotRequired[str]
+    wait: NotRequired[Duration]
     """Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."""
     holder: str
     """Name of the caller, such as host1:4711. Other clients can see it."""
@@ -13463,7 +13468,7 @@ class WarehouseLockAcquireInput(TypedDict):
     """Lease to attach the claim to. If omitted, the server grants a lease with the given ttl."""
     stay: NotRequired[bool]
     """Keep the place in the queue if the wait expires."""
-    ttl: NotRequired[str]
+    ttl: NotRequired[Duration]
     """TTL of the lease that the server grants, from 1s to 24h. Default 10s. Cannot be combined with lease."""
 
 

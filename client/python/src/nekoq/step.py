@@ -8,7 +8,7 @@ from ._core.consumer import Message
 from ._core.encoding import duration, present
 from ._core.kv import Fence, if_holding
 from ._core.mq import NewMessage, encode_message
-from ._generated import Condition, Operation, Step
+from ._generated import Condition, Duration, Operation, Step
 
 __all__ = ["ack", "config", "ids", "kv", "publish", "run_job"]
 
@@ -29,8 +29,8 @@ def publish(
     headers: Mapping[str, str | Sequence[str]] | None = None,
     id: str | None = None,
     priority: int | None = None,
-    ttl: float | None = None,
-    delay: float | None = None,
+    ttl: Duration | None = None,
+    delay: Duration | None = None,
     traceparent: str | None = None,
 ) -> Step:
     message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)

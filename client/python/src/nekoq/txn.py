@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ._core.encoding import duration, present, to_base64
-from ._generated import Condition, Operation
+from ._generated import Condition, Duration, Operation
 
 __all__ = ["delete", "exists", "get", "missing", "put", "revision_is", "value_is"]
 
@@ -28,7 +28,7 @@ def get(key: str) -> Operation:
     return {"range": {"key": key}}
 
 
-def put(key: str, value: str | bytes, *, ttl: float | None = None) -> Operation:
+def put(key: str, value: str | bytes, *, ttl: Duration | None = None) -> Operation:
     return {"put": present(key=key, value=to_base64(value), ttl=duration(ttl))}
 
 

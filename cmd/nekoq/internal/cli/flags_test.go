@@ -2,6 +2,7 @@ package cli
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -54,4 +55,26 @@ func TestAnAliasSetsItsFlag(t *testing.T) {
 	require.NoError(t, backfill.ParseFlags([]string{"--from", "2h", "--until", "1h"}))
 	require.NoError(t, backfill.ValidateRequiredFlags())
 	require.Equal(t, "2h", backfill.Flag("since").Value.String())
+}
+
+func TestEveryDurationFlagTakesDays(t *testing.T) {
+	checked := 0
+	for _, c := range visibleCommands(newApp(invocation.Env{}).root()) {
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !strings.HasPrefix(f.Value.Type(), "duration") {
+				return
+			}
+			checked++
+			flag := c.CommandPath() + " --" + f.Name
+
+			for text, want := range map[string]string{"7d": "168h0m0s", "1d12h": "36h0m0s", "1.5d": "36h0m0s"} {
+				require.NoError(t, f.Value.Set(text), "%s must be a syntax.DurationFlag", flag)
+				require.Equal(t, want, f.Value.String(), flag)
+			}
+			for _, text := range []string{"30", "1w", "d", ""} {
+				require.ErrorContains(t, f.Value.Set(text), "such as", "%s %q", flag, text)
+			}
+		})
+	}
+	require.Greater(t, checked, 30)
 }

@@ -8,7 +8,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
+from .._generated import Duration
 from ..errors import ClosedError, Error
+from .encoding import to_seconds
 from .runtime import Monitor, T, Work, sleep
 from .transport import Backoff, Transport, log
 
@@ -56,10 +58,10 @@ class Background(ABC):
                 if not self._shielded:
                     self._scope.cancel()
 
-    async def wait(self, timeout: float | None = None) -> bool:
+    async def wait(self, timeout: Duration | None = None) -> bool:
         """Wait for the end, and raise the error that caused it. Return False after the timeout."""
         self._require_own_process()
-        ended = await self._join(timeout)
+        ended = await self._join(to_seconds(timeout))
         if ended and self._error:
             raise self._error
         return ended

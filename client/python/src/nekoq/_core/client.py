@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from .._generated import Answer, Step
+from .._generated import Answer, Duration, Step
 from .background import close_all
 from .config import Config
 from .discovery import Discovery
-from .encoding import decode_body
+from .encoding import decode_body, to_seconds
 from .ids import IDs
 from .jobs import Jobs
 from .kv import KV
@@ -40,23 +40,23 @@ class Client:
         self,
         name: str,
         *,
-        ttl: float = 10,
+        ttl: Duration = 10,
         holder: str | None = None,
         on_lost: Callable[[], object] | None = None,
     ) -> Lock:
-        """Return a lock to acquire. It passes on `ttl` seconds after this process has failed."""
-        return Lock(self._transport, "lock", name, ttl, holder, on_lost)
+        """Return a lock to acquire. If this process fails, it passes on after `ttl`."""
+        return Lock(self._transport, "lock", name, to_seconds(ttl), holder, on_lost)
 
     def election(
         self,
         name: str,
         *,
-        ttl: float = 10,
+        ttl: Duration = 10,
         holder: str | None = None,
         on_lost: Callable[[], object] | None = None,
     ) -> Lock:
         """Return a candidacy. It works like a lock: to acquire it is to become the leader."""
-        return Lock(self._transport, "election", name, ttl, holder, on_lost)
+        return Lock(self._transport, "election", name, to_seconds(ttl), holder, on_lost)
 
     async def transact(
         self, steps: Iterable[Step], *, idempotency_key: str | None = None
@@ -75,10 +75,11 @@ class Client:
         request: Mapping[str, Any] | None = None,
         *,
         idempotency_key: str | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Any:
         """Call any operation by its OpenAPI ID. `nekoq.api` has the request and response types."""
         transport, key = self._transport, idempotency_key or True
+        timeout = to_seconds(timeout)
         response = await transport.request(
             operation, request or {}, key=key, timeout=timeout, wait_slots=transport.waits
         )

@@ -12,10 +12,11 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, cast, overload
 
+from .._generated import Duration
 from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
-from .encoding import clip, describe, duration, parse_duration
+from .encoding import clip, describe, duration, parse_duration, to_seconds
 from .json_decoding import decode
 from .receiver import Receiver
 from .runtime import Handler, Scope, T, sleep
@@ -36,14 +37,15 @@ _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the 
 
 
 class Retry(Exception):  # noqa: N818
-    """Raise it in a handler to have the message delivered again after `delay` seconds."""
+    """Raise it in a handler to have the message delivered again after `delay`."""
 
     delay: float | None = None
 
-    def __init__(self, reason: str = "", *, delay: float | None = None) -> None:
+    def __init__(self, reason: str = "", *, delay: Duration | None = None) -> None:
+        delay = to_seconds(delay)
         # Checked in the handler, because a delay that the server rejects would stop the consumer.
         if delay is not None and not (isinstance(delay, int | float) and delay <= MAX_DELAY):
-            raise ValueError(f"delay is {delay!r}; it must be seconds, and at most 100 years")
+            raise ValueError(f"delay is {delay!r}; it must be a duration of at most 100 years")
         super().__init__(reason)
         self.delay = delay
 

@@ -8,11 +8,11 @@ import re
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from functools import cache
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast, overload
 from urllib.parse import quote
 
 from .. import _generated
-from .._generated import OPERATIONS
+from .._generated import OPERATIONS, Duration
 from ..errors import Error, InvalidArgumentError, UnavailableError, class_of
 from .http import Response
 
@@ -25,16 +25,34 @@ _is_url_safe = re.compile(r"[\w-][\w/-]*", re.ASCII).fullmatch
 
 
 def parse_duration(text: str) -> float:
-    """Return the seconds in a duration such as "2m0s" or "30"."""
+    """Return the seconds in a duration such as "2m0s", "7d" or "30". A day is 24 hours."""
     sign, digits = (-1, text[1:]) if text.startswith("-") else (1, text)
     if re.fullmatch(_NUMBER, digits):
         return sign * float(digits)
     if not _DURATION.fullmatch(digits):
-        raise ValueError(f"invalid duration {text!r}; use seconds, or a form such as 1m30s")
+        raise ValueError(f"invalid duration {text!r}; use seconds, or a form such as 1m30s or 7d")
     return sign * sum(float(n) * _UNITS[unit] for n, unit in _DURATION_PART.findall(digits))
 
 
-def duration(seconds: float | None) -> str | None:
+@overload
+def to_seconds(value: Duration) -> float: ...
+
+
+@overload
+def to_seconds(value: None) -> None: ...
+
+
+def to_seconds(value: Duration | None) -> float | None:
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if isinstance(value, str):
+        return parse_duration(value)
+    return value
+
+
+def duration(value: Duration | None) -> str | None:
+    """Return a duration as the API takes it."""
+    seconds = to_seconds(value)
     return None if seconds is None else f"{seconds:.6f}".rstrip("0").rstrip(".") + "s"
 
 
@@ -76,7 +94,7 @@ def present(**members: Any) -> Any:
 
 def _to_json(value: object) -> str | None:
     if isinstance(value, timedelta):
-        return duration(value.total_seconds())
+        return duration(value)
     if isinstance(value, datetime):
         return value.astimezone().isoformat()
     if isinstance(value, bytes):
@@ -157,15 +175,8 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
         known = ", ".join(info.path_params + info.query_params) or "none"
         raise ValueError(f"{operation} has no parameter {next(iter(rest))!r}; it has: {known}")
 
-    wait, html = _wait(members), operation in _HTML_OPERATIONS
+    wait, html = to_seconds(members.get("wait") or 0), operation in _HTML_OPERATIONS
     return Request(info.method, target, content_type, body, info.idempotency_key, wait, html)
-
-
-def _wait(members: Mapping[str, Any]) -> float:
-    wait = members.get("wait")
-    if isinstance(wait, timedelta):
-        return wait.total_seconds()
-    return parse_duration(str(wait)) if wait else 0
 
 
 def decode_body(response: Response) -> Any:

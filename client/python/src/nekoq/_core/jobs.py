@@ -12,11 +12,11 @@ from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from .._generated import Job, SchedulingJobSetBody
+from .._generated import Duration, Job, SchedulingJobSetBody
 from .._generated import Run as RunInfo
 from ..errors import Error
 from .background import Background
-from .encoding import clip, describe, duration, parse_duration, parse_time
+from .encoding import clip, describe, duration, parse_duration, parse_time, to_seconds
 from .job_output import encode_output
 from .runtime import Handler
 from .transport import Transport, log
@@ -43,8 +43,8 @@ class _Cancellation(threading.Event):
     def is_set(self) -> bool:
         return self._notice(super().is_set())
 
-    def wait(self, timeout: float | None = None) -> bool:
-        return self._notice(super().wait(timeout))
+    def wait(self, timeout: Duration | None = None) -> bool:
+        return self._notice(super().wait(to_seconds(timeout)))
 
     def _notice(self, is_set: bool) -> bool:
         if is_set:
@@ -138,7 +138,7 @@ class Jobs:
         if_revision: int | None = None,
         **definition: Unpack[SchedulingJobSetBody],
     ) -> Job:
-        """Create or replace a job. Durations are strings such as "30s", as in the REST API.
+        """Create or replace a job. Its fields have the names and types of the REST API.
 
         A warning about the schedule is logged, and returned in the job's state.
         """
@@ -182,14 +182,14 @@ class Jobs:
         concurrency: int = 1,
         labels: Mapping[str, str] | None = None,
         weight: int | None = None,
-        grace: float = 10,
+        grace: Duration = 10,
     ) -> Worker:
         """Call the handler with each run of the queues, in the background.
 
         What the handler returns is the run's output, up to 32 KiB: a string as it is, and other
         values as JSON. An exception fails the run.
         A run is cancelled at its timeout, and before it can pass on because no node responds.
-        At shutdown, running handlers have `grace` seconds to finish.
+        At shutdown, running handlers have the time `grace` to finish.
         """
         if concurrency < 1:
             raise ValueError(f"concurrency is {concurrency}; use 1 or more")
@@ -202,7 +202,7 @@ class Jobs:
             "weight": weight,
             "name": self._transport.settings.name,
         }
-        return await Worker(self._transport, profile, handler, grace)._open()
+        return await Worker(self._transport, profile, handler, to_seconds(grace))._open()
 
 
 class Worker(Background):

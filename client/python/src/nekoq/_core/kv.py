@@ -9,10 +9,10 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Literal, NamedTuple, Protocol
 
-from .._generated import Condition, Operation
+from .._generated import Condition, Duration, Operation
 from ..errors import Error, NotFoundError
 from .background import Background
-from .encoding import duration, to_bytes
+from .encoding import duration, to_bytes, to_seconds
 from .transport import LONG_POLL, Transport
 
 
@@ -107,7 +107,7 @@ class KV:
         key: str,
         value: str | bytes,
         *,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         if_revision: int | None = None,
         holding: Fence | None = None,
     ) -> int:
@@ -169,10 +169,10 @@ class Watch(Background):
         self._revision = revision
         self._events: deque[Event] = deque()
 
-    async def next(self, timeout: float | None = None) -> Event | None:
+    async def next(self, timeout: Duration | None = None) -> Event | None:
         """Return the next change, or None after the timeout or when the watch is closed."""
         self._require_own_process()
-        while await self._state.until(lambda: self._events or self._stopping, timeout):
+        while await self._state.until(lambda: self._events or self._stopping, to_seconds(timeout)):
             if self._error:
                 raise self._error
             with self._state:

@@ -10,10 +10,11 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from .._generated import Duration
 from ..errors import ClosedError, Error, LockLostError, NotFoundError
 from .background import Background
 from .caller import CallerLocal
-from .encoding import duration, parse_duration
+from .encoding import duration, parse_duration, to_seconds
 from .runtime import sleep
 from .transport import Transport, log
 
@@ -152,20 +153,20 @@ class Lock:
         lease = self._hold.lease
         return lease is not None and not lease.alive
 
-    async def wait_lost(self, timeout: float | None = None) -> bool:
+    async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Wait until it is no longer held. Return False after the timeout."""
         lease = self._hold.lease
-        return lease is None or await lease.wait_lost(timeout)
+        return lease is None or await lease.wait_lost(to_seconds(timeout))
 
     async def holder(self) -> str | None:
         """Return the name of the current holder or leader."""
         claim = await self._transport.call(f"warehouse-{self.kind}-get", {"name": self.name})
         return claim["holder"] or None
 
-    def acquire(self, timeout: float | None = None) -> Coroutine[Any, Any, bool]:
+    def acquire(self, timeout: Duration | None = None) -> Coroutine[Any, Any, bool]:
         """Wait in the queue. Return False after the timeout; 0 tries once."""
         # The caller is identified at once, because asyncio.wait_for may await in another task.
-        return self._acquire(self._holds.setdefault(_Hold()), timeout)
+        return self._acquire(self._holds.setdefault(_Hold()), to_seconds(timeout))
 
     async def _acquire(self, hold: _Hold, timeout: float | None) -> bool:
         deadline = math.inf if timeout is None else time.monotonic() + timeout

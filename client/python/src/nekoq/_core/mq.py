@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
+from .._generated import Duration
 from .consumer import MAX_BATCH, MAX_DELAY, Consumer, Message
-from .encoding import duration, present, to_base64
+from .encoding import duration, present, to_base64, to_seconds
 from .json_encoding import format_json
 from .runtime import Handler
 from .topology import Topology
@@ -28,7 +29,7 @@ class NewMessage:
     headers: Mapping[str, str | Sequence[str]] | None = None
     id: str | None = None
     priority: int | None = None
-    ttl: float | None = None
+    ttl: Duration | None = None
 
 
 def _encode_body(body: object) -> str | bytes:
@@ -73,8 +74,8 @@ class MQ(Topology):
         headers: Mapping[str, str | Sequence[str]] | None = None,
         id: str | None = None,
         priority: int | None = None,
-        ttl: float | None = None,
-        delay: float | None = None,
+        ttl: Duration | None = None,
+        delay: Duration | None = None,
         traceparent: str | None = None,
         unrouted: OnUnrouted = "warn",
     ) -> str:
@@ -94,7 +95,7 @@ class MQ(Topology):
         topic: str,
         messages: Iterable[object],
         *,
-        delay: float | None = None,
+        delay: Duration | None = None,
         traceparent: str | None = None,
         unrouted: OnUnrouted = "warn",
     ) -> list[str]:
@@ -125,7 +126,7 @@ class MQ(Topology):
         *,
         headers: Mapping[str, str | Sequence[str]] | None = None,
         priority: int | None = None,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         traceparent: str | None = None,
     ) -> str:
         """Store a message straight in a queue, like AMQP's default exchange, and return its ID."""
@@ -145,9 +146,9 @@ class MQ(Topology):
         group: str | None = None,
         concurrency: int = 1,
         prefetch: int | None = None,
-        ack_wait: float | None = None,
-        grace: float = 10,
-        timeout: float | None = None,
+        ack_wait: Duration | None = None,
+        grace: Duration = 10,
+        timeout: Duration | None = None,
     ) -> Consumer:
         """Call the handler with each message of a queue, in the background.
 
@@ -156,7 +157,7 @@ class MQ(Topology):
 
         `prefetch` is how many messages this consumer may hold. By default it holds about a quarter
         of a second of work. It returns those that slow handlers keep waiting for a second.
-        At shutdown, running handlers have `grace` seconds to finish. Then their messages are
+        At shutdown, running handlers have the time `grace` to finish. Then their messages are
         lost, and are delivered again without the back-off.
 
         A handler that runs for longer than `timeout` has failed: `message.lost` becomes true, and
@@ -167,6 +168,7 @@ class MQ(Topology):
             raise ValueError(f"concurrency is {concurrency}; use 1 to {MAX_BATCH}")
         if prefetch is not None and not concurrency <= prefetch <= MAX_BATCH:
             raise ValueError(f"prefetch is {prefetch}; use {concurrency} to {MAX_BATCH}")
+        grace, timeout = to_seconds(grace), to_seconds(timeout)
         if timeout is not None and not 0 < timeout <= MAX_DELAY:
             raise ValueError(f"timeout is {timeout} s; use more than 0 s and at most 100 years")
 

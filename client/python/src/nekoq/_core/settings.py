@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, TypeAlias, TypedDict
 from urllib.parse import urlsplit
 
-from .encoding import clip, parse_duration
+from .._generated import Duration
+from .encoding import clip, parse_duration, to_seconds
 
 FilePath: TypeAlias = str | os.PathLike[str]
 
@@ -36,8 +37,8 @@ class Options(TypedDict, total=False):
     """A PEM file with a client certificate. Default: NEKOQ_CERT."""
     cert_key: FilePath
     """A PEM file with the certificate's private key. Default: NEKOQ_CERT_KEY."""
-    timeout: float
-    """Seconds for a request with all its retries. Default: NEKOQ_TIMEOUT, or else 30."""
+    timeout: Duration
+    """The time for a request with all its retries. Default: NEKOQ_TIMEOUT, or else 30 s."""
     name: str
     """This process in lists of consumers, workers and lock holders. Default: HOST:PID."""
     max_response_bytes: int
@@ -95,7 +96,7 @@ def load(endpoints: str | Sequence[str] | None, options: Options) -> Settings:
         if cert:
             tls.load_cert_chain(cert, options.get("cert_key") or env("NEKOQ_CERT_KEY") or None)
 
-    timeout = options.get("timeout")
+    timeout = to_seconds(options.get("timeout"))
     if timeout is None:
         timeout = parse_duration(env("NEKOQ_TIMEOUT") or "30s")
     limit = options.get("max_response_bytes", 256 << 20)

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Topology:
-    """Settings have the names and types of the REST API, with durations such as "30s"."""
+    """Settings have the names and types of the REST API."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -138,7 +137,7 @@ func parseDiskPercent(text string) (float64, error) {
 }
 
 func parseSeconds(text string) (float64, error) {
-	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+	if d, err := syntax.ParseDuration(text); err == nil && d > 0 {
 		return d.Seconds(), nil
 	}
 	return 0, errors.New("a positive duration, such as 500ms")

@@ -66,8 +66,8 @@ func (m *maxAge) String() string {
 }
 
 func (m *maxAge) Set(text string) error {
-	age, ok := syntax.ParseAgo(text)
-	if !ok || age <= 0 {
+	age, err := syntax.ParseDuration(text)
+	if err != nil || age <= 0 {
 		return errs.Invalid("--max-age", text, "a duration above 0, such as 5m or 2d")
 	}
 	*m = maxAge(age)

@@ -193,7 +193,8 @@ func (a *app) metrics() *cobra.Command {
 		Use: "metrics HOST", Short: "Show the processor, memory and disk use of a host", Args: cobra.ExactArgs(1),
 		Example: "  nekoq host metrics web1 --since 24h",
 	}
-	since := cmd.Flags().Duration("since", time.Hour, "how far to look back, up to 168h")
+	since := new(time.Hour)
+	syntax.DurationFlag(cmd.Flags(), since, "since", "how far to look back, up to 7d")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if *since <= 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/cmd/nekoq/internal/contextfile"
 	"nekoq/cmd/nekoq/internal/credfile"
 	"nekoq/internal/endpoints"
@@ -42,7 +43,7 @@ func (s *State) AddConnectionFlags(cmd *cobra.Command) {
 	flags.StringVar(&s.flags.CA, "ca", "", "use TLS and trust the CA certificates in this PEM `FILE` (env NEKOQ_CA)")
 	flags.StringVar(&s.flags.Cert, "cert", "", "PEM `FILE` with the client certificate and, optionally, its private key (env NEKOQ_CERT)")
 	flags.StringVar(&s.flags.CertKey, "cert-key", "", "PEM `FILE` with the private key of the client certificate (env NEKOQ_CERT_KEY)")
-	flags.DurationVar(&s.Timeout, "timeout", timeout, "maximum time to wait for a response (env NEKOQ_TIMEOUT)")
+	syntax.DurationVar(flags, &s.Timeout, "timeout", timeout, "maximum time to wait for a response (env NEKOQ_TIMEOUT)")
 
 	for _, file := range []string{"ca", "cert", "cert-key"} {
 		_ = cmd.MarkPersistentFlagFilename(file, "pem", "crt", "key")

@@ -66,7 +66,7 @@ A run that was started within a trace also has TRACEPARENT and TRACESTATE.`,
 	f.IntVar(&w.Slots, "concurrency", 1, "maximum concurrent commands")
 	syntax.Alias(f, "concurrency", "slots")
 	f.StringVar(&w.Name, "name", "", "display name of the worker")
-	f.DurationVar(&w.Grace, "grace", 10*time.Second, "time that running commands have to finish after an interrupt")
+	syntax.DurationVar(f, &w.Grace, "grace", 10*time.Second, "time that running commands have to finish after an interrupt")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {

@@ -104,7 +104,7 @@ func (a *app) kvPut() *cobra.Command {
 from --file.`,
 	}
 	options := addConditionFlags(cmd)
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "delete the key after this time unless it is written again")
+	syntax.DurationFlag(cmd.Flags(), &ttl, "ttl", "delete the key after this time unless it is written again")
 	cmd.Flags().Uint64Var(&lease, "lease", 0, "attach the key to the lease with this ID")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "read the value from this file; - is standard input")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

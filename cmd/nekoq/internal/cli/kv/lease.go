@@ -43,7 +43,7 @@ func (a *app) kvLease() *cobra.Command {
 
 	grant := &cobra.Command{Use: "grant TTL", Short: "Grant a lease with a TTL, such as 30s", Args: cobra.ExactArgs(1)}
 	grant.RunE = func(cmd *cobra.Command, args []string) error {
-		ttl, err := time.ParseDuration(args[0])
+		ttl, err := syntax.ParseDuration(args[0])
 		if err != nil {
 			return errs.Invalid("TTL", args[0], "a duration such as 30s")
 		}

@@ -52,11 +52,11 @@ type holdFlags struct {
 }
 
 func (f *holdFlags) add(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second,
+	syntax.DurationVar(cmd.Flags(), &f.ttl, "ttl", 10*time.Second,
 		"lease TTL: time without contact after which the next waiter takes over, at least 1s")
-	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum time to wait for the current holder (0 is unlimited)")
+	syntax.DurationFlag(cmd.Flags(), &f.wait, "wait", "maximum time to wait for the current holder (0 is unlimited)")
 	cmd.Flags().BoolVar(&f.try, "try", false, "exit with code 4 instead of waiting for the current holder")
-	cmd.Flags().DurationVar(&f.grace, "grace", 5*time.Second,
+	syntax.DurationVar(cmd.Flags(), &f.grace, "grace", 5*time.Second,
 		"time between SIGTERM and SIGKILL when the command is stopped; at most a fifth of --ttl if renewal fails")
 }
 

@@ -57,8 +57,8 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 	f.StringVarP(&sub.Group, "group", "g", "", "consumer group (default: the queue's default group)")
 	f.IntVar(&sub.Workers, "concurrency", 1, "maximum concurrent commands")
 	syntax.Alias(f, "concurrency", "workers")
-	f.DurationVar(&sub.AckWait, "ack-wait", 0, "time without contact after which a message is redelivered (default: the queue's; in place of 5s, 15s or a longer step of its back-off)")
-	f.DurationVar(&timeout, "handler-timeout", 0, "maximum time for the command to handle one message (0 is unlimited)")
+	syntax.DurationFlag(f, &sub.AckWait, "ack-wait", "time without contact after which a message is redelivered (default: the queue's; in place of 5s, 15s or a longer step of its back-off)")
+	syntax.DurationFlag(f, &timeout, "handler-timeout", "maximum time for the command to handle one message (0 is unlimited)")
 	f.IntVarP(&count, "count", "n", 0, "exit after this many messages (0 is unlimited)")
 	raw := f.Bool("raw", false, "print only the content of each message, followed by a newline")
 

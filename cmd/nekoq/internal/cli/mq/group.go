@@ -168,7 +168,7 @@ topics create".`,
 	cmd.Flags().StringVar(&req.ID, "id", "", "start at the message with this ID")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if ago, ok := syntax.ParseAgo(*since); ok {
+		if ago, err := syntax.ParseDuration(*since); err == nil {
 			req.Time = time.Now().Add(-ago)
 		} else if *since != "" {
 			if req.Time, err = time.Parse(time.RFC3339, *since); err != nil {

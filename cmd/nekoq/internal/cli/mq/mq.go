@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -92,7 +91,7 @@ func (d *durationList) String() string {
 func (d *durationList) Set(text string) error {
 	*d = nil
 	for part := range strings.SplitSeq(text, ",") {
-		duration, err := time.ParseDuration(part)
+		duration, err := syntax.ParseDuration(part)
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/filevalue"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/pipelinefile"
@@ -35,7 +36,8 @@ A change of the source or the mode requires --reset. See docs/pipelines.md for t
 	files := f.StringArrayP("file", "f", nil, "pipeline `FILE` in YAML or JSON, or - for standard input (repeatable)")
 	f.BoolVar(&opts.DryRun, "dry-run", false, "validate on the server and report what would change")
 	f.BoolVar(&opts.Reset, "reset", false, "forget the position of every pipeline in the files and start over")
-	wait := f.Duration("wait", 3*time.Second, "maximum time to wait for the pipelines to run or fail; 0 returns at once")
+	wait := new(3 * time.Second)
+	syntax.DurationFlag(f, wait, "wait", "maximum time to wait for the pipelines to run or fail; 0 returns at once")
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
 

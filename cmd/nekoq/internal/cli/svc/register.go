@@ -82,10 +82,10 @@ func (f *registerFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.registration.Zone, "zone", "", "zone of the instance; callers in the same zone prefer it")
 	flags.StringArrayVarP(&f.metadata, "metadata", "m", nil, "instance metadata, as NAME=VALUE (repeatable)")
 	flags.StringArrayVar(&f.checks, "check", nil, checkUsage+" (repeatable)")
-	flags.DurationVar(&f.interval, "interval", 0, "interval between health checks (default 10s)")
+	syntax.DurationFlag(flags, &f.interval, "interval", "interval between health checks (default 10s)")
 	flags.BoolVar(&f.registration.Persistent, "persistent", false, "exit immediately and keep the instance until \"nekoq svc deregister\"")
-	flags.DurationVar(&f.linger, "linger", time.Second, "time between deregistering and sending SIGTERM to the command")
-	flags.DurationVar(&f.grace, "grace", 10*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
+	syntax.DurationVar(flags, &f.linger, "linger", time.Second, "time between deregistering and sending SIGTERM to the command")
+	syntax.DurationVar(flags, &f.grace, "grace", 10*time.Second, "time between SIGTERM and SIGKILL when the command is stopped")
 }
 
 // parse completes f.registration with the service name and the flags that need parsing.

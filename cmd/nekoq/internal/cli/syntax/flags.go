@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // PrefixFlag lets a list command accept --prefix, for consistency with other commands. The flag has no
@@ -110,28 +108,13 @@ func (p *Plugins) Set(text string) (err error) {
 	return nil
 }
 
-// DurationFlag defines a flag for an operation.Duration, with its current value as the default.
-func DurationFlag(f *pflag.FlagSet, d *operation.Duration, name, usage string) {
-	f.DurationVar((*time.Duration)(d), name, time.Duration(*d), usage)
-}
-
-// ParseAgo parses an age such as 2h or 7d. It requires a unit, because a bare number is more likely a
-// year or a Unix time than a count of seconds.
-func ParseAgo(text string) (ago time.Duration, ok bool) {
-	if _, err := strconv.ParseFloat(text, 64); err == nil && text != "0" {
-		return 0, false
-	}
-	ago, err := operation.ParseDuration(text)
-	return ago, err == nil
-}
-
 // ParseTime parses an RFC 3339 time, a UTC date, or an age such as 2h. It returns the zero time for "".
 // flag names the value in errors.
 func ParseTime(flag, text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if ago, ok := ParseAgo(text); ok {
+	if ago, err := ParseDuration(text); err == nil {
 		return time.Now().Add(-ago), nil
 	}
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {

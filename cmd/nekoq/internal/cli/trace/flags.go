@@ -49,7 +49,7 @@ func addPeriodFlags(cmd *cobra.Command) *periodFlags {
 
 func (f *periodFlags) parse() (p api.Period, err error) {
 	// A range that ends now is measured on the server's clock.
-	if ago, ok := syntax.ParseAgo(f.since); ok && f.until == "" {
+	if ago, err := syntax.ParseDuration(f.since); err == nil && f.until == "" {
 		if ago <= 0 {
 			return p, errs.Invalid("--since", f.since, "a positive duration, such as 2h")
 		}

@@ -1,9 +1,10 @@
 import enum
+import sys
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from queue import Queue
-from typing import Any, Literal, NamedTuple, TypedDict
+from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 from uuid import UUID
 
 import pytest
@@ -27,7 +28,7 @@ class Address(TypedDict):
 
 @dataclass
 class Line:
-    count: int
+    count: Annotated[int, "pieces"]
     price: Decimal = Decimal(0)
 
 
@@ -88,6 +89,21 @@ def test_typed_round_trip() -> None:
     assert repr(sent(order).json(into=Order)) == repr(order)
     assert sent([{"count": 1, "newer": 2}]).json(list[Line]) == [Line(1)]
     assert sent(Model({"a": 1})).json(Model).fields == {"a": 1}
+
+
+def test_nil_slices_and_maps_of_go() -> None:
+    into = tuple[list[int], dict[str, int], list[int] | None]
+    assert sent([None, None, None]).json(into) == ([], {}, None)
+
+
+if sys.version_info >= (3, 11):
+    from typing import NotRequired
+
+    class Postponed(TypedDict):
+        note: "NotRequired[str]"
+
+    def test_optional_key() -> None:
+        assert sent([{}, {"note": "a"}]).json(list[Postponed]) == [{}, {"note": "a"}]
 
 
 @pytest.mark.parametrize(

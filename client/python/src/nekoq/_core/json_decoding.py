@@ -37,7 +37,10 @@ _FROM_ARRAY: dict[object, Callable[[list[Any]], object]] = {
     abc.Set: set,
 }
 
-_field_types = cache(get_type_hints)
+
+@cache
+def _field_types(kind: type) -> dict[str, Any]:
+    return get_type_hints(kind, include_extras=True)
 
 
 def decode(value: Any, into: Any, path: str = "body") -> Any:
@@ -50,6 +53,8 @@ def decode(value: Any, into: Any, path: str = "body") -> Any:
         return value
     if hasattr(into, "__supertype__"):  # a NewType
         return decode(value, into.__supertype__, path)
+    if _qualifier(into):
+        return decode(value, arguments[0], path)
     if kind in (Union, UnionType):
         return _decode_union(value, into, path)
     if kind is Literal:
@@ -61,13 +66,22 @@ def decode(value: Any, into: Any, path: str = "body") -> Any:
     if kind in _FROM_TEXT or (isinstance(kind, type) and issubclass(kind, Enum)):
         return _convert(value, kind, path)
 
+    # Go writes a nil slice or map as null.
     if kind in _FROM_ARRAY:
+        value = [] if value is None else value
         return _FROM_ARRAY[kind](_decode_items(value, (*(arguments or [Any]), ...), path))
+    if kind in (dict, abc.Mapping):
+        return _decode_mapping({} if value is None else value, arguments or (Any, Any), path)
+
     if kind is tuple:
         return tuple(_decode_items(value, arguments or (Any, ...), path))
-    if kind in (dict, abc.Mapping):
-        return _decode_mapping(value, arguments or (Any, Any), path)
     return _decode_class(value, kind, path)
+
+
+def _qualifier(hint: object) -> str:
+    """Return the name of a wrapper such as `NotRequired[int]`, which Python 3.10 does not have."""
+    name = getattr(get_origin(hint), "__name__", "")
+    return name if name in ("Annotated", "NotRequired", "ReadOnly", "Required") else ""
 
 
 def _require(fits: bool, value: object, into: object, path: str) -> None:
@@ -146,8 +160,7 @@ def _decode_class(value: Any, kind: Any, path: str) -> Any:
         return kind(*_decode_items(value, types, path))
 
     if hasattr(kind, "__required_keys__"):  # a TypedDict
-        required = {name: name in kind.__required_keys__ for name in _field_types(kind)}
-        return _decode_fields(value, kind, required, path)
+        return _decode_fields(value, kind, _keys(kind), path)
     if dataclasses.is_dataclass(kind) and isinstance(kind, type):
         return kind(**_decode_fields(value, kind, _parameters(kind), path))
 
@@ -155,6 +168,17 @@ def _decode_class(value: Any, kind: Any, path: str) -> Any:
         f"cannot decode JSON into {kind!r}; use a dataclass, TypedDict, NamedTuple, "
         "Pydantic model or built-in type"
     )
+
+
+@cache
+def _keys(kind: Any) -> dict[str, bool]:
+    """Return whether each key of a TypedDict is required."""
+    # With postponed annotations, __required_keys__ overlooks the qualifiers.
+    qualified = {"Required": True, "NotRequired": False}
+    return {
+        name: qualified.get(_qualifier(hint), name in kind.__required_keys__)
+        for name, hint in _field_types(kind).items()
+    }
 
 
 @cache

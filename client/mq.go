@@ -51,17 +51,30 @@ func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (
 	return m.Send(ctx, Publication{Topic: topic, Messages: messages})
 }
 
-// Send is like Publish, but accepts options such as a delay, a delivery time or a producer group.
+// Send is like Publish, but accepts options such as a delay, a delivery time or a producer group. With
+// p.Queue in place of p.Topic, it is like Enqueue.
 func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
+	if p.Queue != "" {
+		return m.sendToQueue(ctx, &p)
+	}
+
 	published, err := m.c.publisher.publish(ctx, p.WithTrace(Traceparent(ctx)))
 	m.c.reportUnrouted(p.Topic, p.Messages, &published)
 	return published, err
 }
 
 // Enqueue atomically stores messages in a queue without a topic, like the default exchange of AMQP. The
-// messages must have no Key or ID.
+// messages must have no Key. The queue ignores a second message with the same ID. For a delay, use Send.
 func (m MQ) Enqueue(ctx context.Context, queue string, messages ...NewMessage) (Published, error) {
-	r := api.EnqueueRequest{Queue: queue, Messages: messages}
+	return m.sendToQueue(ctx, &Publication{Queue: queue, Messages: messages})
+}
+
+func (m MQ) sendToQueue(ctx context.Context, p *Publication) (Published, error) {
+	if p.Topic != "" || p.Producer != "" {
+		return Published{}, errs.New(errs.InvalidArgument, "a publish straight to queue %q can have no topic or producer group; remove them", p.Queue)
+	}
+
+	r := api.EnqueueRequest{Queue: p.Queue, Messages: p.Messages, Delay: p.Delay, At: p.At}
 	return value(Call(ctx, m.c, &api.Enqueue, r.WithTrace(Traceparent(ctx))))
 }
 
@@ -71,9 +84,18 @@ func (m MQ) Cancel(ctx context.Context, topic, id string) error {
 	return err
 }
 
+// CancelEnqueued is Cancel for a message that was published straight to a queue.
+func (m MQ) CancelEnqueued(ctx context.Context, queue, id string) error {
+	_, err := Call(ctx, m.c, &api.CancelEnqueued, &api.CancelEnqueuedRequest{Queue: queue, ID: id})
+	return err
+}
+
 // Prepare stores messages that stay invisible until Commit; Rollback discards them. It requires an
 // exactly_once topic.
 func (m MQ) Prepare(ctx context.Context, p Publication) (Published, error) {
+	if p.Queue != "" {
+		return Published{}, errs.New(errs.InvalidArgument, "a message cannot be prepared straight in queue %q; use an exactly_once topic", p.Queue)
+	}
 	return value(Call(ctx, m.c, &api.Prepare, p.WithTrace(Traceparent(ctx))))
 }
 

@@ -34,6 +34,9 @@ func NewStep[Q, A any](call *operation.Call[Q, A], req *Q) *StepOf[Q, A] {
 func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
 	request := any(s.request)
 	if p, ok := request.(*Publication); ok && p != nil {
+		if p.Queue != "" {
+			return api.Step{}, errs.New(errs.InvalidArgument, "the step %s cannot name queue %q; use EnqueueStep, or NewStep with mq.enqueue", s.call.Name, p.Queue)
+		}
 		request = p.WithTrace(Traceparent(ctx))
 	}
 	if r, ok := request.(*mqapi.EnqueueRequest); ok && r != nil {
@@ -92,6 +95,11 @@ func (t *Txn) Step() *StepOf[warehouseapi.Txn, TxnResult] {
 // PublishStep returns a step that publishes messages.
 func PublishStep(topic string, messages ...NewMessage) *StepOf[Publication, Published] {
 	return NewStep(&mqapi.Publish, &Publication{Topic: topic, Messages: messages})
+}
+
+// EnqueueStep returns a step that publishes messages straight to a queue.
+func EnqueueStep(queue string, messages ...NewMessage) *StepOf[mqapi.EnqueueRequest, Published] {
+	return NewStep(&mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: queue, Messages: messages})
 }
 
 // AckStep returns a step that acknowledges messages of a queue. The transaction fails if one of them was

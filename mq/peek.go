@@ -11,7 +11,6 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
@@ -235,14 +234,18 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		return nil, err
 	}
 
+	selected, err := s.delayedFilter(ctx, view, req)
+	if err != nil {
+		return nil, err
+	}
+
 	list := &api.MessageList{Messages: []api.Message{}}
-	visible := auth.SightOf(ctx, "mq", "topic")
 	scanErr := queuetable.ScanDelayed(view, from, func(id stored.ID, d queuetable.DelayedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) {
 			list.GoOnAt([]byte(formatID(id)))
 			return false
 		}
-		if !selects(req.VirtualHost, req.Topic, d.Topic) || !visible.Shows(d.Topic) {
+		if !selected(&d) {
 			return true
 		}
 		var message *api.Message

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
-	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/content"
@@ -55,30 +53,6 @@ func (s *Service) Prepare(ctx context.Context, req *api.PublishRequest) (*api.Pu
 			With(errs.Detail{Field: "delay"})
 	}
 	return s.publish(ctx, queuetable.KindPrepare, req)
-}
-
-// Enqueue publishes messages straight to a queue, through the default exchange of AMQP.
-func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Published, error) {
-	if err := api.CheckResourceName("queue", req.Queue); err != nil {
-		return nil, err
-	}
-	if err := s.requireVersion(ctx, clusterversion.AMQP, "publishing straight to a queue"); err != nil {
-		return nil, err
-	}
-
-	exchange, key := vhost.Cut(req.Queue)
-	messages := slices.Clone(req.Messages)
-	for i := range messages {
-		m := &messages[i]
-		if m.Key != "" && m.Key != key {
-			return nil, withMessageNumber(i, errs.Invalid("key", m.Key, "no key: the routing key is the name of the queue"))
-		}
-		if m.ID != "" {
-			return nil, withMessageNumber(i, errs.Invalid("id", m.ID, "no id: only topics deduplicate; retry with an Idempotency-Key"))
-		}
-		m.Key = key
-	}
-	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Topic: exchange, Messages: messages}, nil /* originals */)
 }
 
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
@@ -313,14 +287,19 @@ func decodePublishResult(data []byte, messages int) (*api.Published, error) {
 
 // Cancel cancels a delayed message.
 func (s *Service) Cancel(ctx context.Context, req *api.CancelRequest) (*api.Moved, error) {
-	ids, err := parseIDs([]string{req.ID}, 1)
-	if err != nil {
+	notFound := errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic)
+	return s.cancel(ctx, &queuetable.Cancel{Topic: req.Topic}, req.ID, notFound)
+}
+
+// cancel submits p for one ID, and returns notFound if there is no such delayed message.
+func (s *Service) cancel(ctx context.Context, p *queuetable.Cancel, id string, notFound *errs.Error) (_ *api.Moved, err error) {
+	if p.IDs, err = parseIDs([]string{id}, 1); err != nil {
 		return nil, err
 	}
-	moved, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, queuetable.KindCancel, &queuetable.Cancel{Topic: req.Topic, IDs: ids})
+
+	moved, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, queuetable.KindCancel, p)
 	if err == nil && moved.Count == 0 {
-		err = errs.New(errs.NotFound, "id: delayed message %s not found in topic %q; it was already delivered or cancelled", req.ID, req.Topic).
-			With(errs.Detail{Field: "id", Value: req.ID})
+		err = notFound.With(errs.Detail{Field: "id", Value: id})
 	}
 	return &api.Moved{Messages: moved.Count}, err
 }

@@ -50,7 +50,7 @@ func (r *queueRestorer) restoreQueue(ctx context.Context, req *api.RestoreQueueR
 		return nil, err
 	}
 
-	queue := topology.Queue{QueueSpec: spec, Limits: limits, Paused: req.Paused}
+	queue := topology.Queue{QueueSpec: spec, Limits: limits, Paused: req.Paused, DedupeWindow: toStoredDedupeWindow(req.DedupeWindow)}
 	if d := req.AMQP; d != nil {
 		queue.AMQP, err = parseRestoredDeclaration(req.Queue, d)
 		if err != nil {

@@ -212,7 +212,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Take.Do(s.Take), api.Next.Do(s.Take), api.Settle.Do(s.Settle),
 		api.Peek.Do(s.Peek), api.Purge.Do(s.Purge), api.Seek.Do(s.Seek),
 		api.ListDead.Do(s.ListDead), api.Redrive.Do(s.Redrive), api.DropDead.Do(s.DropDead),
-		api.ListDelayed.Do(s.ListDelayed), api.Cancel.Do(s.Cancel),
+		api.ListDelayed.Do(s.ListDelayed), api.Cancel.Do(s.Cancel), api.CancelEnqueued.Do(s.CancelEnqueued),
 		api.Prepare.Do(s.Prepare).BodyUpTo(maxBytes * 3 / 2), api.Finish.Do(s.Finish),
 		api.ListPrepared.Do(s.ListPrepared), api.WatchPrepared.Open(s.WatchPrepared),
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),

@@ -24,7 +24,7 @@ import (
 
 // Defaults of topics and queues.
 const (
-	defaultDedupeWindow = 2 * time.Minute
+	defaultDedupeWindow = topology.DefaultDedupeWindow * time.Millisecond
 	defaultMaxBytes     = 1 << 30
 	defaultAckWait      = 5 * time.Second
 )
@@ -262,6 +262,10 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
+	window, err := s.dedupeWindowToSet(ctx, req)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.checkNameSupported(ctx, req.Queue); err != nil {
 		return nil, err
 	}
@@ -274,8 +278,8 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 
 	set := topology.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	kind, payload := topology.KindSetQueue, record.Fields(&set) // all cluster versions support it
-	if spec.QueueOptions != (topology.QueueOptions{}) || !limits.IsZero() {
-		kind, payload = topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: set, Limits: limits}
+	if spec.QueueOptions != (topology.QueueOptions{}) || !limits.IsZero() || window != 0 {
+		kind, payload = topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: set, Limits: limits, DedupeWindow: window}
 	}
 	if _, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, kind, payload); err != nil {
 		return nil, err
@@ -369,7 +373,7 @@ func describeQueue(view *state.View, name string, q *topology.Queue, now time.Ti
 			TTL: operation.Duration(record.Duration(q.TTL)), AckWait: operation.Duration(record.Duration(q.HeldFor)),
 			MaxDeliveries: int64(q.MaxDeliveries), DeadLetters: "keep", Description: q.Description,
 			DeadMaxMessages: int64(q.DeadMaxMessages), DeadMaxBytes: int64(q.DeadMaxBytes), DeadRetention: operation.Duration(-time.Second),
-			Rate: int64(q.Limits.Rate), MaxUnacked: int64(q.Limits.MaxUnacked),
+			Rate: int64(q.Limits.Rate), MaxUnacked: int64(q.Limits.MaxUnacked), DedupeWindow: toAPIDedupeWindow(q.DedupeWindow),
 		},
 	}
 

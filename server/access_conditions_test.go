@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -12,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"nekoq/client"
+	mq "nekoq/mq/api"
 	"nekoq/services/console"
 	consoleapi "nekoq/services/console/api"
 	"nekoq/services/errs"
@@ -115,6 +117,20 @@ func TestPermissionsForStoredReferences(t *testing.T) {
 	n.tokenFor("ann", "allow read,write config/default/shop/*", "allow read config/default/bank/*")
 	assert.Equal(t, errs.RevisionMismatch, errorCodeOf(n, ann, &config.Publish, &config.PublishRequest{Address: a, IfRevision: new(revision + 999)}))
 	call(n, ann, &config.Publish, &config.PublishRequest{Address: a})
+}
+
+// The list of delayed messages needs a permission only on topics.
+func TestDelayedMessagesOfAQueueNeedAPermissionOnIt(t *testing.T) {
+	n := newShopNode(t)
+	asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "payroll"})
+	asRoot(n, &mq.Enqueue, &mq.EnqueueRequest{Queue: "payroll", At: time.Now().Add(time.Hour), Messages: []mq.NewMessage{{}}})
+
+	ann := n.as(n.tokenFor("ann", "allow read topic/*"))
+	assert.Empty(t, call(n, ann, &mq.ListDelayed, &mq.DelayedRequest{}).Messages)
+	assertForbidden(n, ann, &mq.ListDelayed, &mq.DelayedRequest{Queue: "payroll"})
+
+	n.tokenFor("ann", "allow read topic/*", "allow read queue/payroll")
+	assert.Len(t, call(n, ann, &mq.ListDelayed, &mq.DelayedRequest{}).Messages, 1)
 }
 
 // nextChange returns the first message about a subject, as JSON. change runs once the stream is open.

@@ -102,6 +102,7 @@ var permissionVariants = map[string][][]string{
 	"areas.update":         {{"parent"}},
 	"config.item":          {{"reveal"}},
 	"mq.topic_set":         {{"alternate"}},
+	"mq.delayed_list":      {{"queue"}},
 	"mq.policy_set":        {{"operator"}},
 	"mq.policy_delete":     {{"operator"}},
 	"mq.queue_set":         {{"if_revision", "ttl"}},

@@ -158,6 +158,8 @@ type QueueSpec struct {
 
 	Rate       int64 `json:"rate,omitempty" doc:"Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."`
 	MaxUnacked int64 `json:"max_unacked,omitempty" doc:"Maximum messages that the consumers of each group have at a time, up to 100,000. Messages that wait for a retry do not count. Default 0 (no limit)."`
+
+	DedupeWindow operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."`
 }
 
 // Default limits for dead letters.

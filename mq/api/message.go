@@ -101,7 +101,7 @@ func ContentOf(b []byte) Content {
 // NewMessage is a message to publish.
 type NewMessage struct {
 	Key      string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes."`
-	ID       string             `json:"id,omitempty" maxBytes:"8192" doc:"Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate."`
+	ID       string             `json:"id,omitempty" maxBytes:"8192" doc:"Deduplication ID chosen by the producer. A message with the same ID within the dedupe_window of the topic or queue is ignored as a duplicate."`
 	Headers  Headers            `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`
 	Priority int                `json:"priority,omitempty" minimum:"0" maximum:"255" doc:"Priority from 0 to 9, or to 255 for an AMQP exchange or queue. Higher priorities are delivered first."`
 	TTL      operation.Duration `json:"ttl,omitempty" doc:"Time to live of the message. It applies if it is shorter than the queue's. An event log ignores it."`
@@ -116,12 +116,17 @@ type PublishRequest struct {
 	Producer string             `json:"producer,omitempty" maxBytes:"1024" doc:"Producer group of the caller."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
 	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
+
+	// Queue replaces Topic in the Go SDK's MQ.Send, which then sends an [EnqueueRequest].
+	Queue string `json:"-"`
 }
 
 // EnqueueRequest publishes a batch of messages straight to a queue, atomically.
 type EnqueueRequest struct {
-	Queue    string       `json:"queue" maxBytes:"521" doc:"Name of the queue."`
-	Messages []NewMessage `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000, without key and id."`
+	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
+	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000, without a key."`
+	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
+	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
 }
 
 // Published is the response to a [PublishRequest] or [FinishRequest].
@@ -329,6 +334,14 @@ type DelayedRequest struct {
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 
 	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /, or that of the filter."`
+
+	Queue string `json:"queue,omitempty" maxBytes:"521" doc:"Return only the messages that were published straight to this queue."`
+}
+
+// CancelEnqueuedRequest cancels a delayed message that was published straight to a queue.
+type CancelEnqueuedRequest struct {
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
+	ID    string `json:"id" maxBytes:"64" doc:"ID of the delayed message."`
 }
 
 // CancelRequest cancels a delayed message.

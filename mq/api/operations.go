@@ -45,7 +45,7 @@ var (
 		Name: "mq.queue_set", Method: 0x0504, Effect: operation.Write, Status: 201,
 		Route: "PUT " + route + "/queues/{queue}", Summary: "Create or update a queue",
 		Text: "Creating a queue again with the same definition is idempotent; a different definition returns already_exists. Pass if_revision to update the queue. " +
-			"A creation that names neither rate nor max_unacked also matches a queue that has them.",
+			"A creation that names neither rate nor max_unacked also matches a queue that has them, and so does one without dedupe_window.",
 		Needs: func(r *SetQueueRequest) []auth.Demand {
 			isUpdate := r.IfRevision != nil && *r.IfRevision != 0
 			limitsDead := r.DeadMaxMessages != 0 || r.DeadMaxBytes != 0 || r.DeadRetention > 0
@@ -132,7 +132,7 @@ var (
 	Enqueue = operation.Call[EnqueueRequest, Published]{
 		Name: "mq.enqueue", Joins: true, Method: 0x0526, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/queues/{queue}/messages", Summary: "Publish messages straight to a queue",
-		Text: "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. Deduplication and delays need a topic.",
+		Text: "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. The queue ignores a repeated id within its dedupe_window.",
 		Needs: func(r *EnqueueRequest) []auth.Demand {
 			needs := onQueue(auth.Write, r.Queue)
 			if strings.HasPrefix(vhost.Local(r.Queue), queueowner.Owned) {
@@ -198,13 +198,25 @@ var (
 	}
 	ListDelayed = operation.Call[DelayedRequest, MessageList]{
 		Name: "mq.delayed_list", Method: 0x0519, Route: "GET " + route + "/delayed", Summary: "List delayed messages", Partial: true,
-		Needs: func(r *DelayedRequest) []auth.Demand { return toList("topic", r.VirtualHost, r.Topic) },
+		Text: "Includes the messages that were published straight to a queue that the caller may read. Their routing key is the name of the queue.",
+		Needs: func(r *DelayedRequest) []auth.Demand {
+			if r.Queue != "" {
+				return onQueue(auth.Read, r.Queue)
+			}
+			return toList("topic", r.VirtualHost, r.Topic)
+		},
 	}
 	Cancel = operation.Call[CancelRequest, Moved]{
 		Name: "mq.cancel", Joins: true, Method: 0x051a, Effect: operation.Write,
 		Route: "DELETE " + route + "/topics/{topic}/delayed/{id}", Summary: "Cancel a delayed message",
 		Text:  "Returns not_found if the message was already delivered.",
 		Needs: func(r *CancelRequest) []auth.Demand { return onTopic(auth.Delete, r.Topic) },
+	}
+	CancelEnqueued = operation.Call[CancelEnqueuedRequest, Moved]{
+		Name: "mq.cancel_enqueued", Joins: true, Method: 0x052f, Effect: operation.Write,
+		Route: "DELETE " + route + "/queues/{queue}/delayed/{id}", Summary: "Cancel a delayed message that was published straight to a queue",
+		Text:  "Returns not_found if the message was already delivered.",
+		Needs: func(r *CancelEnqueuedRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	Prepare = operation.Call[PublishRequest, Published]{
 		Name: "mq.prepare", Joins: true, Method: 0x051b, Effect: operation.Write, Status: 201,

@@ -43,7 +43,9 @@ func (r *PublishRequest) WithTrace(traceparent, tracestate string) *PublishReque
 // WithTrace is like [PublishRequest.WithTrace].
 func (r *EnqueueRequest) WithTrace(traceparent, tracestate string) *EnqueueRequest {
 	p := PublishRequest{Messages: r.Messages}
-	return &EnqueueRequest{Queue: r.Queue, Messages: p.WithTrace(traceparent, tracestate).Messages}
+	traced := *r
+	traced.Messages = p.WithTrace(traceparent, tracestate).Messages
+	return &traced
 }
 
 // Trace returns the valid traceparent and tracestate of a message: its headers of these names, or

@@ -93,8 +93,6 @@ func TestRejectedNames(t *testing.T) {
 	require.ErrorContains(t, err, `topic "" not found`)
 	_, err = mq.Enqueue(ctx, "other", api.NewMessage{Key: "q"})
 	require.ErrorContains(t, err, "no key")
-	_, err = mq.Enqueue(ctx, "q", api.NewMessage{ID: "1"})
-	require.ErrorContains(t, err, "only topics deduplicate")
 
 	for _, name := range append([]string{"", "aZ0_-", strings.Repeat("x", 128), strings.Repeat("x", 129)}, wideNames...) {
 		require.Equal(t, api.CheckName("", name) == nil, topology.IsPlainName(name), name)

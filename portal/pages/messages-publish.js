@@ -14,10 +14,11 @@ export const headersOf = (text) => Object.fromEntries(text.split('\n').filter((l
 
 export function Publish({topic: given = '', queue = '', close}) {
 	const [topic, choose] = useState(given), [key, type] = useState(''), [text, write] = useState(''), [delay, later] = useState(''), [headers, head] = useState('');
+	const [id, setID] = useState('');
 	const topics = useGet(inHost('/v1/mq/topics?limit=1000'), {of: 'messages'}).data?.topics ?? [], [sent, setSent] = useState(null), {busy, error, run} = useAction();
 	const submit = async (e) => {
 		e.preventDefault();
-		const message = {messages: [{key, text, headers: headersOf(headers)}], ...(delay && {delay})};
+		const message = {messages: [{key, text, headers: headersOf(headers), ...(id && {id})}], ...(delay && {delay})};
 		const answer = await run(() => call('POST', queue ? `/v1/mq/queues/${segmentOf(queue)}/messages` : `/v1/mq/topics/${segmentOf(topic)}/messages`, message));
 		if (answer) setSent(answer);
 	};
@@ -28,7 +29,8 @@ export function Publish({topic: given = '', queue = '', close}) {
 		<${Field} name="key" label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} name="text data" label=${t`Content`}><textarea class="mono" rows="6" value=${text} spellcheck="false" onInput=${(e) => write(e.target.value)}></textarea><//>
 		<${Field} name="headers" label=${t`Headers`} hint=${t`One per line, such as kind: new.`}><textarea class="mono" rows="2" value=${headers} spellcheck="false" onInput=${(e) => head(e.target.value)}></textarea><//>
-		${!queue && html`<${Field} name="delay" label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>`}
+		<${Field} name="delay" label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>
+		<${Field} name="id" label=${t`Deduplication ID`} hint=${t`Optional. A second message with this ID is ignored.`}><input class="mono" value=${id} spellcheck="false" onInput=${(e) => setID(e.target.value)} /><//>
 		${error && html`<${Problem} error=${error} />`}
 		${sent && html`<p class="note" role="status">${sent.unrouted ? t`Published, but no binding matches this routing key, so no queue received it.`
 			: t`Published with ID ${sent.ids[0]}.`}${sent.duplicates > 0 && ' ' + many(sent.duplicates, 'It was a duplicate.', '{} were duplicates.')}</p>`}

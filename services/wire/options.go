@@ -194,6 +194,8 @@ const messagesVersion = MessagesWithMainFirst
 const (
 	MessagesWithStartWithin = 2 // of a job; release 0.6.0
 	MessagesWithMainFirst   = 3 // of an app
+
+	MessagesWithQueueDedupeWindow = 3
 )
 
 type serverHello struct {

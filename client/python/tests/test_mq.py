@@ -28,6 +28,16 @@ def test_round_trip(client: nekoq.Client, name: str) -> None:
     assert queue_counts(client, name)["acked"] == 4
 
 
+def test_enqueue_with_an_id_and_a_delay(client: nekoq.Client, name: str) -> None:
+    client.mq.create_queue(name, dedupe_window=3600)
+    first = client.mq.enqueue(name, "hello", id="a", delay=3600)
+    assert client.mq.enqueue(name, "again", id="a") == first
+
+    client.transact([nekoq.step.enqueue(name, "", id=id, delay=3600) for id in ("a", "b")])
+    counts = queue_counts(client, name)
+    assert (counts["waiting"], counts["delayed"]) == (0, 2)
+
+
 def test_enqueue_to_any_name(client: nekoq.Client, name: str) -> None:
     for target in ("..", f"{name}/a b?c#%2F"):
         client.mq.create_queue(target, ack_wait=LONG)

@@ -4562,7 +4562,11 @@ export interface MqDeleted {
 }
 
 export interface MqEnqueueBody {
-  /** Messages to publish, from 1 to 1,000, without key and id. */
+  /** Deliver the messages at this time. */
+  at?: string;
+  /** Deliver the messages after this delay. */
+  delay?: string;
+  /** Messages to publish, from 1 to 1,000, without a key. */
   messages: NewMessage[];
 }
 
@@ -4734,6 +4738,8 @@ export interface MqQueueSetBody {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
@@ -5107,7 +5113,7 @@ export interface NewMessage {
   data?: string;
   /** Message headers. Each value is a string or a list of strings. */
   headers?: Record<string, string | string[]>;
-  /** Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate. */
+  /** Deduplication ID chosen by the producer. A message with the same ID within the dedupe_window of the topic or queue is ignored as a duplicate. */
   id?: string;
   /** Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes. */
   key?: string;
@@ -5877,6 +5883,8 @@ export interface Queue {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Consumer groups of the queue. The group without a name is the default group. */
@@ -5918,6 +5926,8 @@ export interface QueueItem {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Consumer groups to create. Others stay, except for an unused default group. An empty name is the default group. */
@@ -6310,6 +6320,8 @@ export interface RestoreQueueRequest {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Whether each consumer group is paused, by its name. */
@@ -10430,6 +10442,16 @@ export interface MqCancelInput {
 
 export type MqCancelOutput = Moved;
 
+/** Cancel a delayed message that was published straight to a queue. */
+export interface MqCancelEnqueuedInput {
+  /** Name of the queue. */
+  queue: string;
+  /** ID of the delayed message. */
+  id: string;
+}
+
+export type MqCancelEnqueuedOutput = Moved;
+
 /** List the consumers of a queue. */
 export interface MqConsumerListInput {
   /** Queue name. */
@@ -10502,6 +10524,8 @@ export interface MqDelayedListInput {
   stale?: boolean;
   /** Virtual host to list. Default: /, or that of the filter. */
   vhost?: string;
+  /** Return only the messages that were published straight to this queue. */
+  queue?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -10512,7 +10536,11 @@ export type MqDelayedListOutput = MessageList;
 export interface MqEnqueueInput {
   /** Name of the queue. */
   queue: string;
-  /** Messages to publish, from 1 to 1,000, without key and id. */
+  /** Deliver the messages at this time. */
+  at?: string;
+  /** Deliver the messages after this delay. */
+  delay?: string;
+  /** Messages to publish, from 1 to 1,000, without a key. */
   messages: NewMessage[];
 }
 
@@ -10950,6 +10978,8 @@ export interface MqQueueSetInput {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
@@ -11064,6 +11094,8 @@ export interface MqRestoreQueueInput {
   dead_max_messages?: number;
   /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
   dead_retention?: string;
+  /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
   /** Whether each consumer group is paused, by its name. */
@@ -13816,6 +13848,7 @@ export interface Operations {
   "mq-binding-list": { request: MqBindingListInput; response: MqBindingListOutput };
   "mq-call": { request: MqCallInput; response: MqCallOutput };
   "mq-cancel": { request: MqCancelInput; response: MqCancelOutput };
+  "mq-cancel-enqueued": { request: MqCancelEnqueuedInput; response: MqCancelEnqueuedOutput };
   "mq-consumer-list": { request: MqConsumerListInput; response: MqConsumerListOutput };
   "mq-dead-delete": { request: MqDeadDeleteInput; response: MqDeadDeleteOutput };
   "mq-dead-list": { request: MqDeadListInput; response: MqDeadListOutput };
@@ -14193,12 +14226,13 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-binding-list": { method: "GET", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "stale", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-call": { method: "POST", path: "/v1/mq/topics/{topic}/call", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-cancel": { method: "DELETE", path: "/v1/mq/topics/{topic}/delayed/{id}", pathParams: ["topic", "id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
+  "mq-cancel-enqueued": { method: "DELETE", path: "/v1/mq/queues/{queue}/delayed/{id}", pathParams: ["queue", "id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "mq-consumer-list": { method: "GET", path: "/v1/mq/queues/{queue}/consumers", pathParams: ["queue"], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-dead-delete": { method: "POST", path: "/v1/mq/queues/{queue}/dead/delete", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-dead-list": { method: "GET", path: "/v1/mq/queues/{queue}/dead", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-definitions-export": { method: "GET", path: "/v1/mq/definitions", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-definitions-import": { method: "POST", path: "/v1/mq/definitions", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "mq-delayed-list": { method: "GET", path: "/v1/mq/delayed", pathParams: [], queryParams: ["limit", "page_token", "topic", "stale", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-delayed-list": { method: "GET", path: "/v1/mq/delayed", pathParams: [], queryParams: ["limit", "page_token", "topic", "stale", "vhost", "queue", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-enqueue": { method: "POST", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-finish": { method: "POST", path: "/v1/mq/topics/{topic}/prepared/{outcome}", pathParams: ["topic", "outcome"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-group-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: null, idempotencyKey: true, streams: false },
@@ -14591,14 +14625,15 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-binding-list": { "topic": "", "queue": "", "stale": "", "vhost": "", "consistency": "" },
   "mq-call": { "topic": "", "answers": "", "data": "", "headers": "", "key": "", "text": "", "timeout": "" },
   "mq-cancel": { "topic": "", "id": "" },
+  "mq-cancel-enqueued": { "queue": "", "id": "" },
   "mq-consumer-list": { "queue": "", "node": "" },
   "mq-dead-delete": { "queue": "", "group": "", "ids": "" },
   "mq-dead-list": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "stale": "", "consistency": "" },
   "mq-definitions-export": { "vhost": "" },
   "mq-definitions-import": { "file": "", "vhost": "" },
-  "mq-delayed-list": { "limit": "", "page_token": "", "topic": "", "stale": "", "vhost": "", "consistency": "" },
+  "mq-delayed-list": { "limit": "", "page_token": "", "topic": "", "stale": "", "vhost": "", "queue": "", "consistency": "" },
   "NewMessage": { "data": "", "headers": "", "id": "", "key": "", "priority": "", "reply_to": "", "text": "", "ttl": "" },
-  "mq-enqueue": { "queue": "", "messages": "NewMessage" },
+  "mq-enqueue": { "queue": "", "at": "", "delay": "", "messages": "NewMessage" },
   "mq-finish": { "topic": "", "outcome": "", "ids": "" },
   "mq-group-delete": { "queue": "", "group": "" },
   "mq-group-set": { "queue": "", "group": "", "new": "", "paused": "" },
@@ -14635,7 +14670,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-queue-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "activity": "", "vhost": "", "consistency": "" },
   "mq-queue-pause": { "queue": "" },
   "mq-queue-resume": { "queue": "" },
-  "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "rate": "", "ttl": "", "when_full": "" },
+  "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "rate": "", "ttl": "", "when_full": "" },
   "mq-rates-get": { "queue": "", "group": "" },
   "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
   "mq-reply": { "data": "", "headers": "", "reply_to": "", "text": "" },
@@ -14643,7 +14678,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "BackupMessage": { "message": "", "record": "" },
   "mq-restore-messages": { "created": "", "dropped": "", "dry_run": "", "group": "", "list": "", "messages": "BackupMessage", "offset": "", "queue": "", "source": "" },
   "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "", "settings": "" },
-  "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "paused": "", "queue": "", "rate": "", "ttl": "", "when_full": "" },
+  "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "paused": "", "queue": "", "rate": "", "ttl": "", "when_full": "" },
   "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
@@ -14798,7 +14833,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "LimitItem": { "description": "", "most": "", "name": "" },
   "PipelineItem": { "accept": "", "keep_amqp": "", "labels": "", "mode": "", "name": "", "on_error": "OnError", "parallel": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
   "PolicyItem": { "apply_to": "", "definition": "", "name": "", "operator": "", "pattern": "", "priority": "", "vhost": "" },
-  "QueueItem": { "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "name": "", "rate": "", "settings": "", "ttl": "", "when_full": "" },
+  "QueueItem": { "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "name": "", "rate": "", "settings": "", "ttl": "", "when_full": "" },
   "QuotaItem": { "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },
   "RoleItem": { "description": "", "name": "", "rules": "" },
   "SamplingItem": { "rate": "", "service": "" },

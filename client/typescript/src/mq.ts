@@ -19,13 +19,13 @@ export type TopicOptions = AnyCase<Omit<WithDurations<Input<"mq-topic-set">>, "t
 export type QueueOptions = AnyCase<Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision">> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
-export type EnqueueOptions = Omit<MessageOptions, "key" | "id"> & Pick<PublishOptions, "traceparent" | "signal">;
+export type EnqueueOptions = Omit<MessageOptions, "key"> & Pick<PublishOptions, "delay" | "traceparent" | "signal">;
 
 export interface MessageOptions {
   /** The routing key. */
   key?: string;
   headers?: Record<string, string | string[]>;
-  /** The topic ignores a second message with the same ID. Default: a random one. */
+  /** The topic or queue ignores a second message with the same ID. Default: a random one for a topic. */
   id?: string;
   priority?: number;
   ttl?: Duration;
@@ -168,11 +168,12 @@ export class MQ {
 
   /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
   async enqueue(queue: string, body: unknown, options: EnqueueOptions = {}): Promise<string> {
-    const { signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, ["key", "headers", "priority", "ttl", "traceparent", "signal"]);
+    const { id, delay, signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, [...MESSAGE_OPTIONS, "delay", "traceparent", "signal"]);
 
-    // Only topics deduplicate; the idempotency key makes a retry safe.
-    const message = { ...encodeMessage(body, options, traceparent), id: undefined };
-    const { ids } = await this.#supervisor.transport.call("mq-enqueue", { queue, messages: [message] }, { signal });
+    // Older servers reject an ID, so there is no random one. The idempotency key makes a retry safe.
+    const message = { ...encodeMessage(body, options, traceparent), id };
+    const request = { queue, messages: [message], delay: formatDuration("delay", delay) };
+    const { ids } = await this.#supervisor.transport.call("mq-enqueue", request, { signal });
     return ids[0] ?? "";
   }
 

@@ -4,7 +4,7 @@ import type { ConfigSetOptions } from "./config.js";
 import type { Message } from "./consumer.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
-import { encodeMessage, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
+import { encodeMessage, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { formatDuration } from "./time.js";
 import type { Input, Output } from "./transport.js";
@@ -38,6 +38,14 @@ export function publish(
   // A random ID would make a repetition with the same idempotency key a different request.
   const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
   return { do: "mq.publish", with: { topic, messages: [message], delay: formatDuration("delay", options.delay) } };
+}
+
+/** Stores a message straight in a queue. */
+export function enqueue(queue: string, body: unknown, options: Omit<EnqueueOptions, "signal"> = {}): Step<api.Published> {
+  checkOptions(options, ["headers", "id", "priority", "ttl", "delay", "traceparent"]);
+
+  const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
+  return { do: "mq.enqueue", with: { queue, messages: [message], delay: formatDuration("delay", options.delay) } };
 }
 
 /** Acknowledges messages. If one has passed to another consumer, the transaction is aborted. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import { NotFoundError, Reject, Retry } from "nekoq";
+import { NotFoundError, Reject, Retry, step } from "nekoq";
 
 import { aborted, eventually, it, LONG, makeQueue, PATIENCE, queueCounts } from "./support.mjs";
 
@@ -29,6 +29,16 @@ it("enqueues once to a queue with any name", async ({ client, proxied, proxy, na
 
   const { messages } = await client.call("mq-peek", { queue });
   assert.deepEqual(messages.map((message) => [message.id, message.key]), [[id, queue]]);
+});
+
+it("enqueues with an ID and a delay", async ({ client, name }) => {
+  await client.mq.createQueue(name, { dedupeWindow: 3_600_000 });
+  const first = await client.mq.enqueue(name, "hello", { id: "a", delay: 3_600_000 });
+  assert.equal(await client.mq.enqueue(name, "again", { id: "a" }), first);
+
+  await client.transact(["a", "b"].map((id) => step.enqueue(name, "", { id, delay: 3_600_000 })));
+  const { groups } = await client.mq.getQueue(name);
+  assert.deepEqual([groups[0].waiting, groups[0].delayed], [0, 2]);
 });
 
 it("reports mistakes in a consumer at once", async ({ client, name }) => {

@@ -55,7 +55,7 @@ var writesWhileHeld = []string{
 
 	"migration.begin", "migration.delete", "migration.update",
 
-	"mq.ask", "mq.bind", "mq.call", "mq.cancel", "mq.dead_delete", "mq.definitions_import", "mq.enqueue", "mq.finish",
+	"mq.ask", "mq.bind", "mq.call", "mq.cancel", "mq.cancel_enqueued", "mq.dead_delete", "mq.definitions_import", "mq.enqueue", "mq.finish",
 	"mq.forward", "mq.group_delete", "mq.group_set", "mq.import_definitions", "mq.import_messages", "mq.jetstream_import",
 	"mq.jetstream_sync", "mq.mqtt_disconnect", "mq.mqtt_import_skip", "mq.mqtt_retained_delete", "mq.mqtt_session_delete",
 	"mq.mqtt_subscription_delete", "mq.next", "mq.policy_delete", "mq.policy_set", "mq.prepare", "mq.publish", "mq.purge",

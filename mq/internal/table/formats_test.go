@@ -103,7 +103,7 @@ func TestFormats(t *testing.T) {
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
-		dropSamples()))
+		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -279,5 +279,18 @@ func dropSamples() []formats.Command {
 		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "single", Spec: topology.QueueSpec{MaxMessages: 1, DropOldest: true}})},
 		{Kind: queuetable.KindPublish, Payload: (&queuetable.Publish{Messages: [][]byte{message, message}}).Encode()},
 		{Kind: queuetable.KindPurge, Payload: record.Encode(&queuetable.Purge{Queue: "single"})},
+	}
+}
+
+func enqueueSamples() []formats.Command {
+	message := stored.EncodeMessage(&stored.Message{Key: "once", UniqueID: "u1"})
+	return []formats.Command{
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.QueueDeduplication).Payload},
+		{Kind: topology.KindSetQueueV2, Payload: record.Encode(&topology.SetQueueV2{SetQueue: topology.SetQueue{Name: "once"}, DedupeWindow: 5000})},
+		{Kind: queuetable.KindEnqueue, Payload: (&queuetable.Publish{After: 9000, Messages: [][]byte{message, message}}).Encode()},
+		{Kind: queuetable.KindCancel, Payload: record.Encode(&queuetable.Cancel{Queue: "once", IDs: []stored.ID{{Revision: 1}}})},
+		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{
+			Name: "once again", Groups: map[string]bool{topology.DefaultGroup: false}, Queue: topology.Queue{DedupeWindow: topology.NoDedupeWindow},
+		})},
 	}
 }

@@ -4445,8 +4445,12 @@ class MqDeleted(TypedDict):
 
 
 class MqEnqueueBody(TypedDict):
+    at: NotRequired[str]
+    """Deliver the messages at this time."""
+    delay: NotRequired[Duration]
+    """Deliver the messages after this delay."""
     messages: list[NewMessage]
-    """Messages to publish, from 1 to 1,000, without key and id."""
+    """Messages to publish, from 1 to 1,000, without a key."""
 
 
 class MqFinishBody(TypedDict):
@@ -4592,6 +4596,8 @@ class MqQueueSetBody(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[Duration]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     max_bytes: NotRequired[int]
@@ -4955,7 +4961,7 @@ class NewMessage(TypedDict):
     headers: NotRequired[dict[str, str | list[str]]]
     """Message headers. Each value is a string or a list of strings."""
     id: NotRequired[str]
-    """Deduplication ID chosen by the producer. A message with the same ID within the topic's dedupe_window is ignored as a duplicate."""
+    """Deduplication ID chosen by the producer. A message with the same ID within the dedupe_window of the topic or queue is ignored as a duplicate."""
     key: NotRequired[str]
     """Routing key that bindings are matched against: dot-separated words, such as order.created. An AMQP exchange also accepts any text of up to 255 bytes."""
     priority: NotRequired[int]
@@ -5715,6 +5721,8 @@ class Queue(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[str]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[str]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     groups: list[MqGroup]
@@ -5756,6 +5764,8 @@ class QueueItem(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[str]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[str]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     groups: NotRequired[list[str]]
@@ -6113,6 +6123,8 @@ class RestoreQueueRequest(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[Duration]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     groups: NotRequired[dict[str, bool]]
@@ -10285,6 +10297,17 @@ class MqCancelInput(TypedDict):
 MqCancelOutput: TypeAlias = Moved
 
 
+class MqCancelEnqueuedInput(TypedDict):
+    """Cancel a delayed message that was published straight to a queue."""
+    queue: str
+    """Name of the queue."""
+    id: str
+    """ID of the delayed message."""
+
+
+MqCancelEnqueuedOutput: TypeAlias = Moved
+
+
 class MqConsumerListInput(TypedDict):
     """List the consumers of a queue."""
     queue: str
@@ -10362,6 +10385,8 @@ class MqDelayedListInput(TypedDict):
     """Allow a stale read from this node's local state."""
     vhost: NotRequired[str]
     """Virtual host to list. Default: /, or that of the filter."""
+    queue: NotRequired[str]
+    """Return only the messages that were published straight to this queue."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -10373,8 +10398,12 @@ class MqEnqueueInput(TypedDict):
     """Publish messages straight to a queue."""
     queue: str
     """Name of the queue."""
+    at: NotRequired[str]
+    """Deliver the messages at this time."""
+    delay: NotRequired[Duration]
+    """Deliver the messages after this delay."""
     messages: list[NewMessage]
-    """Messages to publish, from 1 to 1,000, without key and id."""
+    """Messages to publish, from 1 to 1,000, without a key."""
 
 
 MqEnqueueOutput: TypeAlias = Published
@@ -10842,6 +10871,8 @@ class MqQueueSetInput(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[Duration]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     max_bytes: NotRequired[int]
@@ -10953,6 +10984,8 @@ class MqRestoreQueueInput(TypedDict):
     """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
     dead_retention: NotRequired[Duration]
     """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    dedupe_window: NotRequired[Duration]
+    """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     groups: NotRequired[dict[str, bool]]
@@ -13840,12 +13873,13 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-binding-list": OperationInfo("GET", "/v1/mq/bindings", (), ("topic", "queue", "stale", "vhost", "consistency"), None, False, False),
     "mq-call": OperationInfo("POST", "/v1/mq/topics/{topic}/call", ("topic",), (), "json", True, False),
     "mq-cancel": OperationInfo("DELETE", "/v1/mq/topics/{topic}/delayed/{id}", ("topic", "id"), (), None, True, False),
+    "mq-cancel-enqueued": OperationInfo("DELETE", "/v1/mq/queues/{queue}/delayed/{id}", ("queue", "id"), (), None, True, False),
     "mq-consumer-list": OperationInfo("GET", "/v1/mq/queues/{queue}/consumers", ("queue",), ("node",), None, False, False),
     "mq-dead-delete": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/delete", ("queue",), (), "json", True, False),
     "mq-dead-list": OperationInfo("GET", "/v1/mq/queues/{queue}/dead", ("queue",), ("limit", "page_token", "group", "q", "stale", "consistency"), None, False, False),
     "mq-definitions-export": OperationInfo("GET", "/v1/mq/definitions", (), ("vhost",), None, False, False),
     "mq-definitions-import": OperationInfo("POST", "/v1/mq/definitions", (), (), "json", True, False),
-    "mq-delayed-list": OperationInfo("GET", "/v1/mq/delayed", (), ("limit", "page_token", "topic", "stale", "vhost", "consistency"), None, False, False),
+    "mq-delayed-list": OperationInfo("GET", "/v1/mq/delayed", (), ("limit", "page_token", "topic", "stale", "vhost", "queue", "consistency"), None, False, False),
     "mq-enqueue": OperationInfo("POST", "/v1/mq/queues/{queue}/messages", ("queue",), (), "json", True, False),
     "mq-finish": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared/{outcome}", ("topic", "outcome"), (), "json", True, False),
     "mq-group-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), None, True, False),

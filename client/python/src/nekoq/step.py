@@ -10,7 +10,7 @@ from ._core.kv import Fence, if_holding
 from ._core.mq import NewMessage, encode_message
 from ._generated import Condition, Duration, Operation, Step
 
-__all__ = ["ack", "config", "ids", "kv", "publish", "run_job"]
+__all__ = ["ack", "config", "enqueue", "ids", "kv", "publish", "run_job"]
 
 
 def kv(
@@ -40,6 +40,26 @@ def publish(
         del encoded["id"]
     request = present(topic=topic, messages=[encoded], delay=duration(delay))
     return {"do": "mq.publish", "with": request}
+
+
+def enqueue(
+    queue: str,
+    body: object,
+    *,
+    headers: Mapping[str, str | Sequence[str]] | None = None,
+    id: str | None = None,
+    priority: int | None = None,
+    ttl: Duration | None = None,
+    delay: Duration | None = None,
+    traceparent: str | None = None,
+) -> Step:
+    """Store a message straight in a queue."""
+    message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
+    encoded = encode_message(message, traceparent)
+    if not id:
+        del encoded["id"]
+    request = present(queue=queue, messages=[encoded], delay=duration(delay))
+    return {"do": "mq.enqueue", "with": request}
 
 
 def ack(queue: str, *messages: Message) -> Step:

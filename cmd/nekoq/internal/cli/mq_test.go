@@ -138,13 +138,26 @@ func TestPublishReportsLinesDroppedAsDuplicates(t *testing.T) {
 	require.Contains(t, r.errOut, "dropped 1 duplicate")
 }
 
+func TestDelayAndIDStraightOnAQueue(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "queues", "create", "later", "--dedupe-window", "1h")
+	require.Regexp(t, `dedupe window +1h`, s.mq("", "queues", "get", "later"))
+
+	id := strings.Fields(s.mq("", "pub", "--queue", "later", "call back", "--delay", "2h", "--id", "a"))[1]
+	require.Contains(t, s.mq("", "pub", "--queue", "later", "again", "--id", "a"), id+" (duplicate)")
+	require.Contains(t, s.mq("", "delayed", "list", "--queue", "later"), "call back")
+
+	s.mq("", "delayed", "cancel", "--queue", "later", id)
+	require.NotContains(t, s.mq("", "delayed"), "call back")
+}
+
 func TestQueueWithControlCharactersInItsName(t *testing.T) {
 	const name = "a/b.\x1b[2J"
 	s := mqTerminal(t)
 	require.NotContains(t, s.mq("", "queues", "create", name), "\x1b")
 	s.mq("", "pub", "--queue", name, "hello")
 	require.Contains(t, s.mq("", "sub", name, "-n", "1"), `"a/b.\x1b[2J" hello`)
-	require.Contains(t, s.run("", "mq", "pub", "--queue", name, "x", "--delay", "1s").errOut, "need a topic")
+	require.Contains(t, s.run("", "mq", "pub", "--queue", name, "x", "--producer", "shop").errOut, "needs a topic")
 
 	cells := strings.Fields(s.mq("", "bind", "orders", name, "-H", "region=eu"))
 	s.mq("", "unbind", "orders", name, "--id", cells[len(cells)-1])

@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/zeebo/xxh3"
@@ -13,30 +14,95 @@ import (
 	"nekoq/services/state"
 )
 
-// seenBuckets returns the buckets of Seen that may hold a unique ID from the topic's deduplication
-// window. A bucket number is the publish time divided by the window, so these are normally the current
-// and the previous bucket. An update of the topic may have changed the window, so all buckets are
-// searched for one window after it.
-func seenBuckets(tx *state.Tx, topic *topology.Topic, wall uint64) []uint64 {
-	window := topic.DedupeWindow
-	changed := topic.Revision != topic.Created && uint64(topic.Updated.UnixMilli())+window > wall
-	if changed && tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
-		return storedBuckets(tx, topic.Number)
-	}
-	return []uint64{wall / window, wall/window - 1}
+// dedupeScope is the topic or the queue within which unique IDs are compared.
+//
+// The keys of a topic in Seen start with its number. A queue has none, so its keys start with defaultExchangeNumber,
+// the revision that created it, its name and a NUL. The revision makes a new queue of that name forget the IDs.
+type dedupeScope struct {
+	topic   uint64
+	queue   string
+	window  uint64 // milliseconds; 0 disables deduplication
+	created uint64 // store revision
+	updated uint64 // Unix milliseconds of the last update, 0 for none
 }
 
-// storedBuckets returns the topic's non-empty buckets, of which there are few. The result is never nil.
-func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
-	prefix := stored.TopicKey(topic)
+func newDedupeScope(topic uint64, queue string, window uint64, stamp *topology.Stamp) dedupeScope {
+	s := dedupeScope{topic: topic, queue: queue, window: window, created: stamp.Created}
+	if stamp.Revision != stamp.Created {
+		s.updated = uint64(stamp.Updated.UnixMilli())
+	}
+	return s
+}
+
+func dedupeScopeOfTopic(topic *topology.Topic) dedupeScope {
+	return newDedupeScope(topic.Number, "", topic.DedupeWindow, &topic.Stamp)
+}
+
+func dedupeScopeOfQueue(tx *state.Tx, name string) (dedupeScope, error) {
+	queue, exists := topology.Of(tx).GetQueue(name)
+	if !exists {
+		return dedupeScope{}, topology.NotFound("queue", name)
+	}
+	return newDedupeScope(defaultExchangeNumber, name, queue.EffectiveDedupeWindow(), &queue.Stamp), nil
+}
+
+// windowOfBucket returns the current window of the scope that has a bucket, or 0 if its topic or queue was deleted.
+func windowOfBucket(tx *state.Tx, bucket []byte) uint64 {
+	if number := stored.ReadGroup(bucket); number != defaultExchangeNumber {
+		topic, _ := topology.Of(tx).TopicByNumber(number)
+		return topic.DedupeWindow
+	}
+
+	name, _, _ := bytes.Cut(bucket[stored.PrefixBytes+8:], []byte{0})
+	scope, err := dedupeScopeOfQueue(tx, string(name))
+	if err != nil || !bytes.HasPrefix(bucket, scope.prefix()) {
+		return 0
+	}
+	return scope.window
+}
+
+func (s *dedupeScope) prefix() []byte {
+	prefix := stored.TopicKey(s.topic)
+	if s.queue == "" {
+		return prefix
+	}
+
+	prefix = binary.BigEndian.AppendUint64(prefix, s.created)
+	prefix = append(prefix, s.queue...)
+	return append(prefix, 0)
+}
+
+func (s *dedupeScope) bucketPrefix(bucket uint64) []byte {
+	return binary.BigEndian.AppendUint64(s.prefix(), bucket)
+}
+
+func (s *dedupeScope) key(bucket uint64, id string) []byte {
+	hash := xxh3.HashString128(id).Bytes()
+	return append(s.bucketPrefix(bucket), hash[:]...)
+}
+
+// liveBuckets returns the buckets of Seen that may hold a unique ID from the deduplication window. A bucket
+// number is the publish time divided by the window, so these are normally the current and the previous bucket.
+// An update may have changed the window, so all buckets are searched for one window after it.
+func (s *dedupeScope) liveBuckets(tx *state.Tx, wall uint64) []uint64 {
+	changed := s.updated != 0 && s.updated+s.window > wall
+	if changed && tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
+		return s.storedBuckets(tx)
+	}
+	return []uint64{wall / s.window, wall/s.window - 1}
+}
+
+// storedBuckets returns the non-empty buckets, of which there are few. The result is never nil.
+func (s *dedupeScope) storedBuckets(tx *state.Tx) []uint64 {
+	prefix := s.prefix()
 	buckets := []uint64{}
 	rows := tx.Cursor(Seen, prefix, stored.PrefixEnd(prefix))
 	defer rows.Close()
 
 	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
-		bucket := binary.BigEndian.Uint64(key[stored.PrefixBytes:])
+		bucket := binary.BigEndian.Uint64(key[len(prefix):])
 		buckets = append(buckets, bucket)
-		rows.Seek(seenPrefix(topic, bucket+1))
+		rows.Seek(s.bucketPrefix(bucket + 1))
 	}
 	return buckets
 }
@@ -45,8 +111,8 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 // the window has grown and still covers an ID, it schedules a new timer for the bucket.
 func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 	var window uint64
-	if topic, ok := topology.Of(r.tx).TopicByNumber(stored.ReadGroup(bucket)); ok && r.tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
-		window = topic.DedupeWindow
+	if r.tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
+		window = windowOfBucket(r.tx, bucket)
 	}
 
 	deleted := 0
@@ -66,19 +132,19 @@ func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 }
 
 // forgetUniqueID removes the unique ID of a cancelled message, so that publishing it again is not a duplicate.
-func forgetUniqueID(tx *state.Tx, topic *topology.Topic, id stored.ID, message []byte) error {
+func (s *dedupeScope) forgetUniqueID(tx *state.Tx, id stored.ID, message []byte) error {
 	m, err := stored.DecodeMessage(message)
 	if err != nil || m.UniqueID == "" {
 		return err
 	}
 
-	for _, bucket := range storedBuckets(tx, topic.Number) {
-		key := seenKey(topic.Number, bucket, m.UniqueID)
+	for _, bucket := range s.storedBuckets(tx) {
+		key := s.key(bucket, m.UniqueID)
 		if row, ok := tx.Get(Seen, key); ok && stored.ReadID(row) == id {
 			tx.DeleteFound(Seen, key)
 		}
 	}
-	tx.Delete(Aliases, stored.BodyKey(topic.Number, id))
+	tx.Delete(Aliases, stored.BodyKey(s.topic, id))
 	return nil
 }
 

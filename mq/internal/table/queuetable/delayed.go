@@ -244,12 +244,27 @@ func (r *dueRunner) deliverDelayed(at uint64, id stored.ID) error {
 type Cancel struct {
 	Topic string
 	IDs   []stored.ID
+	Queue string // replaces Topic for messages that were published straight to a queue
 }
 
 // Fields defines the stored encoding.
 func (p *Cancel) Fields(c *record.Codec) {
 	c.String(&p.Topic)
 	record.List(c, &p.IDs, record.Struct[stored.ID])
+	record.Tagged(c, 23, clusterversion.QueueDeduplication, &p.Queue, (*record.Codec).String)
+}
+
+// scope returns the topic or the queue that the messages must have been published to.
+func (p *Cancel) scope(tx *state.Tx) (dedupeScope, error) {
+	if p.Queue != "" {
+		return dedupeScopeOfQueue(tx, p.Queue)
+	}
+
+	topic, ok := topology.Of(tx).GetTopic(p.Topic)
+	if !ok {
+		return dedupeScope{}, topology.NotFound("topic", p.Topic)
+	}
+	return dedupeScopeOfTopic(&topic), nil
 }
 
 // checkCancelStep fails a cross-service transaction whose cancel step found no delayed message.
@@ -262,9 +277,9 @@ func checkCancelStep(cmd *command.Command, result []byte) error {
 }
 
 func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
-	topic, ok := topology.Of(tx).GetTopic(p.Topic)
-	if !ok {
-		return nil, topology.NotFound("topic", p.Topic)
+	scope, err := p.scope(tx)
+	if err != nil {
+		return nil, err
 	}
 
 	var moved BatchResult
@@ -273,7 +288,7 @@ func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !present || d.Number != topic.Number {
+		if !present || d.Number != scope.topic || d.Queue() != scope.queue {
 			continue
 		}
 
@@ -285,7 +300,7 @@ func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 			for _, group := range groups {
 				changed.get(tx, group).drop(tx, DropCancelled)
 			}
-			if err := forgetUniqueID(tx, &topic, id, d.Message); err != nil {
+			if err := scope.forgetUniqueID(tx, id, d.Message); err != nil {
 				return nil, err
 			}
 		}

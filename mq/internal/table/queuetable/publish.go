@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/zeebo/xxh3"
-
 	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -17,7 +15,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Publish is the payload of KindPublish and KindPrepare.
+// Publish is the payload of KindPublish, KindEnqueue and KindPrepare.
 type Publish struct {
 	Topic    string
 	Producer string // producer group
@@ -26,6 +24,7 @@ type Publish struct {
 	Messages [][]byte
 
 	firstPlace uint32
+	queue      string // the queue that ignores duplicates, in place of the topic
 }
 
 // Encode returns the command payload.
@@ -134,6 +133,7 @@ type publishPlan struct {
 	ids      map[string]stored.ID // unique ID → message of this publish; allocated on first use
 	result   Published
 	phase    phase
+	dedupe   dedupeScope
 	buckets  []uint64 // the buckets of Seen to search; nil until needed
 
 	streamLog *Log // the stream's totals including the messages planned so far; nil until needed
@@ -179,6 +179,12 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	}
 	if err := plan.checkNotInternal(); err != nil {
 		return nil, err
+	}
+
+	if p.queue != "" {
+		if plan.dedupe, err = dedupeScopeOfQueue(tx, p.queue); err != nil {
+			return nil, err
+		}
 	}
 
 	plan.phase = phase
@@ -250,7 +256,7 @@ func (b *publishBatch) newPlan(topic, producer string) (*publishPlan, error) {
 	if err := t.CheckProducer(topic, producer); err != nil {
 		return nil, err
 	}
-	return &publishPlan{publishBatch: b, topic: t, name: topic, result: Published{Revision: b.tx.Next()}}, nil
+	return &publishPlan{publishBatch: b, topic: t, name: topic, dedupe: dedupeScopeOfTopic(&t), result: Published{Revision: b.tx.Next()}}, nil
 }
 
 func (p *publishPlan) checkNotInternal() error {
@@ -552,18 +558,18 @@ func (p *publishPlan) evict(evictor *eviction) {
 	}
 }
 
-// findDuplicate returns the earlier message with m's unique ID within the topic's deduplication window,
+// findDuplicate returns the earlier message with m's unique ID within the deduplication window,
 // if any. Unique IDs are stored in one bucket per window, so that old ones can be deleted together.
 func (p *publishPlan) findDuplicate(m *stored.Message) (stored.ID, bool) {
-	window := p.topic.DedupeWindow
+	window := p.dedupe.window
 	if m.UniqueID == "" || window == 0 {
 		return stored.ID{}, false
 	}
 	if p.buckets == nil {
-		p.buckets = seenBuckets(p.tx, &p.topic, p.wall)
+		p.buckets = p.dedupe.liveBuckets(p.tx, p.wall)
 	}
 	for _, bucket := range p.buckets {
-		row, ok := p.tx.Get(Seen, seenKey(p.topic.Number, bucket, m.UniqueID))
+		row, ok := p.tx.Get(Seen, p.dedupe.key(bucket, m.UniqueID))
 		if !ok {
 			continue
 		}
@@ -582,21 +588,12 @@ func (p *publishPlan) findDuplicate(m *stored.Message) (stored.ID, bool) {
 
 // recordUniqueID adds m's unique ID to Seen, and schedules the deletion of its bucket.
 func (p *publishPlan) recordUniqueID(m *routedMessage) {
-	window := p.topic.DedupeWindow
+	window := p.dedupe.window
 	if m.message.UniqueID == "" || window == 0 {
 		return
 	}
 	row := binary.BigEndian.AppendUint64(m.id.Append(make([]byte, 0, stored.IdBytes+8)), p.wall)
-	p.tx.Put(Seen, seenKey(p.topic.Number, p.wall/window, m.message.UniqueID), row)
+	p.tx.Put(Seen, p.dedupe.key(p.wall/window, m.message.UniqueID), row)
 	end := (p.wall/window + 2) * window
-	p.tx.Put(Due, DueKey(end, dueSeen, seenPrefix(p.topic.Number, p.wall/window)), nil)
-}
-
-func seenPrefix(topic, bucket uint64) []byte {
-	return binary.BigEndian.AppendUint64(stored.TopicKey(topic), bucket)
-}
-
-func seenKey(topic, bucket uint64, id string) []byte {
-	hash := xxh3.HashString128(id).Bytes()
-	return append(seenPrefix(topic, bucket), hash[:]...)
+	p.tx.Put(Due, DueKey(end, dueSeen, p.dedupe.bucketPrefix(p.wall/window)), nil)
 }

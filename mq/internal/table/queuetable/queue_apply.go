@@ -29,8 +29,15 @@ func applySetQueueV2(tx *state.Tx, cmd *command.Command, p topology.SetQueueV2) 
 	}
 	changesLimits := queue.Limits != p.Limits
 
+	switch {
+	case !p.Change && p.DedupeWindow == 0:
+		p.DedupeWindow = queue.DedupeWindow
+	case p.DedupeWindow == topology.DefaultDedupeWindow: // the same definition as one without a window
+		p.DedupeWindow = 0
+	}
+
 	if exists {
-		isEqual := reflect.DeepEqual(queue.QueueSpec, p.Spec) && !changesLimits
+		isEqual := reflect.DeepEqual(queue.QueueSpec, p.Spec) && !changesLimits && queue.DedupeWindow == p.DedupeWindow
 		if err := topology.CheckChange("queue", p.Name, queue.Revision, isEqual, p.Change, p.IfRevision); err != nil {
 			return nil, err
 		}
@@ -48,6 +55,7 @@ func applySetQueueV2(tx *state.Tx, cmd *command.Command, p topology.SetQueueV2) 
 
 	queue.QueueSpec = p.Spec
 	queue.Limits = p.Limits
+	queue.DedupeWindow = p.DedupeWindow
 	queue.Touch(tx, cmd)
 	row := record.Encode(&queue)
 	tx.Put(topology.Queues, []byte(p.Name), row)

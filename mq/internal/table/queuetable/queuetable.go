@@ -72,7 +72,7 @@ const (
 	Delayed  state.TableID = 0x14b // revision, place → DelayedMessage
 	Prepared state.TableID = 0x14c // revision, place → PreparedMessage
 	Dead     state.TableID = 0x14d // group, revision, place → DeadLetter
-	Seen     state.TableID = 0x14e // topic, time / window, hash of the unique ID → revision, place, time
+	Seen     state.TableID = 0x14e // topic or queue (dedupeScope), time / window, hash of the unique ID → revision, place, time
 	Logs     state.TableID = 0x14f // topic → Log of its retained messages
 
 	// Since cluster version 2.
@@ -102,6 +102,7 @@ const (
 	KindRedrive command.Kind = 0x5016
 	KindPurge   command.Kind = 0x5017
 	KindSeek    command.Kind = 0x5018
+	KindEnqueue command.Kind = 0x501f // KindPublish with the deduplication of a queue
 	KindCome    command.Kind = 0x5020 // fires the timers that are due
 	KindSweep   command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
 	KindTrim    command.Kind = 0x5022 // deletes the rows of deleted groups and topics
@@ -186,6 +187,8 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Audited(KindRestoreQueue, KindRestore)
 
 	reg.Handle(KindPublish, "mq_publish", 1, applyPublish)
+	reg.Handle(KindEnqueue, "mq_enqueue", clusterversion.QueueDeduplication, applyEnqueue)
+	reg.Feature("an id or a delay in a publish straight to a queue", KindEnqueue)
 	reg.Handle(KindTake, "mq_take", 1, statetable.WithCommand(applyTake))
 	reg.Handle(KindSettle, "mq_settle", 1, statetable.WithCommand(applySettle))
 	reg.Handle(KindPrepare, "mq_prepare", 1, applyPrepare)
@@ -195,8 +198,9 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Feature("AMQP", KindTransfer)
 	reg.Handle(KindAcknowledge, "mq_acknowledge", clusterversion.LateAcknowledgements, statetable.WithCommand(applyAcknowledge))
 	reg.Unaudited("operations on individual messages are data traffic",
-		KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
+		KindPublish, KindEnqueue, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
 	state.Payload[Take](reg, KindTake)
+	state.Payload[Cancel](reg, KindCancel)
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 

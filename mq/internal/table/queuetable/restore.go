@@ -43,6 +43,7 @@ func (p *RestoreQueue) Fields(c *record.Codec) {
 	if c.Since(clusterversion.DeliveryLimits, p.Queue.IsThrottled()) {
 		p.Queue.ThrottleFields(c)
 	}
+	record.Tagged(c, 22, clusterversion.QueueDeduplication, &p.Queue.DedupeWindow, (*record.Codec).Uint)
 }
 
 func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]byte, error) {

@@ -20,6 +20,7 @@ func declareSpaceUse(reg *state.Registry) {
 
 	state.ClassifyDecoded(reg, KindCome, classifyTimers)
 	reg.Classify(KindPublish, classifyPublish)
+	reg.Classify(KindEnqueue, classifyPublish)
 	reg.Classify(KindPrepare, classifyPublish)
 	state.ClassifyDecoded(reg, KindTransfer, classifyTransfer)
 	state.ClassifyDecoded(reg, KindRestore, func(v *state.View, p *Restore) state.SpaceUse { return QueueSpaceUse(v, p.Queue) })

@@ -12,7 +12,7 @@ import (
 // Message is a message as its producer sent it.
 type Message struct {
 	Key      string // routing key, which bindings match
-	UniqueID string // deduplicates publishes within the topic's window
+	UniqueID string // deduplicates publishes within the window of the topic or queue
 	Reply    string // address for a reply
 	Priority uint8
 	TTL      uint64   // milliseconds; 0 selects the queue's TTL

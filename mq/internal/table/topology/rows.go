@@ -140,6 +140,10 @@ type Queue struct {
 
 	Limits DeliveryLimits
 	Paused bool // no group delivers, whatever its own Paused says
+
+	// DedupeWindow is in milliseconds, 0 for the default, or NoDedupeWindow. It is no part of QueueSpec, so that the
+	// declarations of AMQP and JetStream clients keep it.
+	DedupeWindow uint64
 }
 
 // QueueSpec is the user's definition of a queue. Durations are in milliseconds, and 0 means none.
@@ -204,6 +208,7 @@ func (q *Queue) Fields(c *record.Codec) {
 	if c.More(isThrottled) {
 		q.ThrottleFields(c)
 	}
+	record.Tagged(c, 20, clusterversion.QueueDeduplication, &q.DedupeWindow, (*record.Codec).Uint)
 }
 
 // RetryDelay returns the milliseconds between a failed attempt and the next one, which is also the
@@ -336,7 +341,8 @@ func (s *SetQueue) Fields(c *record.Codec) {
 // SetQueueV2 is the payload of KindSetQueueV2.
 type SetQueueV2 struct {
 	SetQueue
-	Limits DeliveryLimits
+	Limits       DeliveryLimits
+	DedupeWindow uint64 // as in Queue; 0 in a creation also matches a queue that has one
 }
 
 // Fields defines the stored encoding.
@@ -346,6 +352,7 @@ func (s *SetQueueV2) Fields(c *record.Codec) {
 	if c.Since(clusterversion.DeliveryLimits, !s.Limits.IsZero()) {
 		s.Limits.Fields(c)
 	}
+	record.Tagged(c, 21, clusterversion.QueueDeduplication, &s.DedupeWindow, (*record.Codec).Uint)
 }
 
 // SetGroup is the payload of KindSetGroup.

@@ -125,16 +125,22 @@ class MQ(Topology):
         body: object,
         *,
         headers: Mapping[str, str | Sequence[str]] | None = None,
+        id: str | None = None,
         priority: int | None = None,
         ttl: Duration | None = None,
+        delay: Duration | None = None,
         traceparent: str | None = None,
     ) -> str:
-        """Store a message straight in a queue, like AMQP's default exchange, and return its ID."""
-        message = NewMessage(body, headers=headers, priority=priority, ttl=ttl)
-        encoded = encode_message(message, traceparent)
-        del encoded["id"]  # only topics deduplicate; the idempotency key makes a retry safe
+        """Store a message straight in a queue, like AMQP's default exchange, and return its ID.
 
-        request = {"queue": queue, "messages": [encoded]}
+        The queue ignores a second message with the same `id`, which returns the ID of the first.
+        """
+        message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
+        encoded = encode_message(message, traceparent)
+        if not id:  # older servers reject an ID; the idempotency key makes a retry safe
+            del encoded["id"]
+
+        request = {"queue": queue, "messages": [encoded], "delay": duration(delay)}
         published = await self._transport.call("mq-enqueue", request)
         return str(published["ids"][0])
 

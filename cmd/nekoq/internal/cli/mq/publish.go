@@ -13,9 +13,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
-	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 func (a *app) mqPublish() *cobra.Command {
@@ -38,12 +36,13 @@ as from the default exchange of AMQP.`,
   nekoq mq pub orders --file order.json --key order.created --header content-type=application/json
   nekoq mq pub reminders 'call back' --delay 2h
   nekoq mq pub --queue hello 'Hello World!'
+  nekoq mq pub --queue mail 'welcome' --delay 2h --id welcome-17
   nekoq mq pub orders --lines < orders.ndjson`,
 	}
 	f := cmd.Flags()
 	f.StringVarP(&message.Key, "key", "k", "", "routing key that bindings match: dot-separated words")
 	f.StringArrayVarP(&headers, "header", "H", nil, "message header, as NAME=VALUE (repeatable)")
-	f.StringVar(&message.ID, "id", "", "message ID; a duplicate within the topic's dedupe window is ignored")
+	f.StringVar(&message.ID, "id", "", "message ID; a duplicate within the dedupe window of the topic or queue is ignored")
 	f.IntVar(&message.Priority, "priority", 0, "message priority, 0 to 9 (255 for an AMQP exchange or queue); higher is delivered first")
 	syntax.DurationFlag(f, &message.TTL, "ttl", "time after which the message expires")
 	f.StringVar(&message.ReplyTo, "reply-to", "", "destination for replies")
@@ -55,7 +54,15 @@ as from the default exchange of AMQP.`,
 	toQueue := f.Bool("queue", false, "publish straight to the queue of this name")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		publication.Topic = args[0]
+		switch {
+		case *toQueue && publication.Producer != "":
+			return errs.New(errs.InvalidArgument, "--producer needs a topic, and cannot be combined with --queue")
+		case *toQueue:
+			publication.Queue = args[0]
+		default:
+			publication.Topic = args[0]
+		}
+
 		if at != "" {
 			if publication.At, err = time.Parse(time.RFC3339, at); err != nil {
 				return errs.Invalid("--at", at, "a time such as 2026-12-24T18:00:00Z")
@@ -78,13 +85,13 @@ as from the default exchange of AMQP.`,
 		if !lines {
 			message.Data = content
 			publication.Messages = []client.NewMessage{message}
-			return a.publish(cmd, publication, *toQueue)
+			return a.publish(cmd, publication)
 		}
 		for line := range bytes.Lines(content) {
 			message.Data = bytes.TrimRight(line, "\r\n")
 			publication.Messages = append(publication.Messages, message)
 		}
-		return a.publish(cmd, publication, *toQueue)
+		return a.publish(cmd, publication)
 	}
 	return cmd
 }
@@ -94,17 +101,13 @@ const maxBatchMessages = 1000
 
 // publish sends the messages in batches, and prints the ID of a single message or the number of messages.
 // Earlier batches stay published if a later one fails.
-func (a *app) publish(cmd *cobra.Command, p client.Publication, toQueue bool) error {
-	if toQueue && (p.Producer != "" || p.Delay != 0 || !p.At.IsZero()) {
-		return errs.New(errs.InvalidArgument, "--producer, --delay and --at need a topic, and cannot be combined with --queue")
-	}
-
+func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		var total client.Published
 		for messages := range slices.Chunk(p.Messages, maxBatchMessages) {
 			batch := p
 			batch.Messages = messages
-			published, err := send(ctx, c.MQ(), batch, toQueue)
+			published, err := c.MQ().Send(ctx, batch)
 			if err != nil && len(total.IDs) > 0 {
 				return fmt.Errorf("after publishing %s: %w", output.Count(len(total.IDs), "message"), err)
 			}
@@ -121,7 +124,11 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication, toQueue bool) er
 			a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", p.Topic, output.Count(total.Unrouted, "message"), p.Topic)
 		}
 		if total.Duplicates > 0 && len(total.IDs) > 1 {
-			a.Notef("topic %s dropped %s: --id gives every line the same ID", p.Topic, output.Count(total.Duplicates, "duplicate"))
+			destination := "topic " + p.Topic
+			if p.Queue != "" {
+				destination = "queue " + p.Queue
+			}
+			a.Notef("%s dropped %s: --id gives every line the same ID", destination, output.Count(total.Duplicates, "duplicate"))
 		}
 		return a.Print(total, func(t *output.Table) {
 			if len(total.IDs) != 1 {
@@ -135,36 +142,4 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication, toQueue bool) er
 			t.Row(text)
 		})
 	})
-}
-
-// send publishes p. If toQueue is set, p.Topic names a queue.
-func send(ctx context.Context, mq client.MQ, p client.Publication, toQueue bool) (client.Published, error) {
-	if toQueue {
-		return mq.Enqueue(ctx, p.Topic, p.Messages...)
-	}
-	return mq.Send(ctx, p)
-}
-
-func (a *app) mqDelayed() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "delayed", Short: "List or cancel delayed messages", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(a.listDelayed),
-	}
-	cmd.AddCommand(&cobra.Command{
-		Use: "list [TOPIC]", Short: "List delayed messages", Args: cobra.MaximumNArgs(1),
-		RunE: a.RunWithClient(a.listDelayed),
-	}, &cobra.Command{
-		Use: "cancel TOPIC ID", Short: "Cancel a delayed message", Args: cobra.ExactArgs(2),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			err := c.MQ().Cancel(ctx, args[0], args[1])
-			return a.PrintResponse(err, mqapi.Moved{Messages: 1}, func(t *output.Table) { t.Row("cancelled " + args[1]) })
-		}),
-	})
-	a.CompleteSubcommands(cmd, a.topicNames)
-	return cmd
-}
-
-func (a *app) listDelayed(ctx context.Context, c *client.Client, args []string) error {
-	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{VirtualHost: a.vhost, Page: operation.Page{Limit: 100}, Topic: strings.Join(args, "")})
-	return a.printMessages(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
 }

@@ -3,6 +3,7 @@ package mq
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
@@ -11,21 +12,50 @@ import (
 	"nekoq/services/alerts"
 	alertsapi "nekoq/services/alerts/api"
 	"nekoq/services/auth"
+	"nekoq/services/state"
 )
 
 // Conditions returns the queue conditions that alert rules can use.
 func (s *Service) Conditions() []alerts.Condition {
 	return []alerts.Condition{
-		s.queueCondition(alertsapi.Backlog, "Waiting messages", func(largest uint64, c queuetable.Count) uint64 {
-			return max(largest, c.Messages-c.Held)
-		}),
-		s.queueCondition(alertsapi.DeadLetters, "Dead letters", func(sum uint64, c queuetable.Count) uint64 { return sum + c.Dead }),
+		s.queueCondition(alertsapi.Backlog, measureBacklog),
+		s.queueCondition(alertsapi.DeadLetters, measureDeadLetters),
+		s.queueCondition(alertsapi.OldestMessage, s.measureOldestMessage),
 	}
 }
 
-// queueCondition returns a condition that compares one value per queue with the rule's threshold. add
-// folds the counters of each consumer group into that value.
-func (s *Service) queueCondition(on, label string, add func(value uint64, c queuetable.Count) uint64) alerts.Condition {
+// queueMeasure returns the value of a queue that a rule compares with its threshold, and a sentence about it.
+type queueMeasure func(view *state.View, queue string) (value float64, text string)
+
+func measureBacklog(view *state.View, queue string) (float64, string) {
+	var largest uint64
+	for g := range topology.Read(view).EachGroup(queue) {
+		count := queuetable.ReadCount(view, g.Number)
+		largest = max(largest, count.Messages-count.Held)
+	}
+	return float64(largest), fmt.Sprintf("Waiting messages in queue %s: %d", queue, largest)
+}
+
+func measureDeadLetters(view *state.View, queue string) (float64, string) {
+	var sum uint64
+	for g := range topology.Read(view).EachGroup(queue) {
+		sum += queuetable.ReadCount(view, g.Number).Dead
+	}
+	return float64(sum), fmt.Sprintf("Dead letters in queue %s: %d", queue, sum)
+}
+
+func (s *Service) measureOldestMessage(view *state.View, queue string) (float64, string) {
+	var age time.Duration
+	for g := range topology.Read(view).EachGroup(queue) {
+		if due, ok := queuetable.OldestDue(view, g.Number); ok {
+			age = max(age, s.clock.Now().Sub(fromUnixMillis(due)))
+		}
+	}
+	return age.Seconds(), fmt.Sprintf("Age of the oldest message in queue %s: %s", queue, age.Round(time.Second))
+}
+
+// queueCondition returns a condition that compares one value per queue with the rule's threshold.
+func (s *Service) queueCondition(on string, measure queueMeasure) alerts.Condition {
 	needs := func(rule *alertsapi.Rule) []auth.Demand {
 		return api.GetQueue.Needs(&api.GetQueueRequest{Queue: rule.Target})
 	}
@@ -46,13 +76,8 @@ func (s *Service) queueCondition(on, label string, add func(value uint64, c queu
 				return true
 			}
 
-			var value uint64
-			for _, g := range topo.GroupsOf(queue) {
-				value = add(value, queuetable.ReadCount(view, g.Number))
-			}
-			reading.Targets = append(reading.Targets, alerts.Measurement{
-				Target: queue, Value: float64(value), Holds: float64(value) > rule.Above, Text: fmt.Sprintf("%s in queue %s: %d", label, queue, value),
-			})
+			value, text := measure(view, queue)
+			reading.Targets = append(reading.Targets, alerts.Measurement{Target: queue, Value: value, Holds: value > rule.Above, Text: text})
 			return true
 		})
 		return reading, nil

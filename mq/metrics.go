@@ -55,7 +55,7 @@ func counter(name, help string, value func(*queuetable.Count) uint64) groupMetri
 }
 
 var (
-	oldestDesc    = newGroupDesc("oldest_seconds", "Age of the oldest stored message.")
+	oldestDesc    = newGroupDesc("oldest_seconds", "Time since the publish of the oldest message that is ready or unacknowledged.")
 	consumersDesc = newGroupDesc("consumers", "Consumers on the nodes that respond.")
 	pausedDesc    = newGroupDesc("paused", "1 if the consumer group or its queue is paused.")
 	limitedDesc   = newGroupDesc("limited", "1 if ready messages wait for the rate or the max_unacked of the queue.")

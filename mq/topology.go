@@ -416,6 +416,9 @@ func describeGroup(view *state.View, g *topology.NamedGroup, now time.Time) *api
 	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {
 		group.Oldest = new(fromUnixMillis(oldest))
 	}
+	if due, ok := queuetable.OldestDue(view, g.Number); ok {
+		group.OldestDue = new(fromUnixMillis(due))
+	}
 	group.Drops = describeDrops(&count.Drops)
 	return group
 }

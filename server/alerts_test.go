@@ -34,6 +34,50 @@ import (
 
 var firedAndResolved = []string{api.Firing, api.Resolved}
 
+func TestAlertOnTheOldestMessage(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startAlertSite(t)
+		s.declare("alerts")
+		enqueue := func(queue string, delay time.Duration) {
+			insist(s, &mq.SetQueue, &mq.SetQueueRequest{Queue: queue, AckWait: operation.Duration(time.Hour)})
+			insist(s, &mq.Enqueue, &mq.EnqueueRequest{Queue: queue, Delay: operation.Duration(delay), Messages: []mq.NewMessage{{}}})
+		}
+		take := func(queue string) []string {
+			return []string{insist(s, &mq.Take, &mq.TakeRequest{Queue: queue}).Messages[0].Receipt}
+		}
+		firing := func() (queues []string) {
+			for _, alert := range insist(s, &api.List, &operation.Empty{}).Alerts {
+				if alert.State == api.Firing && alert.Target != "alerts" {
+					queues = append(queues, alert.Target)
+				}
+			}
+			return queues
+		}
+		s.set("old", api.Rule{On: api.OldestMessage, Above: 120, Topic: "alerts"})
+
+		// The first message is published earlier than the second, but is due later.
+		enqueue("behind-delayed", 2*time.Minute)
+		for _, queue := range []string{"behind-delayed", "idle", "paused", "hung", "dead"} {
+			enqueue(queue, 0)
+		}
+		enqueue("delayed", 2*time.Minute)
+		insist(s, &mq.PauseQueue, &mq.PauseQueueRequest{Queue: "paused"})
+		hung := take("hung")
+		insist(s, &mq.Settle, &mq.SettleRequest{Queue: "dead", Action: mq.Reject, Receipts: take("dead")})
+
+		time.Sleep(3 * time.Minute)
+		require.ElementsMatch(t, []string{"behind-delayed", "idle", "paused", "hung"}, firing())
+		group := insist(s, &mq.GetQueue, &mq.GetQueueRequest{Queue: "delayed"}).Groups[0]
+		require.WithinDuration(t, group.Oldest.Add(2*time.Minute), *group.OldestDue, time.Second)
+
+		// The time as a dead letter does not count after a redrive.
+		insist(s, &mq.Redrive, &mq.RedriveRequest{Queue: "dead"})
+		insist(s, &mq.Settle, &mq.SettleRequest{Queue: "hung", Action: mq.Ack, Receipts: hung})
+		time.Sleep(110 * time.Second)
+		require.ElementsMatch(t, []string{"behind-delayed", "idle", "paused", "delayed"}, firing())
+	})
+}
+
 func TestAlertsOnQueues(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s, hook := startAlertSite(t), newAlertHook(t, false)

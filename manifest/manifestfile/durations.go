@@ -14,8 +14,8 @@ import (
 	"nekoq/warehouse/config/format"
 )
 
-// Requests have some durations as numbers: those of a policy in milliseconds, and the threshold of a latency
-// alert in seconds. A file writes them like all others.
+// Requests have some durations as numbers: those of a policy in milliseconds, and the threshold of an alert
+// on a latency or an age in seconds. A file writes them like all others.
 
 // policyFields names the field that has the keys of a policy, by list.
 var policyFields = map[string]string{"policies": "definition", "queues": "settings"}
@@ -26,8 +26,8 @@ func (f *Files) filterOf(list string) bind.Filter {
 		switch {
 		case v.Path == policyFields[list] && v.Node.Kind == format.Map:
 			return f.readPolicyDurations(v)
-		case list == "alerts" && v.Path == "above" && isLatencyAlert(v.Struct):
-			return f.readLatency(v), nil
+		case list == "alerts" && v.Path == "above" && hasThresholdInSeconds(v.Struct):
+			return f.readThreshold(v), nil
 		}
 		return f.values.Filter(v)
 	}
@@ -55,13 +55,13 @@ func (f *Files) readPolicyDurations(keys bind.Value) (*format.Node, error) {
 	return converted, nil
 }
 
-func isLatencyAlert(item *format.Node) bool {
+func hasThresholdInSeconds(item *format.Node) bool {
 	on := bind.Lookup(item, "on")
-	return on != nil && on.Text == "p99"
+	return on != nil && (on.Text == "p99" || on.Text == "oldest_message")
 }
 
-// readLatency returns the threshold of a latency alert in seconds, or as it is if it is no duration.
-func (f *Files) readLatency(v bind.Value) *format.Node {
+// readThreshold returns the threshold of an alert in seconds, or as it is if it is no duration.
+func (f *Files) readThreshold(v bind.Value) *format.Node {
 	f.values.NoteBareSeconds(v)
 
 	d, err := operation.ParseDuration(v.Node.Text)
@@ -86,7 +86,7 @@ func writeDurations(list string, item *format.Node) {
 		}
 	}
 
-	if n := item.Get("above"); n != nil && list == "alerts" && isLatencyAlert(item) {
+	if n := item.Get("above"); n != nil && list == "alerts" && hasThresholdInSeconds(item) {
 		d, err := operation.ParseDuration(n.Text)
 		seconds, _ := strconv.ParseFloat(n.Text, 64)
 		if err == nil && float64(d)/1e9 == seconds { // a fraction of a nanosecond stays a number

@@ -29,6 +29,7 @@ const conditions = () => ({
 	p99: {name: t`p99 latency`, target: t`Service`, unit: 'ms', scale: 1000, ofSpans: true},
 	backlog: {name: t`Queue backlog`, target: t`Queue`, unit: t`messages`},
 	dead_letters: {name: t`Dead letters`, target: t`Queue`, unit: t`messages`},
+	oldest_message: {name: t`Oldest message`, target: t`Queue`, unit: 's'},
 	pipeline_failed: {name: t`Failed pipeline`, target: t`Pipeline`},
 	pipeline_stalled: {name: t`Stalled pipeline`, target: t`Pipeline`},
 	host_offline: {name: t`Offline host`, target: t`Host`},

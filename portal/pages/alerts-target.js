@@ -14,7 +14,7 @@ export function targetLink({on, target = ''}) {
 	const app = `/portal/hosts/apps/${target.split('/').map(segmentOf).join('/')}`; // AREA/NAME
 
 	return {
-		backlog: queue, dead_letters: `${queue}?show=dead`,
+		backlog: queue, oldest_message: queue, dead_letters: `${queue}?show=dead`,
 		error_rate: service, p99: service,
 		pipeline_failed: pipeline, pipeline_stalled: pipeline,
 		host_offline: host, disk: host,

@@ -75,7 +75,7 @@ function Groups({path, queue, chosen, reload}) {
 		[t`Consumers`, (g) => consumersCell({groups: [g]}), 'num'],
 		[t`Ready`, (g) => num(g.waiting), 'num'], [t`Unacknowledged`, (g) => num(g.held), 'num'], [t`Delayed`, (g) => num(g.delayed), 'num'],
 		[t`Prepared`, (g) => num(g.prepared), 'num'], [t`Dead letters`, (g) => num(g.dead), 'num'], [t`Dropped`, (g) => num(g.dropped), 'num'],
-		[t`Acknowledged`, (g) => num(g.acked), 'num'], [t`Size`, (g) => bytes(g.bytes), 'num'], [t`Oldest message`, (g) => g.oldest ? html`<${When} at=${g.oldest} />` : '–'],
+		[t`Acknowledged`, (g) => num(g.acked), 'num'], [t`Size`, (g) => bytes(g.bytes), 'num'], [t`Oldest message`, (g) => g.oldest_due ? html`<${When} at=${g.oldest_due} />` : '–'],
 		['', (g) => g.name && html`<button data-writes class="bare" onClick=${() => pause(g)}>${g.paused ? t`Resume` : t`Pause`}</button>`, 'num']]} /></section>`;
 }
 

@@ -64,8 +64,8 @@ function Queues({url}) {
 		{name: 'dead', head: t`Dead letters`, value: (q) => sum(q, 'dead'), num: true,
 			cell: (q) => sum(q, 'dead') ? html`<a href="${base}/queues/${segmentOf(q.name)}?${deadGroup(q)}show=dead"><${Badge} is="bad">${num(sum(q, 'dead'))}<//></a>` : num(0)},
 		{name: 'size', head: t`Size`, value: (q) => sum(q, 'bytes'), cell: (q) => bytes(sum(q, 'bytes')), num: true},
-		{name: 'oldest', head: t`Oldest message`, value: (q) => q.groups.map((g) => g.oldest).filter(Boolean).sort()[0] ?? '',
-			cell: (q) => { const [first] = q.groups.map((g) => g.oldest).filter(Boolean).sort(); return first ? html`<${When} at=${first} />` : '–'; }},
+		{name: 'oldest', head: t`Oldest message`, value: (q) => q.groups.map((g) => g.oldest_due).filter(Boolean).sort()[0] ?? '',
+			cell: (q) => { const [first] = q.groups.map((g) => g.oldest_due).filter(Boolean).sort(); return first ? html`<${When} at=${first} />` : '–'; }},
 		{name: 'groups', head: t`Consumer groups`, value: (q) => q.groups.map((g) => g.name).filter(Boolean).join(', ')},
 	];
 	return html`<${List} url=${url} path=${inHost('/v1/mq/queues?activity=true')} field="queues" of="messages" every=${5000} columns=${columns} idOf=${(q) => q.name}

@@ -135,6 +135,7 @@ var symptoms = map[string][2]string{
 	api.P99:             {"a service responds too slowly", "%d services respond too slowly"},
 	api.Backlog:         {"a queue has too large a backlog", "%d queues have too large a backlog"},
 	api.DeadLetters:     {"a queue has dead letters", "%d queues have dead letters"},
+	api.OldestMessage:   {"a queue has a message that is too old", "%d queues have messages that are too old"},
 	api.PipelineFailed:  {"a pipeline has failed", "%d pipelines have failed"},
 	api.PipelineStalled: {"a pipeline is stalled", "%d pipelines are stalled"},
 	api.HostOffline:     {"a host is offline", "%d hosts are offline"},

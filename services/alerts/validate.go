@@ -34,6 +34,7 @@ type threshold struct {
 var (
 	fraction = &threshold{func(v float64) bool { return v >= 0 && v < 1 }, "a fraction from 0 to less than 1, such as 0.05 for 5%"}
 	seconds  = &threshold{func(v float64) bool { return v > 0 && v <= 86400 }, "seconds, more than 0 and up to 86400"}
+	age      = &threshold{func(v float64) bool { return v > 0 && v <= 30*86400 }, "seconds, more than 0 and up to 2592000 (30 days)"}
 	messages = &threshold{
 		func(v float64) bool { return v >= 0 && v <= 1e15 && v == float64(int64(v)) },
 		"a whole number of messages, 0 or more",
@@ -53,6 +54,7 @@ var conditionSpecs = map[string]struct {
 	api.P99:             {service: "traces", above: seconds, usesSpans: true},
 	api.Backlog:         {service: "mq", above: messages},
 	api.DeadLetters:     {service: "mq", above: messages},
+	api.OldestMessage:   {service: "mq", above: age, since: clusterversion.QueueAgeAlerts},
 	api.PipelineFailed:  {service: "pipelines"},
 	api.PipelineStalled: {service: "pipelines", since: clusterversion.MoreAlertConditions},
 	api.HostOffline:     {service: "hosts"},

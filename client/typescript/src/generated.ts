@@ -359,7 +359,7 @@ export interface AlertList {
 }
 
 export interface AlertsRule {
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99 and oldest_message, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 and oldest_message require it. A manifest file may give them a duration such as 500ms or 10m. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -374,7 +374,7 @@ export interface AlertsRule {
   /** Fail if the rule already exists. */
   new?: boolean;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "oldest_message" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
@@ -396,7 +396,7 @@ export interface AlertsRule {
 }
 
 export interface AlertsRuleSetBody {
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99 and oldest_message, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 and oldest_message require it. A manifest file may give them a duration such as 500ms or 10m. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -405,7 +405,7 @@ export interface AlertsRuleSetBody {
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "oldest_message" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
@@ -4608,6 +4608,8 @@ export interface MqGroup {
   name: string;
   /** Publish time of the oldest message in the group. */
   oldest?: string;
+  /** Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Unacknowledged messages count, and dead letters do not. */
+  oldest_due?: string;
   /** Whether the group is paused: it accumulates messages but delivers none. */
   paused?: boolean;
   /** Prepared messages that the group will receive if they are committed. */
@@ -8531,7 +8533,7 @@ export interface AlertsRuleSetInput {
   new?: boolean;
   /** Apply only if the rule is at this revision. 0 requires that there is none. */
   if_revision?: number;
-  /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms. */
+  /** Threshold: a fraction for error_rate and disk, seconds for p99 and oldest_message, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 and oldest_message require it. A manifest file may give them a duration such as 500ms or 10m. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
   blocked?: string;
@@ -8540,7 +8542,7 @@ export interface AlertsRuleSetInput {
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
   /** Condition to watch. */
-  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
+  on: "error_rate" | "p99" | "backlog" | "dead_letters" | "oldest_message" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
   operation?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */

@@ -103,7 +103,7 @@ func TestFormats(t *testing.T) {
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
-		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */))
+		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -292,5 +292,14 @@ func enqueueSamples() []formats.Command {
 		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{
 			Name: "once again", Groups: map[string]bool{topology.DefaultGroup: false}, Queue: topology.Queue{DedupeWindow: topology.NoDedupeWindow},
 		})},
+	}
+}
+
+// dueSamples include a row of Messages that was delayed.
+func dueSamples() []formats.Command {
+	publish := queuetable.Publish{After: 1, Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "single"})}}
+	return []formats.Command{
+		{Kind: queuetable.KindEnqueue, Payload: publish.Encode()},
+		{Kind: queuetable.KindCome, Payload: record.Encode(&queuetable.FireTimers{Now: 1 << 50})},
 	}
 }

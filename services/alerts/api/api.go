@@ -60,6 +60,7 @@ const (
 	P99             = "p99"
 	Backlog         = "backlog"
 	DeadLetters     = "dead_letters"
+	OldestMessage   = "oldest_message"
 	PipelineFailed  = "pipeline_failed"
 	PipelineStalled = "pipeline_stalled"
 	HostOffline     = "host_offline"
@@ -86,10 +87,10 @@ type Ref struct {
 // Rule defines a condition to watch and the destination of its notifications.
 type Rule struct {
 	Ref
-	On         string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,pipeline_failed,pipeline_stalled,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
+	On         string             `json:"on" enum:"error_rate,p99,backlog,dead_letters,oldest_message,pipeline_failed,pipeline_stalled,host_offline,disk,crash_loop,rollback,backup_failed" doc:"Condition to watch."`
 	Target     string             `json:"target,omitempty" maxBytes:"512" doc:"Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert."`
 	Operation  string             `json:"operation,omitempty" maxBytes:"256" doc:"For error_rate and p99: the operation to watch. Defaults to the service's requests."`
-	Above      float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. A manifest file may give p99 a duration such as 500ms."`
+	Above      float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99 and oldest_message, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 and oldest_message require it. A manifest file may give them a duration such as 500ms or 10m."`
 	Window     operation.Duration `json:"window,omitempty" doc:"For error_rate and p99: the period that is evaluated, 1m to 24h. Defaults to 5m."`
 	For        operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s."`
 	URL        string             `json:"url,omitempty" maxBytes:"2048" secret:"true" doc:"URL that receives each notification as a JSON POST request."`

@@ -64,6 +64,7 @@ type Entry struct {
 	Message []byte    // the inline message, encoded by EncodeMessage
 
 	DataBytes uint64 // size of the message's Data if countsDataBytes, otherwise 0
+	Due       uint64 // Unix milliseconds at which a delay, a redrive or a replay put it into the group; otherwise 0
 }
 
 const (
@@ -71,6 +72,7 @@ const (
 	entryOrdered
 	entryExternalBody
 	entryDataBytes
+	entryDue
 )
 
 // maxEncodedSize returns the buffer capacity to reserve for append.
@@ -90,6 +92,9 @@ func (e *Entry) append(b []byte) []byte {
 	if e.DataBytes != 0 {
 		flags |= entryDataBytes
 	}
+	if e.Due != 0 {
+		flags |= entryDue
+	}
 
 	b = record.AppendUints(append(b, flags), e.Time)
 	if e.Expires != 0 {
@@ -100,6 +105,9 @@ func (e *Entry) append(b []byte) []byte {
 	}
 	if e.DataBytes != 0 {
 		b = record.AppendUints(b, e.DataBytes)
+	}
+	if e.Due != 0 {
+		b = record.AppendUints(b, e.Due)
 	}
 	b = record.AppendBytes(b, e.Topic)
 	if e.Body != 0 {
@@ -117,7 +125,7 @@ func DecodeEntry(b []byte) (e Entry, err error) {
 func (e *Entry) decode(b []byte) error {
 	*e = Entry{Topic: e.Topic}
 	r := record.NewReader(b)
-	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody | entryDataBytes)
+	flags := r.Flags(entryExpires | entryOrdered | entryExternalBody | entryDataBytes | entryDue)
 	e.Time = r.Uint()
 	if flags&entryExpires != 0 {
 		e.Expires = r.Uint()
@@ -129,6 +137,9 @@ func (e *Entry) decode(b []byte) error {
 	}
 	if flags&entryDataBytes != 0 {
 		e.DataBytes = r.Uint()
+	}
+	if flags&entryDue != 0 {
+		e.Due = r.Uint()
 	}
 
 	e.Topic = r.StringLike(e.Topic)

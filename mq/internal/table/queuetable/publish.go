@@ -522,6 +522,9 @@ func (p *publishPlan) putBody(m *routedMessage, ref Ref) {
 func putEntry(tx *state.Tx, to target, count *Count, at slot, entry *Entry, m *stored.Message, wall uint64) {
 	entry.Expires = 0
 	entry.DataBytes = 0
+	if wall > entry.Time && tx.AtLeastVersion(clusterversion.QueueAgeAlerts) {
+		entry.Due = wall
+	}
 	if countsDataBytes(tx, to.queue) {
 		entry.DataBytes = uint64(len(m.Data))
 		count.DataBytes += entry.DataBytes

@@ -136,7 +136,7 @@ func describeCondition(r *api.Rule) string {
 	switch r.On {
 	case api.ErrorRate, api.Disk:
 		text += fmt.Sprintf(" > %.6g%%", 100*r.Above)
-	case api.P99:
+	case api.P99, api.OldestMessage:
 		text += " > " + time.Duration(r.Above*float64(time.Second)).Round(time.Microsecond).String()
 	case api.Backlog, api.DeadLetters:
 		text += fmt.Sprintf(" > %.0f", r.Above)

@@ -28,6 +28,7 @@ var conditionFlags = []conditionFlag{
 	{"p99", api.P99, "service", parseSeconds, "fire when a service's 99th percentile of latency exceeds this `DURATION`, such as 500ms"},
 	{"backlog", api.Backlog, "queue", parseCount, "fire when more than `N` messages wait in a queue"},
 	{"dead-letters", api.DeadLetters, "queue", parseCount, "fire when a queue has dead letters; with =`N`, more than N"},
+	{"oldest-message", api.OldestMessage, "queue", parseSeconds, "fire when a message has been due for longer than this `DURATION` without being acknowledged, such as 10m"},
 	{"pipeline-failed", api.PipelineFailed, "pipeline", nil, "fire when a pipeline has failed"},
 	{"pipeline-stalled", api.PipelineStalled, "pipeline", nil, "fire when a pipeline has had no runtime or has waited for 5m, or --for"},
 	{"host-offline", api.HostOffline, "host", nil, "fire when a host is offline, unless it is in maintenance mode"},

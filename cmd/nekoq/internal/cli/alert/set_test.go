@@ -24,6 +24,7 @@ func TestConditionFlags(t *testing.T) {
 		"--p99 500ms":                    "p99 > 500ms",
 		"--queue mail --backlog 1000":    "backlog > 1000",
 		"--dead-letters":                 "dead_letters > 0",
+		"--oldest-message 10m":           "oldest_message > 10m0s",
 		"--dead-letters=7":               "dead_letters > 7",
 		"--pipeline p --pipeline-failed": "pipeline_failed",
 		"--backup-failed":                "backup_failed",

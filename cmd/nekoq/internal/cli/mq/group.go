@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -69,8 +70,8 @@ func showGroups(t *output.Table, queues []client.Queue) {
 	for i := range queues {
 		for _, g := range queues[i].Groups {
 			oldest := ""
-			if g.Oldest != nil {
-				oldest = g.Oldest.Format(time.RFC3339)
+			if since := cmp.Or(g.OldestDue, g.Oldest); since != nil { // an older server has no OldestDue
+				oldest = since.Format(time.RFC3339)
 			}
 			t.Row(withActivity([]client.QueueGroup{g},
 				queues[i].Name, g.Name, g.Waiting, g.Held, g.Delayed, g.Prepared, g.Dead, oldest, g.Acked, describeState(g))...)

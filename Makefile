@@ -13,7 +13,7 @@ export GOTOOLCHAIN := $(shell GO='$(GO)' GOTOOLCHAIN='$(GOTOOLCHAIN)' deploy/too
 # binary log, not its rows, and only tests use the others.
 UNOPTIMISED := github.com/pingcap/tidb/pkg/parser \
 	github.com/chromedp/... github.com/evanw/esbuild/... github.com/hashicorp/consul/api github.com/twmb/franz-go/pkg/kfake \
-	$(addprefix nekoq/test/,amqp binary coordination etcd hosts install manual migrate mqtt pipelines recovery sdk simulation traces workloads)
+	$(addprefix nekoq/test/,amqp binary client coordination etcd hosts install manual migrate mqtt pipelines recovery sdk simulation traces workloads)
 
 # All targets use the same flags, so they share one build cache, also with other clones (-trimpath). Builds are
 # quicker without gin's MessagePack codec and without debug information, and the race detector would spend

@@ -4,44 +4,36 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"net"
 	"time"
 
 	"nekoq/client"
 	numgenapi "nekoq/numgen/api"
 	schedulingapi "nekoq/scheduling/api"
 	"nekoq/services/errs"
-	"nekoq/services/localswitch"
 )
 
-// startLocalSwitch starts an empty NekoQ in this process, and returns its client.
-func startLocalSwitch(ctx context.Context) (c *client.Client, stop func()) {
-	sw, err := localswitch.Start(ctx, localswitch.Options{})
+// connect creates a client as ExampleNew does. TestExamples in test/client runs these examples against a server,
+// and compares their output with the comments that begin with "Prints:".
+func connect() *client.Client {
+	cfg, err := client.ConfigFromEnv()
 	if err != nil {
 		log.Fatal(err)
 	}
-	return sw.Client(), func() {
-		if err := sw.Stop(ctx); err != nil {
-			log.Fatal(err)
-		}
+	c, err := client.New(cfg)
+	if err != nil {
+		log.Fatal(err)
 	}
+	return c
 }
 
-// A program creates one client and shares it. The server of this example runs in the same process,
-// as does the one behind startLocalSwitch in the other examples.
+// A program creates one client and shares it. The function connect of the other examples does the same.
 func ExampleNew() {
 	ctx := context.Background()
-	sw, err := localswitch.Start(ctx, localswitch.Options{})
+	cfg, err := client.ConfigFromEnv()
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer sw.Stop(ctx)
-
-	c, err := client.New(client.Config{
-		Endpoints: []string{"127.0.0.1:9313"},
-		// Omit Dialer to connect to the endpoints over TCP.
-		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return sw.App().Dial(ctx) },
-	})
+	c, err := client.New(cfg)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -51,14 +43,14 @@ func ExampleNew() {
 		log.Fatal(err)
 	}
 	fmt.Println("connected")
-	// Output: connected
+	// Prints: connected
 }
 
 // Every error has a code. Test the code, since the message may change between releases.
 func Example_errors() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	_, err := c.KV().Get(ctx, "missing")
 	if errs.Has(err, errs.NotFound) {
@@ -68,7 +60,7 @@ func Example_errors() {
 	_, err = c.KV().Put(ctx, "", []byte("a value without a key"))
 	fmt.Println("code:", errs.CodeOf(err))
 	fmt.Println("retryable:", errs.From(err).Retryable())
-	// Output:
+	// Prints:
 	// no such key
 	// code: invalid_argument
 	// retryable: false
@@ -76,8 +68,8 @@ func Example_errors() {
 
 func ExampleKV() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	written, err := c.KV().Put(ctx, "billing/db", []byte("db1"))
 	if err != nil {
@@ -94,13 +86,13 @@ func ExampleKV() {
 		log.Fatal(err)
 	}
 	fmt.Printf("%s, version %d\n", got.Value, got.Version)
-	// Output: db2, version 2
+	// Prints: db2, version 2
 }
 
 func ExampleKV_Watch() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	watch, err := c.KV().Watch(ctx, "billing/")
 	if err != nil {
@@ -122,14 +114,14 @@ func ExampleKV_Watch() {
 			fmt.Printf("%s = %s\n", e.KV.Key, e.KV.Value)
 		}
 	}
-	// Output: billing/db = db1
+	// Prints: billing/db = db1
 }
 
 // A transaction writes both keys if its condition holds, and neither otherwise.
 func ExampleKV_Txn() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	for _, guest := range []string{"ann", "bob"} {
 		result, err := c.KV().Txn().
@@ -141,15 +133,15 @@ func ExampleKV_Txn() {
 		}
 		fmt.Println(guest, "has the seat:", result.Succeeded)
 	}
-	// Output:
+	// Prints:
 	// ann has the seat: true
 	// bob has the seat: false
 }
 
 func ExampleLocks_Acquire() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	// If this program dies, its session expires after 10 seconds and releases the lock.
 	session, err := c.Leases().Session(ctx, 10*time.Second)
@@ -173,7 +165,7 @@ func ExampleLocks_Acquire() {
 	}
 	_, err = c.KV().Put(ctx, "schema", []byte("v3"), fenced)
 	fmt.Println("after the release:", errs.CodeOf(err))
-	// Output:
+	// Prints:
 	// while held: <nil>
 	// after the release: stale_token
 }
@@ -181,8 +173,8 @@ func ExampleLocks_Acquire() {
 // A sequence counts without gaps. A generator that was not created first issues time-based IDs.
 func ExampleNumgen_IDs() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	if _, err := c.Numgen().Create(ctx, numgenapi.CreateRequest{Name: "invoices", Kind: "sequence"}); err != nil {
 		log.Fatal(err)
@@ -193,14 +185,14 @@ func ExampleNumgen_IDs() {
 		log.Fatal(err)
 	}
 	fmt.Println(ids)
-	// Output: [1 2 3]
+	// Prints: [1 2 3]
 }
 
 // A provider registers an instance, and a consumer finds it by the name of the service.
 func ExampleNaming() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	// The client sends heartbeats until the registration is closed.
 	registered, err := c.Naming().Register(ctx, client.Registration{
@@ -219,14 +211,14 @@ func ExampleNaming() {
 	for _, instance := range found.Instances {
 		fmt.Println(instance.Addresses[0], instance.Port)
 	}
-	// Output: 192.0.2.7 8080
+	// Prints: 192.0.2.7 8080
 }
 
 // A program reads its configuration at the start, and is notified of each new version.
 func ExampleConf_Subscribe() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	changes := make(chan *client.ConfSet, 1)
 	listener, err := c.Conf().Subscribe(ctx, client.ConfSubscription{
@@ -247,7 +239,7 @@ func ExampleConf_Subscribe() {
 		log.Fatal(err)
 	}
 	fmt.Println("published:", (<-changes).Text("currency", "USD"))
-	// Output:
+	// Prints:
 	// default: USD
 	// published: EUR
 }
@@ -255,8 +247,8 @@ func ExampleConf_Subscribe() {
 // A producer publishes to a topic, and a binding routes the message to the consumer's queue.
 func ExampleMQ() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	mq := c.MQ()
 	if _, err := mq.CreateTopic(ctx, "orders", client.TopicSpec{}); err != nil {
@@ -287,14 +279,14 @@ func ExampleMQ() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Output: order.created: two apples
+	// Prints: order.created: two apples
 }
 
 // A worker executes the runs of the jobs that target its queue.
 func ExampleJobs_Work() {
 	ctx := context.Background()
-	c, stop := startLocalSwitch(ctx)
-	defer stop()
+	c := connect()
+	defer c.Close()
 
 	job := client.JobSpec{Target: client.JobTarget{Worker: &schedulingapi.WorkerTarget{Queue: "reports"}}}
 	if _, err := c.Jobs().Set(ctx, "default", "sales", job); err != nil {
@@ -319,5 +311,5 @@ func ExampleJobs_Work() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Output: report for Monday
+	// Prints: report for Monday
 }

@@ -15,8 +15,8 @@ import (
 // wholeNodeSuites are the packages whose tests link a whole node.
 var wholeNodeSuites = []string{
 	"cmd/nekoq/internal/cli", "mq/amqp", "mq/broker", "mq/mqtt", "portal", "server",
-	"test/binary", "test/coordination", "test/etcd", "test/simulation", "test/workloads",
-	"client", "services/localswitch", // An example must be in the package that it documents.
+	"test/binary", "test/client", "test/coordination", "test/etcd", "test/simulation", "test/workloads",
+	"services/localswitch", // An example must be in the package that it documents.
 }
 
 func TestFewSuitesLinkAWholeNode(t *testing.T) {
@@ -123,5 +123,37 @@ func TestDeadlineCheckCatches(t *testing.T) {
 		file, err := parser.ParseFile(token.NewFileSet(), "p.go", "package p\n"+helper+"\nfunc TestX() {\n"+body+"\n}\n", 0)
 		require.NoError(t, err)
 		require.Len(t, realDeadlines(file.Decls), want, body)
+	}
+}
+
+// go mod tidy follows the tests of every package that a program imports, directly or not.
+func TestTestsOfTheClientAddNoServerToGoSum(t *testing.T) {
+	all := map[string]Package{}
+	for _, p := range listAll(t) {
+		all[p.ImportPath] = p
+	}
+
+	linked := map[string]bool{}
+	addImports(all, linked, Module+"client", Module+"client/balance")
+	require.Contains(t, linked, Module+"services/wire")
+
+	for pkg := range linked {
+		tested := map[string]bool{}
+		addImports(all, tested, slices.Concat(all[pkg].TestImports, all[pkg].XTestImports)...)
+
+		// Every service imports the state machine, and with it modules that the client does not need.
+		if tested[Module+"services/state"] {
+			t.Errorf("the tests of %s import the server, whose modules would be in the go.sum of the client's users: move them to test/client", pkg)
+		}
+	}
+}
+
+// addImports adds the given packages to found, and all that they import.
+func addImports(all map[string]Package, found map[string]bool, paths ...string) {
+	for _, path := range paths {
+		if !found[path] {
+			found[path] = true
+			addImports(all, found, all[path].Imports...)
+		}
 	}
 }

@@ -26,7 +26,7 @@ var (
 		"./services/watch", "./services/lease", "./services/lifecycle", "./services/doors", "./services/operation",
 	}
 
-	serverPackages    = []string{"./server/...", "./cmd/...", "./client/...", "./test/coordination", "./test/etcd"}
+	serverPackages    = []string{"./server/...", "./cmd/...", "./client/...", "./test/client", "./test/coordination", "./test/etcd"}
 	messagingPackages = []string{"./mq/...", "./test/workloads", "./test/simulation"}
 
 	// sequentialPackages are appliers and parsers. They start no goroutines, and the tests of their services

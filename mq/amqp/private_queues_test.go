@@ -53,6 +53,9 @@ func (b *broker) permittedOperations(token, queue string) (names []string) {
 
 	for _, op := range b.App.Operations() {
 		req := op.NewRequest()
+		if _, isPublish := req.(*api.PublishRequest); isPublish {
+			continue // its Queue exists only in the Go SDK
+		}
 		field := reflect.ValueOf(req).Elem().FieldByName("Queue")
 		if !strings.HasPrefix(op.Name, "mq.") || !field.IsValid() || op.Partial {
 			continue

@@ -1,5 +1,7 @@
 """Topics, queues, jobs and transactions across services."""
 
+from collections.abc import Callable
+
 import pytest
 from support import eventually, make_queue, queue_counts
 
@@ -34,11 +36,12 @@ def test_life_cycle(client: nekoq.Client, name: str) -> None:
 
     client.jobs.set(name, target={"worker": {"queue": name}}, schedule={"cron": "0 6 * * *"})
     assert client.jobs.get(name)["schedule"]["cron"] == "0 6 * * *"
-    for delete, get in [
+    calls: list[tuple[Callable[[str], object], Callable[[str], object]]] = [
         (mq.delete_topic, mq.get_topic),
         (mq.delete_queue, mq.get_queue),
         (client.jobs.delete, client.jobs.get),
-    ]:
+    ]
+    for delete, get in calls:
         delete(name)
         with pytest.raises(nekoq.NotFoundError):
             get(name)

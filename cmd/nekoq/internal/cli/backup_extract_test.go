@@ -14,6 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	mq "nekoq/mq/api"
 	"nekoq/server"
+	"nekoq/services/operation"
 	"nekoq/services/seal"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -36,7 +37,7 @@ func TestBackupExtract(t *testing.T) {
 
 		time.Sleep(15 * time.Second) // for the first full backup
 		says(0, "", "kv", "put", "app/a", "old")
-		_, err := client.Call(t.Context(), c.Client(), &mq.SetQueue, &mq.SetQueueRequest{Queue: "q"})
+		_, err := client.Call(t.Context(), c.Client(), &mq.SetQueue, &mq.SetQueueRequest{Queue: "q", DedupeWindow: operation.Duration(time.Hour)})
 		require.NoError(t, err)
 		_, err = client.Call(t.Context(), c.Client(), &mq.Enqueue, &mq.EnqueueRequest{Queue: "q", Messages: make([]mq.NewMessage, 2)})
 		require.NoError(t, err)
@@ -65,5 +66,6 @@ func TestBackupExtract(t *testing.T) {
 
 		hint := regexp.MustCompile(`--before-revision \d+`).FindString(extract(0, "2 messages", moment, "--queue=q").errOut)
 		extract(0, "create 0, overwrite 0, unchanged 4", append(strings.Fields(hint), "--queue=q")...)
+		says(0, "1h0m0s", "mq", "queues", "get", "q")
 	})
 }

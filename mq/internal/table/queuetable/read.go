@@ -24,7 +24,7 @@ type QueuedMessage struct {
 // at the key from, or at the first message if from is nil.
 func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte, msg QueuedMessage) bool) (err error) {
 	prefix := stored.GroupPrefix(group)
-	if from == nil {
+	if bytes.Compare(from, prefix) < 0 { // a client can choose from, and must not reach the groups before its own
 		from = prefix
 	}
 
@@ -71,7 +71,8 @@ func ScanUnacknowledged(r state.Reader, group uint64, limit int, fn func(stored.
 	return limit < 0, err
 }
 
-// maxSearchedHolds limits the work of ReceiptsOfTakes, which all consumers of a node that has died need at once.
+// maxSearchedHolds limits the holds that one read examines. All consumers of a node that has died need
+// ReceiptsOfTakes at once.
 const maxSearchedHolds = 20_000
 
 // ReceiptsOfTakes returns the receipts of the unsettled messages that a holder got from its takes first to last.

@@ -274,8 +274,7 @@ func (m MQ) Redrive(ctx context.Context, r RedriveMessages) (uint64, error) {
 	return moved.Messages, err
 }
 
-// Purge deletes the messages of a consumer group, except those that are delivered and unacknowledged. It
-// returns the number deleted.
+// Purge deletes the ready, retrying and blocked messages of a consumer group, and returns their number.
 func (m MQ) Purge(ctx context.Context, queue, group string) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Purge, &api.PurgeRequest{Queue: queue, Group: group}))
 	return moved.Messages, err

@@ -52,7 +52,7 @@ func withProgress(err error, done uint64, verb, remedy string) error {
 	return replica.Partial(err, "%d messages were %s (%s)", done, verb, remedy)
 }
 
-// Purge deletes the messages of a group that are not in flight.
+// Purge deletes the ready, retrying and blocked messages of a group.
 func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved, error) {
 	return s.submitInBatches(ctx, queuetable.KindPurge, "deleted", func(uint64) record.Fields {
 		return &queuetable.Purge{Queue: req.Queue, Group: req.Group}

@@ -20,8 +20,8 @@ const othersLabel = "(others)"
 // groupMetrics lists the metrics of each consumer group. They come from the replicated state, so only the
 // leader exports them, which keeps a sum over all nodes correct.
 var groupMetrics = []groupMetric{
-	gauge("waiting", "Messages ready for delivery.", func(c *queuetable.Count) uint64 { return c.Messages - c.Held }),
-	gauge("held", "Unacknowledged messages.", func(c *queuetable.Count) uint64 { return c.Held }),
+	gauge("waiting", "Ready and blocked messages.", func(c *queuetable.Count) uint64 { return c.Messages - c.Held }),
+	gauge("held", "Running and retrying messages.", func(c *queuetable.Count) uint64 { return c.Held }),
 	gauge("delayed", "Delayed messages that are not due yet.", func(c *queuetable.Count) uint64 { return c.Delayed }),
 	gauge("dead", "Dead letters.", func(c *queuetable.Count) uint64 { return c.Dead }),
 	gauge("dead_bytes", "Size of the dead letters that count towards dead_max_bytes.", func(c *queuetable.Count) uint64 { return c.DeadBytes }),
@@ -61,6 +61,8 @@ var (
 	limitedDesc   = newGroupDesc("limited", "1 if ready messages wait for the rate or the max_unacked of the queue.")
 	unroutedDesc  = prometheus.NewDesc("nekoq_mq_unrouted_total", "Messages that were not routed to any queue.", []string{"topic"}, nil)
 
+	messagesDesc = prometheus.NewDesc("nekoq_mq_messages",
+		"Messages in each state: ready, running, retrying, blocked, delayed or dead.", []string{"queue", "group", "state"}, nil)
 	droppedByReasonDesc = prometheus.NewDesc("nekoq_mq_dropped_by_reason_total",
 		"Dropped messages and dead letters, for each reason that has occurred.", []string{"queue", "group", "reason"}, nil)
 )
@@ -82,6 +84,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- pausedDesc
 	ch <- limitedDesc
 	ch <- unroutedDesc
+	ch <- messagesDesc
 	ch <- droppedByReasonDesc
 }
 
@@ -115,25 +118,42 @@ type groupSeries struct {
 	consumers int
 	paused    int // groups
 	limited   int // groups
+	states    map[string]uint64
 	dropped   [queuetable.DropReasonCount]uint64
+}
+
+func newGroupSeries() *groupSeries {
+	series := &groupSeries{counters: make([]uint64, len(groupMetrics)), states: map[string]uint64{}}
+	series.addStates(queuetable.StateCounts{}, &queuetable.Count{}) // a state without messages has a series too
+	return series
+}
+
+func (s *groupSeries) addStates(queued queuetable.StateCounts, count *queuetable.Count) {
+	s.states[api.StateReady] += queued.Ready
+	s.states[api.StateRunning] += queued.Running
+	s.states[api.StateRetrying] += queued.Retrying
+	s.states[api.StateBlocked] += queued.Blocked
+	s.states[api.StateDelayed] += count.Delayed
+	s.states[api.StateDead] += count.Dead
 }
 
 // collectGroups exports the first maxSeries groups in name order individually, and the rest together.
 func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, consumers map[uint64]int, maxSeries int) {
-	seen, all := 0, map[groupKey]*groupSeries{{queue: othersLabel}: {counters: make([]uint64, len(groupMetrics))}}
+	seen, all := 0, map[groupKey]*groupSeries{{queue: othersLabel}: newGroupSeries()}
 	for g := range topology.Read(view).AscendGroups {
 		key := groupKey{g.Queue, g.Name}
 		if seen++; seen > maxSeries || g.Queue == othersLabel {
 			key = groupKey{queue: othersLabel}
 		}
 		if all[key] == nil {
-			all[key] = &groupSeries{counters: make([]uint64, len(groupMetrics))}
+			all[key] = newGroupSeries()
 		}
 
 		series, count := all[key], queuetable.ReadCount(view, g.Number)
 		for i, metric := range groupMetrics {
 			series.counters[i] += metric.value(&count)
 		}
+		series.addStates(queuetable.CountStates(view, g.Number), &count)
 		for reason, dropped := range count.Drops.ByReason {
 			series.dropped[reason] += dropped
 		}
@@ -159,6 +179,9 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		ch <- prometheus.MustNewConstMetric(pausedDesc, prometheus.GaugeValue, float64(series.paused), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(limitedDesc, prometheus.GaugeValue, float64(series.limited), key.queue, key.group)
 
+		for name, messages := range series.states {
+			ch <- prometheus.MustNewConstMetric(messagesDesc, prometheus.GaugeValue, float64(messages), key.queue, key.group, name)
+		}
 		for reason := range queuetable.DropReasonCount {
 			if dropped := series.dropped[reason]; dropped > 0 || key.queue == othersLabel {
 				ch <- prometheus.MustNewConstMetric(droppedByReasonDesc, prometheus.CounterValue, float64(dropped), key.queue, key.group, reason.String())

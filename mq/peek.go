@@ -71,10 +71,8 @@ func (s *Service) CountWaiting(queue, group string) uint64 {
 	return count.Messages - min(count.Held, count.Messages)
 }
 
-// maxScannedPerPage limits the messages that one page of a search examines.
-const maxScannedPerPage = 20_000
-
-// Peek lists the messages of a group in delivery order, without receiving them.
+// Peek lists the messages of a group without receiving them: the queued ones in delivery order, and then the
+// delayed ones and the dead letters in publish order.
 func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageList, error) {
 	view, err := s.view(ctx, req.Stale)
 	if err != nil {
@@ -87,48 +85,75 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 		return nil, err
 	}
 
-	list := &api.MessageList{Messages: []api.Message{}}
-	scanned := 0
-	scanErr := queuetable.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w queuetable.QueuedMessage) bool {
-		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
-			list.GoOnAt(bytes.Clone(key))
-			return false
-		}
-		scanned++
-		if req.Held != nil && *req.Held != w.Held {
-			return true
-		}
-		var message *api.Message
-		if message, err = toAPIQueuedMessage(&w); err != nil {
-			return false
-		}
-		if matchesQuery(req.Query, message) {
-			message.Properties = propertiesJSON(w.Message)
-			list.Messages = append(list.Messages, *message)
-		}
-		return true
-	})
-	if err := cmp.Or(scanErr, err); err != nil {
-		return list, err
+	page := messagePage{req: req, view: view, group: group.Number, list: &api.MessageList{Messages: []api.Message{}}}
+	if err := page.fill(); err != nil {
+		return nil, err
 	}
-	return list, view.Cut()
+	return page.list, view.Cut()
 }
 
-// toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.
-func toAPIQueuedMessage(w *queuetable.QueuedMessage) (*api.Message, error) {
+var stateNames = []string{
+	queuetable.Ready:    api.StateReady,
+	queuetable.Running:  api.StateRunning,
+	queuetable.Retrying: api.StateRetrying,
+	queuetable.Blocked:  api.StateBlocked,
+}
+
+// toAPIQueuedMessage is toAPIMessage plus the status, the delivery history and the current hold.
+func toAPIQueuedMessage(w *queuetable.QueuedMessage, status queuetable.MessageStatus) (*api.Message, error) {
 	message, err := toAPIMessage(w.ID, &w.Entry, w.Message)
-	if err != nil || w.Hold == nil {
-		return message, err
+	if err != nil {
+		return nil, err
 	}
-	message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.History)
-	if !w.Held {
-		return message, nil
+
+	message.State = stateNames[status.State]
+	message.Since = fromUnixMillis(status.Since)
+	message.LastError = displayReason(status.LastError)
+	if status.State == queuetable.Blocked {
+		message.BlockedBy = formatID(status.BlockedBy)
 	}
-	message.Holder = &api.Holder{
-		Member:  w.Hold.Member,
-		Since:   fromUnixMillis(w.Hold.Since),
-		Left:    operation.Duration(record.Duration(w.Left)),
-		Resting: w.Hold.Requeued,
+
+	if w.Hold != nil {
+		message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.History)
+	}
+	if w.Held {
+		message.Holder = &api.Holder{
+			Member:  w.Hold.Member,
+			Since:   fromUnixMillis(w.Hold.Since),
+			Left:    operation.Duration(record.Duration(w.Left)),
+			Resting: w.Hold.Requeued,
+		}
+	}
+	return message, nil
+}
+
+func toAPIDelayedMessage(view *state.View, id stored.ID, d *queuetable.DelayedMessage) (*api.Message, error) {
+	message, err := toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Time}, d.Message)
+	if err != nil {
+		return nil, err
+	}
+
+	message.State = api.StateDelayed
+	message.Since = message.Published
+	message.Due = new(fromUnixMillis(d.DueAt(view)))
+	return message, nil
+}
+
+func toAPIDeadLetter(id stored.ID, d *queuetable.DeadLetter) (*api.Message, error) {
+	message, err := toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Sent}, d.Message)
+	if err != nil {
+		return nil, err
+	}
+
+	message.State = api.StateDead
+	message.Since = fromUnixMillis(d.Time)
+	message.Attempt = d.Attempts
+	message.Past = toAPIAttempts(d.History)
+	message.Death = &api.Death{Reason: displayReason(d.Reason), Time: message.Since}
+
+	message.LastError = message.Death.Reason
+	if len(message.Past) > 0 {
+		message.LastError = message.Past[len(message.Past)-1].Reason
 	}
 	return message, nil
 }
@@ -148,7 +173,7 @@ func matchesQuery(query string, m *api.Message) bool {
 	}
 
 	var buf strings.Builder
-	buf.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n")
+	buf.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n" + m.LastError + "\n")
 	for _, h := range m.Headers {
 		buf.WriteString(h.Name + ": " + h.Value + "\n")
 	}
@@ -168,46 +193,9 @@ func matchesQuery(query string, m *api.Message) bool {
 
 // ListDead lists the dead letters of a group in publish order.
 func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, req.Stale)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	view.Until(ctx)
-	group, err := findGroup(view, req.Queue, req.Group)
-	if err != nil {
-		return nil, err
-	}
-	from, err := cursorID(req.Cursor())
-	if err != nil {
-		return nil, err
-	}
-
-	list := &api.MessageList{Messages: []api.Message{}}
-	scanned := 0
-	scanErr := queuetable.ScanDead(view, group.Number, from, func(id stored.ID, d queuetable.DeadLetter) bool {
-		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
-			list.GoOnAt([]byte(formatID(id)))
-			return false
-		}
-		scanned++
-		var message *api.Message
-		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
-			return false
-		}
-		message.Attempt = d.Attempts
-		message.Past = toAPIAttempts(d.History)
-		message.Death = &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
-		if matchesQuery(req.Query, message) {
-			message.Properties = propertiesJSON(d.Message)
-			list.Messages = append(list.Messages, *message)
-		}
-		return true
+	return s.Peek(ctx, &api.PeekRequest{
+		Page: req.Page, Queue: req.Queue, Group: req.Group, Query: req.Query, Stale: req.Stale, State: api.StateDead,
 	})
-	if err := cmp.Or(scanErr, err); err != nil {
-		return list, err
-	}
-	return list, view.Cut()
 }
 
 func cursorID(cursor []byte) (stored.ID, error) {
@@ -249,10 +237,9 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 			return true
 		}
 		var message *api.Message
-		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
+		if message, err = toAPIDelayedMessage(view, id, &d); err != nil {
 			return false
 		}
-		message.Due = new(fromUnixMillis(d.DueAt(view)))
 		list.Messages = append(list.Messages, *message)
 		return true
 	})

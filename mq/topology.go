@@ -402,12 +402,14 @@ func describeQueue(view *state.View, name string, q *topology.Queue, now time.Ti
 }
 
 func describeGroup(view *state.View, g *topology.NamedGroup, now time.Time) *api.Group {
-	count := queuetable.ReadCount(view, g.Number)
+	count := queuetable.StoredCount(view, g.Number)
+	states := queuetable.CountStates(view, g.Number)
 	group := &api.Group{
 		Queue: g.Queue, Name: g.Name, Paused: g.Paused, Changed: toAPIChanged(&g.Stamp),
 		WaitReason: waitReasonOf(view, g.Number, now),
 		Counts: api.Counts{
-			Waiting: count.Messages - count.Held, Held: count.Held, Bytes: count.Bytes, Delayed: count.Delayed, Dead: count.Dead,
+			Ready: states.Ready, Running: states.Running, Retrying: states.Retrying, Blocked: states.Blocked,
+			Waiting: states.Ready + states.Blocked, Held: states.Running + states.Retrying, Bytes: count.Bytes, Delayed: count.Delayed, Dead: count.Dead,
 			Published: count.Published, Delivered: count.Taken, Acked: count.Acked, Expired: count.Expired, Dropped: count.Dropped,
 			Prepared: count.Prepared, PreparedBytes: count.PreparedBytes, DeadBytes: count.DeadBytes, DeadDropped: count.DeadDropped, Forwarded: count.Forwarded,
 			RetriedBytes: count.RetriedBytes,

@@ -231,9 +231,9 @@ func (g *Group) IsPaused() bool { return g.Paused || g.WaitReason == WaitQueuePa
 
 // Counts holds the message counters of a consumer group.
 type Counts struct {
-	Waiting   uint64     `json:"waiting" doc:"Messages ready for delivery or redelivery."`
-	Held      uint64     `json:"held" doc:"Unacknowledged messages, including those that wait out a retry delay."`
-	Bytes     uint64     `json:"bytes" doc:"Size of the ready, unacknowledged and delayed messages, in bytes."`
+	Waiting   uint64     `json:"waiting" doc:"Sum of ready and blocked."`
+	Held      uint64     `json:"held" doc:"Sum of running and retrying."`
+	Bytes     uint64     `json:"bytes" doc:"Size of all messages except dead letters, in bytes."`
 	Delayed   uint64     `json:"delayed,omitempty" doc:"Delayed messages that are not due yet."`
 	Dead      uint64     `json:"dead,omitempty" doc:"Number of dead letters."`
 	Published uint64     `json:"published" doc:"Total messages routed to the group, including replays."`
@@ -249,6 +249,11 @@ type Counts struct {
 	DeadDropped   uint64 `json:"dead_dropped,omitempty" doc:"Dead letters dropped because of a limit or their retention period. Included in dropped."`
 	Forwarded     uint64 `json:"forwarded,omitempty" doc:"Total dead letters that a dead-letter exchange has passed on."`
 	RetriedBytes  uint64 `json:"retried_bytes,omitempty" doc:"Size of the dead letters whose forwarding is being retried. Not included in dead_bytes."`
+
+	Ready    uint64 `json:"ready" doc:"Messages that wait for a consumer."`
+	Running  uint64 `json:"running" doc:"Messages that a consumer has received and not yet acknowledged."`
+	Retrying uint64 `json:"retrying" doc:"Messages that have failed, and wait for their next delivery."`
+	Blocked  uint64 `json:"blocked" doc:"Messages that wait for a running or retrying message with the same ordering key. In a backlog of over 5,000 messages, some may count as ready."`
 }
 
 // SetQueueRequest creates or updates a queue.

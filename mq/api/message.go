@@ -208,12 +208,30 @@ type Message struct {
 	Producer  string             `json:"producer,omitempty" doc:"Producer group of a prepared message."`
 	Content
 
+	State     string    `json:"state,omitempty" enum:"ready,running,retrying,blocked,delayed,dead" doc:"In lists of a queue's messages and dead letters: the state of the message in its consumer group."`
+	Since     time.Time `json:"since,omitzero" doc:"Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer."`
+	BlockedBy string    `json:"blocked_by,omitempty" doc:"For a blocked message: the ID of the running or retrying message that has the same ordering key."`
+	LastError string    `json:"last_error,omitempty" doc:"Reason why the latest failed delivery has failed."`
+
 	Properties json.RawMessage `json:"properties,omitempty" doc:"In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP."`
 
 	// AMQPProperties has the encoded properties of a received message that was published over AMQP. Pipelines pass
 	// them on. Only the client port carries them.
 	AMQPProperties []byte `json:"-"`
 }
+
+// The values of Message.State. A message has exactly one of them in each consumer group.
+const (
+	StateReady    = "ready"    // it waits for a consumer
+	StateRunning  = "running"  // a consumer has it
+	StateRetrying = "retrying" // a delivery has failed, and it waits for the back-off
+	StateBlocked  = "blocked"  // it waits for another message with the same ordering key
+	StateDelayed  = "delayed"  // it was published with a delay, and is not due yet
+	StateDead     = "dead"     // it is a dead letter
+)
+
+// AllStates, as PeekRequest.State, selects the messages of every state.
+const AllStates = "all"
 
 // Holder describes the consumer that has received a message and not yet acknowledged it.
 type Holder struct {
@@ -271,9 +289,12 @@ type PeekRequest struct {
 	operation.Page
 	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their key, headers or body."`
-	Held  *bool  `json:"held,omitempty" doc:"If true, return only unacknowledged messages; if false, only the others."`
+	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their IDs, key, headers, body or last error."`
+	Held  *bool  `json:"held,omitempty" doc:"If true, return only running and retrying messages; if false, only the others."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+
+	State string `json:"state,omitempty" enum:"ready,running,retrying,blocked,delayed,dead,all" doc:"Return only messages in this state, or those of all states. By default, delayed messages and dead letters are left out, unless id is set."`
+	ID    string `json:"id,omitempty" maxBytes:"64" doc:"Return only the message with this ID, such as 1234-0. To find a deduplication ID, use q."`
 }
 
 // MessageList is a page of messages.
@@ -282,7 +303,35 @@ type MessageList struct {
 	operation.Next
 }
 
-// PurgeRequest deletes the messages of a consumer group, except unacknowledged ones.
+// RetryRequest delivers messages now.
+type RetryRequest struct {
+	Queue string   `json:"queue" maxBytes:"521" doc:"Name of the queue."`
+	Group string   `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
+	IDs   []string `json:"ids" maxCount:"1000" maxBytes:"64" doc:"IDs of the messages, from 1 to 1,000."`
+}
+
+// RejectRequest makes messages dead letters.
+type RejectRequest struct {
+	Queue  string   `json:"queue" maxBytes:"521" doc:"Name of the queue."`
+	Group  string   `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
+	IDs    []string `json:"ids" maxCount:"1000" maxBytes:"64" doc:"IDs of the messages, from 1 to 1,000."`
+	Reason string   `json:"reason,omitempty" maxBytes:"256" doc:"Reason to record in the dead letters."`
+}
+
+// SettledByID is the response to a [RetryRequest] or [RejectRequest].
+type SettledByID struct {
+	Messages uint64           `json:"messages" doc:"Number of messages that are now ready, for a retry, or dead letters, for a rejection."`
+	Skipped  []SkippedMessage `json:"skipped,omitempty" doc:"The other messages."`
+}
+
+// SkippedMessage is a message that could not be retried or rejected.
+type SkippedMessage struct {
+	ID     string `json:"id" doc:"ID of the message."`
+	Code   string `json:"code" doc:"Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it."`
+	Detail string `json:"detail" doc:"Explanation for people."`
+}
+
+// PurgeRequest deletes the ready, retrying and blocked messages of a consumer group.
 type PurgeRequest struct {
 	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`

@@ -63,7 +63,7 @@ var (
 	}
 	ListQueues = operation.Call[ListQueuesRequest, QueueList]{
 		Name: "mq.queue_list", Method: 0x0506, Route: "GET " + route + "/queues", Summary: "List queues",
-		Text: "Includes each consumer group's counts of ready, unacknowledged and delayed messages and dead letters.", Partial: true,
+		Text: "Includes the number of messages in each state, for each consumer group.", Partial: true,
 		Needs: func(r *ListQueuesRequest) []auth.Demand {
 			return []auth.Demand{{Action: auth.Read, Resource: queueResource("").StartingWith(vhost.Prefix(r.VirtualHost) + r.Prefix)}}
 		},
@@ -143,10 +143,8 @@ var (
 	}
 	Take = operation.Call[TakeRequest, Taken]{
 		Name: "mq.take", Method: 0x0511, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/take", Summary: "Receive messages",
-		Text: "Waits up to wait for the first message. Acknowledge each message by its receipt within ack_wait, or it is redelivered.",
-		Needs: func(r *TakeRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queueResource(r.Queue)}, {Action: auth.Write, Resource: queueResource(r.Queue)}}
-		},
+		Text:  "Waits up to wait for the first message. Acknowledge each message by its receipt within ack_wait, or it is redelivered.",
+		Needs: func(r *TakeRequest) []auth.Demand { return toConsume(r.Queue) },
 	}
 	Next = operation.Call[TakeRequest, Taken]{
 		Name: "mq.next", Method: 0x0522, Effect: operation.Repeat,
@@ -165,13 +163,27 @@ var (
 	}
 	Peek = operation.Call[PeekRequest, MessageList]{
 		Name: "mq.peek", Method: 0x0513, Route: "GET " + route + "/queues/{queue}/messages", Summary: "Browse the messages of a queue",
-		Text:  "Does not consume the messages. Unacknowledged messages show their consumer and remaining time.",
+		Text:  "Does not consume the messages. Each has its state, the time at which that began, and its last error.",
 		Needs: func(r *PeekRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
+	}
+	RetryByID = operation.Call[RetryRequest, SettledByID]{
+		Name: "mq.retry", Method: 0x052e, Effect: operation.Write,
+		Route: "POST " + route + "/queues/{queue}/messages/retry", Summary: "Deliver messages now",
+		Text: "Makes retrying messages, delayed messages and dead letters ready. Other consumer groups are not affected. " +
+			"Running and blocked messages are skipped and reported; a request with a single ID fails instead.",
+		Needs: func(r *RetryRequest) []auth.Demand { return toConsume(r.Queue) },
+	}
+	RejectByID = operation.Call[RejectRequest, SettledByID]{
+		Name: "mq.reject", Method: 0x052d, Effect: operation.Write,
+		Route: "POST " + route + "/queues/{queue}/messages/reject", Summary: "Make messages dead letters",
+		Text: "A queue with dead_letters set to drop deletes them. Other consumer groups are not affected. " +
+			"Running messages are skipped and reported; a request with a single ID fails instead.",
+		Needs: func(r *RejectRequest) []auth.Demand { return toConsume(r.Queue) },
 	}
 	Purge = operation.Call[PurgeRequest, Moved]{
 		Name: "mq.purge", Method: 0x0514, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/purge", Summary: "Purge a consumer group",
-		Text:  "Deletes the group's messages, except unacknowledged ones.",
+		Text:  "Deletes the group's ready, retrying and blocked messages. Running messages, delayed messages and dead letters stay.",
 		Needs: func(r *PurgeRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	Seek = operation.Call[SeekRequest, Moved]{
@@ -241,10 +253,8 @@ var (
 	}
 	Subscribe = operation.Stream[SubscribeRequest, Taken]{
 		Name: "mq.subscribe", Method: 0x0520, Route: "GET " + route + "/queues/{queue}/subscription", Summary: "Subscribe to a queue",
-		Text: "Streams messages as they arrive. At most prefetch messages are unacknowledged at a time.",
-		Needs: func(r *SubscribeRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queueResource(r.Queue)}, {Action: auth.Write, Resource: queueResource(r.Queue)}}
-		},
+		Text:  "Streams messages as they arrive. At most prefetch messages are unacknowledged at a time.",
+		Needs: func(r *SubscribeRequest) []auth.Demand { return toConsume(r.Queue) },
 	}
 )
 
@@ -260,6 +270,12 @@ func onTopic(a auth.Action, name string) []auth.Demand {
 // onQueue returns the permission required for an action on a queue.
 func onQueue(a auth.Action, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: queueResource(name)}}
+}
+
+// toConsume returns the permissions required to receive a queue's messages, or to act on them by their IDs. Write
+// alone is not enough: every producer has it, and an ID can be guessed.
+func toConsume(queue string) []auth.Demand {
+	return []auth.Demand{{Action: auth.Read, Resource: queueResource(queue)}, {Action: auth.Write, Resource: queueResource(queue)}}
 }
 
 // adminAndDelete returns the permissions required by an administrative operation that deletes messages.

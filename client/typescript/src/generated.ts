@@ -4582,7 +4582,9 @@ export interface MqGroup {
   activity?: Activity;
   /** Author of the last change, as listener:principal. */
   actor?: string;
-  /** Size of the ready, unacknowledged and delayed messages, in bytes. */
+  /** Messages that wait for a running or retrying message with the same ordering key. In a backlog of over 5,000 messages, some may count as ready. */
+  blocked: number;
+  /** Size of all messages except dead letters, in bytes. */
   bytes: number;
   /** Number of dead letters. */
   dead?: number;
@@ -4602,7 +4604,7 @@ export interface MqGroup {
   expired?: number;
   /** Total dead letters that a dead-letter exchange has passed on. */
   forwarded?: number;
-  /** Unacknowledged messages, including those that wait out a retry delay. */
+  /** Sum of running and retrying. */
   held: number;
   /** Name of the consumer group. */
   name: string;
@@ -4620,15 +4622,21 @@ export interface MqGroup {
   published: number;
   /** Name of the queue. */
   queue?: string;
+  /** Messages that wait for a consumer. */
+  ready: number;
   /** Size of the dead letters whose forwarding is being retried. Not included in dead_bytes. */
   retried_bytes?: number;
+  /** Messages that have failed, and wait for their next delivery. */
+  retrying: number;
   /** Store revision of the last change. */
   revision?: number;
+  /** Messages that a consumer has received and not yet acknowledged. */
+  running: number;
   /** Time of the last change. */
   updated?: string;
   /** Why the group delivers nothing at this moment: a pause, or a limit of the queue that ready messages wait for. Empty if neither applies. */
   wait_reason?: "queue_paused" | "group_paused" | "max_unacked" | "rate";
-  /** Messages ready for delivery or redelivery. */
+  /** Sum of ready and blocked. */
   waiting: number;
 }
 
@@ -4644,6 +4652,8 @@ export interface MqMessage {
   asked?: number;
   /** Delivery attempt number, starting at 1. */
   attempt?: number;
+  /** For a blocked message: the ID of the running or retrying message that has the same ordering key. */
+  blocked_by?: string;
   /** Message body in base64, if it is not valid UTF-8. */
   data?: string;
   /** Reason and time at which the message became a dead letter. */
@@ -4660,6 +4670,8 @@ export interface MqMessage {
   id: string;
   /** Routing key. */
   key?: string;
+  /** Reason why the latest failed delivery has failed. */
+  last_error?: string;
   /** Ordering key, in a topic with order_by. The consumer must process messages with the same value one at a time. */
   order?: string;
   /** Earlier failed delivery attempts. */
@@ -4676,6 +4688,10 @@ export interface MqMessage {
   receipt?: string;
   /** Subject to send the reply to. */
   reply_to?: string;
+  /** Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer. */
+  since?: string;
+  /** In lists of a queue's messages and dead letters: the state of the message in its consumer group. */
+  state?: "ready" | "running" | "retrying" | "blocked" | "delayed" | "dead";
   /** Message body, if it is valid UTF-8. */
   text?: string;
   /** Name of the topic. Empty if the message was published straight to a queue. */
@@ -4769,6 +4785,22 @@ export interface MqRedriveBody {
   message?: NewMessage;
   /** Maximum messages per second. 0 means no limit. */
   rate?: number;
+}
+
+export interface MqRejectBody {
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** IDs of the messages, from 1 to 1,000. */
+  ids: string[];
+  /** Reason to record in the dead letters. */
+  reason?: string;
+}
+
+export interface MqRetryBody {
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** IDs of the messages, from 1 to 1,000. */
+  ids: string[];
 }
 
 export interface MqSeekBody {
@@ -7210,6 +7242,13 @@ export interface Settled {
   refused?: Refused[];
 }
 
+export interface SettledByID {
+  /** Number of messages that are now ready, for a retry, or dead letters, for a rejection. */
+  messages: number;
+  /** The other messages. */
+  skipped?: SkippedMessage[];
+}
+
 export interface Silence {
   /** In responses: its last author, as listener:principal. */
   actor?: string;
@@ -7271,6 +7310,15 @@ export interface Sink {
 export interface SkipMQTTImportRequest {
   /** Name of the stream. */
   stream: "$MQTT_sess" | "$MQTT_owners" | "$MQTT_rmsgs" | "$MQTT_msgs" | "$MQTT_qos2in" | "$MQTT_out";
+}
+
+export interface SkippedMessage {
+  /** Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it. */
+  code: string;
+  /** Explanation for people. */
+  detail: string;
+  /** ID of the message. */
+  id: string;
 }
 
 export interface Source {
@@ -10776,12 +10824,16 @@ export interface MqPeekInput {
   queue: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** Return only messages that contain all of these words in their key, headers or body. */
+  /** Return only messages that contain all of these words in their IDs, key, headers, body or last error. */
   q?: string;
-  /** If true, return only unacknowledged messages; if false, only the others. */
+  /** If true, return only running and retrying messages; if false, only the others. */
   held?: boolean;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Return only messages in this state, or those of all states. By default, delayed messages and dead letters are left out, unless id is set. */
+  state?: "ready" | "running" | "retrying" | "blocked" | "delayed" | "dead" | "all";
+  /** Return only the message with this ID, such as 1234-0. To find a deduplication ID, use q. */
+  id?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -11028,6 +11080,20 @@ export interface MqRedriveInput {
 
 export type MqRedriveOutput = Moved;
 
+/** Make messages dead letters. */
+export interface MqRejectInput {
+  /** Name of the queue. */
+  queue: string;
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** IDs of the messages, from 1 to 1,000. */
+  ids: string[];
+  /** Reason to record in the dead letters. */
+  reason?: string;
+}
+
+export type MqRejectOutput = SettledByID;
+
 /** Reply to a request. */
 export interface MqReplyInput {
   /** Message body in base64, if it is not valid UTF-8. */
@@ -11123,6 +11189,18 @@ export interface MqRestoreQueueInput {
 }
 
 export type MqRestoreQueueOutput = undefined;
+
+/** Deliver messages now. */
+export interface MqRetryInput {
+  /** Name of the queue. */
+  queue: string;
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** IDs of the messages, from 1 to 1,000. */
+  ids: string[];
+}
+
+export type MqRetryOutput = SettledByID;
 
 /** Rewind or advance a consumer group. */
 export interface MqSeekInput {
@@ -13895,10 +13973,12 @@ export interface Operations {
   "mq-queue-set": { request: MqQueueSetInput; response: MqQueueSetOutput };
   "mq-rates-get": { request: MqRatesGetInput; response: MqRatesGetOutput };
   "mq-redrive": { request: MqRedriveInput; response: MqRedriveOutput };
+  "mq-reject": { request: MqRejectInput; response: MqRejectOutput };
   "mq-reply": { request: MqReplyInput; response: MqReplyOutput };
   "mq-restore-binding": { request: MqRestoreBindingInput; response: MqRestoreBindingOutput };
   "mq-restore-messages": { request: MqRestoreMessagesInput; response: MqRestoreMessagesOutput };
   "mq-restore-queue": { request: MqRestoreQueueInput; response: MqRestoreQueueOutput };
+  "mq-retry": { request: MqRetryInput; response: MqRetryOutput };
   "mq-seek": { request: MqSeekInput; response: MqSeekOutput };
   "mq-send": { request: MqSendInput; response: MqSendOutput };
   "mq-settle": { request: MqSettleInput; response: MqSettleOutput };
@@ -14256,7 +14336,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-mqtt-subscription-list": { method: "GET", path: "/v1/mq/mqtt/subscriptions", pathParams: [], queryParams: ["client_id", "search", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
   "mq-nats-get": { method: "GET", path: "/v1/mq/nats", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-next": { method: "POST", path: "/v1/mq/queues/{queue}/next", pathParams: ["queue"], queryParams: ["group", "wait", "ack_wait", "member"], body: "json", idempotencyKey: true, streams: false },
-  "mq-peek": { method: "GET", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "held", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-peek": { method: "GET", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "held", "stale", "state", "id", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-policy-delete": { method: "DELETE", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "mq-policy-list": { method: "GET", path: "/v1/mq/policies", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-policy-set": { method: "PUT", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: "json", idempotencyKey: true, streams: false },
@@ -14273,10 +14353,12 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-queue-set": { method: "PUT", path: "/v1/mq/queues/{queue}", pathParams: ["queue"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-rates-get": { method: "GET", path: "/v1/mq/queues/{queue}/rates", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: false, streams: false },
   "mq-redrive": { method: "POST", path: "/v1/mq/queues/{queue}/dead/redrive", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-reject": { method: "POST", path: "/v1/mq/queues/{queue}/messages/reject", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-reply": { method: "POST", path: "/v1/mq/replies", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-restore-binding": { method: "POST", path: "/v1/mq/restore/binding", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-restore-messages": { method: "POST", path: "/v1/mq/restore/messages", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-restore-queue": { method: "POST", path: "/v1/mq/restore/queue", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-retry": { method: "POST", path: "/v1/mq/queues/{queue}/messages/retry", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-seek": { method: "POST", path: "/v1/mq/queues/{queue}/seek", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-send": { method: "POST", path: "/v1/mq/topics/{topic}/publish", pathParams: ["topic"], queryParams: ["key", "id", "priority", "ttl", "reply_to", "producer", "delay", "at"], body: "raw", idempotencyKey: true, streams: false },
   "mq-settle": { method: "POST", path: "/v1/mq/queues/{queue}/receipts/{action}", pathParams: ["queue", "action"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -14658,7 +14740,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-mqtt-subscription-list": { "client_id": "", "search": "", "limit": "", "page_token": "" },
   "mq-nats-get": { "node": "" },
   "mq-next": { "queue": "", "group": "", "wait": "", "ack_wait": "", "member": "" },
-  "mq-peek": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "held": "", "stale": "", "consistency": "" },
+  "mq-peek": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "held": "", "stale": "", "state": "", "id": "", "consistency": "" },
   "mq-policy-delete": { "vhost": "", "name": "", "operator": "", "if_revision": "" },
   "mq-policy-list": { "vhost": "" },
   "mq-policy-set": { "vhost": "", "name": "", "operator": "", "if_revision": "", "apply_to": "", "definition": "", "pattern": "", "priority": "" },
@@ -14675,12 +14757,14 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "rate": "", "ttl": "", "when_full": "" },
   "mq-rates-get": { "queue": "", "group": "" },
   "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
+  "mq-reject": { "queue": "", "group": "", "ids": "", "reason": "" },
   "mq-reply": { "data": "", "headers": "", "reply_to": "", "text": "" },
   "mq-restore-binding": { "arguments": "", "key": "", "queue": "", "topic": "" },
   "BackupMessage": { "message": "", "record": "" },
   "mq-restore-messages": { "created": "", "dropped": "", "dry_run": "", "group": "", "list": "", "messages": "BackupMessage", "offset": "", "queue": "", "source": "" },
   "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "", "settings": "" },
   "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "paused": "", "queue": "", "rate": "", "ttl": "", "when_full": "" },
+  "mq-retry": { "queue": "", "group": "", "ids": "" },
   "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },

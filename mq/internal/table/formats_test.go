@@ -103,7 +103,7 @@ func TestFormats(t *testing.T) {
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
-		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples()))
+		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -301,5 +301,17 @@ func dueSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: queuetable.KindEnqueue, Payload: publish.Encode()},
 		{Kind: queuetable.KindCome, Payload: record.Encode(&queuetable.FireTimers{Now: 1 << 50})},
+	}
+}
+
+// settleByIDSamples retries and rejects the message of dueSamples.
+func settleByIDSamples() []formats.Command {
+	receipt := queuetable.Receipt{Group: 46, ID: stored.ID{Revision: 162}, Token: 164}
+	retry := queuetable.Settle{Action: queuetable.Retry, Delay: 1000, Receipts: []queuetable.Receipt{receipt}}
+	reject := queuetable.SettleByID{Queue: "single", Reject: true, Reason: "no address", IDs: []stored.ID{receipt.ID, {Revision: 1}}}
+	return []formats.Command{
+		{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "single", Workers: []queuetable.Worker{{MaxMessages: 1}}})},
+		{Kind: queuetable.KindSettle, Payload: record.Encode(&retry)},
+		{Kind: queuetable.KindSettleByID, Payload: record.Encode(&reject)},
 	}
 }

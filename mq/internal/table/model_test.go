@@ -287,6 +287,49 @@ func (q *modelQueue) redrive(drop bool) (moved uint64, full bool) {
 	return moved, false
 }
 
+// retryByID makes a message ready that waits for some time, or is dead.
+func (q *modelQueue) retryByID(id stored.ID) queuetable.IDOutcome {
+	m := q.messages[id]
+	letter, isDead := q.dead[id]
+	switch {
+	case m == nil && !isDead:
+		return queuetable.IDNotFound
+	case m == nil && !q.hasCapacity(letter.sample):
+		return queuetable.IDNoRoom
+	case m == nil:
+		delete(q.dead, id)
+		q.add(letter.sample, 0)
+	case q.inFlight(m):
+		return queuetable.IDRunning
+	case q.ready(m):
+		return queuetable.IDUnchanged
+	case m.due != 0:
+		m.due = 0
+		q.startTTL(m)
+	default:
+		m.until = 0
+	}
+	return queuetable.IDDone
+}
+
+// rejectByID buries a message that no consumer has.
+func (q *modelQueue) rejectByID(id stored.ID) queuetable.IDOutcome {
+	m := q.messages[id]
+	_, isDead := q.dead[id]
+	switch {
+	case m == nil && isDead:
+		return queuetable.IDUnchanged
+	case m == nil:
+		return queuetable.IDNotFound
+	case q.inFlight(m):
+		return queuetable.IDRunning
+	}
+
+	q.bury(m)
+	q.trimDead()
+	return queuetable.IDDone
+}
+
 // replay adds the kept messages that the queue lacks, and reports whether it became full.
 func (q *modelQueue) replay(kept map[stored.ID]sample) (moved uint64, full bool) {
 	for _, id := range sortedIDs(kept) {

@@ -107,16 +107,29 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []queuetable.Delivery)
 
 // Regardless of the state of the index, each worker gets the first messages whose key no other worker holds.
 func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(18) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		q := newOrderedQueue(t, topology.QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true})
+		byID := seed >= 12
+		spec := topology.QueueSpec{HeldFor: 3000, MaxDeliveries: 3, MaxMessages: 300, DropOldest: true}
+		if byID {
+			spec.MaxDeliveries = 1000 // no message becomes a suspect that a take skips
+		}
+		q := newOrderedQueue(t, spec)
 		q.keep()
 		if seed%3 > 0 { // TestReplayOfIsolation covers the later version, in which a take may skip a suspect
 			q.Apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.PrefetchedMessages-1).Payload)
 		}
 
+		if byID {
+			q.Upgrade()
+		}
+
 		var held [][]queuetable.Receipt
 		for i, step := 0, uint64(0); i < 500; i++ {
+			if byID && i%3 == 0 {
+				q.checkStatesAndSettleByID(r)
+			}
+
 			switch n := r.IntN(100); {
 			case n < 30:
 				q.Apply(queuetable.KindPublish, randomBacklog(r).Encode())
@@ -158,6 +171,51 @@ func TestOrderedTakesDependOnlyOnRows(t *testing.T) {
 		}
 		checkFigures(t, q.Machine.Machine)
 	}
+}
+
+// checkStatesAndSettleByID compares the counted states with those of the rows, and retries or rejects some messages.
+func (q *orderedQueue) checkStatesAndSettleByID(r *rand.Rand) {
+	view := q.View()
+	defer view.Release()
+	group, _ := topology.Read(view).GetGroup("q", topology.DefaultGroup)
+	statuses, err := queuetable.NewStatusReader(view, group.Number)
+	require.NoError(q.tb, err)
+
+	settle := queuetable.SettleByID{Queue: "q", Reject: r.IntN(3) == 0}
+	pick := func(id stored.ID) bool {
+		if r.IntN(10) == 0 {
+			settle.IDs = append(settle.IDs, id)
+		}
+		return true
+	}
+
+	listed := map[queuetable.MessageState]uint64{}
+	require.NoError(q.tb, queuetable.ScanMessages(view, group.Number, nil, func(_ []byte, m queuetable.QueuedMessage) bool {
+		listed[statuses.StatusOf(&m).State]++
+		return pick(m.ID)
+	}))
+	want := queuetable.StateCounts{
+		Ready: listed[queuetable.Ready], Running: listed[queuetable.Running], Retrying: listed[queuetable.Retrying], Blocked: listed[queuetable.Blocked],
+	}
+	require.Equal(q.tb, want, queuetable.CountStates(view, group.Number))
+
+	require.NoError(q.tb, queuetable.ScanDelayed(view, stored.ID{}, func(id stored.ID, _ queuetable.DelayedMessage) bool { return pick(id) }))
+	require.NoError(q.tb, queuetable.ScanDead(view, group.Number, stored.ID{}, func(id stored.ID, _ queuetable.DeadLetter) bool { return pick(id) }))
+	q.do(queuetable.KindSettleByID, &settle)
+}
+
+// Only the head of a group is read, and the index counts the rest.
+func TestLongBacklogOfOneKeyCountsAsBlocked(t *testing.T) {
+	q := newOrderedQueue(t, topology.QueueSpec{HeldFor: 3000})
+	for _, key := range []string{"a", "a", "a", "a", "a", "a", "b", "a"} {
+		batch := slices.Repeat([][]byte{stored.EncodeMessage(&stored.Message{Key: key})}, 1000)
+		q.Apply(queuetable.KindPublish, (&queuetable.Publish{Topic: "t", Messages: batch}).Encode())
+	}
+	group := q.take(1).Group
+
+	view := q.View()
+	defer view.Release()
+	require.Equal(t, queuetable.StateCounts{Ready: 1000, Running: 1, Blocked: 6999}, queuetable.CountStates(view, group))
 }
 
 func randomBacklog(r *rand.Rand) *queuetable.Publish {

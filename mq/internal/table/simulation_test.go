@@ -35,7 +35,8 @@ func TestQueuesFollowTheModel(t *testing.T) {
 		rt.Repeat(map[string]func(*rapid.T){
 			"publish": s.publish, "publish more": s.publish, "cancel": s.cancel, "prepare": s.prepare, "finish": s.finish,
 			"take": s.take, "take more": s.take, "settle": s.settle, "settle more": s.settle, "wait": s.wait,
-			"purge": s.purge, "seek": s.seek, "redrive": s.redrive, "change the window": s.changeWindow, "": s.check,
+			"purge": s.purge, "seek": s.seek, "redrive": s.redrive, "settle by ID": s.settleByID,
+			"change the window": s.changeWindow, "": s.check,
 		})
 		s.deleteAll(rt)
 	})
@@ -232,7 +233,7 @@ func (s *simulation) cancel(t *rapid.T) {
 	delete(s.aliases, id)
 	s.seen = slices.DeleteFunc(s.seen, func(n sighting) bool { return n.id == id })
 	for _, q := range s.queues {
-		if m := q.messages[id]; m != nil {
+		if m := q.messages[id]; m != nil && m.due != 0 {
 			q.drop(m)
 		}
 	}
@@ -332,6 +333,22 @@ func (s *simulation) redrive(t *rapid.T) {
 	moved, full := q.redrive(drop)
 	got := expect[queuetable.BatchResult](t, s, queuetable.KindRedrive, record.Encode(&queuetable.Redrive{Queue: q.name, Limit: queuetable.MaxRowsPerCommand, Drop: drop}), rejection(moved, full))
 	require.Equal(t, queuetable.BatchResult{Count: moved, More: full && moved > 0}, got)
+}
+
+func (s *simulation) settleByID(t *rapid.T) {
+	q, id, reject := s.queue(t), recent(t, "message", s.returned), rapid.Bool().Draw(t, "reject")
+	want := q.retryByID
+	if reject {
+		want = q.rejectByID
+	}
+
+	payload := record.Encode(&queuetable.SettleByID{Queue: q.name, Reject: reject, IDs: []stored.ID{id}})
+	require.Equal(t, queuetable.IDOutcomes{want(id)}, expect[queuetable.IDOutcomes](t, s, queuetable.KindSettleByID, payload, ""))
+
+	waits := func(q *modelQueue) bool { return q.messages[id] != nil && q.messages[id].due != 0 }
+	if s.topic.KeepMessages == 0 && !slices.ContainsFunc(s.queues, waits) {
+		delete(s.delayed, id)
+	}
 }
 
 // rejection is the code of a command that meets a full queue. After some progress the next one has it.
@@ -448,14 +465,11 @@ func storedStates(t *rapid.T, view *state.View, group uint64) map[string][]store
 		return true
 	}
 
+	names := map[queuetable.MessageState]string{queuetable.Ready: "ready", queuetable.Retrying: "resting", queuetable.Running: "in flight"}
+	statuses, err := queuetable.NewStatusReader(view, group)
+	require.NoError(t, err)
 	require.NoError(t, queuetable.ScanMessages(view, group, nil, func(_ []byte, w queuetable.QueuedMessage) bool {
-		switch {
-		case !w.Held:
-			return add("ready", w.ID)
-		case w.Hold.Requeued:
-			return add("resting", w.ID)
-		}
-		return add("in flight", w.ID)
+		return add(names[statuses.StatusOf(&w).State], w.ID)
 	}))
 	require.NoError(t, queuetable.ScanDead(view, group, stored.ID{}, func(id stored.ID, _ queuetable.DeadLetter) bool { return add("dead", id) }))
 	require.NoError(t, queuetable.ScanPrepared(view, stored.ID{}, func(id stored.ID, _ queuetable.PreparedMessage) bool { return add("prepared", id) }))

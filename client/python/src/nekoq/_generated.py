@@ -4462,6 +4462,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "acked": "int",
     "activity": "NotRequired[Activity]",
     "actor": "NotRequired[str]",
+    "blocked": "int",
     "bytes": "int",
     "dead": "NotRequired[int]",
     "dead_bytes": "NotRequired[int]",
@@ -4481,8 +4482,11 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "prepared_bytes": "NotRequired[int]",
     "published": "int",
     "queue": "NotRequired[str]",
+    "ready": "int",
     "retried_bytes": "NotRequired[int]",
+    "retrying": "int",
     "revision": "NotRequired[int]",
+    "running": "int",
     "updated": "NotRequired[str]",
     "wait_reason": "NotRequired[Literal['queue_paused', 'group_paused', 'max_unacked', 'rate']]",
     "waiting": "int",
@@ -4501,6 +4505,8 @@ class MqMessage(TypedDict):
     """Number of times that the producer group was asked for the outcome of a prepared message."""
     attempt: NotRequired[int]
     """Delivery attempt number, starting at 1."""
+    blocked_by: NotRequired[str]
+    """For a blocked message: the ID of the running or retrying message that has the same ordering key."""
     data: NotRequired[str]
     """Message body in base64, if it is not valid UTF-8."""
     death: NotRequired[Death]
@@ -4517,6 +4523,8 @@ class MqMessage(TypedDict):
     """ID of the message, the same in all consumer groups."""
     key: NotRequired[str]
     """Routing key."""
+    last_error: NotRequired[str]
+    """Reason why the latest failed delivery has failed."""
     order: NotRequired[str]
     """Ordering key, in a topic with order_by. The consumer must process messages with the same value one at a time."""
     past: NotRequired[list[Attempt]]
@@ -4533,6 +4541,10 @@ class MqMessage(TypedDict):
     """Receipt for this delivery, used to ack, retry, extend, reject or release the message."""
     reply_to: NotRequired[str]
     """Subject to send the reply to."""
+    since: NotRequired[str]
+    """Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer."""
+    state: NotRequired[Literal["ready", "running", "retrying", "blocked", "delayed", "dead"]]
+    """In lists of a queue's messages and dead letters: the state of the message in its consumer group."""
     text: NotRequired[str]
     """Message body, if it is valid UTF-8."""
     topic: str
@@ -4626,6 +4638,22 @@ class MqRedriveBody(TypedDict):
     """Replacement message. Requires exactly one ID."""
     rate: NotRequired[float]
     """Maximum messages per second. 0 means no limit."""
+
+
+class MqRejectBody(TypedDict):
+    group: NotRequired[str]
+    """Consumer group. Omit it for the queue's default group."""
+    ids: list[str]
+    """IDs of the messages, from 1 to 1,000."""
+    reason: NotRequired[str]
+    """Reason to record in the dead letters."""
+
+
+class MqRetryBody(TypedDict):
+    group: NotRequired[str]
+    """Consumer group. Omit it for the queue's default group."""
+    ids: list[str]
+    """IDs of the messages, from 1 to 1,000."""
 
 
 class MqSeekBody(TypedDict):
@@ -7005,6 +7033,13 @@ class Settled(TypedDict):
     """Receipts that were rejected."""
 
 
+class SettledByID(TypedDict):
+    messages: int
+    """Number of messages that are now ready, for a retry, or dead letters, for a rejection."""
+    skipped: NotRequired[list[SkippedMessage]]
+    """The other messages."""
+
+
 Silence = TypedDict("Silence", {  # noqa: RUF100, UP013
     "actor": "NotRequired[str]",
     "comment": "NotRequired[str]",
@@ -7056,6 +7091,15 @@ class Sink(TypedDict):
 class SkipMQTTImportRequest(TypedDict):
     stream: Literal["$MQTT_sess", "$MQTT_owners", "$MQTT_rmsgs", "$MQTT_msgs", "$MQTT_qos2in", "$MQTT_out"]
     """Name of the stream."""
+
+
+class SkippedMessage(TypedDict):
+    code: str
+    """Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it."""
+    detail: str
+    """Explanation for people."""
+    id: str
+    """ID of the message."""
 
 
 class Source(TypedDict):
@@ -10655,11 +10699,15 @@ class MqPeekInput(TypedDict):
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     q: NotRequired[str]
-    """Return only messages that contain all of these words in their key, headers or body."""
+    """Return only messages that contain all of these words in their IDs, key, headers, body or last error."""
     held: NotRequired[bool]
-    """If true, return only unacknowledged messages; if false, only the others."""
+    """If true, return only running and retrying messages; if false, only the others."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    state: NotRequired[Literal["ready", "running", "retrying", "blocked", "delayed", "dead", "all"]]
+    """Return only messages in this state, or those of all states. By default, delayed messages and dead letters are left out, unless id is set."""
+    id: NotRequired[str]
+    """Return only the message with this ID, such as 1234-0. To find a deduplication ID, use q."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -10923,6 +10971,21 @@ class MqRedriveInput(TypedDict):
 MqRedriveOutput: TypeAlias = Moved
 
 
+class MqRejectInput(TypedDict):
+    """Make messages dead letters."""
+    queue: str
+    """Name of the queue."""
+    group: NotRequired[str]
+    """Consumer group. Omit it for the queue's default group."""
+    ids: list[str]
+    """IDs of the messages, from 1 to 1,000."""
+    reason: NotRequired[str]
+    """Reason to record in the dead letters."""
+
+
+MqRejectOutput: TypeAlias = SettledByID
+
+
 class MqReplyInput(TypedDict):
     """Reply to a request."""
     data: NotRequired[str]
@@ -11012,6 +11075,19 @@ class MqRestoreQueueInput(TypedDict):
 
 
 MqRestoreQueueOutput: TypeAlias = None
+
+
+class MqRetryInput(TypedDict):
+    """Deliver messages now."""
+    queue: str
+    """Name of the queue."""
+    group: NotRequired[str]
+    """Consumer group. Omit it for the queue's default group."""
+    ids: list[str]
+    """IDs of the messages, from 1 to 1,000."""
+
+
+MqRetryOutput: TypeAlias = SettledByID
 
 
 class MqSeekInput(TypedDict):
@@ -13902,7 +13978,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-mqtt-subscription-list": OperationInfo("GET", "/v1/mq/mqtt/subscriptions", (), ("client_id", "search", "limit", "page_token"), None, False, False),
     "mq-nats-get": OperationInfo("GET", "/v1/mq/nats", (), ("node",), None, False, False),
     "mq-next": OperationInfo("POST", "/v1/mq/queues/{queue}/next", ("queue",), ("group", "wait", "ack_wait", "member"), "json", True, False),
-    "mq-peek": OperationInfo("GET", "/v1/mq/queues/{queue}/messages", ("queue",), ("limit", "page_token", "group", "q", "held", "stale", "consistency"), None, False, False),
+    "mq-peek": OperationInfo("GET", "/v1/mq/queues/{queue}/messages", ("queue",), ("limit", "page_token", "group", "q", "held", "stale", "state", "id", "consistency"), None, False, False),
     "mq-policy-delete": OperationInfo("DELETE", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), None, True, False),
     "mq-policy-list": OperationInfo("GET", "/v1/mq/policies", (), ("vhost",), None, False, False),
     "mq-policy-set": OperationInfo("PUT", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), "json", True, False),
@@ -13919,10 +13995,12 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-queue-set": OperationInfo("PUT", "/v1/mq/queues/{queue}", ("queue",), ("if_revision",), "json", True, False),
     "mq-rates-get": OperationInfo("GET", "/v1/mq/queues/{queue}/rates", ("queue",), ("group",), None, False, False),
     "mq-redrive": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/redrive", ("queue",), (), "json", True, False),
+    "mq-reject": OperationInfo("POST", "/v1/mq/queues/{queue}/messages/reject", ("queue",), (), "json", True, False),
     "mq-reply": OperationInfo("POST", "/v1/mq/replies", (), (), "json", True, False),
     "mq-restore-binding": OperationInfo("POST", "/v1/mq/restore/binding", (), (), "json", True, False),
     "mq-restore-messages": OperationInfo("POST", "/v1/mq/restore/messages", (), (), "json", True, False),
     "mq-restore-queue": OperationInfo("POST", "/v1/mq/restore/queue", (), (), "json", True, False),
+    "mq-retry": OperationInfo("POST", "/v1/mq/queues/{queue}/messages/retry", ("queue",), (), "json", True, False),
     "mq-seek": OperationInfo("POST", "/v1/mq/queues/{queue}/seek", ("queue",), (), "json", True, False),
     "mq-send": OperationInfo("POST", "/v1/mq/topics/{topic}/publish", ("topic",), ("key", "id", "priority", "ttl", "reply_to", "producer", "delay", "at"), "raw", True, False),
     "mq-settle": OperationInfo("POST", "/v1/mq/queues/{queue}/receipts/{action}", ("queue", "action"), (), "json", True, False),

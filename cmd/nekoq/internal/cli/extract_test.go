@@ -224,10 +224,14 @@ func TestExtractDeletedQueue(t *testing.T) {
 		require.True(t, after.Groups[1].Paused)
 		require.True(t, after.Paused)
 		call(s, &mq.ResumeQueue, mq.PauseQueueRequest{Queue: "q"})
-		require.Equal(t, messages, call(s, &mq.Peek, mq.PeekRequest{Queue: "q", Group: "b"}).Messages[:5])
+		restored := call(s, &mq.Peek, mq.PeekRequest{Queue: "q", Group: "b"}).Messages[:5]
+		for i := range messages {
+			messages[i].Since = restored[i].Since // they are ready since the restore
+		}
+		require.Equal(t, messages, restored)
 		time.Sleep(time.Second / 2) // the retention has started again
 		letters := call(s, &mq.ListDead, mq.DeadRequest{Queue: "q", Group: "a"}).Messages
-		dead[0].Death.Time = letters[0].Death.Time
+		dead[0].Death.Time, dead[0].Since = letters[0].Death.Time, letters[0].Since
 		require.Equal(t, dead, letters)
 
 		call(s, &mq.Redrive, mq.RedriveRequest{Queue: "q", Group: "a"})

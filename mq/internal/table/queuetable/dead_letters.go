@@ -250,6 +250,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 			return nil, err
 		}
 	}
+	to := target{group: group.Number, queue: &queue}
 	count := StoredCount(tx, group.Number)
 	moved := BatchResult{More: more}
 	for _, id := range ids {
@@ -264,7 +265,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 		if !present {
 			continue
 		}
-		if err := p.checkCapacity(tx, target{group: group.Number, queue: &queue}, &count, id, &letter); err != nil {
+		if err := p.checkCapacity(tx, to, &count, id, &letter); err != nil {
 			if moved.Count == 0 {
 				return nil, err
 			}
@@ -272,22 +273,8 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 			break
 		}
 
-		unindexDead(tx, group.Number, &count, id, letter.Time)
-		tx.DeleteFound(Dead, deadKey(group.Number, id))
-		tx.Spend(len(letter.Message))
-		count.Dead--
-		count.RetriedBytes -= letter.RetriedBytes
-		if p.Message != nil || p.Drop {
-			letter.release(tx, id)
-			letter.Body = 0
-			letter.Message = p.Message
-		}
-		if !p.Drop {
-			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
-				return nil, err
-			}
-		} else if tx.AtLeastVersion(clusterversion.BalancedCounters) {
-			count.drop(tx, DropPurged)
+		if err := p.move(tx, cmd, to, &count, id, &letter); err != nil {
+			return nil, err
 		}
 		moved.Count++
 	}
@@ -303,6 +290,28 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 	}
 	topology.AuditBulkAction(tx, p.Queue, p.Group, action, moved.Count)
 	return record.Encode(&moved), nil
+}
+
+// move redrives or deletes one dead letter that has passed checkCapacity.
+func (p *Redrive) move(tx *state.Tx, cmd *command.Command, to target, count *Count, id stored.ID, letter *DeadLetter) error {
+	unindexDead(tx, to.group, count, id, letter.Time)
+	tx.DeleteFound(Dead, deadKey(to.group, id))
+	tx.Spend(len(letter.Message))
+	count.Dead--
+	count.RetriedBytes -= letter.RetriedBytes
+	if p.Message != nil || p.Drop {
+		letter.release(tx, id)
+		letter.Body = 0
+		letter.Message = p.Message
+	}
+
+	if !p.Drop {
+		return requeueDead(tx, cmd, to.queue, to.group, count, id, letter)
+	}
+	if tx.AtLeastVersion(clusterversion.BalancedCounters) {
+		count.drop(tx, DropPurged)
+	}
+	return nil
 }
 
 // checkCapacity rejects a redrive that would exceed the group's limits. This also applies to a

@@ -68,23 +68,28 @@ func (d *DelayedMessage) release(tx *state.Tx, changed *countCache, id stored.ID
 	return groups
 }
 
-// dropDelayed drops a delayed message from one full group. If no other group waits for it, the message is
-// deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
+// dropDelayed drops a delayed message from one full group.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
-	d, present, err := statetable.Read[DelayedMessage](tx, Delayed, id.Append(nil))
-	if err != nil {
+	if _, err := withdrawDelayed(tx, group, count, id); err != nil {
 		return err
 	}
-	if !present {
-		return errs.Damaged("a delayed message", "%d-%d is indexed but missing", id.Revision, id.Place)
+	count.drop(tx, DropQueueFull)
+	return nil
+}
+
+// withdrawDelayed takes a delayed message from one group, and returns it. If no other group waits for it, the message
+// is deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
+func withdrawDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) (DelayedMessage, error) {
+	d, err := readIndexedDelayed(tx, id)
+	if err != nil {
+		return d, err
 	}
 
 	tx.DeleteFound(DelayedFor, delayedKey(group, id))
 	d.subtractFrom(count)
-	count.drop(tx, DropQueueFull)
 	for _, other := range slices.Backward(d.Groups) { // groups evict in order, so the last is most likely to still have it
 		if isDelayedFor(tx, other, id) {
-			return nil
+			return d, nil
 		}
 	}
 
@@ -95,13 +100,22 @@ func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
 		unrouted.Delayed++
 		unrouted.Bytes += size
 		unrouted.write(tx, d.Number)
-		return nil
+		return d, nil
 	}
 
 	tx.DeleteFound(Delayed, id.Append(nil))
 	tx.Delete(Due, DueKey(d.At, dueDelivery, id.Append(nil)))
 	tx.Spend(len(d.Message))
-	return nil
+	return d, nil
+}
+
+// readIndexedDelayed reads the message that a row of DelayedFor names.
+func readIndexedDelayed(r state.Reader, id stored.ID) (DelayedMessage, error) {
+	d, present, err := statetable.Read[DelayedMessage](r, Delayed, id.Append(nil))
+	if err == nil && !present {
+		err = errs.Damaged("a delayed message", "%d-%d is indexed but missing", id.Revision, id.Place)
+	}
+	return d, err
 }
 
 // DelayedMessage is a row of Delayed: a message that is not due yet.
@@ -158,6 +172,17 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 // ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
 func ScanDelayed(r state.Reader, from stored.ID, fn func(id stored.ID, d DelayedMessage) bool) error {
 	return statetable.Scan(r, Delayed, from.Append(nil), nil, func(k []byte, d DelayedMessage) bool { return fn(stored.ReadID(k), d) })
+}
+
+// ScanDelayedFor is ScanDelayed for the messages that one group waits for.
+func ScanDelayedFor(r state.Reader, group uint64, from stored.ID, fn func(id stored.ID, d DelayedMessage) bool) (err error) {
+	r.Scan(DelayedFor, delayedKey(group, from), stored.PrefixEnd(stored.GroupPrefix(group)), func(key, _ []byte) bool {
+		id := stored.ReadID(key[stored.PrefixBytes:])
+		var d DelayedMessage
+		d, err = readIndexedDelayed(r, id)
+		return err == nil && fn(id, d)
+	})
+	return err
 }
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/record"
 )
 
@@ -40,6 +41,8 @@ type Hold struct {
 	// TakeID is the holder's number for the request that took the message, or 0. A holder that gets no response
 	// has no receipt, and returns the message by this number.
 	TakeID uint64
+
+	RequeuedAt uint64 // when Requeued was set, in Unix milliseconds; 0 before cluster version 6
 }
 
 // Attempt records a failed delivery.
@@ -96,7 +99,11 @@ func (h *Hold) Fields(c *record.Codec) {
 	if c.More(h.TakeID != 0) {
 		c.Uint(&h.TakeID)
 	}
+	record.Tagged(c, 30, clusterversion.MessageStates, &h.RequeuedAt, (*record.Codec).Uint)
 }
+
+// reasonTimedOut is the reason of a delivery whose hold has expired.
+const reasonTimedOut = "not acknowledged in time"
 
 // recordFailure adds the latest delivery to the history, which keeps the last MaxHistory attempts.
 func (h *Hold) recordFailure(reason string) {

@@ -109,6 +109,8 @@ const (
 
 	KindAcknowledge command.Kind = 0x5033 // KindSettle for JetStream clients
 
+	KindSettleByID command.Kind = 0x501e // retries or rejects messages that no consumer has
+
 	KindRestoreQueue command.Kind = 0x5068
 	KindRestore      command.Kind = 0x5069 // puts messages from a backup into a group
 )
@@ -179,6 +181,10 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindPurge, "mq_purge", 1, statetable.Decoded(applyPurge))
 	reg.Handle(KindSeek, "mq_seek", 1, statetable.WithCommand(applySeek))
 	reg.Audited(topology.KindSetQueue, topology.KindSetQueueV2, topology.KindPauseQueue, topology.KindSetGroup, KindRedrive, KindPurge, KindSeek)
+
+	reg.Handle(KindSettleByID, "mq_settle_by_id", clusterversion.MessageStates, statetable.WithCommand(applySettleByID))
+	reg.Feature("retrying or rejecting a message by its ID", KindSettleByID)
+	reg.Audited(KindSettleByID)
 
 	reg.Handle(KindRestoreQueue, "mq_restore_queue", clusterversion.QueueRestore, statetable.WithCommand(applyRestoreQueue))
 	reg.Handle(KindRestore, "mq_restore", clusterversion.QueueRestore, statetable.Decoded(applyRestore))

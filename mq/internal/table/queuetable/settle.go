@@ -415,6 +415,9 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 
 // requeueAfter makes a held message deliverable again after delay milliseconds.
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
+	if s.tx.AtLeastVersion(clusterversion.MessageStates) {
+		hold.RequeuedAt = s.wall
+	}
 	hold.Requeued = true
 	hold.Final = false
 	hold.Stage = stageOrdinary

@@ -14,7 +14,7 @@ import (
 const BacklogBytes = 1 << 20
 
 func declareSpaceUse(reg *state.Registry) {
-	reg.Essential(KindTake, KindSettle, KindAcknowledge, KindCancel, KindPurge, KindSweep, KindTrim)
+	reg.Essential(KindTake, KindSettle, KindSettleByID, KindAcknowledge, KindCancel, KindPurge, KindSweep, KindTrim)
 	reg.Essential(topology.KindPauseQueue) // a paused queue can only be drained once it is resumed
 	reg.Essential(KindFinish)              // a prepared message has its space already
 

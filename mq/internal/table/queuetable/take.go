@@ -338,7 +338,7 @@ func (t *takeOp) offer(at location, entry *Entry, worker, delivered uint64) (acc
 		}
 	}
 	if redelivery && !hold.Requeued {
-		hold.recordFailure("not acknowledged in time")
+		hold.recordFailure(reasonTimedOut)
 		if t.isolation.enabled {
 			hold.noteLoss(t.count.Held)
 		}
@@ -375,6 +375,7 @@ func (t *takeOp) deliver(at slot, key []byte, hold *Hold, entry *Entry, worker u
 	hold.TakeID = t.worker.TakeID
 	hold.Since = t.wall
 	hold.Requeued = false
+	hold.RequeuedAt = 0
 	hold.Order = entry.Order
 	timeout := t.startHold(location{t.group, at}, hold)
 	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)

@@ -215,7 +215,7 @@ func (w *workIndex) Change(_ state.TableID, key, _ []byte) {
 func (w *workIndex) Freeze() any {
 	return &workIndex{
 		free: w.free.Copy(), blocked: w.blocked.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
-		leasedCounts: w.leasedCounts.Copy(), staged: w.staged.Copy(),
+		leasedCounts: w.leasedCounts.Copy(), staged: w.staged.Copy(), busy: w.busy.Copy(),
 	}
 }
 

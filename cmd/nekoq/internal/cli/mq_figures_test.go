@@ -25,7 +25,7 @@ func TestMessagingFiguresMatchAKnownState(t *testing.T) {
 	s.mq("", "topics", "create", "orders")
 	s.mq("", "queues", "create", "mail", "--ack-wait", "1h")
 	s.mq("", "bind", "orders", "mail")
-	require.Contains(t, words("queues"), "CONSUMERS IN/S DELIVER/S ACK/S BYTES STATE mail - 0 0 0 0 0 - 0 - - - 0 bytes active", "rates are unknown at first")
+	require.Contains(t, words("queues"), "CONSUMERS IN/S DELIVER/S ACK/S BYTES STATE mail - 0 0 0 0 0 0 0 - 0 - - - 0 bytes active", "rates are unknown at first")
 
 	s.mq(strings.Repeat("x\n", 9), "pub", "orders", "--lines")
 	s.mq("", "pub", "orders", "later", "--delay", "1h")
@@ -41,8 +41,8 @@ func TestMessagingFiguresMatchAKnownState(t *testing.T) {
 	wait.For(t, "the first rates", func() bool { return !strings.Contains(words("queues"), "- - -") })
 	s.mq("", "pub", "orders", "urgent, but not the oldest", "--priority", "5")
 
-	require.Contains(t, words("queues"), "mail - 4 4 1 2 1 - 1 2.0 1.2 0.2")
-	require.Contains(t, words("lag"), "mail - 4 4 1 2 1 2030-01-01T00:00:00Z 1 active 1 2.0 1.2 0.2")
+	require.Contains(t, words("queues"), "mail - 4 4 0 0 1 2 1 - 1 2.0 1.2 0.2")
+	require.Contains(t, words("lag"), "mail - 4 4 0 0 1 2 1 0 2030-01-01T00:00:00Z 1 active 1 2.0 1.2 0.2")
 	require.Regexp(t, `NAME - native 127\.[\d.]+:\d+ \S+ 4 mailer$`, words("consumers", "mail"))
 
 	resp, err := http.Get(n.URL("/metrics"))
@@ -55,5 +55,8 @@ func TestMessagingFiguresMatchAKnownState(t *testing.T) {
 		"published_total": "11", "delivered_total": "6", "acked_total": "1", "expired_total": "0", "dropped_total": "0",
 	} {
 		require.Contains(t, string(metrics), "nekoq_mq_"+name+`{group="",queue="mail"} `+want+"\n")
+	}
+	for state, want := range map[string]string{"ready": "4", "running": "4", "retrying": "0", "blocked": "0", "delayed": "1", "dead": "1"} {
+		require.Contains(t, string(metrics), `nekoq_mq_messages{group="",queue="mail",state="`+state+`"} `+want+"\n")
 	}
 }

@@ -42,14 +42,14 @@ func TestMessagingCommands(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(s.mq("", "pull", "mail", "-o", "json")), &taken))
 	require.Equal(t, "one", *taken.Messages[0].Text)
 	require.Equal(t, "new", taken.Messages[0].Headers.Get("kind"))
-	require.Regexp(t, `one +nekoq-cli for .*, delivery 1\n`, s.mq("", "peek", "mail"))
+	require.Regexp(t, `running .* one +delivery 1, to nekoq-cli `, s.mq("", "peek", "mail"))
 	s.mq("", "ack", "mail", taken.Messages[0].Receipt)
 	r = s.run("", "mq", "ack", "mail", taken.Messages[0].Receipt)
 	require.Equal(t, exit.NotFound, r.code)
 
 	require.Equal(t, "two\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
 	require.Regexp(t, `three`, s.mq("", "pull", "mail", "--ack"))
-	require.Regexp(t, `mail +- +0 +0 +0 +0 +0 +- +3 +active`, s.mq("", "lag"))
+	require.Regexp(t, `mail +-( +0){8} +- +3 +active`, s.mq("", "lag"))
 	require.Equal(t, "3 messages replayed or dropped\n", s.mq("", "seek", "mail", "orders", "--since", "1h"))
 	require.Equal(t, "3 messages deleted\n", s.mq("", "purge", "mail"))
 }

@@ -44,7 +44,7 @@ func queuesWithActivity(ctx context.Context, c *client.Client, prefix string) ([
 	return operation.AppendPages(nil, &req.Page, fetch, func(l *mqapi.QueueList) ([]client.Queue, string) { return l.Queues, l.NextPageToken })
 }
 
-// withActivityHeaders appends the headers of withActivity's cells. They come last, because scripts count columns.
+// withActivityHeaders appends the headers of withActivity's cells.
 func withActivityHeaders(headers ...any) []any {
 	return append(headers, "CONSUMERS", "IN/S", "DELIVER/S", "ACK/S")
 }
@@ -100,7 +100,7 @@ messages of a consumer that has left, or whose node did not respond.`,
 }
 
 func showConsumers(t *output.Table, consumers []mqapi.Consumer) {
-	t.Row("GROUP", "PROTOCOL", "ADDRESS", "NODE", "UNACKED", "NAME")
+	t.Row("GROUP", "PROTOCOL", "ADDRESS", "NODE", "RUNNING", "NAME")
 	for _, c := range consumers {
 		for _, one := range c.Clients {
 			t.Row(c.Group, one.Protocol, one.Address, one.Node, one.Unacknowledged, c.Name)

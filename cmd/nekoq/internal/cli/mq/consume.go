@@ -225,7 +225,7 @@ or it is redelivered.`,
 		req.Queue, req.Member = args[0], "nekoq-cli"
 		messages, err := c.MQ().Take(ctx, req)
 		if err == nil && len(messages) == 0 {
-			a.Warn(explainWait(ctx, c, req.Queue, req.Group))
+			a.Warn(explainEmptyPull(ctx, c, req.Queue, req.Group))
 		}
 		for i := range messages {
 			messages[i].Content = mqapi.ContentOf(messages[i].Bytes())
@@ -248,39 +248,6 @@ or it is redelivered.`,
 		return c.MQ().Ack(ctx, args[0], messages...)
 	})
 	return cmd
-}
-
-// mqAckCommands returns the commands that act on receipts: ack, retry, extend and reject.
-func (a *app) mqAckCommands() (cmds []*cobra.Command) {
-	for _, spec := range []struct{ action, short, delayUsage string }{
-		{mqapi.Ack, "Acknowledge messages", ""},
-		{mqapi.Retry, "Return messages to the queue for redelivery", "delay before redelivery (default: none)"},
-		{mqapi.Extend, "Extend the ack deadline of messages", "new ack deadline, counted from now (default: the queue's back-off or ack wait)"},
-		{mqapi.Reject, "Reject messages, making them dead letters", ""},
-	} {
-		req := client.SettleMessages{Action: spec.action}
-		cmd := &cobra.Command{Use: spec.action + " QUEUE RECEIPT...", Short: spec.short, Args: cobra.MinimumNArgs(2)}
-		if spec.delayUsage != "" {
-			syntax.DurationFlag(cmd.Flags(), &req.Delay, "delay", spec.delayUsage)
-		}
-		if spec.action == mqapi.Retry || spec.action == mqapi.Reject {
-			cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the message's history")
-		}
-
-		cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			req.Queue, req.Receipts = args[0], args[1:]
-			rejected, err := c.MQ().Settle(ctx, req)
-			if err == nil && len(rejected) > 0 {
-				err = errs.New(errs.Code(rejected[0].Code), "%d of %s rejected, such as %s",
-					len(rejected), output.Count(len(req.Receipts), "receipt"), rejected[0].Receipt)
-			}
-			return a.PrintResponse(err, mqapi.Settled{}, func(t *output.Table) {
-				t.Row(fmt.Sprintf("%s: %s", spec.action, output.Count(len(req.Receipts), "message")))
-			})
-		})
-		cmds = append(cmds, cmd)
-	}
-	return cmds
 }
 
 // printMessages prints a page of messages, or returns err if the request failed. extraHeader and

@@ -66,22 +66,44 @@ messages. A queue without groups has a default consumer group.`,
 }
 
 func showGroups(t *output.Table, queues []client.Queue) {
-	t.Row(withActivityHeaders("QUEUE", "GROUP", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "OLDEST", "ACKED", "STATE")...)
+	t.Row(withActivityHeaders(slices.Concat([]any{"QUEUE", "GROUP"}, stateHeaders, []any{"DROPPED", "OLDEST", "ACKED", "STATE"})...)...)
 	for i := range queues {
 		for _, g := range queues[i].Groups {
 			oldest := ""
 			if since := cmp.Or(g.OldestDue, g.Oldest); since != nil { // an older server has no OldestDue
 				oldest = since.Format(time.RFC3339)
 			}
-			t.Row(withActivity([]client.QueueGroup{g},
-				queues[i].Name, g.Name, g.Waiting, g.Held, g.Delayed, g.Prepared, g.Dead, oldest, g.Acked, describeState(g))...)
+			cells := slices.Concat([]any{queues[i].Name, g.Name}, stateCells(g), []any{g.Dropped, oldest, g.Acked, describeState(g)})
+			t.Row(withActivity([]client.QueueGroup{g}, cells...)...)
 		}
 	}
+}
+
+// stateHeaders names the cells of stateCells.
+var stateHeaders = []any{"READY", "RUNNING", "RETRYING", "BLOCKED", "DELAYED", "PREPARED", "DEAD"}
+
+// stateCells returns the total number of the groups' messages in each state.
+func stateCells(groups ...client.QueueGroup) []any {
+	var sum mqapi.Counts
+	for i := range groups {
+		g := &groups[i]
+		sum.Ready += g.Waiting - g.Blocked // an older server reports only Waiting and Held
+		sum.Running += g.Held - g.Retrying
+		sum.Retrying += g.Retrying
+		sum.Blocked += g.Blocked
+		sum.Delayed += g.Delayed
+		sum.Prepared += g.Prepared
+		sum.Dead += g.Dead
+	}
+	return []any{sum.Ready, sum.Running, sum.Retrying, sum.Blocked, sum.Delayed, sum.Prepared, sum.Dead}
 }
 
 func (a *app) mqLag() *cobra.Command {
 	return &cobra.Command{
 		Use: "lag [QUEUE]", Short: "Show the backlog of consumer groups", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
+		Long: `Show how many messages each consumer group has in each state; "nekoq mq peek --help" explains the
+states. For a single queue, notes say why it delivers nothing, why it has dropped messages, and which
+messages of its topics matched no binding.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var queues []client.Queue
 			var err error
@@ -91,8 +113,16 @@ func (a *app) mqLag() *cobra.Command {
 				queues = make([]client.Queue, 1)
 				queues[0], err = queueWithActivity(ctx, c, args[0])
 			}
-			return a.PrintResponse(err,
-				map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) { showGroups(t, queues) })
+
+			isTable := false
+			err = a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) {
+				isTable = true
+				showGroups(t, queues)
+			})
+			if err == nil && isTable && len(args) == 1 {
+				a.printNotes(explainQueue(ctx, c, &queues[0]))
+			}
+			return err
 		}),
 	}
 }
@@ -100,36 +130,6 @@ func (a *app) mqLag() *cobra.Command {
 // addGroupFlag adds --group, which selects a consumer group of the queue.
 func addGroupFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().StringP("group", "g", "", "consumer group (default: the queue's default group)")
-}
-
-func (a *app) mqPeek() *cobra.Command {
-	var req mqapi.PeekRequest
-	cmd := &cobra.Command{
-		Use:               "peek QUEUE",
-		Short:             "Show messages and their consumers without receiving them",
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Complete(a.queueNames),
-	}
-	group := addGroupFlag(cmd)
-	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages")
-	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the key, headers or content")
-
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		req.Queue, req.Group = args[0], *group
-		list, err := client.Call(ctx, c, &mqapi.Peek, &req)
-		return a.printMessages(err, list, "CONSUMER", func(m *client.Message) any {
-			switch {
-			case m.Holder == nil:
-				return ""
-			case m.Holder.Left == 0 && !m.Holder.Resting: // an AMQP consumer has no deadline
-				return fmt.Sprintf("%s, delivery %d", output.OrDash(m.Holder.Member), m.Attempt)
-			case m.Holder.Resting:
-				return fmt.Sprintf("backing off for %s after delivery %d", m.Holder.Left, m.Attempt)
-			}
-			return fmt.Sprintf("%s for %s, delivery %d", output.OrDash(m.Holder.Member), m.Holder.Left, m.Attempt)
-		})
-	})
-	return cmd
 }
 
 // printMessageCount prints how many messages a request affected, such as "3 messages deleted", or returns
@@ -142,13 +142,23 @@ func (a *app) printMessageCount(err error, messages uint64, outcome string) erro
 
 func (a *app) mqPurge() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "purge QUEUE", Short: "Delete the messages of a consumer group, except unacknowledged ones",
+		Use: "purge QUEUE", Short: "Delete the ready, retrying and blocked messages of a consumer group",
+		Long: `Delete the ready, retrying and blocked messages of a consumer group. Running messages, delayed
+messages and dead letters stay.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	group := addGroupFlag(cmd)
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
 		count, err := c.MQ().Purge(ctx, args[0], *group)
-		return a.printMessageCount(err, count, "deleted")
+		if err := a.printMessageCount(err, count, "deleted"); err != nil {
+			return err
+		}
+
+		queue, _ := c.MQ().GetQueue(ctx, args[0]) // the user may lack the permission, and the purge has worked
+		if g := findGroup(&queue, *group); g != nil && g.Running+g.Delayed+g.Dead > 0 {
+			a.Notef("kept: %d running, %d delayed, %d dead", g.Running, g.Delayed, g.Dead)
+		}
+		return nil
 	})
 	return cmd
 }

@@ -58,25 +58,19 @@ func lossesOfPause(q *client.Queue) (warnings []string) {
 	return warnings
 }
 
-// explainWait says why a group gives out no messages, if a pause or a limit is the reason.
-func explainWait(ctx context.Context, c *client.Client, queue, group string) (warnings []string) {
+// explainEmptyPull says why a group has given out no messages, if a pause or a limit is the reason.
+func explainEmptyPull(ctx context.Context, c *client.Client, queue, group string) (warnings []string) {
 	q, err := c.MQ().GetQueue(ctx, queue)
-	i := slices.IndexFunc(q.Groups, func(g client.QueueGroup) bool { return g.Name == group })
-	if err != nil || i < 0 { // the receive itself has worked, so this is no failure
+	g := findGroup(&q, group)
+	if err != nil || g == nil { // the receive itself has worked, so this is no failure
 		return nil
 	}
 
-	switch q.Groups[i].WaitReason {
-	case mqapi.WaitQueuePaused:
-		return []string{`the queue is paused; use "nekoq mq queues resume"`}
-	case mqapi.WaitGroupPaused:
-		return []string{`the consumer group is paused; use "nekoq mq groups resume"`}
-	case mqapi.WaitMaxUnacked:
-		return []string{fmt.Sprintf("messages wait, because consumers have reached the queue's max_unacked of %d", q.MaxUnacked)}
-	case mqapi.WaitRate:
-		return []string{fmt.Sprintf("messages wait for the queue's rate of %d a minute; use --wait", q.Rate)}
+	warnings = explainWait(&q, g)
+	if g.WaitReason == mqapi.WaitRate {
+		warnings[0] += "; use --wait"
 	}
-	return nil
+	return warnings
 }
 
 // stateNames has one word for each wait reason, because scripts count columns.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -66,20 +67,19 @@ func (a *app) mqQueues() *cobra.Command {
 func (a *app) listQueues(ctx context.Context, c *client.Client, args []string) error {
 	queues, err := queuesWithActivity(ctx, c, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) {
-		headers := withActivityHeaders("NAME", "GROUPS", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "DESCRIPTION")
-		t.Row(append(headers, "BYTES", "STATE")...) // last, because scripts count columns
+		headers := withActivityHeaders(slices.Concat([]any{"NAME", "GROUPS"}, stateHeaders, []any{"DESCRIPTION"})...)
+		t.Row(append(headers, "BYTES", "STATE")...)
 		for i := range queues {
-			var sum client.QueueGroup
+			q := &queues[i]
+			var size uint64
 			var groups []string
-			for _, g := range queues[i].Groups {
-				sum.Waiting, sum.Held, sum.Delayed, sum.Dead = sum.Waiting+g.Waiting, sum.Held+g.Held, sum.Delayed+g.Delayed, sum.Dead+g.Dead
-				sum.Prepared += g.Prepared
-				sum.Bytes += g.Bytes + g.PreparedBytes + g.DeadBytes + g.RetriedBytes
+			for _, g := range q.Groups {
+				size += g.Bytes + g.PreparedBytes + g.DeadBytes + g.RetriedBytes
 				groups = append(groups, g.Name)
 			}
-			cells := withActivity(queues[i].Groups,
-				vhost.Local(queues[i].Name), strings.Join(groups, " "), sum.Waiting, sum.Held, sum.Delayed, sum.Prepared, sum.Dead, queues[i].Description)
-			t.Row(append(cells, bytesize.Format(int64(sum.Bytes)), describeState(queues[i].Groups...))...)
+
+			cells := slices.Concat([]any{vhost.Local(q.Name), strings.Join(groups, " ")}, stateCells(q.Groups...), []any{q.Description})
+			t.Row(append(withActivity(q.Groups, cells...), bytesize.Format(int64(size)), describeState(q.Groups...))...)
 		}
 	})
 }

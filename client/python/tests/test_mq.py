@@ -385,3 +385,31 @@ def test_late_delivery_starts_no_handler(proxied: nekoq.Client, proxy: Proxy, na
     with proxied.mq.consume(name, handled.append, prefetch=1):
         eventually(lambda: proxy.requests("/receipts/return"))
     assert not handled
+
+
+def test_peek_retry_reject_and_redrive(client: nekoq.Client, name: str) -> None:
+    make_queue(client, name, back_off=[LONG])
+    failing = client.mq.enqueue(name, {"to": "nobody"})
+    later = client.mq.enqueue(name, "later", delay="1h")
+
+    def fail(message: nekoq.Message) -> None:
+        raise OSError("no route")
+
+    with client.mq.consume(name, fail):
+        eventually(lambda: client.mq.peek(name, state="retrying"))
+    first, second = client.mq.peek(name)
+    assert (first.id, first.attempt, first.json()) == (failing, 1, {"to": "nobody"})
+    assert "no route" in first.last_error
+    assert (second.id, second.state, second.attempt) == (later, "delayed", 0)
+    assert second.due > second.since
+    assert [message.id for message in client.mq.peek(name, search="no route")] == [failing]
+    assert len(client.mq.peek(name, limit=1)) == 1
+
+    assert client.mq.retry(name, failing, later, "1-0") == 2
+    assert client.mq.reject(name, failing, later, reason="given up") == 2
+    assert client.mq.retry(name) == 0
+    assert client.mq.redrive(name, later) == 1
+    assert [message.state for message in client.mq.peek(name)] == ["ready", "dead"]
+    assert client.mq.redrive(name) == 1
+    with pytest.raises(nekoq.NotFoundError):
+        client.mq.retry(name, "1-0")

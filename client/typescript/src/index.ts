@@ -42,6 +42,7 @@ export type { Entry, KV, Transaction, TxnResult, Watch, WatchEvent, WriteOptions
 export type { HeldLock, Lock, LockOptions } from "./locks.js";
 export type { BindOptions, EnqueueOptions, MessageOptions, MQ, NewMessage, PublishOptions, QueueOptions, TopicOptions, UnbindOptions } from "./mq.js";
 export type { AnyCase } from "./options.js";
+export { type GroupOptions, type MessageState, type PeekOptions, QueuedMessage } from "./queued-message.js";
 export type { ClientOptions } from "./settings.js";
 export * as step from "./step.js";
 export { type Duration, parseDuration } from "./time.js";

@@ -6,6 +6,7 @@ import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
 import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
+import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-message.js";
 import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
 
@@ -184,6 +185,48 @@ export class MQ {
   async consume(queue: string, handler: (message: Message) => unknown, options: ConsumeOptions = {}): Promise<Consumer> {
     checkOptions(options, ["group", "concurrency", "prefetch", "ackWait", "grace", "timeout", "signal"]);
     return new Consumer(this.#supervisor, queue, handler, options).open(options.signal);
+  }
+
+  /** Returns messages without receiving them, by default up to 100 of every state. */
+  async peek(queue: string, options: PeekOptions = {}): Promise<QueuedMessage[]> {
+    const { group, state, search, id, limit = 100, signal } = checkOptions(options, ["group", "state", "search", "id", "limit", "signal"]);
+    if (!(limit >= 1)) throw new RangeError(`limit is ${limit}; use 1 or more`);
+
+    const input: Input<"mq-peek"> = { queue, group, state: state ?? "all", q: search, id };
+    const messages: QueuedMessage[] = [];
+    do {
+      const page = await this.#supervisor.transport.call("mq-peek", input, { signal });
+      messages.push(...page.messages.map((item) => new QueuedMessage(item)));
+      input.page_token = page.next_page_token;
+    } while (messages.length < limit && input.page_token);
+    return messages.slice(0, limit);
+  }
+
+  /**
+   * Delivers retrying, delayed or dead messages now, and returns how many are then ready. Those that are running,
+   * blocked or gone are skipped. With a single ID, that is an error.
+   */
+  async retry(queue: string, ids: string | readonly string[], options: GroupOptions = {}): Promise<number> {
+    const { group, signal } = checkOptions(options, ["group", "signal"]);
+    const input = { queue, group, ids: [ids].flat() };
+    if (input.ids.length === 0) return 0;
+    return (await this.#supervisor.transport.call("mq-retry", input, { signal })).messages;
+  }
+
+  /** Makes messages dead letters, and returns their number. Those that are running or gone are skipped. With a single ID, that is an error. */
+  async reject(queue: string, ids: string | readonly string[], options: GroupOptions & { reason?: string } = {}): Promise<number> {
+    const { group, reason, signal } = checkOptions(options, ["group", "reason", "signal"]);
+    const input = { queue, group, reason, ids: [ids].flat() };
+    if (input.ids.length === 0) return 0;
+    return (await this.#supervisor.transport.call("mq-reject", input, { signal })).messages;
+  }
+
+  /** Delivers the given dead letters again, or all if `ids` is omitted, and returns their number. */
+  async redrive(queue: string, ids?: string | readonly string[], options: GroupOptions = {}): Promise<number> {
+    const { group, signal } = checkOptions(options, ["group", "signal"]);
+    const input = { queue, group, ids: ids === undefined ? undefined : [ids].flat() };
+    if (input.ids?.length === 0) return 0; // the server would take an empty list for all
+    return (await this.#supervisor.transport.call("mq-redrive", input, { signal })).messages;
   }
 
   /** @internal Warns or throws if messages reached no queue. */

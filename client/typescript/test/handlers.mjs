@@ -74,3 +74,26 @@ for (const [kind, hang] of Object.entries({
     await assert.rejects(client.mq.consume(name, handle, { timeout: 0 }), /timeout is 0/);
   });
 }
+
+it("peeks at messages, and retries, rejects and redrives them by ID", async ({ client, name }) => {
+  await makeQueue(client, name);
+  const failing = await client.mq.enqueue(name, { to: "nobody" });
+  const later = await client.mq.enqueue(name, "later", { delay: "1h" });
+  const consumer = await client.mq.consume(name, () => Promise.reject(new Error("no route")));
+  await eventually(async () => (await client.mq.peek(name, { state: "retrying" })).length === 1);
+  await consumer.stop();
+
+  const [first, second] = await client.mq.peek(name);
+  assert.deepEqual([first.id, first.attempt, first.json()], [failing, 1, { to: "nobody" }]);
+  assert.match(first.lastError, /no route/);
+  assert.deepEqual([second.id, second.state, second.attempt], [later, "delayed", 0]);
+  assert.ok(second.due > second.since);
+
+  assert.equal(await client.mq.retry(name, [failing, later, "1-0"]), 2);
+  assert.equal(await client.mq.reject(name, [failing, later], { reason: "given up" }), 2);
+  assert.equal(await client.mq.redrive(name, []), 0);
+  assert.equal(await client.mq.redrive(name, later), 1);
+  assert.deepEqual((await client.mq.peek(name)).map((message) => message.state), ["ready", "dead"]);
+  assert.equal(await client.mq.redrive(name), 1);
+  await assert.rejects(client.mq.retry(name, "1-0"), { code: "not_found" });
+});

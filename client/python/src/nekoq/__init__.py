@@ -6,6 +6,7 @@ from ._core.config import ConfigValues
 from ._core.consumer import Message, Reject, Retry
 from ._core.discovery import Instance
 from ._core.encoding import parse_duration
+from ._core.inspection import MessageState, QueuedMessage
 from ._core.jobs import Run
 from ._core.kv import Entry, Event, TxnResult
 from ._core.mq import NewMessage
@@ -46,10 +47,12 @@ __all__ = [
     "Lock",
     "LockLostError",
     "Message",
+    "MessageState",
     "NewMessage",
     "NotFoundError",
     "Options",
     "OutcomeUnknownError",
+    "QueuedMessage",
     "Registration",
     "Reject",
     "Retry",

@@ -182,6 +182,10 @@ class MQ(_Facade[mq.MQ]):
     publish = _blocking(mq.MQ.publish)
     publish_many = _blocking(mq.MQ.publish_many)
     enqueue = _blocking(mq.MQ.enqueue)
+    peek = _blocking(mq.MQ.peek)
+    retry = _blocking(mq.MQ.retry)
+    reject = _blocking(mq.MQ.reject)
+    redrive = _blocking(mq.MQ.redrive)
     consume = _returning(Consumer, _blocking(mq.MQ.consume))
 
 

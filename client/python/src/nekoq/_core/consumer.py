@@ -114,17 +114,20 @@ class Message:
             raise
 
 
+def common_fields(item: Any) -> dict[str, Any]:
+    """Return the fields of a Message that the server sends in every kind of response."""
+    return {
+        "id": item["id"],
+        "body": b64decode(item["data"]) if "data" in item else item.get("text", "").encode(),
+        "topic": item["topic"],
+        "key": item.get("key", ""),
+        "headers": item.get("headers") or {},
+        "order": item.get("order", ""),
+    }
+
+
 def _message(item: Any) -> Message:
-    return Message(
-        id=item["id"],
-        body=b64decode(item["data"]) if "data" in item else item.get("text", "").encode(),
-        topic=item["topic"],
-        key=item.get("key", ""),
-        headers=item.get("headers") or {},
-        attempt=item["attempt"],
-        order=item.get("order", ""),
-        receipt=item["receipt"],
-    )
+    return Message(**common_fields(item), attempt=item["attempt"], receipt=item["receipt"])
 
 
 def _is_stored(message: Message) -> bool:

@@ -10,9 +10,9 @@ from typing import Any
 from .._generated import Duration
 from .consumer import MAX_BATCH, MAX_DELAY, Consumer, Message
 from .encoding import duration, present, to_base64, to_seconds
+from .inspection import Inspection
 from .json_encoding import format_json
 from .runtime import Handler
-from .topology import Topology
 from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter
 
@@ -60,7 +60,7 @@ def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, An
     return encoded
 
 
-class MQ(Topology):
+class MQ(Inspection):
     def __init__(self, transport: Transport, unrouted: UnroutedReporter) -> None:
         super().__init__(transport)
         self._unrouted = unrouted

@@ -78,15 +78,39 @@ func TestQueueShowsRatesConsumersAndBindings(t *testing.T) {
 
 	// In this narrow window, every message ID is still on one line.
 	page.WaitFor(`document.querySelectorAll('.list tbody tr').length === 9`)
-	require.Empty(t, portaltest.Eval[[]string](page, `[...document.querySelectorAll('.list td:first-child .mono')]
+	require.Empty(t, portaltest.Eval[[]string](page, `[...document.querySelectorAll('.list td:nth-child(2) .mono')]
 		.filter((e) => e.getBoundingClientRect().height > 30).map((e) => e.innerText)`))
 
-	// The list has consumers, ready, unacknowledged, the three rates and dead letters, and keeps them current.
+	// The list has consumers, ready, running, retrying, blocked, the three rates and dead letters, and keeps them current.
 	page.Go("/portal/messages")
-	page.WaitFor(`/mail\s+1\s+8\s+1\s+2\/s\s+0.4\/s\s+0.2\/s\s+0\s/.test(document.querySelector('.list')?.innerText)`)
+	page.WaitFor(`/mail\s+1\s+8\s+1\s+0\s+0\s+2\/s\s+0.4\/s\s+0.2\/s\s+0\s/.test(document.querySelector('.list')?.innerText)`)
 	server.Do("POST", "/v1/mq/queues/mail/purge", "{}")
 	sample(3)
-	page.WaitFor(`/mail\s+1\s+0\s+1\s+0\/s\s+0\/s\s+0\/s\s+0\s/.test(document.querySelector('.list').innerText)`)
+	page.WaitFor(`/mail\s+1\s+0\s+1\s+0\s+0\s+0\/s\s+0\/s\s+0\/s\s+0\s/.test(document.querySelector('.list').innerText)`)
+}
+
+func TestMessageStatesAndActions(t *testing.T) {
+	t.Parallel()
+	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler { return h })
+	server.Do("PUT", "/v1/mq/queues/mail", `{"max_messages": 1, "when_full": "drop_oldest"}`)
+	server.Do("POST", "/v1/mq/queues/mail/messages", `{"messages": [{"text": "lost"}, {"text": "welcome"}]}`)
+	server.Do("POST", "/v1/mq/queues/mail/receipts/retry", `{"receipts": ["`+receive(t, server, "mail")+`"], "delay": "1h", "reason": "no <b>route</b>"}`)
+
+	page := server.Open("/portal/messages/queues/mail", portaltest.Look{Width: 1200, Height: 900})
+	page.WaitText("The queue was full, and made room for newer messages.")
+	page.WaitFor(`/welcome\s+Retrying\s+redelivery in .*no <b>route<\/b>/s.test(document.querySelector('.list')?.innerText)`)
+	page.CheckAccess()
+
+	page.Click("Select all")
+	page.Click("Retry now")
+	page.WaitFor(`/welcome\s+Ready/.test(document.querySelector('.list')?.innerText)`)
+
+	page.Click("Select all")
+	page.Click("Reject …")
+	page.Click("Reject")
+	page.WaitFor(`/welcome\s+Dead/.test(document.querySelector('.list')?.innerText)`)
+	page.Choose("State", "Ready")
+	page.WaitText("No messages.")
 }
 
 func TestQueueNamesStayText(t *testing.T) {

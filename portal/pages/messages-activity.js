@@ -74,7 +74,7 @@ function Consumers({queue, group}) {
 		[t`Protocol`, protocolOf],
 		[t`Address`, addressOf],
 		[t`Node`, (consumer) => consumer.node || '–'],
-		[t`Unacknowledged`, (consumer) => num(consumer.unacknowledged), 'num'],
+		[t`Running`, (consumer) => num(consumer.unacknowledged), 'num'],
 	];
 
 	/** @param {ConsumerList} response */

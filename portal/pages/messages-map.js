@@ -15,7 +15,7 @@ export function Topology() {
 	const bindings = useGet(inHost('/v1/mq/bindings'), {of: 'messages'}), queues = useGet(inHost('/v1/mq/queues?limit=1000'), {of: 'messages', every: 5000});
 	const waiting = (name) => {
 		const queue = queues.data?.queues.find((q) => localName(q.name) === name);
-		return queue && many(sumOf(queue.groups).waiting, '1 ready', '{} ready');
+		return queue && many(sumOf(queue.groups).ready, '1 ready', '{} ready');
 	};
 	return html`<${Answer} of=${bindings} none=${(d) => !d.bindings.length} empty=${t`No queue is bound to a topic yet.`}>${(d) => html`
 		<${Links} label=${t`Topology`} lines=${d.bindings.filter((b) => b.queue).slice(0, most).map((b) => ({from: localName(b.topic), to: localName(b.queue), text: b.key}))}

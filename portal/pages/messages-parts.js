@@ -4,6 +4,7 @@ import {segmentOf} from '../ui/address.js';
 import {Badge, When} from '../ui/parts.js';
 import {t} from '../ui/text.js';
 import {Fields} from './messages-amqp.js';
+import {MessageState} from './messages-states.js';
 import {localName} from './messages-vhosts.js';
 
 // contentOf gives what a message says; bytes that are no text are told by their number.
@@ -15,9 +16,7 @@ export function Content({message: m}) {
 	return html`<p class="soft">${t`Published`} <${When} at=${m.published} /> ${t`to`} ${localName(m.topic ?? '') ? html`<a href="/portal/messages/topics/${segmentOf(m.topic)}">${localName(m.topic)}</a>` : t`the default exchange`}
 			${m.attempt > 0 && html` · ${t`delivery attempt ${m.attempt}`}`}</p>
 		${m.death && html`<p class="note bad">${t`Dead letter reason: ${m.death.reason}`}</p>`}
-		${m.holder && html`<p class="note">${m.holder.resting ? t`Returned to the queue. Redelivery in ${m.holder.left}.`
-			: m.holder.left === '0s' ? t`delivered to ${m.holder.member || t`an unnamed consumer`}`
-			: t`Delivered to ${m.holder.member || t`an unnamed consumer`}. The acknowledgement timeout expires in ${m.holder.left}.`}</p>`}
+		${m.state && !m.death && html`<p class="note"><${MessageState} message=${m} /></p>`}
 		<section><h2>${t`Content`}</h2><pre class="diff">${contentOf(m)}</pre></section>
 		${headers.length > 0 && html`<section><h2>${t`Headers`}</h2><dl class="pairs">${headers.map(([name, value]) => html`
 			<dt class="mono">${name}</dt><dd class="mono">${[].concat(value).join(', ')}</dd>`)}</dl></section>`}

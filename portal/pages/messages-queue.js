@@ -12,11 +12,12 @@ import {consumersCell, waitBadges} from './messages-figures.js';
 import {Content, contentOf} from './messages-parts.js';
 import {Publish} from './messages-publish.js';
 import {Settings} from './messages-settings.js';
+import {DropReasons, MessageState, stateNames} from './messages-states.js';
 import {HostCrumb, inHost, localName} from './messages-vhosts.js';
 
 // sumOf adds up the figures of groups.
 export function sumOf(groups) {
-	const sum = {waiting: 0, held: 0, dead: 0, delayed: 0, bytes: 0};
+	const sum = {waiting: 0, held: 0, ready: 0, running: 0, retrying: 0, blocked: 0, dead: 0, delayed: 0, bytes: 0};
 	for (const group of groups) for (const figure in sum) sum[figure] += group[figure] ?? 0;
 	return sum;
 }
@@ -41,7 +42,8 @@ export function Queue({name, url}) {
 				<section class="first">${show === 'settings' ? html`<${Settings} queue=${q} reload=${queue.reload} />`
 					: show === 'dead' ? html`<${DeadLetters} url=${url} path=${path} group=${chosen.name} dead=${chosen.dead} />`
 					: html`<${Activity} queue=${name} group=${chosen.name} />
-						<section><h2>${t`Messages`}</h2><${Waiting} url=${url} path=${path} group=${chosen.name} /></section>`}</section>
+						${chosen.drops && html`<${DropReasons} drops=${chosen.drops} />`}
+						<section><h2>${t`Messages`}</h2><${Waiting} url=${url} path=${path} group=${chosen.name} drops=${q.dead_letters === 'drop'} reload=${queue.reload} /></section>`}</section>
 				${asked === 'pause' && html`<${Pause} name=${name} path=${path} reload=${queue.reload} close=${() => ask('')} />`}
 				${asked === 'seek' && html`<${Seek} name=${name} path=${path} group=${chosen} close=${() => ask('')} />`}
 				${asked === 'publish' && html`<${Publish} queue=${name} close=${() => ask('')} />`}
@@ -73,7 +75,8 @@ function Groups({path, queue, chosen, reload}) {
 	return html`<section class="groups"><${Table} label=${t`Consumer groups`} rows=${queue.groups} selected=${chosen} open=${queue.groups.length > 1 && ((g) => setQuery({group: g.name}))} columns=${[
 		[t`Consumer group`, (g) => html`${g.name || t`(default)`} ${waitBadges({groups: [g]})}`],
 		[t`Consumers`, (g) => consumersCell({groups: [g]}), 'num'],
-		[t`Ready`, (g) => num(g.waiting), 'num'], [t`Unacknowledged`, (g) => num(g.held), 'num'], [t`Delayed`, (g) => num(g.delayed), 'num'],
+		[t`Ready`, (g) => num(g.ready), 'num'], [t`Running`, (g) => num(g.running), 'num'], [t`Retrying`, (g) => num(g.retrying), 'num'],
+		[t`Blocked`, (g) => num(g.blocked), 'num'], [t`Delayed`, (g) => num(g.delayed), 'num'],
 		[t`Prepared`, (g) => num(g.prepared), 'num'], [t`Dead letters`, (g) => num(g.dead), 'num'], [t`Dropped`, (g) => num(g.dropped), 'num'],
 		[t`Acknowledged`, (g) => num(g.acked), 'num'], [t`Size`, (g) => bytes(g.bytes), 'num'], [t`Oldest message`, (g) => g.oldest_due ? html`<${When} at=${g.oldest_due} />` : '–'],
 		['', (g) => g.name && html`<button data-writes class="bare" onClick=${() => pause(g)}>${g.paused ? t`Resume` : t`Pause`}</button>`, 'num']]} /></section>`;
@@ -86,13 +89,32 @@ const messageColumns = () => [
 	{name: 'published', head: t`Published`, value: (m) => m.published, cell: (m) => html`<${When} at=${m.published} />`},
 ];
 
-function Waiting({url, path, group}) {
-	const [open, show] = useState(null);
-	const columns = [...messageColumns(), {name: 'state', head: t`State`, value: (m) => m.holder ? m.holder.member || 'held' : '',
-		cell: (m) => !m.holder ? t`queued` : m.holder.resting ? t`redelivery in ${m.holder.left}` : t`delivered to ${m.holder.member || t`an unnamed consumer`}`}];
-	return html`<${List} key=${group} every=${5000} url=${url} path=${`${path}/messages?group=${group}`} field="messages" columns=${columns} idOf=${(m) => m.id} open=${show}
-			empty=${t`No messages.`} />
-		${open && html`<${Drawer} message=${open} close=${() => show(null)} />`}`;
+function Waiting({url, path, group, drops, reload}) {
+	const [open, show] = useState(null), [asked, ask] = useState(null), [skipped, setSkipped] = useState([]), {run} = useAction();
+	const state = url.searchParams.get('state') ?? 'all';
+	const columns = [...messageColumns().filter((column) => column.name !== 'published'),
+		{name: 'state', head: t`State`, value: (m) => `${m.state} ${m.holder?.member ?? ''}`, cell: (m) => html`<${MessageState} message=${m} />`},
+		{name: 'since', head: t`Since`, value: (m) => m.since, cell: (m) => html`<${When} at=${m.since} />`},
+		{name: 'error', head: t`Last error`, value: (m) => m.last_error ?? '', cell: (m) => html`<span class="soft one-line">${m.last_error}</span>`}];
+	const settle = async (action, messages, done) => {
+		const settled = await call('POST', `${path}/messages/${action}`, {group, ids: messages.map((m) => m.id)});
+		setSkipped(settled.skipped ?? []);
+		reload();
+		done();
+		return settled;
+	};
+
+	return html`<p class="row"><select aria-label=${t`State`} value=${state} onChange=${(e) => setQuery({state: e.target.value === 'all' ? '' : e.target.value})}>
+			<option value="all">${t`All states`}</option>${Object.entries(stateNames()).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></p>
+		${skipped.length > 0 && html`<p class="note warn" role="status">${many(skipped.length, '1 message was skipped:', '{} messages were skipped, for example:')} ${skipped[0].detail}</p>`}
+		<${List} key=${`${group} ${state}`} every=${5000} url=${url} path=${`${path}/messages?${new URLSearchParams({group, state})}`} field="messages" columns=${columns}
+			idOf=${(m) => m.id} open=${show} empty=${t`No messages.`} actions=${[
+				{name: t`Retry now`, run: (messages, done) => run(() => settle('retry', messages, done))},
+				{name: t`Reject …`, danger: true, run: (messages, done) => ask({messages, done})}]} />
+		${open && html`<${Drawer} message=${open} close=${() => show(null)} />`}
+		${asked && html`<${Confirm} danger title=${many(asked.messages.length, 'Reject 1 message?', 'Reject {} messages?')} verb=${t`Reject`} close=${() => ask(null)}
+			action=${() => settle('reject', asked.messages, asked.done)}>
+			<p>${drops ? t`This queue keeps no dead letters, so the messages are deleted.` : t`Rejected messages become dead letters.`}</p><//>`}`;
 }
 
 const Drawer = ({message, close, children}) => html`<${Dialog} label=${message.id} close=${close}>
@@ -139,7 +161,7 @@ function Question({what, name, path, group, all, close}) {
 	const destroy = () => call('DELETE', path).then((done) => { go(inHost('/portal/messages')); return done; });
 	return what === 'purge'
 		? html`<${Confirm} danger title=${t`Purge queue ${name}?`} verb=${t`Purge`} word=${name} action=${purge} close=${close}>
-			<p>${many(group.waiting, '1 ready message will be deleted.', '{} ready messages will be deleted.')} ${t`Unacknowledged messages are kept.`}</p><//>`
+			<p>${many(group.ready + group.retrying + group.blocked, '1 message will be deleted.', '{} messages will be deleted.')} ${t`Running messages, delayed messages and dead letters are kept.`}</p><//>`
 		: html`<${Confirm} danger title=${t`Delete queue ${name}?`} verb=${t`Delete`} word=${name} action=${destroy} close=${close}>
 			<p>${many(all.waiting + all.held + all.delayed + all.dead, 'This also deletes its bindings and 1 message.', 'This also deletes its bindings and {} messages.')}</p><//>`;
 }

@@ -46,8 +46,8 @@ function Sentence() {
 		const all = sumOf(d.queues.flatMap((q) => q.groups)), first = d.next_page_token ? t`In the first ${num(d.queues.length)} queues:` + ' '
 			: d.filtered ? t`In the queues that you may read:` + ' ' : '';
 		const dead = all.dead > 0 && many(all.dead, '1 dead letter', '{} dead letters');
-		return html`<p class="soft">${first}${all.waiting || all.held || all.delayed ? t`${many(all.waiting, '1 message ready', '{} messages ready')}, ${num(all.held)} unacknowledged`
-			: t`No messages are waiting`}${all.delayed > 0 && ', ' + t`${num(all.delayed)} delayed`}${dead && html`, <strong>${dead}</strong>`}.</p>`;
+		return html`<p class="soft">${first}${all.waiting || all.held || all.delayed ? t`${many(all.ready, '1 message ready', '{} messages ready')}, ${num(all.running)} running`
+			: t`No messages are waiting`}${all.retrying > 0 && ', ' + t`${num(all.retrying)} retrying`}${all.blocked > 0 && ', ' + t`${num(all.blocked)} blocked`}${all.delayed > 0 && ', ' + t`${num(all.delayed)} delayed`}${dead && html`, <strong>${dead}</strong>`}.</p>`;
 	}}<//>`;
 }
 
@@ -58,8 +58,10 @@ function Queues({url}) {
 		{name: 'name', head: t`Queue`, value: (q) => localName(q.name), cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${localName(q.name)}</a> <${Managed} list="queues" item=${q} />
 			${waitBadges(q)}`},
 		consumersColumn(),
-		{name: 'waiting', head: t`Ready`, value: (q) => sum(q, 'waiting'), num: true},
-		{name: 'held', head: t`Unacknowledged`, value: (q) => sum(q, 'held'), num: true},
+		{name: 'ready', head: t`Ready`, value: (q) => sum(q, 'ready'), num: true},
+		{name: 'running', head: t`Running`, value: (q) => sum(q, 'running'), num: true},
+		{name: 'retrying', head: t`Retrying`, value: (q) => sum(q, 'retrying'), num: true},
+		{name: 'blocked', head: t`Blocked`, value: (q) => sum(q, 'blocked'), num: true},
 		...rateColumns(),
 		{name: 'dead', head: t`Dead letters`, value: (q) => sum(q, 'dead'), num: true,
 			cell: (q) => sum(q, 'dead') ? html`<a href="${base}/queues/${segmentOf(q.name)}?${deadGroup(q)}show=dead"><${Badge} is="bad">${num(sum(q, 'dead'))}<//></a>` : num(0)},

@@ -37,7 +37,7 @@ function tallyServices({services: listed = [], next_page_token: next}) {
 }
 
 /**
- * @param {{queues: {groups: {waiting: number, dead?: number}[]}[], next_page_token?: string}} response
+ * @param {{queues: {groups: {ready: number, dead?: number}[]}[], next_page_token?: string}} response
  * @returns {Tally}
  */
 function tallyQueues({queues, next_page_token: next}) {
@@ -46,7 +46,7 @@ function tallyQueues({queues, next_page_token: next}) {
 
 	return {
 		count: queues.length, more: Boolean(next),
-		detail: many(sum(groups, (group) => group.waiting), '1 message ready', '{} messages ready'),
+		detail: many(sum(groups, (group) => group.ready), '1 message ready', '{} messages ready'),
 		problem: dead > 0 && many(dead, '1 dead letter', '{} dead letters'),
 	};
 }

@@ -1,6 +1,7 @@
 import json
 import queue
 import threading
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -399,9 +400,9 @@ def test_peek_retry_reject_and_redrive(client: nekoq.Client, name: str) -> None:
         eventually(lambda: client.mq.peek(name, state="retrying"))
     first, second = client.mq.peek(name)
     assert (first.id, first.attempt, first.json()) == (failing, 1, {"to": "nobody"})
-    assert "no route" in first.last_error
+    assert "no route" in str(first.last_error)
     assert (second.id, second.state, second.attempt) == (later, "delayed", 0)
-    assert second.due > second.since
+    assert second.due == second.since + timedelta(hours=1)
     assert [message.id for message in client.mq.peek(name, search="no route")] == [failing]
     assert len(client.mq.peek(name, limit=1)) == 1
 

@@ -16,7 +16,7 @@ const METHODS = {
   mq: {
     ...{ createTopic: ["a"], updateTopic: ["a", 1], getTopic: ["a"], deleteTopic: ["a"], bind: ["a", "q"], unbind: ["a", "q"] },
     ...{ createQueue: ["a"], updateQueue: ["a", 1], getQueue: ["a"], deleteQueue: ["a"], createGroup: ["a", "g"] },
-    ...{ pauseQueue: ["a"], resumeQueue: ["a"] },
+    ...{ pauseQueue: ["a"], resumeQueue: ["a"], peek: ["a"], retry: ["a", "1-0"], reject: ["a", "1-0"], redrive: ["a", "1-0"] },
     ...{ publish: ["a", "v"], publishMany: ["a", ["v"]], enqueue: ["a", "v"], consume: ["a", handler], checkRouted: null },
   },
   discovery: { register: ["a", 80], lookup: ["a"], pick: ["a"] },

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support import PATIENCE, eventually, make_queue, queue_counts
+from support import PATIENCE, eventually, make_queue, queue_counts, start_run
 
 import nekoq
 from nekoq.testing import LocalSwitch
@@ -112,3 +112,42 @@ def test_child_cannot_rely_on_its_parents_loops(
     command = [sys.executable, "-c", program, nekoq_server.url, name]
     output = subprocess.check_output(command, timeout=PATIENCE)
     assert output.count(b"runs only in the parent") == errors
+
+
+SIGNALS = """
+import asyncio, os, signal, sys, time, nekoq
+url, name, kind = sys.argv[1:]
+default = signal.getsignal(signal.SIGTERM)
+
+def terminate_child(_):
+    while signal.getsignal(signal.SIGTERM) == default:  # run_forever has not begun
+        time.sleep(0.01)
+    if (child := os.fork()) == 0:
+        time.sleep(5)
+        os._exit(0)
+    os.kill(child, signal.SIGTERM)
+    print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+    os.kill(os.getpid(), signal.SIGTERM)
+
+async def main():
+    async with nekoq.aio.Client(url) as client:
+        await client.jobs.work(name, lambda run: asyncio.to_thread(terminate_child, run))
+        await client.run_forever()
+
+if kind == "asyncio":
+    asyncio.run(main())
+else:
+    with nekoq.Client(url) as client:
+        client.jobs.work(name, terminate_child)
+        client.run_forever()
+"""
+
+
+@pytest.mark.parametrize("kind", ["blocking", "asyncio"])
+def test_sigterm_ends_a_child_of_run_forever(
+    nekoq_server: LocalSwitch, client: nekoq.Client, name: str, kind: str
+) -> None:
+    start_run(client, name)
+    command = [sys.executable, "-c", SIGNALS, nekoq_server.url, name, kind]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True)
+    assert done.stdout == "-15\n"

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import signal
 import ssl
-import threading
 import time
 from collections import deque
 from collections.abc import Callable
@@ -14,6 +12,7 @@ from contextvars import ContextVar
 from typing import cast
 
 from .runtime import Handler, HandlerError, T, Work
+from .signals import on_stop_signals
 
 
 class _Waiter:
@@ -212,15 +211,9 @@ class Tasks:
 
     async def until_signal(self, work: Work) -> None:
         loop, scope = asyncio.get_running_loop(), _Scope()
-        in_main_thread = threading.current_thread() is threading.main_thread()
-        signals = (signal.SIGINT, signal.SIGTERM) if in_main_thread else ()
 
         def on_signal(*_: object) -> None:
             loop.call_soon_threadsafe(scope.cancel)
 
-        previous = {number: signal.signal(number, on_signal) for number in signals}
-        try:
+        with on_stop_signals(on_signal):
             await scope.run(work)
-        finally:
-            for number, handler in previous.items():
-                signal.signal(number, handler)

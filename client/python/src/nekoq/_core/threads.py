@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .runtime import Handler, HandlerError, T, Work
+from .signals import on_stop_signals
 
 _RECEIVE_BYTES = 64 << 10
 
@@ -182,16 +183,9 @@ class Threads:
         return function()
 
     async def until_signal(self, work: Work) -> None:
-        if threading.current_thread() is not threading.main_thread():
+        with (
+            contextlib.suppress(KeyboardInterrupt),
+            contextlib.closing(work),
+            on_stop_signals(signal.default_int_handler),
+        ):
             await work
-            return
-
-        previous = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
-        try:
-            with contextlib.suppress(KeyboardInterrupt), contextlib.closing(work):
-                for number in previous:
-                    signal.signal(number, signal.default_int_handler)
-                await work
-        finally:
-            for number, handler in previous.items():
-                signal.signal(number, handler)

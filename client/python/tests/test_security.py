@@ -166,3 +166,20 @@ def test_review(secure: Secure, connect: Connect, name: str) -> None:
             reviewer.publish(name, "color", revision=revision)
     reviewer.publish(name, "color", revision=reviewer.drafts(name)[0]["revision"])
     assert reviewer.get(name) == {"color": "green"}
+
+
+def test_credentials_work_before_authentication_is_enabled() -> None:
+    with LocalSwitch() as server, nekoq.Client(server.url) as admin:
+        admin.call("auth-role-set", {"role": "shop", "rules": ["allow * *"]})
+        admin.call("auth-account-set", {"service": "shop", "roles": ["shop"]})
+        made = admin.call("auth-key-create", {"service": "shop"})
+        with (
+            nekoq.Client(server.url, key=made["key"], secret=made["secret"]) as shop,
+            nekoq.Client(server.url, user="root", password=PASSWORD) as root,
+            shop.kv.watch("k") as watch,
+        ):
+            assert root.kv.get("k") is None
+            admin.call("auth-enable", {"password": PASSWORD})
+            root.kv.put("k", "1")
+            assert next(iter(watch)).key == "k"
+            assert "shop" in shop.call("auth-self")["user"]

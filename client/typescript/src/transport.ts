@@ -27,6 +27,8 @@ const UPKEEP = new Set<OperationName>([
 /** A node that has no leader, or lags far behind it, adds this header to its responses. */
 const BEHIND = "nekoq-behind";
 const PROBE_MS = 1000;
+/** For how long credentials replace a token while authentication is disabled. */
+const BASIC_MS = 60_000;
 /** Unreachable nodes must not delay every read of an outage. */
 const SEARCH_PAUSE_MS = 5000;
 
@@ -58,6 +60,7 @@ export class Transport {
   #warnedBehind = false;
 
   readonly #logsIn: boolean;
+  /** With its scheme, as in the header. */
   #token: string;
   #renewAt = 0;
   #expiresAt = 0;
@@ -67,7 +70,7 @@ export class Transport {
     this.slots = new Slots(settings.maxConnections);
     this.#endpoints = settings.endpoints.map((url) => new Endpoint(url, settings));
     this.#current = randomInt(this.#endpoints.length);
-    this.#token = settings.credentials.token ?? "";
+    this.#token = settings.credentials.token ? `Bearer ${settings.credentials.token}` : "";
     this.#logsIn = Boolean(settings.credentials.user || settings.credentials.key);
     setMaxListeners(0, this.#closed.signal);
   }
@@ -113,7 +116,7 @@ export class Transport {
       try {
         if (authenticate && this.#logsIn && Date.now() >= this.#renewAt) await this.#renewToken(deadline, options);
         if (authenticate) token = this.#token;
-        if (token) request.headers.Authorization = `Bearer ${token}`;
+        if (token) request.headers.Authorization = token;
 
         const response = await this.#withSlot(pool, deadline, options, () => {
           this.#throwIfAborted(signal);
@@ -239,6 +242,7 @@ export class Transport {
     try {
       granted = decodeBody(await this.#retry(request, { unref: true }, false)) as typeof granted;
     } catch (error) {
+      if (hasCode(error, "failed_precondition")) return this.#useBasic(`${user || key}:${password || secret}`);
       // The caller's own request has not been sent.
       throw error instanceof NoResponseError ? new UnavailableError(error.code, error.detail, error) : error;
     }
@@ -246,9 +250,16 @@ export class Transport {
     // Tokens expire by the wall clock, which also advances while the machine is suspended.
     const now = Date.now();
     const life = Math.max("until" in granted ? Date.parse(granted.until) - now : granted.expires_in * 1000, 2000);
-    this.#token = "until" in granted ? granted.token : granted.access_token;
+    this.#token = `Bearer ${"until" in granted ? granted.token : granted.access_token}`;
     this.#renewAt = now + life / 2;
     this.#expiresAt = now + life;
+  }
+
+  /** While authentication is disabled, requests carry the credentials themselves, so that they go on working once it is enabled. */
+  #useBasic(credentials: string): void {
+    this.#token = `Basic ${Buffer.from(credentials).toString("base64")}`;
+    this.#renewAt = Date.now() + BASIC_MS / 2;
+    this.#expiresAt = Date.now() + BASIC_MS;
   }
 }
 

@@ -119,3 +119,17 @@ it("works with a secure server", async ({ t, name, connect, startProxy, makeDire
     assert.throws(() => values.get("password"), ForbiddenError);
   });
 });
+
+it("works with credentials before authentication is enabled", async ({ connect, defer }) => {
+  const server = await LocalSwitch.start();
+  defer(() => server.close());
+  const admin = connect(server.url);
+  await admin.call("auth-role-set", { role: "shop", rules: ["allow * *"] });
+  await admin.call("auth-account-set", { service: "shop", roles: ["shop"] });
+  const { key, secret } = await admin.call("auth-key-create", { service: "shop" });
+
+  const clients = [connect(server.url, { key, secret }), connect(server.url, { user: "root", password })];
+  for (const client of clients) await client.kv.put("before", "1");
+  await admin.call("auth-enable", { password });
+  for (const client of clients) await client.kv.put("after", "1");
+});

@@ -22,7 +22,7 @@ from ..errors import (
     UnauthenticatedError,
     UnavailableError,
 )
-from .encoding import Request, decode_body, decode_error, encode_request, parse_time
+from .encoding import Request, decode_body, decode_error, encode_request, parse_time, to_base64
 from .http import Connection, Response
 from .runtime import Monitor, Runtime, Semaphore, sleep
 from .settings import Endpoint, Settings, header_value
@@ -40,6 +40,7 @@ _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse
 # A node that has no leader, or lags far behind it, adds this header to its responses.
 _BEHIND = "nekoq-behind"
 _PROBE_SECONDS = 1
+_BASIC_SECONDS = 60  # for which credentials replace a token while authentication is disabled
 _SEARCH_PAUSE_SECONDS = 5  # unreachable nodes must not delay every read of an outage
 
 
@@ -79,7 +80,8 @@ class Transport:
         self.closing = False  # requests still work, but no more loops start
         self.closed = False
         self._current = random.randrange(len(settings.endpoints))
-        self._token = settings.credentials.get("token", "")
+        token = settings.credentials.get("token")
+        self._token = f"Bearer {token}" if token else ""  # with its scheme, as in the header
         self._logs_in = bool(settings.credentials) and not self._token
         self._renew_at = -math.inf if self._logs_in else math.inf
         self.left_behind: Error | None = None  # about a loop that stayed in the parent of a fork
@@ -187,7 +189,7 @@ class Transport:
                 return await self._attempt(
                     endpoints[index],
                     request,
-                    f"{headers}Authorization: Bearer {token}\r\n" if token else headers,
+                    f"{headers}Authorization: {token}\r\n" if token else headers,
                     min(deadline, time.monotonic() + attempt_timeout),
                 )
             except Error as error:
@@ -372,10 +374,20 @@ class Transport:
         credentials = self.settings.credentials
         operation = "auth-login" if "user" in credentials else "auth-access-token"
         request = encode_request(operation, credentials)
-        body = decode_body(await self._retry(request, "", timeout, None, authenticate=False))
+        try:
+            body = decode_body(await self._retry(request, "", timeout, None, authenticate=False))
+        except Error as error:
+            if error.code != "failed_precondition":
+                raise
+            # Authentication is disabled. Requests carry the credentials themselves, so that they
+            # go on working from the moment when it is enabled.
+            name = credentials.get("user") or credentials["key"]
+            secret = credentials.get("password") or credentials["secret"]
+            return "Basic " + to_base64(f"{name}:{secret}".encode()), _BASIC_SECONDS
+
         if "access_token" in body:
-            return body["access_token"], body["expires_in"]
-        return body["token"], parse_time(body["until"]).timestamp() - time.time()
+            return f"Bearer {body['access_token']}", body["expires_in"]
+        return f"Bearer {body['token']}", parse_time(body["until"]).timestamp() - time.time()
 
     def _discard_token(self, token: str) -> None:
         with self.state:

@@ -151,3 +151,15 @@ def test_lock_is_renewed_until_it_is_lost(connect: Connect, proxy: Proxy, name: 
         assert lock.wait_lost(PATIENCE) and lock.lost
         proxy.down = False
     assert signalled.wait(PATIENCE)
+
+
+def test_a_watch_continues_within_a_transaction(client: nekoq.Client, name: str) -> None:
+    with client.kv.watch(name) as watch:
+        client.kv.txn(then=[nekoq.txn.put(name + key, "1") for key in "ab"])
+        first, last = watch.next(), watch.next()
+    assert first and last and len(first) == 4
+    client.kv.put(name + "c", "1")
+
+    for position, key in (first.position, "a"), (last.position, "c"):
+        with client.kv.watch(name, after=position) as watch:
+            assert next(iter(watch)).key == name + key

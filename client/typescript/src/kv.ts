@@ -36,6 +36,8 @@ export class WatchEvent extends Entry {
     /** After a reset, discard what you know: a put follows for each existing key. */
     readonly type: "put" | "delete" | "reset",
     item: Item,
+    /** Store it once the event is handled, and pass it as `after` to continue without a gap. */
+    readonly position = 0,
   ) {
     super(item);
   }
@@ -142,7 +144,7 @@ export class KV {
     return { succeeded: result.succeeded, revision: result.revision, entries };
   }
 
-  /** Follows the changes to keys with a prefix: from now on, or after a revision. */
+  /** Follows the changes to keys with a prefix: from now on, or after an event's `position`. */
   async watch(prefix: string, options: Stoppable & { after?: number } = {}): Promise<Watch> {
     const { signal } = checkOptions(options, ["after", "signal"]);
     const after = options.after ?? (await this.#transport.call("warehouse-watch", { prefix }, { signal })).revision;
@@ -192,13 +194,21 @@ export class Watch extends Background implements AsyncIterable<WatchEvent> {
     try {
       const page = await this.transport.call("warehouse-watch", { prefix, revision: this.#revision, wait: LONG_POLL }, { signal });
       this.#revision = Math.max(page.revision, this.#revision);
-      return page.events.map((item) => new WatchEvent(item.type === "delete" ? "delete" : "put", item));
+      return page.events.map((item, i) => {
+        // The changes of a transaction share a revision, and only the last one completes it.
+        const isLast = page.events[i + 1]?.mod_revision !== item.mod_revision;
+        return new WatchEvent(item.type === "delete" ? "delete" : "put", item, isLast ? item.mod_revision : item.mod_revision - 1);
+      });
     } catch (error) {
       if (!hasCode(error, "compacted")) throw error;
     }
 
     const { items, revision } = await list(this.transport, prefix, signal);
+    const compacted = this.#revision;
     this.#revision = revision;
-    return [new WatchEvent("reset", { key: prefix, mod_revision: revision }), ...items.map((item) => new WatchEvent("put", item))];
+
+    // A watch that continues before the last key must begin with the reset again.
+    const all = [{ key: prefix, mod_revision: revision }, ...items];
+    return all.map((item, i) => new WatchEvent(i === 0 ? "reset" : "put", item, i === items.length ? revision : compacted));
   }
 }

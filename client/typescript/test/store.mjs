@@ -104,3 +104,15 @@ it("renews a lock, and signals its loss while no node responds", async ({ proxie
   };
   await assert.rejects(proxied.lock(name, { ttl: "1s" }).run(work), LockLostError);
 });
+
+it("continues a watch within a transaction", async ({ client, name }) => {
+  const events = (await client.kv.watch(name))[Symbol.asyncIterator]();
+  await client.kv.txn({ then: [txn.put(`${name}a`, "1"), txn.put(`${name}b`, "1")] });
+  await client.kv.put(`${name}c`, "1");
+
+  for (const key of ["a", "c"]) {
+    const { position } = (await events.next()).value;
+    const continued = (await client.kv.watch(name, { after: position }))[Symbol.asyncIterator]();
+    assert.equal((await continued.next()).value.key, name + key);
+  }
+});

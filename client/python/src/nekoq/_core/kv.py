@@ -30,12 +30,19 @@ class Entry(NamedTuple):
         return json.loads(self.value)
 
 
-class Event(NamedTuple):
+class _EventFields(NamedTuple):
     type: Literal["put", "delete", "reset"]
     """After a reset, discard what you know: a put follows for each existing key."""
     key: str
     value: bytes
     revision: int
+
+
+class Event(_EventFields):
+    """A change. `position` is not part of the tuple, because programs unpack its four fields."""
+
+    position: int = 0
+    """Store it once the event is handled, and pass it as `after` to continue without a gap."""
 
 
 class TxnResult(NamedTuple):
@@ -154,7 +161,7 @@ class KV:
         return TxnResult(result["succeeded"], result["revision"], entries)
 
     async def watch(self, prefix: str, *, after: int | None = None) -> Watch:
-        """Follow the changes to keys with a prefix: from now on, or after a revision."""
+        """Follow the changes to keys with a prefix: from now on, or after an event's `position`."""
         if after is None:
             after = (await self._transport.call("warehouse-watch", {"prefix": prefix}))["revision"]
         return Watch(self._transport, prefix, after)._start()
@@ -206,7 +213,17 @@ class Watch(Background):
                 raise
             entries, revision = await _list(self._transport, self._prefix)
             reset = Event("reset", self._prefix, b"", revision)
-            return [reset, *(Event("put", *entry) for entry in entries)], revision
+            events = [reset, *(Event("put", *entry) for entry in entries)]
+
+            # A watch that continues before the last key must begin with the reset again.
+            for event in events:
+                event.position = revision if event is events[-1] else self._revision
+            return events, revision
 
         events = [Event(item["type"], *_entry(item)) for item in page.get("events") or ()]
+
+        # The changes of a transaction share a revision, and only the last one completes it.
+        last = {event.revision: event for event in events}
+        for event in events:
+            event.position = event.revision if event is last[event.revision] else event.revision - 1
         return events, max(page["revision"], self._revision)

@@ -26,8 +26,9 @@ type eventJSON struct {
 func (a *app) kvWatch() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "watch KEY", Short: "Watch a key or a prefix for changes", Args: cobra.MaximumNArgs(1),
-		Long: `Print the changes to a key or a prefix, one per line, until interrupted. Use --after to resume an
-interrupted watch without a gap.`,
+		Long: `Print the changes to a key or a prefix, one per line, until interrupted. To resume without a gap,
+pass the last printed revision minus 1 to --after: the changes of a transaction share a revision,
+and a watch may stop between them.`,
 	}
 	prefix := cmd.Flags().Bool("prefix", false, "treat KEY as a prefix")
 	after := cmd.Flags().Uint64("after", 0, "start with the changes after this key revision")

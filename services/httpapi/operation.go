@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -469,6 +470,8 @@ func (b *binding) serveStream(c *gin.Context) {
 		return err
 	})
 	switch {
+	case err == io.EOF: // not errors.Is: a broken connection wraps it
+		WriteJSON(c, http.StatusOK, unchangedResponse{Revision: wait.Revision, Ended: true})
 	case err != nil:
 		Fail(c, err)
 	case timedOut && src.Present() != nil:
@@ -480,10 +483,11 @@ func (b *binding) serveStream(c *gin.Context) {
 	}
 }
 
-// unchangedResponse is the response to a long poll that timed out.
+// unchangedResponse is the response to a long poll that timed out, or whose stream has ended.
 type unchangedResponse struct {
 	Revision uint64 `json:"revision"`
 	Changed  bool   `json:"changed"`
+	Ended    bool   `json:"ended,omitempty" doc:"Whether the stream has ended, so that nothing more will follow."`
 }
 
 // eventOf converts a message to an event. The ID and type come from the message's optional Event method.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -53,6 +54,9 @@ func ResumeFrom(c *gin.Context) (revision uint64, ok bool, err error) {
 	}
 	return revision, true, nil
 }
+
+// endEvent is the last event of a stream that has nothing more to send. Without it, a browser would reconnect for ever.
+const endEvent = "event: end\ndata: {}\n\n"
 
 // Stream sends server-sent events until next fails, the client disconnects or the server drains. next
 // blocks until it has at least one event. It must be callable again after its context has ended, because
@@ -113,6 +117,10 @@ func Stream(c *gin.Context, next func(ctx context.Context) ([]Event, error)) {
 			return
 		case heartbeatDue:
 			out.buf = append(out.buf, ": still here\n\n"...)
+		case err == io.EOF: // not errors.Is: a broken connection wraps it
+			out.buf = append(out.buf, endEvent...)
+			_ = out.flush() // fails only if the client has disconnected
+			return
 		case err != nil:
 			out.sendError(r.problem(err, r.path))
 			return

@@ -82,8 +82,8 @@ func (r *JobRun) Progress(percent int) {
 	wake.Notify(r.session.reportSoon)
 }
 
-// Result sets the run's output, which is cut after 1 MiB. The run history shows its last 256 bytes. If the run fails,
-// the error replaces it.
+// Result sets the run's output, which [Jobs.WaitRun] returns. The run keeps its first 32 KiB. If the run fails, the
+// error replaces it.
 func (r *JobRun) Result(text string) {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()

@@ -115,7 +115,7 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 func (b *resultBatcher) commit(items []table.AttemptResult) (statuses []byte, err error) {
 	for len(items) > 0 {
 		ctx, stop := context.WithTimeout(replica.AsNode(context.Background(), "jobs"), 10*time.Second)
-		res, err := replica.Submit(ctx, b.replica, table.KindEnd, record.Encode(&table.End{Items: items}))
+		res, err := replica.Submit(ctx, b.replica, table.KindEnd, record.Encode(&table.End{Items: firstBatch(items)}))
 		stop()
 		if err != nil {
 			return nil, err
@@ -127,6 +127,20 @@ func (b *resultBatcher) commit(items []table.AttemptResult) (statuses []byte, er
 		items = items[done:]
 	}
 	return statuses, nil
+}
+
+// maxBatchBytes is the size of long results at which a command is full. table.MaxEnd of them would be too large for one.
+const maxBatchBytes = 1 << 20
+
+// firstBatch returns the first results that fit into one command.
+func firstBatch(items []table.AttemptResult) []table.AttemptResult {
+	size := 0
+	for i := range items {
+		if size += len(items[i].Long.Text); size > maxBatchBytes {
+			return items[:i]
+		}
+	}
+	return items
 }
 
 // rejectionOf explains why a result with this status was rejected, or returns nil if it was accepted.

@@ -91,6 +91,7 @@ func openRunToAPI(head *table.Head, k table.RunKey, run *table.Run, isPart bool)
 
 func setResult(out *api.Run, r *table.Result) {
 	out.State, out.Reason, out.Status, out.Output, out.Ended = stateNames[r.Outcome], table.DisplayReason(r.Reason), int(r.Status), r.Output, timeOf(r.Ended)
+	out.Truncated = table.MayBeTruncated(r.Output)
 }
 
 // entryToAPI converts a history entry for a response.
@@ -100,7 +101,7 @@ func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
 		Version: e.Version, State: stateNames[e.Outcome], Cause: causeNames[e.Cause], Reason: table.DisplayReason(e.Reason),
 		Due: timeOf(e.Due), Moved: e.Moved, Count: e.Count, Late: durationOf(e.Late),
 		Attempt: e.Attempt, Token: e.Token, Worker: e.Worker, Status: int(e.Status), Output: e.Output,
-		Params: decodeParams(e.Params), Shards: int(e.Shards),
+		Params: decodeParams(e.Params), Shards: int(e.Shards), Truncated: table.MayBeTruncated(e.Output),
 	}
 	if head.Rules.Lane == laneNode { // older releases stored whole URLs
 		out.Reason = outgoing.RedactText(out.Reason)
@@ -115,8 +116,12 @@ func entryToAPI(head *table.Head, job uint32, e *table.Entry) api.Run {
 	return out
 }
 
-// GetRun returns a run with its parts.
+// GetRun returns a run with its parts and its result. With req.Wait, it first waits for the run to end.
 func (s *Service) GetRun(ctx context.Context, req *api.RunRequest) (*api.Run, error) {
+	if req.Wait != 0 {
+		return s.awaitRun(ctx, req)
+	}
+
 	k, isPart, err := parseRunID(req.Run)
 	if err != nil {
 		return nil, err
@@ -128,10 +133,11 @@ func (s *Service) GetRun(ctx context.Context, req *api.RunRequest) (*api.Run, er
 	defer view.Release()
 
 	run, err := findRun(view, req.Run, k, isPart)
-	if err == nil {
-		s.newWaitExplainer(view).explain(run)
+	if err != nil {
+		return nil, err
 	}
-	return run, err
+	s.newWaitExplainer(view).explain(run)
+	return run, readLongResults(view, k, run)
 }
 
 func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, error) {
@@ -310,6 +316,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 	s.explainTimeout(ctx, &end)
+	s.keepLongResult(ctx, &end, req.Output)
 	if err := s.verifyKilled(ctx, &end); err != nil {
 		return nil, err
 	}

@@ -236,6 +236,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 			return err
 		}
 		s.explainTimeout(ctx, &end)
+		s.keepLongResult(ctx, &end, req.Done[i].Output)
 		if err := s.verifyKilled(ctx, &end); err != nil {
 			return err
 		}

@@ -60,6 +60,7 @@ var blockedRequests = map[string]string{
 	"naming.watch":               "GET /v1/naming/services/web/instances",
 	"pipelines.poll":             `{"name": "r", "instance": "1"}`,
 	"scheduling.log_follow":      "GET /v1/scheduling/runs/$run/log",
+	"scheduling.run_get":         "GET /v1/scheduling/runs/$run?wait=1m",
 	"scheduling.worker_follow":   `{"worker": "$followed"}`,
 	"scheduling.worker_poll":     "POST /v1/scheduling/workers/$q/poll?wait=20s {}",
 	"system.log_follow":          "GET /v1/system/log",

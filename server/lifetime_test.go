@@ -33,6 +33,7 @@ var nativeWaits = map[string]string{
 	"mq.next":                    `{"queue": "q", "wait": "1m"}`,
 	"mq.take":                    `{"queue": "q", "wait": "1m"}`,
 	"pipelines.poll":             "", // it returns at every heartbeat
+	"scheduling.run_get":         `{"run": "$run", "wait": "1m"}`,
 	"scheduling.worker_poll":     `{"worker": "$q", "wait": "20s"}`,
 	"warehouse.election_acquire": `{"name": "e", "holder": "third", "wait": "1m"}`,
 	"warehouse.lock_acquire":     `{"name": "l", "holder": "third", "wait": "1m"}`,

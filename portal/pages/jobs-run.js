@@ -19,7 +19,8 @@ export function Run({id, close}) {
 		${r.reason && html`<p class=${r.state === 'succeeded' || isOpen(r.state) ? 'note' : 'note bad'}>${r.reason}</p>`}
 		<${Facts} run=${r} />
 		${r.parts?.length > 0 && html`<${Parts} parts=${r.parts} />`}
-		${r.state !== 'skipped' && html`<${Log} path=${path} ended=${!isOpen(r.state)} output=${r.output} />`}`}<//><//>`;
+		${r.output && html`<${Output} run=${r} />`}
+		${r.state !== 'skipped' && html`<${Log} path=${path} ended=${!isOpen(r.state)} hasOutput=${Boolean(r.output)} />`}`}<//><//>`;
 }
 
 function sentence(run) {
@@ -54,20 +55,25 @@ function Facts({run}) {
 
 const Parts = ({parts}) => html`<section><h2>${t`Shards`}</h2><${Table} label=${t`Shards`} rows=${parts} columns=${[
 	[t`Shard`, (p) => t`${num((p.shard ?? 0) + 1)} of ${num(p.shards)}`], [t`State`, (p) => html`<${State} of=${p.state} />`], [t`Worker`, (p) => p.worker ?? '–'],
-	[t`Duration`, (p) => took(p) === null ? '–' : tookText(took(p)), 'num'], [t`Output`, (p) => html`<span class="mono run-error">${p.reason}</span><span class="mono one-line">${p.output}</span>`]]} /></section>`;
+	[t`Duration`, (p) => took(p) === null ? '–' : tookText(took(p)), 'num'], [t`Output`, (p) => html`<span class="mono run-error">${p.reason}</span><span class="mono run-output">${p.output}</span>`]]} /></section>`;
+
+const Output = ({run}) => html`<section><h2>${t`Output`}</h2>
+	${run.output_truncated && html`<p class="soft">${t`The output is truncated.`}</p>`}
+	<p class="run-output mono" tabindex="0">${run.output}</p></section>`;
 
 const mostLines = 1000;
 
 // Log shows what the run writes as it comes, and stays at the end while one is there.
-function Log({path, ended, output}) {
+function Log({path, ended, hasOutput}) {
 	const log = useGet(`${path}/log?tail=${mostLines}`, {every: ended ? 0 : 1000}), box = useRef(), atEnd = useRef(true);
 	useEffect(() => { if (ended) log.reload(); }, [ended]); // the last lines come with the end
 	useEffect(() => { if (box.current && atEnd.current) box.current.scrollTop = box.current.scrollHeight; }, [log.data]);
 	const scrolled = ({target}) => { atEnd.current = target.scrollHeight - target.scrollTop - target.clientHeight < 30; };
 
+	if (hasOutput && log.data && !log.data.lines?.length && !log.data.gone) return null;
 	return html`<section><h2>${t`Log`}</h2><${Answer} of=${log}>${(d) => html`
 		${d.gone && html`<p class="soft">${t`Some lines have expired or are on an unreachable node.`}</p>`}
-		${!d.lines?.length ? html`<p class="empty">${output ? html`<span class="mono">${output}</span>` : ended ? t`No output.` : t`No output yet.`}</p>`
+		${!d.lines?.length ? html`<p class="empty">${ended ? t`No output.` : t`No output yet.`}</p>`
 			: html`<ol class="log-lines run mono" tabindex="0" aria-label=${t`Log lines`} ref=${box} onScroll=${scrolled}>${d.lines.map((line) => html`
 				<li key=${line.number}><time datetime=${line.time} title=${moment(line.time)}>${new Date(line.time).toTimeString().slice(0, 8)}</time>
 					<span>${line.text.replace(/\n$/, '')}</span></li>`)}</ol>`}`}<//></section>`;

@@ -102,6 +102,7 @@ var (
 	}
 	GetRun = operation.Call[RunRequest, Run]{
 		Name: "scheduling.run_get", Method: 0x0414, Route: "GET " + route + "/runs/{run}", Summary: "Get a run",
+		Text:  "With wait, it is a long poll for the end of the run and its result.",
 		Needs: func(r *RunRequest) []auth.Demand { return onRun(auth.Read, r.Run) },
 	}
 	KillRun = operation.Call[KillRequest, Run]{

@@ -40,13 +40,18 @@ type Run struct {
 	Token   uint64             `json:"token,omitempty" doc:"Fencing token of the latest attempt. It increases with each attempt."`
 	Worker  string             `json:"worker,omitempty" doc:"Name of the worker or node that executes or executed the run."`
 	Status  int                `json:"status,omitempty" doc:"HTTP status code or exit status."`
-	Output  string             `json:"output,omitempty" doc:"Last 256 bytes of the run's output."`
+	Output  string             `json:"output,omitempty" doc:"Output of the run. A single run has its worker's whole result, up to the first 32 KiB. A list, or a run with another target, has the last 256 bytes."`
 	Params  map[string]string  `json:"params,omitempty" doc:"Parameters specific to this run."`
 	Percent int                `json:"progress,omitempty" doc:"Progress in percent, if the worker reports it."`
 	Shard   int                `json:"shard,omitempty" doc:"For a part of a run: its shard number, starting at 0."`
 	Shards  int                `json:"shards,omitempty" doc:"Number of parts of the run."`
 	Parts   []Run              `json:"parts,omitzero" doc:"Parts of the run. Returned only when a single run is requested."`
+
+	Truncated bool `json:"output_truncated,omitempty" doc:"Whether output has reached its limit, and so may be incomplete."`
 }
+
+// HasEnded reports whether the run has a final outcome.
+func (r *Run) HasEnded() bool { return r.State != Waiting && r.State != Running }
 
 // ListRunsRequest lists the run history of a job, newest first. Without Job, it lists the unfinished runs
 // of the selected jobs.
@@ -119,7 +124,12 @@ type Backfill struct {
 type RunRequest struct {
 	Run   string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+
+	Wait operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the run to end, such as 30s. After it, the run is returned as it is. Default 0s (do not wait)."`
 }
+
+// Waits returns how long the request may block for the end of the run. Request deadlines must allow for this time.
+func (r *RunRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 
 // KillRequest cancels a run.
 type KillRequest struct {
@@ -131,7 +141,7 @@ type CompleteRequest struct {
 	Run     string `json:"run" maxBytes:"512" doc:"ID of the run."`
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned."`
 	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed,timed_out,lost" doc:"Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."`
-	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."`
+	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The run keeps the first 32 KiB, and its log keeps 1 MiB."`
 }
 
 // LogRequest reads or follows the log of a run.

@@ -64,7 +64,7 @@ type DoneRun struct {
 	Token   uint64 `json:"token" doc:"Fencing token of the attempt."`
 	Outcome string `json:"outcome,omitempty" enum:"succeeded,failed,killed,timed_out,lost" doc:"Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."`
 	Status  int    `json:"status,omitempty" doc:"Exit status or a similar result code."`
-	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The history keeps the last 256 bytes; send more as log."`
+	Output  string `json:"output,omitempty" maxBytes:"16777216" doc:"Output of the run. The run keeps the first 32 KiB; send more as log."`
 }
 
 // LogText is log output that a worker reports for a run.

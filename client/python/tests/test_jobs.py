@@ -167,3 +167,18 @@ def test_result_is_json(client: nekoq.Client, name: str) -> None:
 
     client.jobs.work(name, lambda run: results[run.params["case"]])
     assert [output(case) for case in results] == list(results)
+
+
+def test_wait_run(client: nekoq.Client, name: str) -> None:
+    run = start_run(client, name, size="1000")
+    with pytest.raises(TimeoutError, match="still waiting"):
+        client.jobs.wait_run(run, timeout="100ms")
+
+    client.jobs.work(name, lambda run: "é" * int(run.params["size"]))
+    whole = client.jobs.wait_run(run)
+    assert whole["output"] == "é" * 1000 and "output_truncated" not in whole
+    assert client.call("scheduling-log", {"run": run, "wait": "5s"})["ended"]
+
+    cut = client.jobs.wait_run(start_run(client, name, size="20000"))
+    assert cut["output"] == "é" * (16 << 10) and cut["output_truncated"]
+    assert client.jobs.wait_run(start_run(client, name, size="bad"))["state"] == "failed"

@@ -2117,7 +2117,7 @@ export interface Done {
 export interface DoneRun {
   /** Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
   outcome?: "succeeded" | "failed" | "killed" | "timed_out" | "lost";
-  /** Output of the run. The history keeps the last 256 bytes; send more as log. */
+  /** Output of the run. The run keeps the first 32 KiB; send more as log. */
   output?: string;
   /** ID of the run. */
   run: string;
@@ -6561,8 +6561,10 @@ export interface Run {
   moved?: boolean;
   /** Time of the next attempt, if the run is waiting for a retry. */
   not_before?: string;
-  /** Last 256 bytes of the run's output. */
+  /** Output of the run. A single run has its worker's whole result, up to the first 32 KiB. A list, or a run with another target, has the last 256 bytes. */
   output?: string;
+  /** Whether output has reached its limit, and so may be incomplete. */
+  output_truncated?: boolean;
   /** Parameters specific to this run. */
   params?: Record<string, string>;
   /** Parts of the run. Returned only when a single run is requested. */
@@ -6970,7 +6972,7 @@ export interface SchedulingRunBody {
 export interface SchedulingRunCompleteBody {
   /** Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
   outcome?: "succeeded" | "failed" | "timed_out" | "lost";
-  /** Output of the run. The history keeps the last 256 bytes, and the log keeps all of it. */
+  /** Output of the run. The run keeps the first 32 KiB, and its log keeps 1 MiB. */
   output?: string;
   /** Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned. */
   token: number;
@@ -12617,7 +12619,7 @@ export interface SchedulingRunCompleteInput {
   run: string;
   /** Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded. */
   outcome?: "succeeded" | "failed" | "timed_out" | "lost";
-  /** Output of the run. The history keeps the last 256 bytes, and the log keeps all of it. */
+  /** Output of the run. The run keeps the first 32 KiB, and its log keeps 1 MiB. */
   output?: string;
   /** Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned. */
   token: number;
@@ -12631,6 +12633,8 @@ export interface SchedulingRunGetInput {
   run: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Maximum time to wait for the run to end, such as 30s. After it, the run is returned as it is. Default 0s (do not wait). */
+  wait?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -14454,7 +14458,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "scheduling-rollback": { method: "POST", path: "/v1/scheduling/jobs/{job}/rollback", pathParams: ["job"], queryParams: ["area", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-run": { method: "POST", path: "/v1/scheduling/jobs/{job}/run", pathParams: ["job"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-run-complete": { method: "POST", path: "/v1/scheduling/runs/{run}/complete", pathParams: ["run"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "scheduling-run-get": { method: "GET", path: "/v1/scheduling/runs/{run}", pathParams: ["run"], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "scheduling-run-get": { method: "GET", path: "/v1/scheduling/runs/{run}", pathParams: ["run"], queryParams: ["stale", "wait", "consistency"], body: null, idempotencyKey: false, streams: false },
   "scheduling-run-kill": { method: "POST", path: "/v1/scheduling/runs/{run}/kill", pathParams: ["run"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-run-list": { method: "GET", path: "/v1/scheduling/runs", pathParams: [], queryParams: ["limit", "page_token", "area", "labels", "prefix", "job", "states", "since", "until", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "scheduling-timeline": { method: "GET", path: "/v1/scheduling/timeline", pathParams: [], queryParams: ["limit", "page_token", "area", "labels", "prefix", "since", "until", "failed", "most"], body: null, idempotencyKey: false, streams: false },
@@ -14895,7 +14899,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "scheduling-rollback": { "area": "", "job": "", "if_revision": "", "version": "" },
   "scheduling-run": { "area": "", "job": "", "params": "", "traceparent": "", "tracestate": "" },
   "scheduling-run-complete": { "run": "", "outcome": "", "output": "", "token": "" },
-  "scheduling-run-get": { "run": "", "stale": "", "consistency": "" },
+  "scheduling-run-get": { "run": "", "stale": "", "wait": "", "consistency": "" },
   "scheduling-run-kill": { "run": "" },
   "scheduling-run-list": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "job": "", "states": "", "since": "", "until": "", "stale": "", "consistency": "" },
   "scheduling-timeline": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "since": "", "until": "", "failed": "", "most": "" },

@@ -4,15 +4,18 @@ import { randomUUID } from "node:crypto";
 
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip } from "./encoding.js";
-import { ClosedError, describe, hasCode } from "./errors.js";
+import { ClosedError, describe, hasCode, InvalidArgumentError, isTransient } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { formatJSON } from "./json.js";
 import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
-import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
+import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, sleep, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
-const MAX_TEXT_BYTES = 32 << 10; // of one result or log entry
+// One character more than a run keeps, or the server could not mark a result as truncated.
+const MAX_RESULT_BYTES = (32 << 10) + 4;
+const RUN_POLL_WAIT = 20_000;
+const RUN_POLL_PAUSE = 500; // after a failure, and between reads that do not wait
 const MAX_PENDING_CHARS = 1 << 20;
 const MAX_REPORT_CHARS = 128 << 10;
 const MAX_REPORT_ENTRIES = 1000;
@@ -131,6 +134,45 @@ export class Jobs {
 
   async getRun(run: string, options?: Abortable): Promise<Output<"scheduling-run-get">> {
     return this.#supervisor.transport.call("scheduling-run-get", { run }, onlySignal(options));
+  }
+
+  /**
+   * Waits until a run has ended, and returns it with its result in `output`. A run that has failed is no error, so check
+   * its `state`. The wait continues through an outage. It rejects with an error named "TimeoutError" after `timeout`, and
+   * with a NotFoundError if the job is deleted.
+   */
+  async waitRun(id: string, options: Abortable & { timeout?: Duration } = {}): Promise<Output<"scheduling-run-get">> {
+    const { signal, timeout } = checkOptions(options, ["timeout", "signal"]);
+    const deadline = performance.now() + (timeout === undefined ? Infinity : milliseconds("timeout", timeout));
+
+    for (let maxWait = RUN_POLL_WAIT; ; ) {
+      const left = Math.max(deadline - performance.now(), 0);
+      const wait = Math.min(left, maxWait);
+      let problem: string;
+      try {
+        const run = await this.#pollRun(id, wait, left, signal);
+        if (run.state !== "waiting" && run.state !== "running") return run;
+        if (wait > 0) continue;
+        problem = `it is still ${run.state}`;
+      } catch (error) {
+        if (wait > 0 && error instanceof InvalidArgumentError) {
+          maxWait = 0; // older servers cannot wait
+          continue;
+        }
+        if (!isTransient(error)) throw error;
+        problem = error.message;
+      }
+
+      if (left === 0) throw new DOMException(`the wait for run ${id} timed out: ${problem}`, "TimeoutError");
+      await sleep(Math.min(RUN_POLL_PAUSE, left), [signal]);
+    }
+  }
+
+  /** The request ends soon after the caller's timeout, even if no node responds. */
+  #pollRun(run: string, wait: number, left: number, signal?: AbortSignal): Promise<Output<"scheduling-run-get">> {
+    const { transport } = this.#supervisor;
+    const timeout = Math.min(Math.max(left - wait, 1000), transport.settings.timeout);
+    return transport.call("scheduling-run-get", { run, wait: formatDuration("wait", wait || undefined) }, { signal, timeout, pollPool: "polls" });
   }
 
   /**
@@ -374,7 +416,7 @@ export class Worker extends Background {
       // An older server counts the attempt as lost once its redeliveries have been ignored.
       this.#unreported.set(execution.ref.run, execution.ref.token);
     } else {
-      this.#enqueue({ execution, text: clip(output, MAX_TEXT_BYTES), outcome });
+      this.#enqueue({ execution, text: clip(output, MAX_RESULT_BYTES), outcome });
     }
   }
 

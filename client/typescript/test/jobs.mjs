@@ -113,3 +113,15 @@ it("stores results in the form of the other SDKs", async ({ client, name }) => {
     assert.deepEqual([state, output], ["succeeded", want]);
   }
 });
+
+it("waits for a run and its whole result", async ({ client, name }) => {
+  const run = await startRun(client, name, { size: "1000" });
+  await assert.rejects(client.jobs.waitRun(run, { timeout: "100ms" }), { name: "TimeoutError", message: /still waiting/ });
+  await assert.rejects(client.jobs.waitRun(run, { signal: AbortSignal.abort() }), { name: "AbortError" });
+
+  await client.jobs.work(name, ({ params }) => "é".repeat(Number(params.size)));
+  const whole = await client.jobs.waitRun(run);
+  assert.deepEqual([whole.output, whole.output_truncated], ["é".repeat(1000), undefined]);
+  const cut = await client.jobs.waitRun(await startRun(client, name, { size: "20000" }));
+  assert.deepEqual([cut.output, cut.output_truncated], ["é".repeat(16 << 10), true]);
+});

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/tracecontext"
+	"nekoq/services/watch"
 )
 
 // End is the payload of KindEnd, which records the results of attempts. The command's result has one
@@ -28,6 +30,7 @@ type AttemptResult struct {
 	Status  int64
 	Output  string
 	Reason  string
+	Long    LongResult // set if Output may be only the end of a worker's result
 }
 
 // Fields defines the stored encoding.
@@ -39,6 +42,7 @@ func (e *AttemptResult) Fields(c *record.Codec) {
 	c.Int(&e.Status)
 	c.String(&e.Output)
 	c.String(&e.Reason)
+	record.Tagged(c, 10, clusterversion.RunResults, &e.Long, record.Struct)
 }
 
 // The statuses that KindEnd returns for its items.
@@ -120,6 +124,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 		result.Outcome = run.CancelOutcome
 		result.Reason = run.Reason
 	}
+	putLongResult(rt.tx, e, &run)
 	if err := rt.endAttempt(head, plan, e.Key, &run, result, false /* unresponsive */); err != nil {
 		return 0, err
 	}
@@ -156,6 +161,7 @@ func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result R
 		run.State = result.Outcome
 		run.Result = &result
 		rt.tx.Put(Runs, k.bytes(), record.Encode(run))
+		emitEnded(rt.tx, k)
 		whole, err := rt.mergeParts(k)
 		if err != nil || whole == nil {
 			return err
@@ -266,6 +272,7 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 	}
 	putEntry(rt.tx, k.Job, head.Rules.KeepRuns, &e)
 	rt.tx.Emit(TopicRuns, []byte(head.Area+"/"+head.Name), nil)
+	emitEnded(rt.tx, k)
 
 	if rt.hasDeadlines() {
 		plan.updateLastMissed(&e)
@@ -289,6 +296,14 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 		plan.Failures++
 		rt.reportTrouble(head, plan, TroubleFailed, k.Job, k.Run, run.Due, result.Reason+"\n"+result.Output)
 	}
+}
+
+// emitEnded wakes the requests that wait for a run, or for one of its parts.
+func emitEnded(tx *state.Tx, k RunKey) { tx.Emit(TopicEnded, partsKey(k.Job, k.Run), nil) }
+
+// EndOf selects the events for the end of a run, and of each of its parts.
+func EndOf(k RunKey) watch.Filter {
+	return watch.Filter{Topic: TopicEnded, Start: partsKey(k.Job, k.Run), End: partsKey(k.Job, k.Run+1)}
 }
 
 // noteSuccess ends the problems that a job had.

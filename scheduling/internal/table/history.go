@@ -37,9 +37,70 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 	if exists || current <= keep {
 		return
 	}
-	if oldest, ok := oldestBlockToKeep(tx, job, current, keep); ok {
+	oldest, ok := oldestBlockToKeep(tx, job, current, keep)
+	switch {
+	case !ok:
+	case tx.AtLeastVersion(clusterversion.RunResults):
+		trimHistory(tx, job, oldest)
+	default:
 		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(oldest)))
 		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, oldest*runsPerBlock))
+	}
+}
+
+// Whoever starts a run may ask for its result later. A program that starts 500 runs, and then waits for each, would
+// find the first ones gone. So blocks with a manual run that has ended recently are kept beyond keep_runs.
+const (
+	recentRunMillis = 10 * 60_000
+	maxRecentBlocks = 80 // about 5,000 runs
+)
+
+// trimHistory deletes the blocks before oldest, except for those with the most recent manual runs.
+func trimHistory(tx *state.Tx, job uint32, oldest uint64) {
+	type oldBlock struct {
+		number    uint32
+		lastEnded uint64 // of its manual runs
+	}
+	var blocks []oldBlock
+	tx.Scan(History, pairKey(job, 0), pairKey(job, uint32(oldest)), func(key, stored []byte) bool {
+		blocks = append(blocks, oldBlock{decodeKey32(key[4:]), lastManualEnd(stored)})
+		return true
+	})
+
+	// The order is that of the ends, because a slow run ends long after the others of its block.
+	slices.SortStableFunc(blocks, func(a, b oldBlock) int { return cmp.Compare(a.lastEnded, b.lastEnded) })
+	now := uint64(state.RetentionTime(tx, tx.Time()) / 1_000_000)
+	for i, block := range blocks {
+		if block.lastEnded+recentRunMillis < now || len(blocks)-i > maxRecentBlocks {
+			deleteBlock(tx, pairKey(job, block.number))
+		}
+	}
+}
+
+// lastManualEnd returns when the last manual run of a block ended, or 0 if it has none.
+func lastManualEnd(block []byte) (ended uint64) {
+	entries, _ := decodeBlock(block) // a block that cannot be read is not worth keeping
+	for i := range entries {
+		if e := &entries[i]; e.Cause == ByHand {
+			ended = max(ended, e.Due+e.Late+e.Duration)
+		}
+	}
+	return ended
+}
+
+// deleteBlock deletes a block of the history, with the parts and results of its runs. A run of the same
+// numbers that is still open keeps the results of its finished parts.
+func deleteBlock(tx *state.Tx, key []byte) {
+	job := decodeKey32(key)
+	first := uint64(decodeKey32(key[4:])) * runsPerBlock
+	start, end := partsKey(job, first), partsKey(job, first+runsPerBlock)
+
+	tx.DeleteFound(History, key)
+	statetable.DeleteRange(tx, Parts, start, end)
+	for _, k := range statetable.Keys(tx, Results, start, end, readRunKey) {
+		if _, isOpen := tx.Get(Runs, k.bytes()); !isOpen {
+			tx.DeleteFound(Results, k.bytes())
+		}
 	}
 }
 

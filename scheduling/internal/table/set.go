@@ -276,7 +276,7 @@ func (c *setChecker) checkDeletionSize(deletions []Deletion) error {
 	rows := 0
 	for _, d := range deletions {
 		job, _ := FindJob(c.reader, d.Area, d.Name)
-		for _, t := range []state.TableID{Runs, History, Parts} {
+		for _, t := range []state.TableID{Runs, History, Parts, Results} {
 			rows += CountRows(c.reader, t, job, maxSetRows)
 		}
 		if rows > maxSetRows {
@@ -495,11 +495,12 @@ func (rt *runTx) deleteJob(area, name string) error {
 		}
 		rt.release(head.Rules.Lane, k, &run, false /* unresponsive */)
 		tx.DeleteFound(Runs, k.bytes())
+		emitEnded(tx, k)
 	}
 
 	rt.updateReferences(job, &head.Rules, &Rules{})
 	setNextDue(tx, job, plan, 0)
-	for _, t := range []state.TableID{Versions, History, Parts} {
+	for _, t := range []state.TableID{Versions, History, Parts, Results} {
 		statetable.DeleteRange(tx, t, key32(job), keyAfter(job))
 	}
 	tx.DeleteFound(Heads, key32(job))

@@ -100,6 +100,8 @@ const (
 	TopicHeld watch.Topic = watch.Topic(Held)    // key: holder; data: *HolderEvent
 	TopicRuns watch.Topic = watch.Topic(Runs)    // key: area/name; a run of the job has ended
 
+	TopicEnded watch.Topic = watch.Topic(History) // key: job, run; the run or a part has ended, or was deleted
+
 	TopicEmails watch.Topic = watch.Topic(Emails) // key: job; it has a new Email
 
 	TopicBacklog watch.Topic = watch.Topic(Limits) // data: *BacklogEvent
@@ -149,6 +151,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Table(Holders, "jobs_holders")
 	reg.Table(History, "jobs_history")
 	reg.Table(Parts, "jobs_parts")
+	reg.Table(Results, "jobs_results")
 	reg.Table(Edges, "jobs_edges")
 	reg.Table(Calendars, "jobs_calendars")
 	reg.Table(Uses, "jobs_uses")
@@ -188,6 +191,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindRewind, "jobs_rewind", clusterversion.ClockSteps, applyRewind)
 	reg.Handle(KindExpire, "jobs_expire", clusterversion.StartDeadlines, statetable.Decoded(applyExpire))
 	state.Payload[Sent](reg, KindSent)
+	state.Payload[End](reg, KindEnd)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Join](reg, KindJoin)
 	state.Payload[Start](reg, KindStart)

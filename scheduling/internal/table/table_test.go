@@ -124,6 +124,9 @@ func TestFormats(t *testing.T) {
 			{Area: "default", Name: "f", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(false) })},
 			{Area: "default", Name: "g", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(true) })},
 		}})},
+		{Kind: KindEnd, Payload: record.Encode(&End{Items: []AttemptResult{
+			{Key: RunKey{6, 1, 0}, Token: 7, Outcome: Succeeded, Output: "end", Long: LongResult{Text: "start", Truncated: true}},
+		}})},
 	})
 }
 

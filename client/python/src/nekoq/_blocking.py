@@ -201,6 +201,7 @@ class Jobs(_Facade[jobs.Jobs]):
     delete = _blocking(jobs.Jobs.delete)
     run = _blocking(jobs.Jobs.run)
     get_run = _blocking(jobs.Jobs.get_run)
+    wait_run = _blocking(jobs.Jobs.wait_run)
     work = _returning(Worker, _blocking(jobs.Jobs.work))
 
 

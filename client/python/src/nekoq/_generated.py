@@ -2041,7 +2041,7 @@ class DoneRun(TypedDict):
     outcome: NotRequired[Literal["succeeded", "failed", "killed", "timed_out", "lost"]]
     """Outcome of the run. Use killed if the worker was asked to cancel it, timed_out if it stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
-    """Output of the run. The history keeps the last 256 bytes; send more as log."""
+    """Output of the run. The run keeps the first 32 KiB; send more as log."""
     run: str
     """ID of the run."""
     status: NotRequired[int]
@@ -6360,7 +6360,9 @@ class Run(TypedDict):
     not_before: NotRequired[str]
     """Time of the next attempt, if the run is waiting for a retry."""
     output: NotRequired[str]
-    """Last 256 bytes of the run's output."""
+    """Output of the run. A single run has its worker's whole result, up to the first 32 KiB. A list, or a run with another target, has the last 256 bytes."""
+    output_truncated: NotRequired[bool]
+    """Whether output has reached its limit, and so may be incomplete."""
     params: NotRequired[dict[str, str]]
     """Parameters specific to this run."""
     parts: NotRequired[list[Run]]
@@ -6766,7 +6768,7 @@ class SchedulingRunCompleteBody(TypedDict):
     outcome: NotRequired[Literal["succeeded", "failed", "timed_out", "lost"]]
     """Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
-    """Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."""
+    """Output of the run. The run keeps the first 32 KiB, and its log keeps 1 MiB."""
     token: int
     """Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned."""
 
@@ -12593,7 +12595,7 @@ class SchedulingRunCompleteInput(TypedDict):
     outcome: NotRequired[Literal["succeeded", "failed", "timed_out", "lost"]]
     """Outcome of the run. Use timed_out if the worker stopped the run at its timeout, and lost if it stopped the run for another reason. Default succeeded."""
     output: NotRequired[str]
-    """Output of the run. The history keeps the last 256 bytes, and the log keeps all of it."""
+    """Output of the run. The run keeps the first 32 KiB, and its log keeps 1 MiB."""
     token: int
     """Fencing token of the attempt. An outdated token is rejected with stale_token, because the run has been reassigned."""
 
@@ -12607,6 +12609,8 @@ class SchedulingRunGetInput(TypedDict):
     """ID of the run."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    wait: NotRequired[Duration]
+    """Maximum time to wait for the run to end, such as 30s. After it, the run is returned as it is. Default 0s (do not wait)."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -14096,7 +14100,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "scheduling-rollback": OperationInfo("POST", "/v1/scheduling/jobs/{job}/rollback", ("job",), ("area", "if_revision"), "json", True, False),
     "scheduling-run": OperationInfo("POST", "/v1/scheduling/jobs/{job}/run", ("job",), ("area",), "json", True, False),
     "scheduling-run-complete": OperationInfo("POST", "/v1/scheduling/runs/{run}/complete", ("run",), (), "json", True, False),
-    "scheduling-run-get": OperationInfo("GET", "/v1/scheduling/runs/{run}", ("run",), ("stale", "consistency"), None, False, False),
+    "scheduling-run-get": OperationInfo("GET", "/v1/scheduling/runs/{run}", ("run",), ("stale", "wait", "consistency"), None, False, False),
     "scheduling-run-kill": OperationInfo("POST", "/v1/scheduling/runs/{run}/kill", ("run",), (), None, True, False),
     "scheduling-run-list": OperationInfo("GET", "/v1/scheduling/runs", (), ("limit", "page_token", "area", "labels", "prefix", "job", "states", "since", "until", "stale", "consistency"), None, False, False),
     "scheduling-timeline": OperationInfo("GET", "/v1/scheduling/timeline", (), ("limit", "page_token", "area", "labels", "prefix", "since", "until", "failed", "most"), None, False, False),

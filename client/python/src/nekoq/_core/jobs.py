@@ -14,17 +14,21 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from .._generated import Duration, Job, SchedulingJobSetBody
 from .._generated import Run as RunInfo
-from ..errors import Error
+from ..errors import Error, InvalidArgumentError
 from .background import Background
-from .encoding import clip, describe, duration, parse_duration, parse_time, to_seconds
+from .encoding import clip, decode_body, describe, duration, parse_duration, parse_time, to_seconds
 from .job_output import encode_output
-from .runtime import Handler
+from .runtime import Handler, sleep
 from .transport import Transport, log
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-_MAX_TEXT_BYTES = 32 << 10  # of one result or log entry
+_MAX_TEXT_BYTES = 32 << 10  # of one log entry
+# One character more than a run keeps, or the server could not mark a result as truncated.
+_MAX_RESULT_BYTES = (32 << 10) + 4
+_RUN_POLL_WAIT = 20.0
+_RUN_POLL_PAUSE = 0.5  # after a failure, and between reads that do not wait
 _MAX_PENDING_CHARS = 1 << 20
 _MAX_REPORT_CHARS = 128 << 10
 _MAX_REPORT_ENTRIES = 1000
@@ -170,8 +174,48 @@ class Jobs:
         return cast(RunInfo, await self._transport.call("scheduling-run", request, key=key))
 
     async def get_run(self, id: str) -> RunInfo:
-        """Return a run's state, and the last 256 bytes of its output."""
+        """Return a run as it is now, with its state and output."""
         return cast(RunInfo, await self._transport.call("scheduling-run-get", {"run": id}))
+
+    async def wait_run(self, id: str, *, timeout: Duration | None = None) -> RunInfo:
+        """Wait until a run has ended, and return it with its result in "output".
+
+        A run that has failed raises nothing, so check its "state". The wait continues through an
+        outage. It raises TimeoutError after `timeout`, and NotFoundError if the job is deleted.
+        """
+        seconds = math.inf if timeout is None else to_seconds(timeout)
+        deadline, max_wait = time.monotonic() + seconds, _RUN_POLL_WAIT
+        while True:
+            left = max(deadline - time.monotonic(), 0)
+            wait = min(left, max_wait)
+            try:
+                run = await self._poll_run(id, wait, left)
+                if run["state"] not in ("waiting", "running"):
+                    return run
+                if not left:
+                    raise TimeoutError(f"run {id} is still {run['state']} after {seconds:g} s")
+                if wait:
+                    continue
+            except Error as error:
+                if wait and isinstance(error, InvalidArgumentError):  # older servers cannot wait
+                    max_wait = 0
+                    continue
+                if not error.transient:
+                    raise
+                if not left:
+                    raise TimeoutError(f"run {id} could not be read in {seconds:g} s") from error
+            await sleep(self._transport.runtime, min(_RUN_POLL_PAUSE, left))
+
+    async def _poll_run(self, id: str, wait: float, left: float) -> RunInfo:
+        """The request ends soon after the caller's timeout, even if no node responds."""
+        transport = self._transport
+        response = await transport.request(
+            "scheduling-run-get",
+            {"run": id, "wait": duration(wait or None)},
+            timeout=min(max(left - wait, 1), transport.settings.timeout),
+            wait_slots=transport.waits,
+        )
+        return cast(RunInfo, decode_body(response))
 
     async def work(
         self,
@@ -417,7 +461,7 @@ class Worker(Background):
             self._unreported.add((run.id, run.token))
             return
 
-        self._enqueue(_Report(run, clip(output, _MAX_TEXT_BYTES), outcome))
+        self._enqueue(_Report(run, clip(output, _MAX_RESULT_BYTES), outcome))
 
     # Reporting
 

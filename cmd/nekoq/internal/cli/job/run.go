@@ -22,11 +22,11 @@ func (a *app) jobRun() *cobra.Command {
 	req := api.RunJobRequest{}
 	cmd := &cobra.Command{
 		Use: "run JOB", Short: "Run a job now", Args: cobra.ExactArgs(1),
-		Long:    `Run a job now. With --follow, the exit code is 1 if the run fails.`,
+		Long:    `Run a job now. With --follow, print its log and its result, and exit with code 1 if the run fails.`,
 		Example: "  nekoq job run backup\n  nekoq job run report -p day=2026-12-24 --follow",
 	}
 	cmd.Flags().VarP((*keyValueFlag)(&req.Params), "param", "p", "override a job parameter for this run (repeatable)")
-	follow := cmd.Flags().BoolP("follow", "f", false, "stream the log and wait for the run to finish")
+	follow := cmd.Flags().BoolP("follow", "f", false, "stream the log, wait for the run to finish and print its result")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Area, req.Job = splitJob(args[0])
@@ -40,11 +40,19 @@ func (a *app) jobRun() *cobra.Command {
 	return cmd
 }
 
-// followRun streams a run's log until the run ends, and returns a nonzero exit status unless it
-// succeeded. After a reconnect, the stream resumes after the last printed line.
+// extendTail appends text to the end of a log, and keeps enough of it to cover a run's output.
+func extendTail(tail, text string) string {
+	const keptBytes = 1024
+	return tail[max(0, len(tail)-keptBytes):] + text
+}
+
+// followRun streams a run's log until the run ends, and prints its result. It returns a nonzero exit status unless the
+// run succeeded. After a reconnect, the stream resumes after the last printed line.
 func (a *app) followRun(ctx context.Context, c *client.Client, req api.LogRequest) error {
 	request := func() *api.LogRequest { return new(req) }
+	logTail := ""
 	err := invocation.ReadStream(ctx, c, &api.FollowLog, request, func(line *api.LogLine) error {
+		logTail = extendTail(logTail, line.Text)
 		req.After, req.Tail = line.Number, 0
 		return a.printLogLine(line)
 	})
@@ -56,9 +64,34 @@ func (a *app) followRun(ctx context.Context, c *client.Client, req api.LogReques
 	if err != nil {
 		return err
 	}
+	if err := a.printResults(run, logTail); err != nil {
+		return err
+	}
 	a.Notef("run %s: %s", req.Run, describeRun(run))
 	if run.State != api.Succeeded {
 		return exit.Status(exit.Error)
+	}
+	return nil
+}
+
+// printResults prints the result of a run, or those of its shards. It skips a result that the log has just shown,
+// such as the response to an HTTP request.
+func (a *app) printResults(run *api.Run, logTail string) error {
+	for i := range run.Parts {
+		if err := a.printResults(&run.Parts[i], logTail); err != nil {
+			return err
+		}
+	}
+
+	isShown := strings.HasSuffix(strings.TrimSpace(logTail), strings.TrimSpace(run.Output))
+	if run.State != api.Succeeded || isShown {
+		return nil
+	}
+	if err := a.PrintJSONOrText(run, strings.TrimSuffix(run.Output, "\n")+"\n"); err != nil {
+		return err
+	}
+	if run.Truncated {
+		a.Notef("the result of run %s is truncated", run.ID)
 	}
 	return nil
 }
@@ -83,7 +116,7 @@ func (a *app) jobLogs() *cobra.Command {
 	req := api.LogRequest{}
 	cmd := &cobra.Command{
 		Use: "logs JOB|RUN", Aliases: []string{"log"}, Short: "Print the log of a run", Args: cobra.ExactArgs(1),
-		Long:    "Print the log of a run, or of a job's latest run.",
+		Long:    "Print the log and the result of a run, or of a job's latest run.",
 		Example: "  nekoq job logs backup\n  nekoq job logs backup --follow",
 	}
 	follow := cmd.Flags().BoolP("follow", "f", false, "stream the log until the run finishes")
@@ -102,7 +135,9 @@ func (a *app) jobLogs() *cobra.Command {
 		if err != nil || a.Output == "json" {
 			return a.PrintResponse(err, log, nil)
 		}
+		logTail := ""
 		for i := range log.Lines {
+			logTail = extendTail(logTail, log.Lines[i].Text)
 			if err := a.printLogLine(&log.Lines[i]); err != nil {
 				return err
 			}
@@ -110,7 +145,12 @@ func (a *app) jobLogs() *cobra.Command {
 		if log.Gone {
 			a.Notef("some lines have expired or are on an unreachable node")
 		}
-		return nil
+
+		run, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: req.Run})
+		if err != nil {
+			return err
+		}
+		return a.printResults(run, logTail)
 	})
 	return cmd
 }

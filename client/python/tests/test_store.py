@@ -162,4 +162,4 @@ def test_a_watch_continues_within_a_transaction(client: nekoq.Client, name: str)
 
     for position, key in (first.position, "a"), (last.position, "c"):
         with client.kv.watch(name, after=position) as watch:
-            assert next(iter(watch)).key == name + key
+            assert (event := watch.next()) and event.key == name + key

@@ -55,7 +55,8 @@ func counter(name, help string, value func(*queuetable.Count) uint64) groupMetri
 }
 
 var (
-	oldestDesc    = newGroupDesc("oldest_seconds", "Time since the publish of the oldest message that is ready or unacknowledged.")
+	oldestDesc    = newGroupDesc("oldest_seconds", "Time since the publish of the oldest message that is not delayed or dead.")
+	oldestDueDesc = newGroupDesc("oldest_due_seconds", "Time for which the oldest message has been due. A delay does not count.")
 	consumersDesc = newGroupDesc("consumers", "Consumers on the nodes that respond.")
 	pausedDesc    = newGroupDesc("paused", "1 if the consumer group or its queue is paused.")
 	limitedDesc   = newGroupDesc("limited", "1 if ready messages wait for the rate or the max_unacked of the queue.")
@@ -80,6 +81,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 		ch <- metric.desc
 	}
 	ch <- oldestDesc
+	ch <- oldestDueDesc
 	ch <- consumersDesc
 	ch <- pausedDesc
 	ch <- limitedDesc
@@ -115,6 +117,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 type groupSeries struct {
 	counters  []uint64 // in the order of groupMetrics
 	oldest    time.Duration
+	oldestDue time.Duration
 	consumers int
 	paused    int // groups
 	limited   int // groups
@@ -161,6 +164,9 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		if published, ok := queuetable.OldestTime(view, g.Number); ok {
 			series.oldest = max(series.oldest, c.service.clock.Now().Sub(fromUnixMillis(published)))
 		}
+		if due, ok := queuetable.OldestDue(view, g.Number); ok {
+			series.oldestDue = max(series.oldestDue, c.service.clock.Now().Sub(fromUnixMillis(due)))
+		}
 
 		switch waitReasonOf(view, g.Number, c.service.clock.Now()) {
 		case api.WaitQueuePaused, api.WaitGroupPaused:
@@ -175,6 +181,7 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 			ch <- prometheus.MustNewConstMetric(metric.desc, metric.kind, float64(series.counters[i]), key.queue, key.group)
 		}
 		ch <- prometheus.MustNewConstMetric(oldestDesc, prometheus.GaugeValue, series.oldest.Seconds(), key.queue, key.group)
+		ch <- prometheus.MustNewConstMetric(oldestDueDesc, prometheus.GaugeValue, series.oldestDue.Seconds(), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(consumersDesc, prometheus.GaugeValue, float64(series.consumers), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(pausedDesc, prometheus.GaugeValue, float64(series.paused), key.queue, key.group)
 		ch <- prometheus.MustNewConstMetric(limitedDesc, prometheus.GaugeValue, float64(series.limited), key.queue, key.group)

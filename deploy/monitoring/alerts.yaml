@@ -131,7 +131,7 @@ groups:
   - name: nekoq-work
     rules:
       - alert: NekoQQueueBehind
-        expr: max by (namespace, job, queue) (nekoq_mq_oldest_seconds and nekoq_mq_waiting > 0) > 900
+        expr: max by (namespace, job, queue) (nekoq_mq_oldest_due_seconds and nekoq_mq_waiting > 0) > 900
         for: 10m
         labels: {severity: warning}
         annotations:

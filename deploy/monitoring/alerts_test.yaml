@@ -249,7 +249,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: nekoq_mq_oldest_seconds{job="nekoq",instance="n1",queue="mail"}
+      - series: nekoq_mq_oldest_due_seconds{job="nekoq",instance="n1",queue="mail"}
         values: 1000+0x60
       - series: nekoq_mq_waiting{job="nekoq",instance="n1",queue="mail"}
         values: 0+0x30 1+0x30

@@ -206,7 +206,7 @@ type Group struct {
 
 	WaitReason string `json:"wait_reason,omitempty" enum:"queue_paused,group_paused,max_unacked,rate" doc:"Why the group delivers nothing at this moment: a pause, or a limit of the queue that ready messages wait for. Empty if neither applies."`
 
-	OldestDue *time.Time `json:"oldest_due,omitempty" doc:"Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Unacknowledged messages count, and dead letters do not."`
+	OldestDue *time.Time `json:"oldest_due,omitempty" doc:"Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Running, retrying and blocked messages count, and dead letters do not."`
 
 	Drops *Drops `json:"drops,omitempty" doc:"Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason."`
 }

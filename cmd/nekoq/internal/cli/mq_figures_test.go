@@ -51,7 +51,7 @@ func TestMessagingFiguresMatchAKnownState(t *testing.T) {
 	metrics, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	for name, want := range map[string]string{
-		"waiting": "4", "held": "4", "delayed": "1", "prepared": "2", "dead": "1", "consumers": "1", "oldest_seconds": "5",
+		"waiting": "4", "held": "4", "delayed": "1", "prepared": "2", "dead": "1", "consumers": "1", "oldest_seconds": "5", "oldest_due_seconds": "5",
 		"published_total": "11", "delivered_total": "6", "acked_total": "1", "expired_total": "0", "dropped_total": "0",
 	} {
 		require.Contains(t, string(metrics), "nekoq_mq_"+name+`{group="",queue="mail"} `+want+"\n")

@@ -20,7 +20,7 @@ const METHODS = {
     ...{ publish: ["a", "v"], publishMany: ["a", ["v"]], enqueue: ["a", "v"], consume: ["a", handler], checkRouted: null },
   },
   discovery: { register: ["a", 80], lookup: ["a"], pick: ["a"] },
-  jobs: { set: ["a"], get: ["a"], delete: ["a"], run: ["a"], getRun: ["a"], work: ["a", handler] },
+  jobs: { set: ["a"], get: ["a"], delete: ["a"], run: ["a"], getRun: ["a"], waitRun: ["a"], work: ["a", handler] },
   lock: { holder: [], acquire: [], tryAcquire: [], run: [handler] },
   step: { kv: [], publish: ["a", "v"], enqueue: ["a", "v"], config: ["a", "k", "v"], runJob: ["a"], ack: null, ids: null },
   txn: { put: ["a", "v"], exists: null, missing: null, revisionIs: null, valueIs: null, get: null, delete: null },

@@ -4610,7 +4610,7 @@ export interface MqGroup {
   name: string;
   /** Publish time of the oldest message in the group. */
   oldest?: string;
-  /** Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Unacknowledged messages count, and dead letters do not. */
+  /** Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Running, retrying and blocked messages count, and dead letters do not. */
   oldest_due?: string;
   /** Whether the group is paused: it accumulates messages but delivers none. */
   paused?: boolean;

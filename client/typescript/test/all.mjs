@@ -10,5 +10,6 @@ import "./mq.mjs";
 import "./options.mjs";
 import "./security.mjs";
 import "./store.mjs";
+import "./testing.mjs";
 import "./transactions.mjs";
 import "./transport.mjs";

@@ -39,6 +39,11 @@ func (s *State) credentials() (string, error) {
 
 // Contexts returns the user's stored contexts.
 func (s *State) Contexts() contextfile.Store {
+	// The test helpers set this variable. Changing XDG_CONFIG_HOME would also hide the settings of git and go.
+	if dir := s.Getenv("NEKOQ_CONTEXT_DIR", ""); dir != "" {
+		return contextfile.Store{Dir: dir}
+	}
+
 	dir := s.Getenv("XDG_CONFIG_HOME", "")
 	if home := s.Getenv("HOME", ""); dir == "" && home != "" {
 		dir = filepath.Join(home, ".config")

@@ -1,0 +1,1 @@
+queues: [{name: mail, back_off: [1m, 5m, 16m]}]

@@ -10,6 +10,7 @@ import (
 	numgenapi "nekoq/numgen/api"
 	schedulingapi "nekoq/scheduling/api"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // connect creates a client as ExampleNew does. TestExamples in test/client runs these examples against a server,
@@ -148,7 +149,7 @@ func ExampleLocks_Acquire() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer session.Close(ctx)
+	defer session.Close(context.WithoutCancel(ctx)) // must also work if ctx has been canceled
 
 	lock, err := c.Locks().Acquire(ctx, session, "migration", "host1")
 	if err != nil {
@@ -202,7 +203,7 @@ func ExampleNaming() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer registered.Close(ctx)
+	defer registered.Close(context.WithoutCancel(ctx)) // must also work if ctx has been canceled
 
 	found, err := c.Naming().Resolve(ctx, "search", client.InstanceFilter{Healthy: true})
 	if err != nil {
@@ -280,6 +281,76 @@ func ExampleMQ() {
 		log.Fatal(err)
 	}
 	// Prints: order.created: two apples
+}
+
+// A producer sends an object straight to a queue, and the handler receives it typed.
+func ExampleMessage() {
+	ctx := context.Background()
+	c := connect()
+	defer c.Close()
+
+	type Parcel struct {
+		To string `json:"to"`
+	}
+
+	mq := c.MQ()
+	if _, err := mq.CreateQueue(ctx, "labels", client.QueueSpec{}); err != nil {
+		log.Fatal(err)
+	}
+
+	message, err := client.NewMessageJSON("", Parcel{To: "Oslo"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	message.Headers = []client.MessageHeader{{Name: "carrier", Value: "post"}}
+	if _, err := mq.Enqueue(ctx, "labels", message); err != nil {
+		log.Fatal(err)
+	}
+
+	// Subscribe runs until its context ends, which here is after the first message.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err = mq.Subscribe(ctx, client.Subscription{
+		Queue: "labels",
+		Handle: client.HandleJSON(func(_ context.Context, m *client.Message, parcel Parcel) error {
+			fmt.Println("attempt", m.Attempt, "by", m.Headers.Get("carrier"), "to", parcel.To)
+			cancel()
+			return nil
+		}),
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Prints: attempt 1 by post to Oslo
+}
+
+// A reminder is sent with a delay, and only once although the producer repeats it.
+func ExamplePublication() {
+	ctx := context.Background()
+	c := connect()
+	defer c.Close()
+
+	mq := c.MQ()
+	if _, err := mq.CreateQueue(ctx, "reminders", client.QueueSpec{}); err != nil {
+		log.Fatal(err)
+	}
+
+	message := client.NewMessageOf("", []byte("your basket is waiting"))
+	message.ID = "basket-21"
+	for range 2 {
+		published, err := mq.Send(ctx, client.Publication{
+			Queue:    "reminders",
+			Delay:    operation.Duration(2 * time.Hour),
+			Messages: []client.NewMessage{message},
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println("duplicates:", published.Duplicates)
+	}
+	// Prints:
+	// duplicates: 0
+	// duplicates: 1
 }
 
 // A worker executes the runs of the jobs that target its queue.

@@ -7,13 +7,28 @@ import (
 	"nekoq/services/errs"
 )
 
-// Types used by [Jobs]. They are documented in package scheduling/api.
+// JobSpec defines a job. The fields that matter:
+//
+//	Schedule    *api.Schedule      // has Cron and Zone, or Every; nil runs the job only on demand
+//	Target      api.Target         // has one of Worker, HTTP, Message, Command and Hosts
+//	Params      map[string]string  // the default parameters of its runs
+//	Concurrency string             // if a run is still active: forbid (the default), allow, replace or queue
+//	Timeout     operation.Duration // limits each attempt; default 1h
+type JobSpec = api.JobSpec
+
+// JobResult is the state of a run, as [Jobs.Run] and [Jobs.WaitRun] return it. The fields that matter:
+//
+//	ID     string // for WaitRun
+//	State  string // waiting, running, succeeded, failed, timed_out, lost, killed or skipped
+//	Output string // the worker's result
+//	Reason string // why the run waits, was skipped or has failed
+type JobResult = api.Run
+
+// Further types used by [Jobs]. They are documented in package scheduling/api.
 type (
 	Job         = api.Job
-	JobSpec     = api.JobSpec
 	JobSchedule = api.Schedule
 	JobTarget   = api.Target
-	JobResult   = api.Run
 )
 
 // Jobs manages jobs, which run on a schedule, on demand or after other jobs. Use [Call] for operations

@@ -10,10 +10,22 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Types used by [KV]. Keys are arbitrary bytes, which the SDK accepts as strings.
+// KeyValue is a key at one revision. The fields that matter:
+//
+//	Key         []byte // arbitrary bytes, which the methods of KV accept as a string
+//	Value       []byte // arbitrary bytes
+//	ModRevision uint64 // the revision of the last write, for CompareAndSet
+//	Version     uint64 // the number of puts since the key was created
+type KeyValue = api.KV
+
+// KeyEvent is one change reported by a watch. The fields that matter:
+//
+//	Kind api.EventKind // KeyPut or KeyDeleted
+//	KV   api.KV        // the KeyValue after the change; a deletion has no value
+type KeyEvent = api.Event
+
+// Further types used by [KV].
 type (
-	// KeyValue is a key at one revision.
-	KeyValue = api.KV
 	// KeyRead is the result of a read. Its field KV is set if Found is true.
 	KeyRead = api.GetResult
 	// KeyWrite is the result of a put, and KeyDelete the result of a delete.
@@ -21,8 +33,6 @@ type (
 	KeyDelete = api.DeleteResult
 	// KeyHistory lists the versions of a key, newest first.
 	KeyHistory = api.HistoryResult
-	// KeyEvent is one change reported by a watch.
-	KeyEvent = api.Event
 )
 
 // Kinds of KeyEvent.

@@ -8,30 +8,6 @@ import (
 	"nekoq/services/errs"
 )
 
-// Types used by [MQ]. They are documented in package mq/api.
-type (
-	Topic     = api.Topic
-	TopicSpec = api.TopicSpec
-	Queue     = api.Queue
-	QueueSpec = api.QueueSpec
-	// QueueGroup is a consumer group, whose members share the messages of a queue.
-	QueueGroup = api.Group
-	Binding    = api.Binding
-
-	NewMessage    = api.NewMessage
-	Message       = api.Message
-	MessageHeader = api.Header
-	Published     = api.Published
-	// Publication is a publish request with all its options, such as a delay.
-	Publication = api.PublishRequest
-
-	TakeMessages    = api.TakeRequest
-	SettleMessages  = api.SettleRequest
-	RefusedReceipt  = api.Refused
-	SeekMessages    = api.SeekRequest
-	RedriveMessages = api.RedriveRequest
-)
-
 // MQ provides messaging. Producers publish to topics, bindings route the messages to queues, and
 // consumers receive them from queues.
 type MQ struct{ c *Client }

@@ -9,14 +9,35 @@ import (
 	"nekoq/services/errs"
 )
 
-// Types used by [Naming]. They are documented in package naming/api.
+// Registration is a request of [Naming.Register]. The fields that matter:
+//
+//	Service      string           // required
+//	Area         string           // default "default"
+//	InstanceSpec api.InstanceSpec // the address and the metadata
+type Registration = api.Registration
+
+// InstanceSpec describes an instance of a service. The fields that matter:
+//
+//	Addresses []string          // default: the address from which the client connects
+//	Port      int               // the main port
+//	Tags      []string          // for an InstanceFilter
+//	Metadata  map[string]string // for your own use
+type InstanceSpec = api.InstanceSpec
+
+// Instance is a registered instance of a service. The fields that matter:
+//
+//	ID        string            // unique within the service and area
+//	Addresses []string          // the preferred one comes first
+//	Port      int               // the main port
+//	Status    string            // passing, warning or critical
+//	Metadata  map[string]string // as registered
+type Instance = api.Instance
+
+// Further types used by [Naming]. They are documented in package naming/api.
 type (
-	Instance       = api.Instance
 	Instances      = api.Instances
-	InstanceSpec   = api.InstanceSpec
 	InstancePort   = api.Port
 	InstanceFilter = api.Filter
-	Registration   = api.Registration
 	HealthCheck    = api.Check
 	QueryInstances = api.QueryRequest
 )

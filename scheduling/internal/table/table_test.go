@@ -124,8 +124,11 @@ func TestFormats(t *testing.T) {
 			{Area: "default", Name: "f", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(false) })},
 			{Area: "default", Name: "g", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.ApplyToWaiting = new(true) })},
 		}})},
+		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Node: "n2", Name: "n2", Lanes: []string{"node"}, Slots: 1}, TTL: 1000})},
+		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "f", Cause: ByHand})},
+		{Kind: KindGive, Payload: record.Encode(&Dispatch{Holders: []uint64{1<<62 | 41<<10}, Items: []DispatchItem{{Key: RunKey{6, 1, 0}, Picks: []uint64{1}}}})},
 		{Kind: KindEnd, Payload: record.Encode(&End{Items: []AttemptResult{
-			{Key: RunKey{6, 1, 0}, Token: 7, Outcome: Succeeded, Output: "end", Long: LongResult{Text: "start", Truncated: true}},
+			{Key: RunKey{6, 1, 0}, Token: 43, Outcome: Succeeded, Output: "end", Long: LongResult{Text: "start", Truncated: true}},
 		}})},
 	})
 }

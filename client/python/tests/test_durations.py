@@ -1,5 +1,5 @@
 import inspect
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -51,6 +51,12 @@ def test_days_in_a_schedule(nekoq_client: nekoq.Client, name: str) -> None:
 def test_bad_text(nekoq_client: nekoq.Client, name: str) -> None:
     with pytest.raises(ValueError, match=r"invalid duration '1 week'.*7d"):
         nekoq_client.kv.put(name, "", ttl="1 week")
+
+
+def test_time_in_place_of_a_duration(nekoq_client: nekoq.Client, name: str) -> None:
+    tomorrow: Any = datetime.now() + timedelta(days=1)
+    with pytest.raises(TypeError, match="is a time, not a duration"):
+        nekoq_client.mq.enqueue(name, "", delay=tomorrow)
 
 
 def test_no_parameter_takes_only_seconds(nekoq_client: nekoq.Client) -> None:

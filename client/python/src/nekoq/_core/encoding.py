@@ -47,6 +47,8 @@ def to_seconds(value: Duration | None) -> float | None:
         return value.total_seconds()
     if isinstance(value, str):
         return parse_duration(value)
+    if isinstance(value, datetime):
+        raise TypeError(f"{value} is a time, not a duration; subtract the current time from it")
     return value
 
 

@@ -25,6 +25,7 @@ func TestDocumentedFieldsExist(t *testing.T) {
 		_, fields, found := strings.Cut(comments[name], "The fields that matter:\n\n")
 		require.True(t, found, "the comment of %s lists no fields", name)
 
+		fields, _, _ = strings.Cut(fields, "\n\n")
 		for line := range strings.Lines(fields) {
 			documented := strings.Fields(line)
 			field, exists := reflect.TypeOf(value).FieldByName(documented[0])

@@ -30,6 +30,8 @@ type NewMessage = api.NewMessage
 //	Messages []api.NewMessage   // up to 1,000
 //	Delay    operation.Duration // delivers them later
 //	At       time.Time          // delivers them at this time
+//
+// Convert a time.Duration with [nekoq/services/operation.Duration].
 type Publication = api.PublishRequest
 
 // Published is the result of a publish. The fields that matter:

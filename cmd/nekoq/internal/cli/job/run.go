@@ -40,10 +40,19 @@ func (a *app) jobRun() *cobra.Command {
 	return cmd
 }
 
-// extendTail appends text to the end of a log, and keeps enough of it to cover a run's output.
+// extendTail appends a line to the end of a log, and keeps enough of it to cover a run's output.
 func extendTail(tail, text string) string {
 	const keptBytes = 1024
-	return tail[max(0, len(tail)-keptBytes):] + text
+	return tail[max(0, len(tail)-keptBytes):] + strings.TrimSuffix(text, "\n") + "\n"
+}
+
+// endsWithResult reports whether the last lines of a log are the run's output. The line "total: 42" does not show
+// the result 42, but an output that was cut may begin within a line.
+func endsWithResult(logTail string, run *api.Run) bool {
+	output := strings.TrimSpace(run.Output)
+	before, found := strings.CutSuffix(strings.TrimSpace(logTail), output)
+	before = strings.TrimRight(before, " \t")
+	return found && (output == "" || before == "" || strings.HasSuffix(before, "\n") || run.Truncated)
 }
 
 // followRun streams a run's log until the run ends, and prints its result. It returns a nonzero exit status unless the
@@ -83,8 +92,7 @@ func (a *app) printResults(run *api.Run, logTail string) error {
 		}
 	}
 
-	isShown := strings.HasSuffix(strings.TrimSpace(logTail), strings.TrimSpace(run.Output))
-	if run.State != api.Succeeded || isShown {
+	if run.State != api.Succeeded || endsWithResult(logTail, run) {
 		return nil
 	}
 	if err := a.PrintJSONOrText(run, strings.TrimSuffix(run.Output, "\n")+"\n"); err != nil {

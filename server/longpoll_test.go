@@ -35,6 +35,10 @@ var pollSetup = []string{
 	`PUT /v1/mq/topics/log {"kind": "log"}`,
 	`POST /v1/mq/topics/log/messages {"messages": [{"text": "news"}]}`,
 
+	`PUT /v1/scheduling/jobs/old {"target": {"worker": {"queue": "idle"}}}`,
+	`POST /v1/scheduling/jobs/old/run {} => run`,
+	`POST /v1/scheduling/runs/$run/kill {}`,
+
 	`PUT /v1/scheduling/jobs/news {"target": {"worker": {"queue": "q"}}}`,
 	`POST /v1/scheduling/workers {"queues": ["q"]} => worker`,
 	`POST /v1/scheduling/jobs/news/run {}`,
@@ -58,6 +62,7 @@ var longPolls = map[string]struct{ request, want string }{
 	"naming.list_watch":          {"GET /v1/naming/services?wait=$wait", "news"},
 	"naming.watch":               {"GET /v1/naming/services/news/instances?wait=$wait", "127.0.0.1"},
 	"scheduling.log_follow":      {"GET /v1/scheduling/runs/$run/log?wait=$wait", "news"},
+	"scheduling.run_get":         {"GET /v1/scheduling/runs/1-1?wait=$wait", "killed"},
 	"scheduling.worker_poll":     {"POST /v1/scheduling/workers/$worker/poll?wait=$wait {}", "news"},
 	"system.log_follow":          {"GET /v1/system/log?wait=$wait", `"level"`},
 	"system.watch":               {"GET /v1/watch?of=keys:dir/&revision=1&wait=$wait", "news"},

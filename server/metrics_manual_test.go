@@ -27,7 +27,7 @@ var (
 )
 
 // notMetrics are test fixtures, a table and a label.
-var notMetrics = []string{"nekoq_client", "nekoq_server", "nekoq_positions", "nekoq_service"}
+var notMetrics = []string{"nekoq_client", "nekoq_manifest", "nekoq_server", "nekoq_positions", "nekoq_service"}
 
 func labelNames(text string) (names []string) {
 	for _, match := range labelName.FindAllStringSubmatch(text, -1) {

@@ -35,7 +35,7 @@ func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 	syntax.DurationFlag(f, &s.DeadRetention, "dead-retention", "how long a dead letter is kept; a negative value is forever (default 336h)")
 	f.Int64Var(&s.Rate, "rate", s.Rate, "maximum deliveries per minute to each consumer group; 0 is no limit")
 	f.Int64Var(&s.MaxUnacked, "max-unacked", s.MaxUnacked, "maximum messages that the consumers of each group have at a time; 0 is no limit")
-	syntax.DurationFlag(f, &s.DedupeWindow, "dedupe-window", "time during which a repeated message ID in a publish straight to the queue is a duplicate (default 2m)")
+	syntax.DurationFlag(f, &s.DedupeWindow, "dedupe-window", "time during which a repeated message ID in a publish straight to the queue is a duplicate; a negative value turns that off (default 2m)")
 	f.StringVar(&s.Description, "description", s.Description, "description of the queue")
 }
 

@@ -62,7 +62,8 @@ type GroupMessages struct {
 func (m MQ) InGroup(group string) GroupMessages { return GroupMessages{m.c, group} }
 
 // Retry delivers messages now that are retrying, delayed or dead, and returns how many of ids are then ready. It
-// skips those that are running, blocked or gone. With a single ID, that is an error.
+// skips those that are running, blocked or gone, and dead letters for which the queue has no room. With a single ID,
+// that is an error.
 func (g GroupMessages) Retry(ctx context.Context, queue string, ids ...string) (uint64, error) {
 	if len(ids) == 0 {
 		return 0, nil
@@ -72,7 +73,7 @@ func (g GroupMessages) Retry(ctx context.Context, queue string, ids ...string) (
 }
 
 // Reject makes messages dead letters, and returns their number. It skips those that are running or gone. With a
-// single ID, that is an error.
+// single ID, that is an error. A queue that drops its dead letters deletes the messages.
 func (g GroupMessages) Reject(ctx context.Context, queue string, ids ...string) (uint64, error) {
 	if len(ids) == 0 {
 		return 0, nil

@@ -2,6 +2,7 @@ package mq
 
 import (
 	"context"
+	"slices"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
@@ -31,7 +32,7 @@ func (s *Service) settleByID(ctx context.Context, settle *queuetable.SettleByID,
 	}
 
 	settle.IDs = withoutRepeats(ids)
-	outcomes, _, err := replica.SubmitFor[queuetable.IDOutcomes](ctx, s.replica, queuetable.KindSettleByID, settle)
+	outcomes, err := s.submitByID(ctx, *settle)
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +52,24 @@ func (s *Service) settleByID(ctx context.Context, settle *queuetable.SettleByID,
 		}
 	}
 	return resp, nil
+}
+
+// submitByID returns the outcome for each ID. Large messages need several commands.
+func (s *Service) submitByID(ctx context.Context, rest queuetable.SettleByID) (all queuetable.IDOutcomes, _ error) {
+	for len(rest.IDs) > 0 {
+		outcomes, _, err := replica.SubmitFor[queuetable.IDOutcomes](ctx, s.replica, queuetable.KindSettleByID, &rest)
+		if err != nil {
+			return nil, withProgress(err, uint64(len(all)), "handled", "repeat the request for the rest")
+		}
+		if end := slices.Index(outcomes, queuetable.IDOverBudget); end >= 0 {
+			outcomes = outcomes[:end]
+		}
+
+		all = append(all, outcomes...)
+		rest.IDs = rest.IDs[len(outcomes):]
+		ctx = replica.Continued(ctx)
+	}
+	return all, nil
 }
 
 func withoutRepeats(ids []stored.ID) (distinct []stored.ID) {
@@ -103,15 +122,13 @@ func (s *Service) findBlockers(ctx context.Context, settle *queuetable.SettleByI
 func explainOutcome(outcome queuetable.IDOutcome, id, blocker string) *errs.Error {
 	switch {
 	case blocker != "":
-		return errs.New(errs.FailedPrecond, "message %s is blocked by %s, which has the same ordering key; retry or reject that message", id, blocker)
+		return errs.New(errs.FailedPrecond, "message %s is blocked by %s, which has the same ordering key; look at that message with peek", id, blocker)
 	case outcome == queuetable.IDNotFound:
 		return errs.New(errs.NotFound, "message %s not found: it was acknowledged or dropped, or never reached this consumer group", id)
 	case outcome == queuetable.IDRunning:
 		return errs.New(errs.FailedPrecond, "message %s is running; wait for its handler, or stop the consumer that has it", id)
 	case outcome == queuetable.IDNoRoom:
 		return errs.New(errs.QuotaExceeded, "the queue has no room for dead letter %s; consume messages, or raise its limit", id)
-	case outcome == queuetable.IDOverBudget:
-		return errs.New(errs.TooLarge, "the messages before %s were too large for one request; repeat the request for it", id)
 	}
 	return nil
 }

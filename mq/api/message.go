@@ -327,7 +327,7 @@ type SettledByID struct {
 // SkippedMessage is a message that could not be retried or rejected.
 type SkippedMessage struct {
 	ID     string `json:"id" doc:"ID of the message."`
-	Code   string `json:"code" doc:"Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it."`
+	Code   string `json:"code" doc:"Error code: not_found, failed_precondition if the message is running or blocked, or quota_exceeded if the queue has no room for a dead letter."`
 	Detail string `json:"detail" doc:"Explanation for people."`
 }
 

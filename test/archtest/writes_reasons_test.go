@@ -54,6 +54,7 @@ var writesTwice = map[string]string{
 	"mq.Service.Seek":                                   inParts,
 	"mq.Service.commitParts":                            inParts,
 	"mq.Service.moveDeadByID":                           inParts,
+	"mq.Service.submitByID":                             inParts,
 	"mq.Service.submitInBatches":                        inParts,
 	"mq/broker/internal/jsapi.API.deleteAll":            inParts,
 	"mq/broker/internal/jsapi.API.remove":               inParts,

@@ -107,6 +107,28 @@ func TestRetryByID(t *testing.T) {
 	})
 }
 
+func TestRetryAndRejectMoreThanOneCommandHolds(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
+		mq := w.root.MQ()
+		var ids []string
+		for range 40 {
+			large := client.NewMessageOf("", make([]byte, 512<<10))
+			sent, err := mq.Send(t.Context(), client.Publication{Queue: "work", Delay: operation.Duration(time.Hour), Messages: []client.NewMessage{large}})
+			require.NoError(t, err)
+			ids = append(ids, sent.IDs...)
+		}
+
+		rejected, err := mq.Reject(t.Context(), "work", ids...)
+		require.NoError(t, err)
+		require.EqualValues(t, len(ids), rejected)
+
+		retried, err := mq.Retry(t.Context(), "work", ids...)
+		require.NoError(t, err)
+		require.EqualValues(t, len(ids), retried)
+	})
+}
+
 func TestRejectByIDUnblocksTheOrderingKey(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w, ids := stageStates(t)

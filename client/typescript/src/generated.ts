@@ -7315,7 +7315,7 @@ export interface SkipMQTTImportRequest {
 }
 
 export interface SkippedMessage {
-  /** Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it. */
+  /** Error code: not_found, failed_precondition if the message is running or blocked, or quota_exceeded if the queue has no room for a dead letter. */
   code: string;
   /** Explanation for people. */
   detail: string;

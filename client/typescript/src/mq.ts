@@ -204,7 +204,7 @@ export class MQ {
 
   /**
    * Delivers retrying, delayed or dead messages now, and returns how many are then ready. Those that are running,
-   * blocked or gone are skipped. With a single ID, that is an error.
+   * blocked or gone are skipped, as are dead letters for which the queue has no room. With a single ID, that is an error.
    */
   async retry(queue: string, ids: string | readonly string[], options: GroupOptions = {}): Promise<number> {
     const { group, signal } = checkOptions(options, ["group", "signal"]);
@@ -213,7 +213,10 @@ export class MQ {
     return (await this.#supervisor.transport.call("mq-retry", input, { signal })).messages;
   }
 
-  /** Makes messages dead letters, and returns their number. Those that are running or gone are skipped. With a single ID, that is an error. */
+  /**
+   * Makes messages dead letters, and returns their number. Those that are running or gone are skipped. With a single ID,
+   * that is an error. A queue that drops its dead letters deletes the messages.
+   */
   async reject(queue: string, ids: string | readonly string[], options: GroupOptions & { reason?: string } = {}): Promise<number> {
     const { group, reason, signal } = checkOptions(options, ["group", "reason", "signal"]);
     const input = { queue, group, reason, ids: [ids].flat() };

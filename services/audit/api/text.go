@@ -14,7 +14,7 @@ var irregularPast = map[string]string{
 	"review_on": "switched on the review of", "review_off": "switched off the review of", "draft_deletion": "drafted the deletion of",
 	"log-in": "logged in as", "decide": "decided on", "undecide": "withdrew the decision on",
 	"backup": "backed up", "certify": "certified", "transfer": "transferred",
-	"unbind": "unbound", "skip": "skipped", "end-sessions": "ended the sessions of",
+	"unbind": "unbound", "skip": "skipped", "retry": "retried", "end-sessions": "ended the sessions of",
 	"maintenance on": "began the maintenance of", "maintenance off": "ended the maintenance of",
 }
 

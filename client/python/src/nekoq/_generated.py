@@ -7097,7 +7097,7 @@ class SkipMQTTImportRequest(TypedDict):
 
 class SkippedMessage(TypedDict):
     code: str
-    """Error code: not_found, failed_precondition if the message is running or blocked, quota_exceeded if the queue has no room for a dead letter, or too_large if the request has to be repeated for it."""
+    """Error code: not_found, failed_precondition if the message is running or blocked, or quota_exceeded if the queue has no room for a dead letter."""
     detail: str
     """Explanation for people."""
     id: str

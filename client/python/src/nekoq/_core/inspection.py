@@ -74,7 +74,8 @@ class Inspection(Topology):
     async def retry(self, queue: str, *ids: str, group: str | None = None) -> int:
         """Deliver retrying, delayed or dead messages now, and return how many are then ready.
 
-        Those that are running, blocked or gone are skipped. With a single ID, that is an error.
+        Those that are running, blocked or gone are skipped, as are dead letters for which the queue
+        has no room. With a single ID, that is an error.
         """
         return await self._move("mq-retry", {"queue": queue, "group": group}, ids) if ids else 0
 
@@ -84,12 +85,16 @@ class Inspection(Topology):
         """Make messages dead letters, and return their number.
 
         Those that are running or gone are skipped. With a single ID, that is an error.
+        A queue that drops its dead letters deletes the messages.
         """
         request = {"queue": queue, "group": group, "reason": reason}
         return await self._move("mq-reject", request, ids) if ids else 0
 
     async def redrive(self, queue: str, *ids: str, group: str | None = None) -> int:
-        """Deliver the given dead letters again, or all without `ids`, and return their number."""
+        """Deliver the given dead letters again, or all without `ids`, and return their number.
+
+        For a selection that may be empty, use `retry`, which does nothing without IDs.
+        """
         return await self._move("mq-redrive", {"queue": queue, "group": group}, ids)
 
     async def _move(self, operation: str, request: dict[str, Any], ids: Sequence[str]) -> int:

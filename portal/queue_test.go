@@ -113,6 +113,29 @@ func TestMessageStatesAndActions(t *testing.T) {
 	page.WaitText("No messages.")
 }
 
+func TestPublishToAQueueWithADelayAndAnID(t *testing.T) {
+	t.Parallel()
+	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler { return h })
+	server.Do("PUT", "/v1/mq/queues/mail", `{}`)
+
+	page := server.Open("/portal/messages/queues/mail", portaltest.Look{Width: 1200, Height: 900})
+	page.Click("Publish …")
+	page.Fill("Content", "reminder")
+	page.Fill("Delay", "7d")
+	page.Fill("Deduplication ID", "basket-21")
+	page.Click("Publish")
+	page.WaitText("Published with ID")
+	page.Click("Publish again")
+	page.WaitText("It was a duplicate.")
+
+	page.Go("/portal/messages/delayed")
+	page.WaitText("reminder")
+	page.Click("Select all")
+	page.Click("Cancel …")
+	page.Click("Cancel delivery")
+	page.WaitText("No delayed messages.")
+}
+
 func TestQueueNamesStayText(t *testing.T) {
 	t.Parallel()
 	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler { return h })

@@ -126,7 +126,7 @@ var unsharedLimits = []struct {
 		"mq/internal/table/queuetable.admitToExchanges", "mq/internal/table/queuetable.checkCapacity",
 		"mq/internal/table/queuetable.queueFull", "mq/internal/table/queuetable.admitUnrouted",
 		"mq/internal/table/queuetable.checkFits", "mq/internal/table/queuetable.AppendRouted", "mq/internal/table/amqptable.check",
-		"mq/mqtt.errNotTaken", "mq.newSender",
+		"mq/mqtt.errNotTaken", "mq.newSender", "mq.explainOutcome",
 	}},
 	{"it applies to one generator, job or pipeline", []string{
 		"numgen.snowflake_workers", "numgen/idgen.appendChunk", "numgen/idgen.scaleOrWait", "numgen/internal/table.applyAllocate",

@@ -3,6 +3,8 @@ package queuetable
 import (
 	"bytes"
 	"cmp"
+	"maps"
+	"slices"
 	"sort"
 
 	"nekoq/mq/internal/table/stored"
@@ -152,7 +154,7 @@ func countBlockedMessages(v *state.View, group uint64) (count uint64) {
 
 	if unexamined != nil {
 		work := v.Frozen(IndexWork).(*workIndex)
-		for hash := range busy {
+		for _, hash := range slices.Sorted(maps.Keys(busy)) {
 			count += work.countBlockedFrom(blockedMessage{hash, *unexamined})
 		}
 	}

@@ -8,9 +8,13 @@ import (
 
 const endpointsVariable = "NEKOQ_ENDPOINTS"
 
-// setEnv points the CLI and all SDKs to a server, and returns the function that undoes it.
-// The helpers of the Python and TypeScript SDKs set the same variables.
-func setEnv(endpoint, url string) (restore func() error, err error) {
+// redirection is a change of this process's environment.
+type redirection struct {
+	undo func() error
+}
+
+// redirect points the CLI and all SDKs to a server. The helpers of the Python and TypeScript SDKs set the same variables.
+func redirect(endpoint, url string) (*redirection, error) {
 	contexts, err := os.MkdirTemp("", "nekoq-contexts-")
 	if err != nil {
 		return nil, err
@@ -32,7 +36,7 @@ func setEnv(endpoint, url string) (restore func() error, err error) {
 		err = errors.Join(err, os.Setenv(name, value))
 	}
 
-	return sync.OnceValue(func() error {
+	undo := sync.OnceValue(func() error {
 		err := os.RemoveAll(contexts)
 		for name := range variables {
 			if old, wasSet := previous[name]; wasSet {
@@ -42,5 +46,6 @@ func setEnv(endpoint, url string) (restore func() error, err error) {
 			}
 		}
 		return err
-	}), err
+	})
+	return &redirection{undo}, err
 }

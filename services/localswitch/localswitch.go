@@ -12,6 +12,7 @@ package localswitch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -63,7 +64,7 @@ type Switch struct {
 	client *client.Client
 
 	endpoint, url string
-	restoreEnv    func() error // nil without Options.SetEnv
+	env           *redirection // nil without Options.SetEnv
 }
 
 // Start starts a server and returns when it is ready. The caller must call Stop.
@@ -138,7 +139,7 @@ func (s *Switch) prepare(ctx context.Context, o Options) (err error) {
 		}
 	}
 	if o.SetEnv {
-		s.restoreEnv, err = setEnv(s.endpoint, s.url)
+		s.env, err = redirect(s.endpoint, s.url)
 	}
 	return err
 }
@@ -179,8 +180,8 @@ func (s *Switch) App() *server.App { return s.app }
 func (s *Switch) Stop(ctx context.Context) error {
 	err := s.client.Close()
 	err = cmp.Or(s.app.Stop(ctx), err)
-	if s.restoreEnv != nil {
-		err = cmp.Or(err, s.restoreEnv())
+	if s.env != nil {
+		err = errors.Join(err, s.env.undo())
 	}
 	return err
 }

@@ -30,6 +30,8 @@ var unaccounted = map[string]string{
 	"services/sandbox":  "it writes to /proc",
 	"internal/proctree": "it writes to /sys/fs/cgroup, and empty files to the temporary directory",
 
+	"services/localswitch": "an empty directory for a test's contexts, outside the data directory",
+
 	"services/datafile":               "its callers are checked",
 	"warehouse/etcd/internal/backend": "its caller claims each step",
 

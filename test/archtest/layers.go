@@ -29,7 +29,7 @@ var upperLayers = [][]string{
 	{"configs"},
 	{"server"},
 	{"services/localswitch", "services/app", "services/gateway"},
-	{"cmd", "deploy"},
+	{"cmd", "deploy", "examples"},
 	{"services/testkit", "test"},
 }
 

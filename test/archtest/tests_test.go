@@ -17,6 +17,7 @@ var wholeNodeSuites = []string{
 	"cmd/nekoq/internal/cli", "mq/amqp", "mq/broker", "mq/mqtt", "portal", "server",
 	"test/binary", "test/client", "test/coordination", "test/etcd", "test/simulation", "test/workloads",
 	"services/localswitch", // An example must be in the package that it documents.
+	"examples/shop/go",     // It shows users how to test their application.
 }
 
 func TestFewSuitesLinkAWholeNode(t *testing.T) {

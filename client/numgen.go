@@ -86,9 +86,14 @@ func (g Numgen) List(ctx context.Context, r api.ListRequest) (*api.GeneratorList
 	return Call(ctx, g.c, &api.List, &r)
 }
 
-// Update changes a generator's description, or the step sizes of a segment generator.
+// Update changes a generator's description, what its counter does after a restore, or the step sizes of a segment generator.
 func (g Numgen) Update(ctx context.Context, r api.UpdateRequest) (*api.Generator, error) {
 	return Call(ctx, g.c, &api.Update, &r)
+}
+
+// Set says where the counter of a sequence or a segment continues, and ends its wait after a restore.
+func (g Numgen) Set(ctx context.Context, r api.SetRequest) (*api.SetResponse, error) {
+	return Call(ctx, g.c, &api.Set, &r)
 }
 
 // Delete removes a generator.

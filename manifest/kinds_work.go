@@ -39,10 +39,10 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 func putGenerator(p *plan, g *numgen.CreateRequest, old *object) error {
 	was, exists := old.item.(*numgen.CreateRequest)
 	if !exists {
-		return run(p, &numgen.Create, g)
+		return createGenerator(p, g)
 	}
 
-	update := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}
+	update := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description, AfterRestore: g.Options.AfterRestore}
 	if was.Options.MinStep > 0 { // its kind has steps, which stay unless the item sets them
 		g.Options.MinStep = cmp.Or(g.Options.MinStep, was.Options.MinStep)
 		g.Options.MaxStep = cmp.Or(g.Options.MaxStep, was.Options.MaxStep)
@@ -53,6 +53,16 @@ func putGenerator(p *plan, g *numgen.CreateRequest, old *object) error {
 		return err
 	}
 	return run(p, &numgen.Create, g)
+}
+
+// createGenerator reports the warnings that only the creation of a counter has. Those of other generators last, and are
+// reported when they are read back.
+func createGenerator(p *plan, g *numgen.CreateRequest) error {
+	made, err := call(p.draft, &numgen.Create, g)
+	if err == nil && made.Warning != "" && made.Options.Start != 0 {
+		p.report.notef("generators/%s has a warning: %s", g.Name, made.Warning)
+	}
+	return err
 }
 
 var calendarKind = define(kindOf[*api.CalendarItem]{

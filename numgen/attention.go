@@ -33,6 +33,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "clock_behind_ids", Judge: s.checkClock},
 		{Code: "ids_ahead_of_restore", Judge: s.checkRestoredCopy},
 		{Code: "ids_run_out", Judge: (&endingLayouts{service: s}).judge},
+		{Code: "ids_waiting", Judge: s.checkWaits},
 		generators.Rule(),
 		s.workerRule(idgen.DefaultSnowflake().WorkerBits),
 		s.workerRule(idgen.WideWorkerBits),
@@ -106,15 +107,40 @@ func (s *Service) checkRestoredCopy(ctx context.Context) []console.Notice {
 		Text: "This restored copy has issued IDs so fast that another restore of the same backup would repeat them. " +
 			"These generators have reached: " + statetable.Abridge(names),
 		Remedy: "If you keep the copy, back it up. Otherwise wait until this notice has ended, " +
-			"or create these generators again with a higher start after the next restore",
+			"or move these generators past those numbers with `nekoq id set` after the next restore",
 		Link: "/portal/ids",
 	}}
+}
+
+// maxGeneratorNotices limits the notices of one code that each name a generator.
+const maxGeneratorNotices = 20
+
+// checkWaits names the generators that issue nothing until somebody sets them.
+func (s *Service) checkWaits(ctx context.Context) (notices []console.Notice) {
+	var waits []table.Wait
+	err := replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) (err error) {
+		waits, err = table.Waits(v, s.clock.Now(), maxGeneratorNotices)
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+
+	for _, w := range waits {
+		notices = append(notices, console.Notice{
+			Code: "ids_waiting", Severity: console.Bad, Subject: w.Name,
+			Text:   "ID generator " + w.Name + " " + w.Reason(),
+			Remedy: "To end the wait, " + w.Remedy(),
+			Link:   console.Link("ids", "generators/"+w.Name),
+			Source: auth.Resource{Service: "numgen", Kind: "generator", Name: w.Name},
+		})
+	}
+	return notices
 }
 
 const (
 	// layoutNoticeYears is how long before its end a generator needs attention. Until then, only reading it warns.
 	layoutNoticeYears = 2
-	maxLayoutNotices  = 20
 	// layoutScanInterval is the time between two scans of all generators.
 	layoutScanInterval = time.Minute
 )
@@ -143,7 +169,7 @@ func (e *endingLayouts) judge(ctx context.Context) []console.Notice {
 			if day, ends := endsBefore(new(toAPIGenerator(g)), now.AddDate(layoutNoticeYears, 0, 0)); ends {
 				notices = append(notices, endingNotice(g.Name, day))
 			}
-			return len(notices) < maxLayoutNotices
+			return len(notices) < maxGeneratorNotices
 		})
 	})
 	if err == nil {

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 func utoa(v uint64) string { return strconv.FormatUint(v, 10) }
@@ -45,12 +46,25 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if err != nil {
 		return nil, false, err
 	}
-	return new(s.describe(stored)), res.Changed, nil
+
+	var warnings []string
+	if res.Changed {
+		warnings = creationWarnings(&stored)
+	}
+	return new(s.describe(stored, warnings...)), res.Changed, nil
 }
 
 // describe returns a generator as a response shows it.
-func (s *Service) describe(g table.Generator) api.Generator {
-	return withWarning(toAPIGenerator(g), s.clock.Now())
+func (s *Service) describe(g table.Generator, warnings ...string) api.Generator {
+	return withWarning(toAPIGenerator(g), s.clock.Now(), warnings...)
+}
+
+// describeIn is describe for a generator of a view, which also knows whether it waits after a restore.
+func (s *Service) describeIn(v *state.View, g table.Generator) api.Generator {
+	if w, waits, _ := table.WaitOf(v, &g, s.clock.Now()); waits { // requests for IDs report a corrupt row
+		return s.describe(g, "it "+w.Reason(), w.Remedy())
+	}
+	return s.describe(g)
 }
 
 func toAPIGenerator(g table.Generator) api.Generator {
@@ -131,6 +145,12 @@ func (s *Service) normalizeOptions(ctx context.Context, kindName string, o api.O
 		}
 	}
 
+	if o.AfterRestore != "" {
+		if err := checkAfterRestore("options.after_restore", o.AfterRestore); err != nil {
+			return o, err
+		}
+	}
+
 	if underlying == idgen.Segment {
 		if o.MinStep == 0 {
 			o.MinStep = s.cfg.Load().SegmentMinStep
@@ -195,6 +215,7 @@ func checkOptionsApply(kind, underlying idgen.Kind, o api.Options) error {
 		{"options.worker_bits", o.WorkerBits != 0, o.WorkerBits, underlying == idgen.Snowflake, "snowflake"},
 		{"options.sequence_bits", o.SequenceBits != 0, o.SequenceBits, underlying == idgen.Snowflake, "snowflake"},
 		{"options.start", o.Start != 0, o.Start, hasCounter, "segment and sequence"},
+		{"options.after_restore", o.AfterRestore != "", o.AfterRestore, hasCounter, "segment and sequence"},
 		{"options.min_step", o.MinStep != 0, o.MinStep, underlying == idgen.Segment, "segment"},
 		{"options.max_step", o.MaxStep != 0, o.MaxStep, underlying == idgen.Segment, "segment"},
 		{"options.template", o.Template != "", o.Template, kind == idgen.Format, "format"},
@@ -224,7 +245,7 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	if err != nil {
 		return nil, err
 	}
-	return new(s.describe(stored)), nil
+	return new(s.describeIn(v, stored)), nil
 }
 
 // List returns a page of generators, ordered by name.
@@ -244,13 +265,13 @@ func (s *Service) List(ctx context.Context, req api.ListRequest) (*api.Generator
 			out.GoOnAt([]byte(out.Generators[len(out.Generators)-1].Name))
 			return false
 		}
-		out.Generators = append(out.Generators, s.describe(g))
+		out.Generators = append(out.Generators, s.describeIn(v, g))
 		return true
 	})
 	return out, err
 }
 
-// Update changes a generator's description and step bounds, which cannot cause duplicate IDs.
+// Update changes a generator's description, step bounds and after_restore, which cannot cause duplicate IDs.
 func (s *Service) Update(ctx context.Context, req api.UpdateRequest) (*api.Generator, error) {
 	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
@@ -263,6 +284,12 @@ func (s *Service) Update(ctx context.Context, req api.UpdateRequest) (*api.Gener
 	if err := checkSteps(req.MinStep, req.MaxStep); err != nil {
 		return nil, err
 	}
+	if req.AfterRestore != "" {
+		if err := checkAfterRestore("after_restore", req.AfterRestore); err != nil {
+			return nil, err
+		}
+	}
+
 	stored, _, err := replica.SubmitFor[table.Generator](ctx, s.replica, table.KindUpdate, (*table.Update)(&req))
 	if err != nil {
 		return nil, err

@@ -114,9 +114,7 @@ func (s *Service) allocate(ctx context.Context, h *handle, n int) (table.Allocat
 	if h.template != nil {
 		now := s.clock.Now()
 		a.AtMS = uint64(max(now.UnixMilli(), 0))
-		if a.Period = h.template.Period(now); a.Period != 0 {
-			a.PeriodStart = uint64(max(h.template.PeriodStart(a.Period).Unix(), 0))
-		}
+		a.Period, a.PeriodStart = h.periodAt(now)
 	}
 	res, err := replica.Submit(ctx, s.replica, table.KindAllocate, a.Encode())
 	if err != nil {

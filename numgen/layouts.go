@@ -11,9 +11,9 @@ import (
 // warningYears is how long before its time bits run out a generator has a warning. Its layout cannot change.
 const warningYears = 10
 
-// withWarning marks a generator whose layout ends soon, or can be mistaken for Sonyflake's.
-func withWarning(g api.Generator, now time.Time) api.Generator {
-	var warnings []string
+// withWarning marks a generator whose layout ends soon, or can be mistaken for Sonyflake's. It adds that to the
+// given warnings.
+func withWarning(g api.Generator, now time.Time, warnings ...string) api.Generator {
 	if day, ends := endsBefore(&g, now.AddDate(warningYears, 0, 0)); ends {
 		warnings = append(warnings, "its time bits end on "+day+", and it issues no IDs after that; replace it with a generator that lasts longer")
 	}

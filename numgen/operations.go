@@ -19,7 +19,7 @@ func (s *Service) Operations() []*operation.Operation {
 			}
 			return &api.Made{Generator: *g, New: created}, nil
 		}),
-		api.Get.DoValue(s.Get), api.List.DoValue(s.List), api.Update.DoValue(s.Update),
+		api.Get.DoValue(s.Get), api.List.DoValue(s.List), api.Update.DoValue(s.Update), api.Set.DoValue(s.Set),
 		api.Decode.DoValue(s.Decode), api.Workers.DoValue(s.Workers),
 		api.Delete.Do(func(ctx context.Context, req *api.DeleteRequest) (*operation.Empty, error) {
 			return &operation.Empty{}, s.Delete(ctx, req.Name)

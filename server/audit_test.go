@@ -84,6 +84,7 @@ var audited = []struct {
 
 	{"numgen.create", "POST", "/v1/numgen/generators", `{"name":"orders","kind":"sequence"}`, []string{"create id orders"}},
 	{"numgen.update", "PATCH", "/v1/numgen/generators/orders", `{"description":"x"}`, []string{"change id orders"}},
+	{"numgen.set", "PUT", "/v1/numgen/generators/orders/counter", `{"next":"735"}`, []string{"change id orders (next number 735, was 1)"}},
 	{"numgen.ids", "GET", "/v1/numgen/orders/1", "", nil},
 	{"numgen.delete", "DELETE", "/v1/numgen/generators/orders", "", []string{"delete id orders"}},
 

@@ -166,5 +166,6 @@ const (
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are
 	RunResults         = 6 // a run keeps its worker's whole result
+	SetCounters        = 6 // a counter can be set, or wait for that after a restore; one that is new or was set skips nothing
 	StopMainFirst      = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
 )

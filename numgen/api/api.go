@@ -63,7 +63,7 @@ type Options struct {
 	WorkerBits   int    `json:"worker_bits,omitempty" doc:"For snowflake: bits for the worker number, 1 to 16. 0 selects the default, which is 10."`
 	SequenceBits int    `json:"sequence_bits,omitempty" doc:"For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."`
 	// For the kinds segment and sequence.
-	Start   int64 `json:"start,omitempty,string" doc:"For segment and sequence: the first number, 1 or more. Default: 1."`
+	Start   int64 `json:"start,omitempty,string" doc:"For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1."`
 	MinStep int64 `json:"min_step,omitempty" doc:"For segment: minimum count of numbers per lease. Default: numgen.segment_min_step."`
 	MaxStep int64 `json:"max_step,omitempty" doc:"For segment: maximum count of numbers per lease. Default: numgen.segment_max_step."`
 	// For the kind format.
@@ -71,6 +71,8 @@ type Options struct {
 	TimeZone string `json:"time_zone,omitempty" maxBytes:"128" doc:"For format: IANA time zone of the dates. Default: UTC."`
 	Reset    string `json:"reset,omitempty" maxBytes:"64" doc:"For format over a sequence: how often the numbers restart: day, month or year. By default they never do."`
 	Of       string `json:"of,omitempty" maxBytes:"64" doc:"For format: kind of the underlying numbers, whose options may also be set. Default: sequence."`
+	// For the kinds segment and sequence, also in a format.
+	AfterRestore string `json:"after_restore,omitempty" maxBytes:"64" doc:"For segment and sequence, also in a format: what the counter does after a restore that may have lost numbers. With jump, it skips far ahead. With wait, requests fail until the counter is set or a new reset period begins. Default: jump for a new generator; an existing one keeps its choice."`
 }
 
 // Generator is a named source of IDs.
@@ -83,7 +85,7 @@ type Generator struct {
 	CreatedRevision uint64  `json:"created_revision" doc:"Store revision at which the generator was created."`
 	UpdatedRevision uint64  `json:"updated_revision" doc:"Store revision at which the generator was last changed."`
 	Created         string  `json:"created" doc:"When the generator was created, in RFC 3339."`
-	Warning         string  `json:"warning,omitempty" doc:"Set if its time bits run out within ten years, or if it has Sonyflake's split of bits."`
+	Warning         string  `json:"warning,omitempty" doc:"Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later."`
 }
 
 // CreateRequest creates a generator. Repeating it with the same kind and options changes nothing.
@@ -94,12 +96,28 @@ type CreateRequest struct {
 	Options     Options `json:"options,omitzero" required:"false" doc:"Options for the chosen kind."`
 }
 
-// UpdateRequest changes the settings of a generator that cannot cause duplicate IDs. Nil fields are left unchanged.
+// UpdateRequest changes the settings of a generator that cannot cause duplicate IDs. Fields that are not set stay unchanged.
 type UpdateRequest struct {
-	Name        string  `json:"name,omitempty" maxBytes:"128"`
-	Description *string `json:"description,omitempty" maxBytes:"256" doc:"Description of the generator, up to 256 bytes."`
-	MinStep     *int64  `json:"min_step,omitempty" doc:"For segment: minimum count of numbers per lease."`
-	MaxStep     *int64  `json:"max_step,omitempty" doc:"For segment: maximum count of numbers per lease."`
+	Name         string  `json:"name,omitempty" maxBytes:"128"`
+	Description  *string `json:"description,omitempty" maxBytes:"256" doc:"Description of the generator, up to 256 bytes."`
+	MinStep      *int64  `json:"min_step,omitempty" doc:"For segment: minimum count of numbers per lease."`
+	MaxStep      *int64  `json:"max_step,omitempty" doc:"For segment: maximum count of numbers per lease."`
+	AfterRestore string  `json:"after_restore,omitempty" maxBytes:"64" doc:"For segment and sequence, also in a format: jump or wait, for later restores. It does not end a wait that has begun."`
+}
+
+// SetRequest says where the counter of a sequence or a segment continues.
+type SetRequest struct {
+	Name       string `json:"name,omitempty" maxBytes:"128" doc:"Generator name."`
+	Next       int64  `json:"next,string" doc:"The next number, 1 or more. With reset, it applies to the current period."`
+	AllowLower bool   `json:"allow_lower,omitempty" doc:"Let a sequence go back, although it can then issue numbers a second time. A segment never goes back."`
+}
+
+// SetResponse is the response to a [SetRequest].
+type SetResponse struct {
+	Name     string `json:"name" doc:"Generator name."`
+	Next     int64  `json:"next,string" doc:"The next number."`
+	Previous uint64 `json:"previous,string" doc:"The number that was next before."`
+	Warning  string `json:"warning,omitempty" doc:"Set for a segment, whose leased blocks are used up first."`
 }
 
 // NameRequest names a generator to read.

@@ -39,8 +39,15 @@ var (
 	Update = operation.Call[UpdateRequest, Generator]{
 		Name: "numgen.update", Joins: true, Method: 0x0104, Effect: operation.Write,
 		Route: "PATCH " + route + "/{name}", Summary: "Update a generator",
-		Text:  "Only fields that cannot cause duplicate IDs can be changed: the description and the steps of a segment generator.",
+		Text:  "Only fields that cannot cause duplicate IDs can be changed: the description, after_restore, and the steps of a segment generator.",
 		Needs: func(r *UpdateRequest) []auth.Demand { return onGenerator(auth.Admin, r.Name) },
+	}
+	Set = operation.Call[SetRequest, SetResponse]{
+		Name: "numgen.set", Method: 0x010e, Effect: operation.Write,
+		Route: "PUT " + route + "/{name}/counter", Summary: "Set a generator's next number",
+		Text: "For a sequence or a segment, also in a format. It ends a wait after a restore. " +
+			"Without allow_lower, a sequence that would go back returns failed_precondition.",
+		Needs: func(r *SetRequest) []auth.Demand { return onGenerator(auth.Admin, r.Name) },
 	}
 	Delete = operation.Call[DeleteRequest, operation.Empty]{
 		Name: "numgen.delete", Joins: true, Method: 0x0105, Effect: operation.Write,

@@ -22,7 +22,7 @@ export function CreateGenerator({close}) {
 	const [options, setOptions] = useState({}), change = (name) => (e) => setOptions({...options, [name]: e.target.value});
 	const create = async () => {
 		const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== ''));
-		await call('POST', '/v1/numgen/generators', {name, kind, description, options: kind === 'format' ? given : pick(given, kind)});
+		await call('POST', '/v1/numgen/generators', {name, kind, description, options: given});
 		go('/portal/ids/generators/' + encodeURIComponent(name));
 	};
 
@@ -38,9 +38,19 @@ export function CreateGenerator({close}) {
 			<${Field} name="reset" label=${t`Reset the counter`}><select value=${options.reset ?? ''} onChange=${change('reset')}>
 				${[['', t`never`], ['day', t`daily`], ['month', t`monthly`], ['year', t`yearly`]].map(([value, text]) =>
 					html`<option value=${value}>${text}</option>`)}</select><//>`}
-		${['segment', 'sequence', 'format'].includes(kind) && html`<${Field} name="start" label=${t`First number`}>
-			<input value=${options.start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('start')} /><//>`}
+		${['segment', 'sequence', 'format'].includes(kind) && html`<${Field} name="start" label=${t`First number`}
+			hint=${options.reset && t`Every period begins at this number. To continue at a number once, set the next number after you have created the generator.`}>
+			<input value=${options.start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('start')} /><//>
+			<${AfterRestoreField} value=${options.after_restore} onChange=${change('after_restore')} />`}
 		<${Field} name="description" label=${t`Description`}><input value=${description} maxlength="256" onInput=${(e) => describe(e.target.value)} /><//><//>`;
 }
 
-const pick = (options, kind) => ['segment', 'sequence'].includes(kind) && options.start ? {start: options.start} : {};
+// AfterRestoreField chooses what a counter does after a restore from a backup.
+export function AfterRestoreField({value = 'jump', onChange}) {
+	const hints = {
+		jump: t`The numbers jump far ahead, so that none repeats. That can make the IDs longer.`,
+		wait: t`Requests fail until you set the next number, or a new period begins.`,
+	};
+	return html`<${Field} name="after_restore" label=${t`After a restore`} hint=${hints[value]}><select value=${value} onChange=${onChange}>
+		<option value="jump">${t`jump ahead`}</option><option value="wait">${t`wait for me`}</option></select><//>`;
+}

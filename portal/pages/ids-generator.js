@@ -5,14 +5,20 @@ import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {AfterRestoreField} from './ids-create.js';
 
 export const pathOfGenerator = (name) => '/v1/numgen/generators/' + encodeURIComponent(name);
+
+// numbersOf returns the kind that supplies a generator's numbers.
+const numbersOf = (generator) => generator.options.of ?? generator.kind;
+const hasCounter = (generator) => ['segment', 'sequence'].includes(numbersOf(generator));
 
 export function Generator({name}) {
 	const generator = useGet(pathOfGenerator(name) + '?stale=true', {of: 'generators'}), [asked, ask] = useState('');
 	return html`<p class="up"><a href="/portal/ids">${t`All generators`}</a></p>
 		<div class="row"><h1 class="mono">${name}</h1><${Managed} list="generators" item=${{name}} explain />${generator.data && html`
 			<button data-writes class="push" onClick=${() => ask('change')}>${t`Edit …`}</button>
+			${hasCounter(generator.data) && html`<button data-writes onClick=${() => ask('set')}>${t`Set the next number …`}</button>`}
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button>`}</div>
 		<${Answer} of=${generator}>${(g) => html`<p class="soft"><${Badge}>${g.kind}<//> ${g.description}</p>
 			${g.warning && html`<p class="note warn sentence">${g.warning}</p>`}
@@ -21,6 +27,7 @@ export function Generator({name}) {
 				<dt class="mono">${option}</dt><dd class="mono">${value}</dd>`)}
 				<dt>${t`Generator number`}</dt><dd>${g.element}</dd><dt>${t`Created`}</dt><dd><${When} at=${g.created} /></dd></dl></section>
 			${asked === 'change' && html`<${Change} generator=${g} close=${() => { ask(''); generator.reload(); }} />`}
+			${asked === 'set' && html`<${SetCounter} generator=${g} close=${() => { ask(''); generator.reload(); }} />`}
 			${asked === 'delete' && html`<${DeleteGenerators} generators=${[g]} done=${() => go('/portal/ids')} close=${() => ask('')} />`}`}<//>`;
 }
 
@@ -40,8 +47,8 @@ function Take({name}) {
 }
 
 function Change({generator, close}) {
-	const [description, describe] = useState(), [steps, setSteps] = useState({});
-	const change = () => call('PATCH', pathOfGenerator(generator.name), {description, ...steps});
+	const [description, describe] = useState(), [steps, setSteps] = useState({}), [afterRestore, setAfterRestore] = useState();
+	const change = () => call('PATCH', pathOfGenerator(generator.name), {description, ...steps, after_restore: afterRestore});
 	const step = (name, label) => html`<${Field} name=${name} label=${label}><input type="number" min="1" value=${steps[name] ?? generator.options[name]}
 		onInput=${(e) => setSteps({...steps, [name]: Number(e.target.value)})} /><//>`;
 
@@ -50,7 +57,21 @@ function Change({generator, close}) {
 		<${Field} name="description" label=${t`Description`}><input value=${description ?? generator.description ?? ''} maxlength="256" autofocus onInput=${(e) => describe(e.target.value)} /><//>
 		${generator.kind === 'segment' && [
 			step('min_step', t`Minimum segment size`), step('max_step', t`Maximum segment size`),
-		]}<//>`;
+		]}
+		${hasCounter(generator) && html`<${AfterRestoreField} value=${afterRestore ?? generator.options.after_restore}
+			onChange=${(e) => setAfterRestore(e.target.value)} />`}<//>`;
+}
+
+function SetCounter({generator, close}) {
+	const [next, setNext] = useState(''), [allowLower, setAllowLower] = useState(false);
+	const set = () => call('PUT', pathOfGenerator(generator.name) + '/counter', {next: next.trim(), allow_lower: allowLower});
+	const isSegment = numbersOf(generator) === 'segment';
+
+	return html`<${Confirm} title=${t`Set the next number of ${generator.name}`} verb=${t`Save`} action=${set} close=${close}>
+		<${Field} name="next" label=${t`Next number`} hint=${isSegment && t`Nodes and clients first use up the numbers that they have.`}>
+			<input value=${next} required autofocus inputmode="numeric" autocomplete="off" onInput=${(e) => setNext(e.target.value)} /><//>
+		${!isSegment && html`<label class="row"><input type="checkbox" checked=${allowLower} onChange=${() => setAllowLower(!allowLower)} />
+			${t`Allow going back, which can issue numbers a second time`}</label>`}<//>`;
 }
 
 // DeleteGenerators is also the question on a generator's own page.

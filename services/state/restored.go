@@ -25,6 +25,8 @@ type Restoration struct {
 	ClusterVersion uint32
 	// Warnings collects the calls of Warnf, unless it is nil.
 	Warnings *[]string
+	// Counters collects the calls of ReportCounter, unless it is nil.
+	Counters *[]ResumedCounter
 
 	// Lossless is set after a handover: the original has stopped, and this state has all its writes.
 	Lossless bool
@@ -72,6 +74,22 @@ func (r *Restoration) Gap() time.Duration { return max(r.Now.Sub(r.Taken), 0) }
 func (r *Restoration) Warnf(format string, args ...any) {
 	if r.Warnings != nil {
 		*r.Warnings = append(*r.Warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+// ResumedCounter says where the counter of an ID generator continues after a restore.
+type ResumedCounter struct {
+	Generator string
+	Last      uint64 // the last number before the time Known; 0 if there is none
+	Known     time.Time
+	Next      uint64 // 0 if it waits
+	Waits     bool
+}
+
+// ReportCounter tells the operator where a counter continues. It does not change the state.
+func (r *Restoration) ReportCounter(c ResumedCounter) {
+	if r.Counters != nil {
+		*r.Counters = append(*r.Counters, c)
 	}
 }
 

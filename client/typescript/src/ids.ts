@@ -4,10 +4,16 @@ import { type AnyCase, checkOptions, toInput } from "./options.js";
 import type { Abortable, Input, Output, Transport } from "./transport.js";
 
 const ID_OPTIONS = ["idempotencyKey", "signal"] as const;
+const SET_OPTIONS = ["allowLower", "signal"] as const;
 
 export interface IDOptions extends Abortable {
   /** A call with the same key, such as an order's ID, returns the same result for 24 hours. */
   idempotencyKey?: string;
+}
+
+export interface SetCounterOptions extends Abortable {
+  /** Lets a sequence go back, although it can then issue numbers a second time. */
+  allowLower?: boolean;
 }
 
 /** ID generators. IDs are strings, whatever their kind. */
@@ -22,7 +28,14 @@ export class IDs {
   /** Creates a generator, unless it exists with the same kind and options. */
   async create(name: string, kind: string, options: AnyCase<Input<"numgen-create-put">["options"]> & Abortable = {}): Promise<void> {
     const { signal, ...rest } = options;
-    await this.#transport.call("numgen-create-put", toInput("numgen-create-put", { name, kind, options: rest }), { signal });
+    const generator = await this.#transport.call("numgen-create-put", toInput("numgen-create-put", { name, kind, options: rest }), { signal });
+    if (generator.warning) this.#transport.settings.warn(`generator "${name}": ${generator.warning}`);
+  }
+
+  /** Sets the next number of a sequence or segment, which ends its wait after a restore. */
+  async set(name: string, next: number | bigint | string, options: SetCounterOptions = {}): Promise<void> {
+    const { allowLower = false, signal } = checkOptions(options, SET_OPTIONS);
+    await this.#transport.call("numgen-set", { name, next: String(next), allow_lower: allowLower }, { signal });
   }
 
   async next(name: string, options?: IDOptions): Promise<string> {

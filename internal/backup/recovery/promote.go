@@ -373,11 +373,11 @@ func notFenced(err error) string {
 func (s *standby) makeNew(ctx context.Context) error {
 	out := *s.status.Promoted
 	if s.applied() == s.status.Index {
-		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held, Warnings: &out.Warnings}
+		r := state.Restoration{Now: time.Now(), Held: out.Held, Lossless: !out.Held}
 		if !s.status.Drill {
 			r.Replaces = s.predecessor()
 		}
-		if _, err := MakeNew(ctx, s.machine, r); err != nil {
+		if err := makeNewAndReport(ctx, s.machine, r, &out); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/backup/logtail"
 	"nekoq/internal/resume"
+	"nekoq/internal/statetable"
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
@@ -198,9 +199,41 @@ func finish(ctx context.Context, m *state.Machine, later laterStates, o Options,
 		return errs.New(errs.FailedPrecond, "the backup has no CA, because it is of a LocalSwitch or an insecure cluster; omit --keep-ca")
 	}
 
-	r := state.Restoration{Now: time.Now(), Held: o.Hold, Later: later.end, Copies: &later.copies, Warnings: &out.Warnings}
-	out.Revision, err = MakeNew(ctx, m, r)
-	return err
+	r := state.Restoration{Now: time.Now(), Held: o.Hold, Later: later.end, Copies: &later.copies}
+	return makeNewAndReport(ctx, m, r, out)
+}
+
+// makeNewAndReport calls MakeNew, and adds to out what the operator must know.
+func makeNewAndReport(ctx context.Context, m *state.Machine, r state.Restoration, out *api.Restored) (err error) {
+	var counters []state.ResumedCounter
+	r.Counters = &counters
+	r.Warnings = &out.Warnings
+	if out.Revision, err = MakeNew(ctx, m, r); err != nil {
+		return err
+	}
+
+	for _, c := range counters {
+		out.Counters = append(out.Counters, api.ResumedCounter(c))
+	}
+	if !r.Lossless {
+		warnOfBuckets(&r, out.Streams)
+	}
+	return nil
+}
+
+// warnOfBuckets names the buckets and object stores among the restored streams. Their watchers resume after the last
+// sequence that they have seen, and NATS cannot tell them that a value has gone back.
+func warnOfBuckets(r *state.Restoration, streams []api.Stream) {
+	var buckets []string
+	for _, stream := range streams {
+		if kind, name, _ := strings.Cut(stream.Name, "_"); name != "" && (kind == "KV" || kind == "OBJ") {
+			buckets = append(buckets, name)
+		}
+	}
+	if len(buckets) > 0 {
+		r.Warnf("restart the NATS clients that watch these buckets once they use this copy, "+
+			"or they keep values that the restore has undone: %s", statetable.Abridge(buckets))
+	}
 }
 
 // keepSecrets stores the keys and the CA in the data directory, and describes the state as it is before MakeNew.

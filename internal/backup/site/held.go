@@ -67,7 +67,7 @@ var writesWhileHeld = []string{
 	"naming.service_delete", "naming.service_set", "naming.unedit",
 
 	"numgen.acquire_worker", "numgen.create", "numgen.delete", "numgen.extend_worker", "numgen.ids", "numgen.lease_segment",
-	"numgen.lease_terms", "numgen.release_worker", "numgen.return_segment", "numgen.update",
+	"numgen.lease_terms", "numgen.release_worker", "numgen.return_segment", "numgen.set", "numgen.update",
 
 	"packages.delete", "packages.node_replicate", "packages.upload",
 

@@ -41,6 +41,17 @@ func NextNumber(r state.Reader, element uint32) uint64 {
 	return c.next
 }
 
+// passed returns how far the counter is above its start. Set can put it below.
+func (c counter) passed() uint64 { return c.next - min(c.start, c.next) }
+
+// last returns the number before the next one, or 0 if the counter is at its start.
+func (c counter) last() uint64 {
+	if c.next == c.start {
+		return 0
+	}
+	return c.next - 1
+}
+
 func (c counter) put(tx *state.Tx, element uint32) {
 	row := record.AppendUints(make([]byte, 0, 3*binary.MaxVarintLen64), c.start, c.next, c.period)
 	tx.Put(Counters, elementKey(element), row)
@@ -109,18 +120,18 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	before := c
 	if a.Period > c.period {
-		if ahead := int64(a.PeriodStart) - tx.Time()/int64(time.Second); ahead > int64(maxAheadOfCluster/time.Second) {
-			return nil, errClockAhead(time.Duration(min(ahead, math.MaxInt32)) * time.Second)
+		if err := checkPeriodStart(tx, a.PeriodStart); err != nil {
+			return nil, err
 		}
-		skip, err := skipAtPeriodStart(tx, a.PeriodStart, c.next-c.start)
+		skip, err := skipAtPeriodStart(tx, &a, c.passed())
 		if err != nil {
 			return nil, err
 		}
-		c.period = a.Period
-		c.next = c.start + skip
-		if next, used := tx.Get(Periods, freeKey(a.Element, a.Period)); used {
-			c.next = binary.BigEndian.Uint64(next) + skip
-		}
+		c = c.inPeriod(tx, a.Element, a.Period)
+		c.next += skip
+	}
+	if err := checkNotWaiting(tx, a.Element, c.period); err != nil {
+		return nil, err
 	}
 	if c.next > MaxNumber || a.N > MaxNumber-c.next+1 {
 		return nil, errs.New(errs.Exhausted, "the sequence has %d numbers left before %d",
@@ -134,6 +145,24 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	c.next += a.N
 	c.put(tx, a.Element)
 	return record.AppendUints(make([]byte, 0, 3*binary.MaxVarintLen64), first, c.period, a.AtMS), nil
+}
+
+// checkPeriodStart rejects a period that begins, in Unix seconds, too far ahead of the replicated time.
+func checkPeriodStart(tx *state.Tx, start uint64) error {
+	if ahead := int64(start) - tx.Time()/int64(time.Second); ahead > int64(maxAheadOfCluster/time.Second) {
+		return errClockAhead(time.Duration(min(ahead, math.MaxInt32)) * time.Second)
+	}
+	return nil
+}
+
+// inPeriod returns the counter in another period: at its start, or where it has left that period.
+func (c counter) inPeriod(r state.Reader, element uint32, period uint64) counter {
+	c.period = period
+	c.next = c.start
+	if next, wasUsed := r.Get(Periods, freeKey(element, period)); wasUsed {
+		c.next = binary.BigEndian.Uint64(next)
+	}
+	return c
 }
 
 func (c counter) leavePeriod(tx *state.Tx, element uint32) {

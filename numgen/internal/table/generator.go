@@ -40,6 +40,17 @@ func (g *Generator) Fields(c *record.Codec) {
 // underlyingKind returns the kind that supplies the generator's numbers.
 func (g *Generator) underlyingKind() idgen.Kind { return idgen.Behind(g.Kind, g.Options.Of) }
 
+// HasCounter reports whether the generator's numbers are those of a sequence or a segment.
+func (g *Generator) HasCounter() bool {
+	return g.underlyingKind() == idgen.Segment || g.underlyingKind() == idgen.Sequence
+}
+
+// template parses the template of a format generator. Nodes can disagree about a time zone, so the only applier
+// that may call it is the restore, which runs on one node.
+func (g *Generator) template() (*idgen.Template, error) {
+	return idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset))
+}
+
 // Options holds a generator's options, with defaults filled in. They are documented in numgen/api.
 type Options struct {
 	Epoch            string
@@ -52,6 +63,7 @@ type Options struct {
 	TimeZone         string
 	Reset            string
 	Of               string
+	AfterRestore     string
 }
 
 // Fields defines the binary encoding.
@@ -67,6 +79,7 @@ func (o *Options) Fields(c *record.Codec) {
 	c.String(&o.TimeZone)
 	c.String(&o.Reset)
 	c.String(&o.Of)
+	record.Tagged(c, 50, clusterversion.SetCounters, &o.AfterRestore, (*record.Codec).String)
 }
 
 // Create creates a generator. The service has already validated the options and filled in defaults.
@@ -96,6 +109,7 @@ type Update struct {
 	Name             string
 	Description      *string
 	MinStep, MaxStep *int64
+	AfterRestore     string // "" leaves it unchanged
 }
 
 // Fields defines the binary encoding.
@@ -104,6 +118,7 @@ func (p *Update) Fields(c *record.Codec) {
 	record.Optional(c, &p.Description, (*record.Codec).String)
 	record.Optional(c, &p.MinStep, (*record.Codec).Int)
 	record.Optional(c, &p.MaxStep, (*record.Codec).Int)
+	record.Tagged(c, 51, clusterversion.SetCounters, &p.AfterRestore, (*record.Codec).String)
 }
 
 // Delete removes a generator.
@@ -196,9 +211,13 @@ func applyCreate(tx *state.Tx, p Create) ([]byte, error) {
 	}
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last + 1, count: e.count + 1}))
 	countCreated(tx, g.Creator, 1)
-	if k := g.underlyingKind(); k == idgen.Segment || k == idgen.Sequence {
+	if g.HasCounter() {
 		start := uint64(max(g.Options.Start, 1))
 		counter{start: start, next: start}.put(tx, g.Element)
+	}
+	if g.Options.Reset != "" && tx.AtLeastVersion(clusterversion.SetCounters) {
+		const everyPeriod = 1 // no restore has lost numbers of a new generator
+		tx.Put(Meta, skippedKey(g.Element), record.Encode(&skippedNumbers{exactFrom: everyPeriod}))
 	}
 	return writeGenerator(tx, &g), nil
 }
@@ -241,6 +260,16 @@ func firstDifference(old *Generator, p *Create) *errs.Detail {
 			}
 		}
 	}
+
+	// A program that creates its generator at each start need not know what the operator has chosen since.
+	if have := cmp.Or(a.AfterRestore, AfterRestoreJump); b.AfterRestore != "" && b.AfterRestore != have {
+		return &errs.Detail{
+			Field: "options.after_restore",
+			Value: b.AfterRestore,
+			Limit: have,
+			Help:  "change it with `nekoq id update " + p.Name + " --after-restore " + b.AfterRestore + "`",
+		}
+	}
 	return nil
 }
 
@@ -258,6 +287,12 @@ func applyUpdate(tx *state.Tx, p Update) ([]byte, error) {
 		if err := g.setSteps(&p); err != nil {
 			return nil, err
 		}
+	}
+	if p.AfterRestore != "" {
+		if !g.HasCounter() {
+			return nil, errNoCounter(&g, "after_restore")
+		}
+		g.Options.AfterRestore = p.AfterRestore
 	}
 	if g == old {
 		return record.Encode(&g), nil
@@ -301,6 +336,10 @@ func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 	statetable.DeleteRange(tx, Periods, elementKey(g.Element), elementKey(g.Element+1))
 	statetable.DeleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
 	statetable.DeleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
+	if g.HasCounter() && tx.AtLeastVersion(clusterversion.SetCounters) {
+		tx.Delete(Meta, skippedKey(g.Element))
+		tx.Delete(Meta, waitKey(g.Element))
+	}
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
 	countCreated(tx, g.Creator, -1)
 	emit(tx, g, true /* deleted */)

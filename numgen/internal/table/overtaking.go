@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"nekoq/internal/resume"
-	"nekoq/internal/statetable"
-	"nekoq/numgen/idgen"
 	"nekoq/services/state"
 )
 
@@ -42,8 +40,8 @@ func Overtakings(r state.Reader, now time.Time) (all []Overtaking, _ error) {
 }
 
 func isAboveLine(r state.Reader, g *Generator, now time.Time) (bool, error) {
-	skipped, wasRestored, err := statetable.Read[skippedNumbers](r, Meta, skippedKey(g.Element))
-	if err != nil || !wasRestored {
+	skipped, err := readSkipped(r, g.Element)
+	if hasJumped := skipped.past.Limit != 0; err != nil || !hasJumped {
 		return false, err
 	}
 	c, err := getCounter(r, g.Element)
@@ -52,14 +50,16 @@ func isAboveLine(r state.Reader, g *Generator, now time.Time) (bool, error) {
 	}
 
 	past := skipped.past
-	if c.period != skipped.period { // as in enterPresentPeriod
-		template, err := idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset))
+	if g.Options.Reset != "" { // as in enterPresentPeriod
+		template, err := g.template()
 		if err != nil {
 			return false, err
 		}
-		past = resume.Counter{Created: template.PeriodStart(c.period), Known: now, Used: past.Used, Limit: past.Limit}
+		if start := template.PeriodStart(c.period); start.After(past.Created) {
+			past = resume.Counter{Created: start, Known: now, Used: past.Used, Limit: past.Limit}
+		}
 	}
 
 	onLine, _ := lineOf(g).Resume(past, now)
-	return c.next-c.start > onLine, nil
+	return c.passed() > onLine, nil
 }

@@ -17,8 +17,8 @@ import (
 )
 
 // A restored state does not know which numbers and timestamps were issued after the backup. To avoid
-// duplicates, counters jump far ahead, and workers start after the timestamps that the lost state may
-// have granted.
+// duplicates, counters jump far ahead or wait to be set, and workers start after the timestamps that the
+// lost state may have granted.
 
 const (
 	// restoreTimeMargin is how far ahead of the clock ID timestamps may have been before the restore. It
@@ -186,6 +186,9 @@ func copyRows(tx *state.Tx, from state.Reader, t state.TableID, start, end []byt
 
 // adoptGenerator copies a generator with its counter from a later state.
 func adoptGenerator(tx *state.Tx, later state.Reader, g *Generator) {
+	if !tx.AtLeastVersion(clusterversion.SetCounters) { // the restored moment is before the upgrade
+		g.Options.AfterRestore = ""
+	}
 	tx.Put(Generators, []byte(g.Name), record.Encode(g))
 	countCreated(tx, g.Creator, 1)
 	for _, t := range []state.TableID{Counters, Periods} {
@@ -240,9 +243,15 @@ func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error 
 // began before the last restore, the lost state may have issued numbers in it. used is the count of the
 // previous period. A restore moves counters into the present period, so this is left for copies that an earlier
 // release has restored, and for clocks that go back.
-func skipAtPeriodStart(r state.Reader, periodStart, used uint64) (uint64, error) {
+func skipAtPeriodStart(r state.Reader, a *Allocation, used uint64) (uint64, error) {
 	rec, ok, err := readRestoreRecord(r)
-	if err != nil || !ok || periodStart > rec.at {
+	if err != nil || !ok || a.PeriodStart > rec.at {
+		return 0, err
+	}
+
+	skipped, err := readSkipped(r, a.Element)
+	isExact := skipped.exactFrom != 0 && a.Period >= skipped.exactFrom
+	if err != nil || isExact {
 		return 0, err
 	}
 	return max(used, minSkipped), nil

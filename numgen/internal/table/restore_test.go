@@ -34,7 +34,7 @@ func viewAfterRestore(t *testing.T, m *meter.Machine, r state.Restoration) *stat
 func TestLosslessRestoreSkipsNothing(t *testing.T) {
 	v := viewAfterRestore(t, withSequences(t), state.Restoration{Lossless: true})
 	require.EqualValues(t, 6, NextNumber(v, 1))
-	skip, err := skipAtPeriodStart(v, 0, 5)
+	skip, err := skipAtPeriodStart(v, &Allocation{Element: 2}, 5)
 	require.NoError(t, err)
 	require.Zero(t, skip)
 }

@@ -21,42 +21,31 @@ const (
 	blocksScale = 100
 )
 
-// skippedNumbers is a row of Meta. It tells the numbers that restores have skipped from those that were issued.
-// No applier but the restore reads it.
-type skippedNumbers struct {
-	period uint64 // as in counter
-	count  uint64
-	// past is what the last restore knew, and so what another restore of the same backup will know.
-	past resume.Counter
-}
-
-// Fields defines the binary encoding.
-func (s *skippedNumbers) Fields(c *record.Codec) {
-	c.Uint(&s.period)
-	c.Uint(&s.count)
-	c.Time(&s.past.Created)
-	c.Time(&s.past.Known)
-	c.Uint(&s.past.Reached)
-	c.Uint(&s.past.Used)
-	c.Uint(&s.past.Limit)
-}
-
-const skippedPrefix, skippedEnd = "skipped/", "skipped0"
-
-func skippedKey(element uint32) []byte {
-	return binary.BigEndian.AppendUint32([]byte(skippedPrefix), element)
-}
-
-// resumeCounters puts the counters of all sequences and segments on their lines.
+// resumeCounters puts the counters of all sequences and segments on their lines, or makes them wait.
 func resumeCounters(tx *state.Tx, r *state.Restoration) error {
 	generators, err := listAll(tx)
 	if err != nil {
 		return err
 	}
+
+	var waiting []string
 	for i := range generators {
-		if err := resumeCounter(tx, r, &generators[i]); err != nil {
+		g := &generators[i]
+		if !g.HasCounter() {
+			continue
+		}
+		resumed, err := resumeCounter(tx, r, g)
+		if err != nil {
 			return err
 		}
+		r.ReportCounter(resumed)
+		if resumed.Waits {
+			waiting = append(waiting, g.Name)
+		}
+	}
+	if len(waiting) > 0 {
+		r.Warnf("these ID generators issue nothing until you look up the highest number in use, "+
+			"and continue above it with `nekoq id set NAME --next N`: %s", statetable.Abridge(waiting))
 	}
 
 	elementOf := func(key []byte) uint32 { return binary.BigEndian.Uint32(key[len(skippedPrefix):]) }
@@ -68,22 +57,20 @@ func resumeCounters(tx *state.Tx, r *state.Restoration) error {
 	return nil
 }
 
-func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) error {
+func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) (out state.ResumedCounter, _ error) {
 	c, err := getCounter(tx, g.Element)
-	if errs.Has(err, errs.NotFound) {
-		return nil // the generator is based on time
-	} else if err != nil {
-		return err
+	if err != nil {
+		return out, err
 	}
 	known, skipped, err := originOf(tx, r, g, c)
 	if err != nil {
-		return err
+		return out, err
 	}
 
 	past := resume.Counter{
 		Created: time.Unix(0, g.Created),
 		Known:   known,
-		Used:    c.next - c.start - skipped.of(c),
+		Used:    skipped.used(c),
 		Limit:   MaxNumber - c.start + 1,
 	}
 	if g.Options.Reset != "" {
@@ -91,40 +78,60 @@ func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) error {
 			r.Warnf("ID generator %q may repeat numbers of its current period: %s", g.Name, errs.From(err).Message)
 		}
 	}
-	past.Reached = c.next - c.start
 
+	out = state.ResumedCounter{Generator: g.Name, Last: c.last(), Known: known.UTC(), Waits: g.Options.AfterRestore == AfterRestoreWait}
+	if out.Waits {
+		skipped.past = resume.Counter{}
+		tx.Put(Meta, waitKey(g.Element), record.Encode(&Wait{Name: g.Name, Period: c.period, Last: out.Last, Known: out.Known}))
+	} else {
+		past.Reached = c.passed()
+		out.Next = jumpTarget(r, g, c, past)
+		skipped.move(&c, out.Next)
+		skipped.past = past
+		tx.Delete(Meta, waitKey(g.Element))
+	}
+
+	skipped.exactFrom = 0
+	tx.Put(Meta, skippedKey(g.Element), record.Encode(&skipped))
+	c.put(tx, g.Element)
+	return out, nil
+}
+
+// jumpTarget returns the next number of c on its line, and warns of what may go wrong there.
+func jumpTarget(r *state.Restoration, g *Generator, c counter, past resume.Counter) uint64 {
 	reached, ok := lineOf(g).Resume(past, r.Now)
 	if !ok {
 		r.Warnf("ID generator %q has too few numbers left to jump as far as it should, so it may repeat numbers", g.Name)
 	}
-	skipped = skippedNumbers{period: c.period, count: skipped.of(c) + reached - past.Reached, past: past}
-	tx.Put(Meta, skippedKey(g.Element), record.Encode(&skipped))
-	warnIfWider(r, g, c.next, c.start+reached)
-	c.next = c.start + reached
-	c.put(tx, g.Element)
-	return nil
+	warnIfOutgrown(r, g, c.next, c.start+reached)
+	return c.start + reached
 }
 
-// warnIfWider names a generator whose number outgrows the width in its template by a jump.
-func warnIfWider(r *state.Restoration, g *Generator, from, to uint64) {
-	template, err := idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset))
+// warnIfOutgrown names a generator whose jump takes it beyond what its users may be able to store.
+func warnIfOutgrown(r *state.Restoration, g *Generator, from, to uint64) {
+	advice := "check that such IDs fit where they are stored"
+	if g.underlyingKind() == idgen.Sequence {
+		advice += ", or go back with `nekoq id set " + g.Name + " --next N`"
+	}
+
+	for _, limit := range []struct {
+		bits   int
+		holder string
+	}{{31, "a signed 32-bit column"}, {53, "a number in JavaScript"}} {
+		if first := uint64(1) << limit.bits; from < first && to >= first {
+			r.Warnf("ID generator %q has jumped beyond 2^%d, the limit of %s, and continues at %d; %s", g.Name, limit.bits, limit.holder, to, advice)
+		}
+	}
+
+	template, err := g.template()
 	if err != nil || strings.Contains(g.Options.Template, "{n}") {
 		return // it has no template, or no width
 	}
-
 	format := func(n uint64) []byte { return template.Append(nil, idgen.Number{Lo: n}, r.Now) }
 	if width := len(format(0)); len(format(from)) == width && len(format(to)) > width {
-		r.Warnf("ID generator %q has jumped beyond the width in its template %s, and continues at about %s; check that such IDs fit where they are stored",
-			g.Name, g.Options.Template, format(to))
+		r.Warnf("ID generator %q has jumped beyond the width in its template %s, and continues at about %s; %s",
+			g.Name, g.Options.Template, format(to), advice)
 	}
-}
-
-// of returns how many of the numbers that c has passed in its period were skipped.
-func (s *skippedNumbers) of(c counter) uint64 {
-	if s.period != c.period {
-		return 0
-	}
-	return min(s.count, c.next-c.start)
 }
 
 func lineOf(g *Generator) resume.Line {
@@ -137,19 +144,14 @@ func lineOf(g *Generator) resume.Line {
 // enterPresentPeriod moves a counter that resets into the period of now, in which the lost state may have issued
 // numbers although the backup is older. Each period has a line of its own.
 func enterPresentPeriod(tx *state.Tx, g *Generator, c *counter, past *resume.Counter, now time.Time) error {
-	// Nodes can disagree about a time zone, but a restore runs on only one.
-	template, err := idgen.ParseTemplate(g.Options.Template, g.Options.TimeZone, idgen.Reset(g.Options.Reset))
+	template, err := g.template()
 	if err != nil {
 		return err
 	}
 
 	if present := template.Period(now); present > c.period {
 		c.leavePeriod(tx, g.Element)
-		c.period = present
-		c.next = c.start
-		if next, wasUsed := tx.Get(Periods, freeKey(g.Element, present)); wasUsed {
-			c.next = binary.BigEndian.Uint64(next)
-		}
+		*c = c.inPeriod(tx, g.Element, present)
 		past.Known = now // the use in the earlier period stands in for the use in this one
 	}
 
@@ -160,11 +162,11 @@ func enterPresentPeriod(tx *state.Tx, g *Generator, c *counter, past *resume.Cou
 }
 
 // originOf finds the newest state from which a generator has its counter c. It returns the time of that state, and
-// what restores had skipped by then.
+// what the counter had skipped by then.
 func originOf(tx *state.Tx, r *state.Restoration, g *Generator, c counter) (known time.Time, _ skippedNumbers, _ error) {
 	var origin state.Reader = tx
 	element := g.Element
-	known = r.Taken
+	known = knownUntil(tx, element, c.period, r.Taken)
 
 	for _, later := range r.LaterStates() {
 		namesake, _, err := Get(later, g.Name)
@@ -176,11 +178,20 @@ func originOf(tx *state.Tx, r *state.Restoration, g *Generator, c counter) (know
 		}
 
 		origin, element = later, namesake.Element
-		if at := time.Unix(0, later.Time()); at.After(known) {
+		if at := knownUntil(later, element, c.period, time.Unix(0, later.Time())); at.After(known) {
 			known = at
 		}
 	}
 
-	skipped, _, err := statetable.Read[skippedNumbers](origin, Meta, skippedKey(element))
+	skipped, err := readSkipped(origin, element)
 	return known, skipped, err
+}
+
+// knownUntil returns the time up to which a state knows the numbers of a counter. That is the state's own time, unless
+// the counter still waits from an earlier restore, and so has learned nothing since that backup.
+func knownUntil(r state.Reader, element uint32, period uint64, stateTime time.Time) time.Time {
+	if w, waits, _ := waitIn(r, element, period); waits { // the restore replaces a corrupt row
+		return w.Known
+	}
+	return stateTime
 }

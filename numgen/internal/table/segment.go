@@ -97,6 +97,9 @@ func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkNotWaiting(tx, p.Element, c.period); err != nil {
+		return nil, err
+	}
 
 	// A retry gets the same block as the first attempt.
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/state"
@@ -25,7 +26,7 @@ const (
 	Holders        state.TableID = 0x43 // holder → high-water time of a number it lost, Unix ms
 	FreeBlocks     state.TableID = 0x44 // element, lo → hi of a returned block
 	SegmentHolders state.TableID = 0x45 // element, holder → segmentHolder
-	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord, "skipped/" element → skippedNumbers
+	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord, "skipped/" element → skippedNumbers, "waiting/" element → Wait
 	Periods        state.TableID = 0x47 // element, reset period that the counter has left → its next number
 	Creators       state.TableID = 0x48 // user → number of generators that it has created
 )
@@ -41,6 +42,7 @@ const (
 	KindLeaseSegment  command.Kind = 0x1006 // LeaseSegment → Block
 	KindReturnSegment command.Kind = 0x1007 // ReturnSegment → nothing
 	KindAllocate      command.Kind = 0x1008 // Allocation → AllocationResult
+	KindSet           command.Kind = 0x1009 // Set → SetResult
 )
 
 // OwnerSeparator precedes the user in the holder name of an authenticated client, so that no user can name
@@ -74,9 +76,13 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindLeaseSegment, "numgen_lease_segment", 1, statetable.Decoded(applyLeaseSegment))
 	reg.Handle(KindReturnSegment, "numgen_return_segment", 1, statetable.Decoded(applyReturnSegment))
 	reg.Handle(KindAllocate, "numgen_allocate", 1, applyAllocate)
+	reg.Handle(KindSet, "numgen_set", clusterversion.SetCounters, statetable.Decoded(applySet))
+	reg.Feature("setting a counter", KindSet)
 	state.Payload[Create](reg, KindCreate)
+	state.Payload[Update](reg, KindUpdate)
+	state.Payload[Set](reg, KindSet)
 
-	reg.Audited(KindCreate, KindUpdate, KindDelete)
+	reg.Audited(KindCreate, KindUpdate, KindDelete, KindSet)
 	reg.Essential(KindDelete, KindExtendWorker, KindReleaseWorker, KindReturnSegment)
 	reg.Unaudited("allocating IDs and leasing worker numbers is routine traffic",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)

@@ -194,6 +194,20 @@ type Restored struct {
 	Held bool `json:"held"`
 	// KeptCA says that a cluster created in Dir has the original's CA.
 	KeptCA bool `json:"kept_ca"`
-	// Warnings name the counters that could not jump as usual.
+	// Counters has the ID generators that count. It is empty after a handover, which changes none of them.
+	Counters []ResumedCounter `json:"counters,omitempty"`
+	// Warnings name the counters that could not jump as usual, and what else the operator must attend to.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// ResumedCounter says where the counter of an ID generator continues after a restore.
+type ResumedCounter struct {
+	Generator string `json:"generator"`
+	// Last is the last number that was issued, leased or skipped before the time Known. It is 0 if there is none in
+	// the current reset period.
+	Last  uint64    `json:"last,string"`
+	Known time.Time `json:"known"`
+	// Next is the next number, unless the generator waits for `nekoq id set`.
+	Next  uint64 `json:"next,omitempty,string"`
+	Waits bool   `json:"waits,omitempty"`
 }

@@ -141,6 +141,7 @@ class Lock(_Facade[locks.Lock]):
 
 class IDs(_Facade[ids.IDs]):
     create = _blocking(ids.IDs.create)
+    set = _blocking(ids.IDs.set)
     next = _blocking(ids.IDs.next)
     batch = _blocking(ids.IDs.batch)
     invoice_number = _blocking(ids.IDs.invoice_number)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 from typing import Any
 
 from .._generated import Options
@@ -15,13 +16,23 @@ class IDs:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
-        self._gapless: set[str] = set()
+        self._gapless: builtins.set[str] = set()
 
     async def create(self, /, name: str, kind: str, **options: Any) -> None:
         """Create a generator, unless it exists with the same kind and options."""
         check_fields("ids.create", options, Options)
         request = {"name": name, "kind": kind, "options": options}
-        await self._transport.call("numgen-create-put", request)
+        generator = await self._transport.call("numgen-create-put", request)
+        if warning := generator.get("warning"):
+            log.warning("generator %r: %s", name, warning)
+
+    async def set(self, name: str, next: int, *, allow_lower: bool = False) -> None:
+        """Set the next number of a sequence or segment, which ends its wait after a restore.
+
+        A sequence goes back only with `allow_lower`, because it can then repeat numbers.
+        """
+        request = {"name": name, "next": str(next), "allow_lower": allow_lower}
+        await self._transport.call("numgen-set", request)
 
     async def next(self, name: str) -> str:
         """Return one ID."""

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -44,8 +46,9 @@ event logs. Other JetStream streams return to the last full backup before it. Th
 "nekoq cluster resume".
 
 Revisions, fencing tokens and IDs resume far above those in the backup, because later ones may have
-been issued. Leases restart with their full TTL, unacknowledged messages are redelivered, and job
-runs missed since the backup are skipped.`,
+been issued. A generator with --after-restore wait waits for "nekoq id set" instead. Leases restart
+with their full TTL, unacknowledged messages are redelivered, and job runs missed since the backup
+are skipped. NATS clients that watch a bucket need a restart.`,
 		Example: `  nekoq restore monday.nqb --data-dir nekoq-data
   ssh store 'cat monday.nqb' | nekoq restore - --data-dir nekoq-data
   nekoq restore s3://backups/shop --key cluster.key --data-dir nekoq-data --at 10m`,
@@ -73,8 +76,8 @@ const (
 	heldWork   = "jobs, webhooks, pipelines, rollouts, alerts or backups"
 	heldNotice = "the copy is held: it runs no " + heldWork + " until `nekoq cluster resume`"
 
-	countersNotice = "counters have jumped ahead by the clock; after a burst of IDs that is in no backup, " +
-		"check that `nekoq id next` is above the highest ID in use"
+	countersNotice = "counters jump ahead by the clock; after a burst of IDs that is in no backup, " +
+		"check that NEXT is above the highest number in use, and correct it with `nekoq id set`"
 )
 
 func (r *restore) fromURL(cmd *cobra.Command, url string) error {
@@ -154,7 +157,6 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 			t.Row(line)
 		}
 		printRestored(t, restored)
-		t.Row(countersNotice)
 		if keys := restored.Manifest.ClusterKeys; len(keys) > 0 && r.options.Keys == nil && !restored.KeptCA {
 			t.Row("the secrets need cluster key " + strings.Join(keys, ", ") + " in " + filepath.Join(r.dir, "secrets", "cluster.key") +
 				"; copy it there now, before another command generates a new key")
@@ -171,6 +173,7 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 }
 
 func printRestored(t *output.Table, r *api.Restored) {
+	printCounters(t, r.Counters)
 	printOmissions(t, r.Incomplete)
 	for _, name := range r.LostStreams {
 		t.Row("warning: stream " + name + " is lost: it existed at that moment, but the copy lacks it")
@@ -180,5 +183,28 @@ func printRestored(t *output.Table, r *api.Restored) {
 	}
 	if r.Held {
 		t.Row(heldNotice)
+	}
+}
+
+// printCounters lists where each ID generator continues.
+func printCounters(t *output.Table, counters []api.ResumedCounter) {
+	if len(counters) == 0 {
+		return
+	}
+
+	t.Row("GENERATOR", "LAST KNOWN", "AS OF", "NEXT")
+	for _, c := range counters {
+		last, next := "none", "waits"
+		if c.Last != 0 {
+			last = strconv.FormatUint(c.Last, 10)
+		}
+		if !c.Waits {
+			next = strconv.FormatUint(c.Next, 10)
+		}
+		t.Row(c.Generator, last, output.UTC(c.Known), next)
+	}
+
+	if slices.ContainsFunc(counters, func(c api.ResumedCounter) bool { return !c.Waits }) {
+		t.Row(countersNotice)
 	}
 }

@@ -27,10 +27,10 @@ func Command(state *invocation.State) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "id", Short: "Generate IDs and manage ID generators", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Example: `  nekoq id next orders
-  nekoq id create invoices --kind format --template 'INV-{yyyyMMdd}-{n:6}' --reset day
+  nekoq id create invoices --kind format --template 'INV-{yyyyMMdd}-{n:6}' --reset day --after-restore wait
   nekoq id decode --generator orders 00003a5f...`,
 	}
-	cmd.AddCommand(a.idNext(), a.idCreate(), a.idList(), a.idGet(), a.idUpdate(), a.idDelete(), a.idDecode(), a.idWorkers())
+	cmd.AddCommand(a.idNext(), a.idCreate(), a.idList(), a.idGet(), a.idUpdate(), a.idSet(), a.idDelete(), a.idDecode(), a.idWorkers())
 	a.CompleteSubcommands(cmd, generatorNames, "create", "decode")
 	return cmd
 }
@@ -70,7 +70,14 @@ different ones are a conflict.`,
 	cmd.Flags().StringVar(&req.Description, "description", "", "description of the generator")
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(idgen.Kinds(), cobra.ShellCompDirectiveNoFileComp))
 	addOptionFlags(cmd, &req.Options)
+	addAfterRestoreFlag(cmd, &req.Options.AfterRestore)
 	return cmd
+}
+
+func addAfterRestoreFlag(cmd *cobra.Command, choice *string) {
+	cmd.Flags().StringVar(choice, "after-restore", "",
+		`segment, sequence: after a restore, "jump" far ahead or "wait" for "nekoq id set" (default for a new generator: jump)`)
+	_ = cmd.RegisterFlagCompletionFunc("after-restore", cobra.FixedCompletions([]string{"jump", "wait"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
 func (a *app) warnOf(g *ids.Generator) {
@@ -86,7 +93,7 @@ func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
 	f.IntVar(&o.WorkerBits, "worker-bits", 0, "snowflake: worker ID bits (default 10)")
 	f.IntVar(&o.SequenceBits, "sequence-bits", 0, "snowflake: sequence bits (default 12)")
 	cmd.PreRunE = rejectZeroBits
-	f.Int64Var(&o.Start, "start", 0, "segment, sequence: first number (default 1)")
+	f.Int64Var(&o.Start, "start", 0, "segment, sequence: first number, with --reset of every period (default 1)")
 	f.Int64Var(&o.MinStep, "min-step", 0, "segment: minimum numbers leased at a time")
 	f.Int64Var(&o.MaxStep, "max-step", 0, "segment: maximum numbers leased at a time")
 	f.StringVar(&o.Template, "template", "", "format: template of literals, {n:8}, dates such as {yyyyMMdd}, and {check=luhn}")
@@ -133,6 +140,7 @@ func formatOptions(o ids.Options) string {
 	add("time_zone", o.TimeZone, o.TimeZone != "")
 	add("reset", o.Reset, o.Reset != "")
 	add("of", o.Of, o.Of != "")
+	add("after_restore", o.AfterRestore, o.AfterRestore != "")
 	return strings.Join(out, " ")
 }
 
@@ -171,15 +179,17 @@ func (a *app) idGet() *cobra.Command {
 }
 
 func (a *app) idUpdate() *cobra.Command {
+	var afterRestore string
 	cmd := &cobra.Command{
-		Use: "update NAME", Short: "Update the description or step sizes of a generator", Args: cobra.ExactArgs(1),
+		Use: "update NAME", Short: "Update a generator's description, its step sizes, or what it does after a restore", Args: cobra.ExactArgs(1),
 	}
 	description := cmd.Flags().String("description", "", "description of the generator")
 	minStep := cmd.Flags().Int64("min-step", 0, "segment: minimum numbers leased at a time")
 	maxStep := cmd.Flags().Int64("max-step", 0, "segment: maximum numbers leased at a time")
+	addAfterRestoreFlag(cmd, &afterRestore)
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		req := ids.UpdateRequest{Name: args[0]}
+		req := ids.UpdateRequest{Name: args[0], AfterRestore: afterRestore}
 		req.Description = syntax.IfChanged(cmd.Flags(), "description", description)
 		req.MinStep = syntax.IfChanged(cmd.Flags(), "min-step", minStep)
 		req.MaxStep = syntax.IfChanged(cmd.Flags(), "max-step", maxStep)

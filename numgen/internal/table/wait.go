@@ -65,13 +65,14 @@ func waitIn(r state.Reader, element uint32, period uint64) (w Wait, waits bool, 
 	return w, exists && period <= w.Period, err
 }
 
-// checkNotWaiting rejects a request for numbers of a period in which the counter waits.
+// checkNotWaiting rejects a request for numbers of a period in which the counter waits. The code is not
+// FailedPrecond, which an idempotency key would keep: an order that came during the wait would get no number for a day.
 func checkNotWaiting(r state.Reader, element uint32, period uint64) error {
 	w, waits, err := waitIn(r, element, period)
 	if err != nil || !waits {
 		return err
 	}
-	return errs.New(errs.FailedPrecond, "generator %s %s; %s", w.Name, w.Reason(), w.Remedy())
+	return errs.New(errs.Exhausted, "generator %s %s; %s", w.Name, w.Reason(), w.Remedy())
 }
 
 // WaitOf returns the Wait that stops a generator at the time now.

@@ -33,12 +33,21 @@ func TestGenerator(t *testing.T) {
 	page.Go("/portal/ids/generators/invoices")
 	page.Click("Edit …")
 	page.Fill("Description", "of the shop")
+	page.Choose("After a restore", "wait for me")
 	page.Click("Save")
 	page.WaitGone("The ID format cannot be changed")
 	page.WaitText("of the shop")
 	var g struct{ Description string }
 	require.NoError(t, json.Unmarshal([]byte(server.Do("GET", "/v1/numgen/generators/invoices", "")), &g))
 	require.Equal(t, "of the shop", g.Description)
+	page.WaitText("after_restore")
+
+	page.Click("Set the next number …")
+	page.Fill("Next number", "735")
+	page.Click("Save")
+	page.WaitGone("Allow going back")
+	page.Click("Generate an ID")
+	page.WaitText("INV-000735")
 
 	page.Expect("404") // the page asks once more when the generator has gone
 	page.Click("Delete …")

@@ -24,13 +24,27 @@ def test_invoice_numbers(client: nekoq.Client, name: str) -> None:
     with pytest.raises(nekoq.NotFoundError):
         client.ids.invoice_number(name)
 
-    client.ids.create(name, "format", template="INV-{n:3}")
+    client.ids.create(name, "format", template="INV-{n:3}", after_restore="wait")
     numbers = [client.ids.invoice_number(name, idempotency_key=name + key) for key in "aab"]
     assert numbers == ["INV-001", "INV-001", "INV-002"]
 
     client.ids.create(f"{name}-gaps", "segment")
     with pytest.raises(nekoq.ConflictError, match="leaves gaps"):
         client.ids.invoice_number(f"{name}-gaps")
+
+
+def test_setting_a_counter(
+    client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    client.ids.create(name, "format", template="INV-{n:3}")
+    assert "--after-restore" in caplog.text
+
+    client.ids.set(name, 735)
+    assert client.ids.next(name) == "INV-735"
+    with pytest.raises(nekoq.ConflictError, match="a second time"):
+        client.ids.set(name, 6)
+    client.ids.set(name, 6, allow_lower=True)
+    assert client.ids.next(name) == "INV-006"
 
 
 def test_none_does_not_erase_a_value(client: nekoq.Client, name: str) -> None:

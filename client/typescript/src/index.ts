@@ -36,7 +36,7 @@ export {
 } from "./errors.js";
 export type * as api from "./generated.js";
 export { type OperationName, OPERATIONS } from "./generated.js";
-export type { IDOptions, IDs } from "./ids.js";
+export type { IDOptions, IDs, SetCounterOptions } from "./ids.js";
 export type { Jobs, Run, Worker, WorkOptions } from "./jobs.js";
 export type { Entry, KV, Transaction, TxnResult, Watch, WatchEvent, WriteOptions } from "./kv.js";
 export type { HeldLock, Lock, LockOptions } from "./locks.js";

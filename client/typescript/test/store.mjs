@@ -15,6 +15,19 @@ it("issues invoice numbers only from generators without gaps", async ({ client, 
   assert.deepEqual([await next(name), await next(name), await next()], ["1", "1", "2"]);
 });
 
+it("sets a counter", async ({ client, name, warnings }) => {
+  await client.ids.create(name, "format", { template: "INV-{n:3}" });
+  assert.match(warnings[0], /--after-restore/);
+  await client.ids.create(`${name}-waits`, "format", { template: "INV-{n:3}", afterRestore: "wait" });
+  assert.equal(warnings.length, 1);
+
+  await client.ids.set(name, 735);
+  assert.equal(await client.ids.next(name), "INV-735");
+  await assert.rejects(client.ids.set(name, 6), ConflictError);
+  await client.ids.set(name, 6n, { allowLower: true });
+  assert.equal(await client.ids.next(name), "INV-006");
+});
+
 it("stores any key and value", async ({ client, name }) => {
   for (const key of [`${name}/../a`, `${name}//b?c#d%$&`, `${name}/é 猫`]) {
     const revision = await client.kv.put(key, Uint8Array.of(0, 255));

@@ -33,12 +33,16 @@ func commands(n int, seed uint64) []command.Command {
 			end := state.Restored(now.Add(-time.Minute), 1000)
 			add(end.Kind, end.Payload)
 		}
+		if i == 3*n/4 {
+			upgrade := state.SetClusterVersion(clusterversion.SetCounters)
+			add(upgrade.Kind, upgrade.Payload)
+		}
 		name := pick("a", "b", "c", "d.e")
 		element := uint32(1 + r.IntN(6))
 		holder := pick("node:a", "node:b", "client:c")
 		ephemeral := holder == "client:c"
 		ms := now.Add(time.Duration(r.IntN(40)-20) * time.Hour).UnixMilli()
-		switch r.IntN(9) {
+		switch r.IntN(10) {
 		case 0:
 			add(KindCreate, record.Encode(&Create{Name: name, Kind: pick("sequence", "segment", "id128"), Options: Options{Start: 1, MinStep: 1, MaxStep: 100}}))
 		case 1:
@@ -59,6 +63,8 @@ func commands(n int, seed uint64) []command.Command {
 		case 7:
 			lo := uint64(1 + r.IntN(100))
 			add(KindReturnSegment, record.Encode(&ReturnSegment{Element: element, Holder: holder, Ephemeral: ephemeral, Nonce: uint64(1 + r.IntN(4)), Blocks: []Block{{Lo: lo, Hi: lo + uint64(r.IntN(20))}}}))
+		case 8:
+			add(KindSet, record.Encode(&Set{Name: name, Element: element, Next: uint64(1 + r.IntN(200)), AllowLower: r.IntN(2) == 0, Period: uint64(r.IntN(3))}))
 		default:
 			add(KindAllocate, (&Allocation{Element: element, N: uint64(1 + r.IntN(10)), Period: uint64(r.IntN(3)), PeriodStart: uint64(ms / 1000), AtMS: uint64(ms)}).Encode())
 		}
@@ -112,5 +118,10 @@ func TestFormats(t *testing.T) {
 		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "carts", Kind: "ulid", Creator: "ann", MaxGenerators: 1})},
 		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "items", Kind: "ulid", Creator: "ann", MaxGenerators: 1}), Refused: true},
 		{Kind: KindDelete, Payload: record.Encode(&Delete{Name: "carts"})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.SetCounters).Payload},
+		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "invoices", Kind: "format", Options: yearlyWaiting})},
+		{Kind: KindUpdate, Payload: record.Encode(&Update{Name: "bills", AfterRestore: AfterRestoreJump})},
+		{Kind: state.KindRestored, Payload: state.Restored(time.UnixMilli(ms), 1000).Payload},
+		{Kind: KindSet, Payload: record.Encode(&Set{Name: "invoices", Element: 1004, Next: 735, AllowLower: true, Period: 2027, PeriodStart: ms / 1000})},
 	})
 }

@@ -243,6 +243,10 @@ func TestTranscripts(t *testing.T) {
 		"id create orders --kind snowflake", "id create tickets --kind format --template T-{n:6} --description desk", "id next tickets -n 3", "id next tickets -o json",
 		"id next odrers", "id list", "id list -o json", "id get orders", "id get nope", "id get nope -o json", "id create seg --kind segment", "id update seg --min-step 5",
 		"id delete orders", "id decode --kind ulid 01M7YMM25B000001002V386RRN", "id decode 01ARZ", "id workers",
+		"id set tickets --next 735", "id set tickets --next 6", "id set tickets --next 6 --yes", "id next tickets", "id set tickets --next 0",
+		"id set seg --next 5000", "id set seg --next 6 --yes", "id set odrers --next 6",
+		"id update tickets --after-restore wait", "id update tickets --after-restore stop", "id update odrers --after-restore wait",
+		"id create bills --kind format --template {yyyy}-{n} --reset year --start 735 --after-restore wait",
 	))
 	golden(t, "testdata/kv.golden", transcript(t, on(startNode(t)),
 		"kv put app/db host=db1", "kv put app/db", "kv put app/db x --ttl 0s", "kv put app/db x -o json", "kv get app/db", "kv get app/db --stale",

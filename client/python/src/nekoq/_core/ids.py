@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import builtins
 from typing import Any
 
 from .._generated import Options
@@ -16,7 +15,7 @@ class IDs:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
-        self._gapless: builtins.set[str] = set()
+        self._gapless: set[str] = set()
 
     async def create(self, /, name: str, kind: str, **options: Any) -> None:
         """Create a generator, unless it exists with the same kind and options."""

@@ -2476,7 +2476,7 @@ export interface Generator {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
-  /** Set if its time bits run out within ten years, or if it has Sonyflake's split of bits. */
+  /** Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later. */
   warning?: string;
 }
 
@@ -4213,7 +4213,7 @@ export interface Made {
   options: Options;
   /** Store revision at which the generator was last changed. */
   updated_revision: number;
-  /** Set if its time bits run out within ten years, or if it has Sonyflake's split of bits. */
+  /** Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later. */
   warning?: string;
 }
 
@@ -5268,7 +5268,16 @@ export interface NumgenDecodeBody {
   options?: Options;
 }
 
+export interface NumgenSetBody {
+  /** Let a sequence go back, although it can then issue numbers a second time. A segment never goes back. */
+  allow_lower?: boolean;
+  /** The next number, 1 or more. With reset, it applies to the current period. */
+  next: string;
+}
+
 export interface NumgenUpdateBody {
+  /** For segment and sequence, also in a format: jump or wait, for later restores. It does not end a wait that has begun. */
+  after_restore?: string;
   /** Description of the generator, up to 256 bytes. */
   description?: string;
   /** For segment: maximum count of numbers per lease. */
@@ -5312,6 +5321,8 @@ export interface OperationResult {
 }
 
 export interface Options {
+  /** For segment and sequence, also in a format: what the counter does after a restore that may have lost numbers. With jump, it skips far ahead. With wait, requests fail until the counter is set or a new reset period begins. Default: jump for a new generator; an existing one keeps its choice. */
+  after_restore?: string;
   /** For snowflake: the epoch from which time is counted, in RFC 3339. Default: 2018-03-21T13:30:00Z. */
   epoch?: string;
   /** For segment: maximum count of numbers per lease. Default: numgen.segment_max_step. */
@@ -5324,7 +5335,7 @@ export interface Options {
   reset?: string;
   /** For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12. */
   sequence_bits?: number;
-  /** For segment and sequence: the first number, 1 or more. Default: 1. */
+  /** For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1. */
   start?: string;
   /** For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}. */
   template?: string;
@@ -7215,6 +7226,17 @@ export interface SessionList {
   next_page_token?: string;
   /** Sessions, sorted by expiry, earliest first. */
   sessions: SessionEntry[];
+}
+
+export interface SetResponse {
+  /** Generator name. */
+  name: string;
+  /** The next number. */
+  next: string;
+  /** The number that was next before. */
+  previous: string;
+  /** Set for a segment, whose leased blocks are used up first. */
+  warning?: string;
 }
 
 export interface Setting {
@@ -11932,9 +11954,23 @@ export interface NumgenListInput {
 
 export type NumgenListOutput = GeneratorList;
 
+/** Set a generator's next number. */
+export interface NumgenSetInput {
+  /** Generator name. */
+  name: string;
+  /** Let a sequence go back, although it can then issue numbers a second time. A segment never goes back. */
+  allow_lower?: boolean;
+  /** The next number, 1 or more. With reset, it applies to the current period. */
+  next: string;
+}
+
+export type NumgenSetOutput = SetResponse;
+
 /** Update a generator. */
 export interface NumgenUpdateInput {
   name: string;
+  /** For segment and sequence, also in a format: jump or wait, for later restores. It does not end a wait that has begun. */
+  after_restore?: string;
   /** Description of the generator, up to 256 bytes. */
   description?: string;
   /** For segment: maximum count of numbers per lease. */
@@ -14025,6 +14061,7 @@ export interface Operations {
   "numgen-ids": { request: NumgenIdsInput; response: NumgenIdsOutput };
   "numgen-ids-get": { request: NumgenIdsGetInput; response: NumgenIdsGetOutput };
   "numgen-list": { request: NumgenListInput; response: NumgenListOutput };
+  "numgen-set": { request: NumgenSetInput; response: NumgenSetOutput };
   "numgen-update": { request: NumgenUpdateInput; response: NumgenUpdateOutput };
   "numgen-workers": { request: NumgenWorkersInput; response: NumgenWorkersOutput };
   "openapi": { request: OpenapiInput; response: OpenapiOutput };
@@ -14405,6 +14442,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "numgen-ids": { method: "POST", path: "/v1/numgen/generators/{name}/ids", pathParams: ["name"], queryParams: ["count"], body: "json", idempotencyKey: true, streams: false },
   "numgen-ids-get": { method: "GET", path: "/v1/numgen/{name}/{n}", pathParams: ["name", "n"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "numgen-list": { method: "GET", path: "/v1/numgen/generators", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "numgen-set": { method: "PUT", path: "/v1/numgen/generators/{name}/counter", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "numgen-update": { method: "PATCH", path: "/v1/numgen/generators/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "numgen-workers": { method: "GET", path: "/v1/numgen/workers", pathParams: [], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "openapi": { method: "GET", path: "/openapi.json", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -14804,7 +14842,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "naming-subscribers": { "limit": "", "page_token": "", "service": "", "subscriber": "" },
   "naming-targets": { "service": "", "area": "", "tag": "", "port": "" },
   "naming-unedit": { "service": "", "area": "", "id": "", "if_revision": "" },
-  "Options": { "epoch": "", "max_step": "", "min_step": "", "of": "", "reset": "", "sequence_bits": "", "start": "", "template": "", "time_bits": "", "time_zone": "", "worker_bits": "" },
+  "Options": { "after_restore": "", "epoch": "", "max_step": "", "min_step": "", "of": "", "reset": "", "sequence_bits": "", "start": "", "template": "", "time_bits": "", "time_zone": "", "worker_bits": "" },
   "numgen-create": { "description": "", "kind": "", "name": "", "options": "Options" },
   "numgen-create-put": { "name": "", "description": "", "kind": "", "options": "Options" },
   "numgen-decode": { "id": "", "kind": "", "name": "", "options": "Options" },
@@ -14815,7 +14853,8 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "numgen-ids": { "name": "", "count": "" },
   "numgen-ids-get": { "name": "", "n": "" },
   "numgen-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "consistency": "" },
-  "numgen-update": { "name": "", "description": "", "max_step": "", "min_step": "" },
+  "numgen-set": { "name": "", "allow_lower": "", "next": "" },
+  "numgen-update": { "name": "", "after_restore": "", "description": "", "max_step": "", "min_step": "" },
   "numgen-workers": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
   "openapi": {  },
   "packages-delete": { "area": "", "name": "", "hash": "" },

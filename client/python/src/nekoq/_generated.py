@@ -2385,7 +2385,7 @@ class Generator(TypedDict):
     updated_revision: int
     """Store revision at which the generator was last changed."""
     warning: NotRequired[str]
-    """Set if its time bits run out within ten years, or if it has Sonyflake's split of bits."""
+    """Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later."""
 
 
 class GeneratorList(TypedDict):
@@ -4099,7 +4099,7 @@ class Made(TypedDict):
     updated_revision: int
     """Store revision at which the generator was last changed."""
     warning: NotRequired[str]
-    """Set if its time bits run out within ten years, or if it has Sonyflake's split of bits."""
+    """Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later."""
 
 
 class Maintenance(TypedDict):
@@ -5110,7 +5110,16 @@ class NumgenDecodeBody(TypedDict):
     """Options for the kind, if no generator is named."""
 
 
+class NumgenSetBody(TypedDict):
+    allow_lower: NotRequired[bool]
+    """Let a sequence go back, although it can then issue numbers a second time. A segment never goes back."""
+    next: str
+    """The next number, 1 or more. With reset, it applies to the current period."""
+
+
 class NumgenUpdateBody(TypedDict):
+    after_restore: NotRequired[str]
+    """For segment and sequence, also in a format: jump or wait, for later restores. It does not end a wait that has begun."""
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     max_step: NotRequired[int]
@@ -5154,6 +5163,8 @@ class OperationResult(TypedDict):
 
 
 class Options(TypedDict):
+    after_restore: NotRequired[str]
+    """For segment and sequence, also in a format: what the counter does after a restore that may have lost numbers. With jump, it skips far ahead. With wait, requests fail until the counter is set or a new reset period begins. Default: jump for a new generator; an existing one keeps its choice."""
     epoch: NotRequired[str]
     """For snowflake: the epoch from which time is counted, in RFC 3339. Default: 2018-03-21T13:30:00Z."""
     max_step: NotRequired[int]
@@ -5167,7 +5178,7 @@ class Options(TypedDict):
     sequence_bits: NotRequired[int]
     """For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."""
     start: NotRequired[str]
-    """For segment and sequence: the first number, 1 or more. Default: 1."""
+    """For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1."""
     template: NotRequired[str]
     """For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."""
     time_bits: NotRequired[int]
@@ -7006,6 +7017,17 @@ class SessionList(TypedDict):
     """Token for the next page. Absent on the last page."""
     sessions: list[SessionEntry]
     """Sessions, sorted by expiry, earliest first."""
+
+
+class SetResponse(TypedDict):
+    name: str
+    """Generator name."""
+    next: str
+    """The next number."""
+    previous: str
+    """The number that was next before."""
+    warning: NotRequired[str]
+    """Set for a segment, whose leased blocks are used up first."""
 
 
 class Setting(TypedDict):
@@ -11862,9 +11884,24 @@ class NumgenListInput(TypedDict):
 NumgenListOutput: TypeAlias = GeneratorList
 
 
+class NumgenSetInput(TypedDict):
+    """Set a generator's next number."""
+    name: str
+    """Generator name."""
+    allow_lower: NotRequired[bool]
+    """Let a sequence go back, although it can then issue numbers a second time. A segment never goes back."""
+    next: str
+    """The next number, 1 or more. With reset, it applies to the current period."""
+
+
+NumgenSetOutput: TypeAlias = SetResponse
+
+
 class NumgenUpdateInput(TypedDict):
     """Update a generator."""
     name: str
+    after_restore: NotRequired[str]
+    """For segment and sequence, also in a format: jump or wait, for later restores. It does not end a wait that has begun."""
     description: NotRequired[str]
     """Description of the generator, up to 256 bytes."""
     max_step: NotRequired[int]
@@ -14047,6 +14084,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "numgen-ids": OperationInfo("POST", "/v1/numgen/generators/{name}/ids", ("name",), ("count",), "json", True, False),
     "numgen-ids-get": OperationInfo("GET", "/v1/numgen/{name}/{n}", ("name", "n"), (), None, True, False),
     "numgen-list": OperationInfo("GET", "/v1/numgen/generators", (), ("limit", "page_token", "prefix", "stale", "consistency"), None, False, False),
+    "numgen-set": OperationInfo("PUT", "/v1/numgen/generators/{name}/counter", ("name",), (), "json", True, False),
     "numgen-update": OperationInfo("PATCH", "/v1/numgen/generators/{name}", ("name",), (), "json", True, False),
     "numgen-workers": OperationInfo("GET", "/v1/numgen/workers", (), ("limit", "page_token", "stale", "consistency"), None, False, False),
     "openapi": OperationInfo("GET", "/openapi.json", (), (), None, False, False),

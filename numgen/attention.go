@@ -107,7 +107,7 @@ func (s *Service) checkRestoredCopy(ctx context.Context) []console.Notice {
 		Text: "This restored copy has issued IDs so fast that another restore of the same backup would repeat them. " +
 			"These generators have reached: " + statetable.Abridge(names),
 		Remedy: "If you keep the copy, back it up. Otherwise wait until this notice has ended, " +
-			"or move these generators past those numbers with `nekoq id set` after the next restore",
+			"or set these generators above those numbers after the next restore",
 		Link: "/portal/ids",
 	}}
 }
@@ -130,7 +130,7 @@ func (s *Service) checkWaits(ctx context.Context) (notices []console.Notice) {
 		notices = append(notices, console.Notice{
 			Code: "ids_waiting", Severity: console.Bad, Subject: w.Name,
 			Text:   "ID generator " + w.Name + " " + w.Reason(),
-			Remedy: "To end the wait, " + w.Remedy(),
+			Remedy: "Look up the highest number in use, and set the generator's next number above it",
 			Link:   console.Link("ids", "generators/"+w.Name),
 			Source: auth.Resource{Service: "numgen", Kind: "generator", Name: w.Name},
 		})

@@ -60,7 +60,7 @@ func creationWarnings(g *table.Generator) (warnings []string) {
 	o := g.Options
 	if o.Reset != "" && o.Start > 1 {
 		warnings = append(warnings, fmt.Sprintf("every %s begins at %d, not only this one; "+
-			"to continue at %[2]d once, create it without --start, and run `nekoq id set %[3]s --next %[2]d`", o.Reset, o.Start, g.Name))
+			"to continue at %[2]d once, delete it, create it without --start, and run `nekoq id set %[3]s --next %[2]d`", o.Reset, o.Start, g.Name))
 	}
 	if o.Template != "" && g.HasCounter() && o.AfterRestore == "" {
 		warnings = append(warnings, "a restore from a backup makes its numbers jump far ahead, which can make its IDs longer; "+

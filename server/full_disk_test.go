@@ -25,7 +25,7 @@ var stopAtTheReserve = strings.Fields(`
 	restored skipped audit_seen reseal lease_grant
 	auth_enable auth_disable auth_user_add auth_user_grant auth_role_add auth_permission_grant auth_token_add
 	auth_account_key_add auth_group_set auth_import
-	numgen_create numgen_update numgen_acquire_worker numgen_lease_segment numgen_allocate
+	numgen_create numgen_update numgen_acquire_worker numgen_lease_segment numgen_allocate numgen_set
 	warehouse_put warehouse_revert warehouse_copy warehouse_import area_create area_update
 	conf_group_put conf_scope_put conf_report etcd_member etcd_member_add etcd_member_update etcd_member_start
 	naming_set_service naming_set_edit naming_register

@@ -79,7 +79,7 @@ var exportedAs = map[string]string{
 		config.group_put config.settings config.scope_put naming.service_set naming.register scheduling.calendar_set
 		scheduling.limit_set scheduling.job_set scheduling.apply pipelines.apply apps.apply alerts.rule_set traces.sampling_set system.apply`,
 	"a note": `auth.token_create auth.key_create warehouse.put warehouse.limit_set config.draft config.gray naming.edit
-		config.draft_deletion
+		config.draft_deletion numgen.set
 		scheduling.alarm_set alerts.silence_set hosts.host_update hosts.host_maintenance packages.upload`,
 	"nothing, because it lasts only for a time": `warehouse.lock_acquire warehouse.election_acquire hosts.invite_create auth.certificate_create
 		scheduling.worker_register system.maintenance migration.begin migration.update`,

@@ -130,7 +130,7 @@ var unsharedLimits = []struct {
 	}},
 	{"it applies to one generator, job or pipeline", []string{
 		"numgen.snowflake_workers", "numgen/idgen.appendChunk", "numgen/idgen.scaleOrWait", "numgen/internal/table.applyAllocate",
-		"numgen/internal/table.applyLeaseSegment", "scheduling/internal/table.CheckOpenLimit",
+		"numgen/internal/table.applyLeaseSegment", "numgen/internal/table.checkNotWaiting", "scheduling/internal/table.CheckOpenLimit",
 		"pipelines/internal/table.applyRecopy",
 	}},
 

@@ -154,7 +154,12 @@ func TestContextsOfNewClusters(t *testing.T) {
 	assert.Equal(t, "127.0.0.3:9313", o.target("", "--endpoints 127.0.0.3:9313"))
 
 	require.NoError(t, os.RemoveAll(dirB))
-	assert.Equal(t, "127.0.0.1:9313", o.target("", ""), "the cluster is gone")
+	gone := o.run("", "cluster status")
+	assert.NotZero(t, gone.code)
+	assert.Contains(t, gone.errOut, "is gone; remove the context with `nekoq context delete cluster-")
+	assert.Equal(t, "other:1", o.target("", "--endpoints other:1"))
+	assert.Equal(t, a, o.target(besideA, ""))
+	assert.Equal(t, "127.0.0.1:9313", o.target("", "--context default"))
 
 	created := o.ok(besideA + " cluster init --context d --advertise 127.0.0.4 --data-dir " + filepath.Join(o.home, "d"))
 	assert.Contains(t, created, "nekoq serve --data-dir '"+filepath.Join(o.home, "d")+"'\n")
@@ -172,6 +177,7 @@ func TestContextsOfNewClusters(t *testing.T) {
 	require.NoError(t, os.WriteFile(o.file(), contexts, 0o600))
 
 	require.NoError(t, os.RemoveAll(dirA))
+	assert.Contains(t, o.target("", "--context a"), "is gone; remove the context with `nekoq context delete a`")
 	o.initCluster("127.0.0.2", "")
 	assert.Contains(t, o.target("", "--context a"), "nekoq context delete a", "another cluster has the address and the CA file")
 }

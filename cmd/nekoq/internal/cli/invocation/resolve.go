@@ -117,6 +117,11 @@ func (s *State) resolve(named string) (Connection, error) {
 	}
 	conn.CertKey = cmp.Or(given.CertKey, conn.CertKey)
 
+	// A context that the user has chosen still works without its data directory, unless its CA file was there.
+	if conn.Name != "" && isGone(conn.DataDir) && strings.HasPrefix(conn.CA, conn.DataDir+string(filepath.Separator)) {
+		return conn, errDataDirGone(conn.Name, conn.DataDir)
+	}
+
 	if given.HasCredentials() {
 		return conn, s.checkFallback(conn)
 	}
@@ -168,10 +173,15 @@ func (s *State) selectContext(named string) (Connection, error) {
 		return local, nil
 	case !file.Implicit:
 		return storedContext(file, file.Current, "nekoq context use")
-	case len(s.given.Endpoints) > 0, current.DataDir != "" && trust.ClusterOf(current.DataDir) != current.ClusterID:
+	case len(s.given.Endpoints) > 0:
 		return local, nil
 	case hasNode && (local.Token != "" || !sameNode(local.Context, current)):
 		return local, nil
+	case hasNode && current.DataDir != "" && trust.ClusterOf(current.DataDir) != current.ClusterID:
+		return local, nil
+	case isGone(current.DataDir):
+		// Another server may have the context's endpoints by now, or the default one, and would look like this cluster.
+		return Connection{}, errDataDirGone(file.Current, current.DataDir)
 	}
 	return storedContext(file, file.Current, "the last nekoq cluster init or nekoq auth login")
 }
@@ -191,6 +201,22 @@ func storedContext(file *contextfile.File, name, source string) (Connection, err
 		}
 	}
 	return Connection{Context: c, Name: name, Source: source}, nil
+}
+
+// isGone reports whether the data directory of a context was deleted or emptied. One that cannot be read is not gone.
+func isGone(dataDir string) bool {
+	if dataDir == "" {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(dataDir, trust.Folder))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func errDataDirGone(context, dataDir string) error {
+	return errs.New(errs.FailedPrecond,
+		"the data directory %[2]s of context %[1]q is gone; remove the context with `nekoq context delete %[1]s`, "+
+			"or, if its cluster has other nodes, run `nekoq context set %[1]s --ca FILE` with their secrets/ca.pem",
+		context, dataDir)
 }
 
 // sameNode reports whether a stored context reaches the local node in the same way.

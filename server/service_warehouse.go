@@ -9,7 +9,9 @@ import (
 	"nekoq/server/internal/clientlist"
 	"nekoq/server/system"
 	"nekoq/services/auth"
+	"nekoq/services/disk"
 	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/state"
 	"nekoq/warehouse"
@@ -67,12 +69,31 @@ func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
 		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
 		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,
-		Admit: w.admitListener,
+		Admit: w.admitListener, FullNodes: w.fullNodes,
 	}, w.cfg.Etcd)
 	if err != nil {
 		return nil, err
 	}
 	return d, d.Start(ctx)
+}
+
+// fullNodes returns the nodes whose lack of space makes writes through this node fail. A follower below its
+// reserve is not among them, since it passes writes on for as long as it can store them.
+func (w etcdWiring) fullNodes() (nodes []string) {
+	if !w.isCluster() {
+		if w.diskAlarm().Level == disk.LevelNoWrites || errs.Has(w.machine.Storage(), errs.StorageFull) {
+			return []string{w.cfg.Node.ID}
+		}
+		return nil
+	}
+
+	if errs.Has(w.raft.Storage(), errs.StorageFull) {
+		nodes = append(nodes, w.cfg.Node.ID)
+	}
+	if leader, _ := w.replica.Leader(); leader != "" && w.peers.IsDiskFull(leader) {
+		nodes = append(nodes, leader)
+	}
+	return nodes
 }
 
 // authorizer returns the checks that the etcd listener makes in addition to its own check of users and roles.

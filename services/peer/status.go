@@ -49,6 +49,16 @@ func (s *Service) notReadyReason() string {
 
 func (s *Service) isStopping() bool { return s.attached.IsStopping != nil && s.attached.IsStopping() }
 
+// IsDiskFull reports whether a node would reject writes as the leader, as of its latest ping.
+func (s *Service) IsDiskFull(node string) bool {
+	if node == s.nodeID {
+		d := s.monitor.diskStatus()
+		return d != nil && d.Full
+	}
+	r := s.health.get(node).report
+	return r != nil && r.Disk != nil && r.Disk.Full
+}
+
 // report returns this node's status, as sent in ping responses.
 func (s *Service) report() api.Report {
 	h := s.hello("")

@@ -105,6 +105,8 @@ type Deps struct {
 	Scratch string
 	Room    func(bytes int64) error
 	Disk    *disk.Account // nil means no limit
+	// FullNodes returns the nodes whose lack of disk space makes writes through this node fail. It may be nil.
+	FullNodes func() []string
 	// InProcess disables the port, so that clients can connect only through Dial.
 	InProcess bool
 	Door      *doors.Door           // the connection, memory and rate limits; nil means none

@@ -87,17 +87,28 @@ func (s *Door) authorizeStatus(ctx context.Context) (access, error) {
 	return acc, s.authorize(ctx, acc.user, etcdPermission(auth.Read, "status"))
 }
 
-// alarms reports a full store as etcd's NOSPACE alarm. The store's earlier warnings have no counterpart in etcd.
+// alarms reports a full store or disk as etcd's NOSPACE alarm. The earlier warnings have no counterpart in etcd,
+// and neither has a disk that only stops messages.
 func (s *Door) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
 	list, err := s.store.Alarms(ctx)
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
-	var out []*pb.AlarmMember
-	for _, a := range list {
-		if a.Kind == warehouse.AlarmNoSpace {
-			out = append(out, &pb.AlarmMember{MemberID: s.localMemberID(), Alarm: pb.AlarmType_NOSPACE})
+
+	var members []uint64
+	if slices.ContainsFunc(list, func(a warehouse.Alarm) bool { return a.Kind == warehouse.AlarmNoSpace }) {
+		members = append(members, s.localMemberID())
+	}
+	if s.deps.FullNodes != nil {
+		for _, node := range s.deps.FullNodes() {
+			members = append(members, s.memberID(node))
 		}
+	}
+	slices.Sort(members)
+
+	var out []*pb.AlarmMember
+	for _, id := range slices.Compact(members) {
+		out = append(out, &pb.AlarmMember{MemberID: id, Alarm: pb.AlarmType_NOSPACE})
 	}
 	return out, nil
 }

@@ -11,7 +11,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/custody"
-	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/services/disk"
 )
 
@@ -21,6 +20,9 @@ import (
 // The server's storage limit bounds what it stores between two measurements, which is enough for a
 // standalone server. In a cluster that limit also stops replication, and with it the consumers. There the
 // limit of the NATS account takes effect first, which only makes a stream's leader reject publishes.
+//
+// A purge is replicated too, so a replica that has stopped cannot free its space. The limit of a full node
+// therefore stays a little above what its streams hold, and rises while its replicas lack a purge.
 
 const (
 	// fullSubject is where a node periodically announces that its disk is full, in the system account.
@@ -37,6 +39,8 @@ const (
 type streamSpace struct {
 	used      atomic.Int64 // bytes in this node's streams at the last measurement
 	rejecting atomic.Bool
+	// lacksPurge says that the disk is full, and that the local replicas would shrink if they caught up.
+	lacksPurge atomic.Bool
 
 	mu   sync.Mutex
 	full map[string]time.Time // when each node last reported a full disk
@@ -67,21 +71,58 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 	if err != nil {
 		return err
 	}
-	class := disk.Durable
-	if clustered {
-		class = disk.Accepted
-	}
 
+	limits := storeLimits{clustered: clustered, reserve: s.deps.Disk.Reserve(), usedWhenFull: atomic.LoadInt64(used)}
 	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes := atomic.LoadInt64(used)
-		allowed := int64(-1)
-		if free := available(class); free >= custody.MinFreeBytes {
-			allowed = min(s.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
-		}
-		atomic.StoreInt64(limit, allowed)
+		allowed := limits.next(bytes, available, s.space.lacksPurge.Load())
+		atomic.StoreInt64(limit, min(allowed, s.cfg.StreamBytes))
 		s.space.used.Store(bytes)
 	})
 	return nil
+}
+
+// storeLimits computes the storage limit of one server.
+type storeLimits struct {
+	clustered    bool
+	reserve      int64
+	usedWhenFull int64 // the least that the streams have held since the disk last had room for them
+}
+
+// noStorage is a limit that even a server without messages exceeds.
+const noStorage = -1
+
+// next returns the limit after a measurement. It allows half of the free space, since a replica writes each message twice.
+func (l *storeLimits) next(used int64, available func(disk.Class) int64, lacksPurge bool) int64 {
+	class := disk.Durable
+	if l.clustered {
+		class = disk.Accepted
+	}
+	if free := available(class); free >= custody.MinFreeBytes {
+		l.usedWhenFull = used
+		return used + free/2
+	}
+	l.usedWhenFull = min(l.usedWhenFull, used)
+
+	// As for the cluster's own log, what frees space may use all but a quarter of the reserve.
+	free := available(disk.Reserved) + l.reserve*3/4
+	if !l.clustered || free < custody.MinFreeBytes {
+		return noStorage
+	}
+	if lacksPurge {
+		return used + free/2
+	}
+
+	inFlight := disk.Headroom(l.reserve) / 8 // for the publishes that were accepted before the leaders knew
+	return min(l.usedWhenFull+inFlight, used+free/2)
+}
+
+// watchForPurges finds out whether a full node has missed a purge. That needs a survey, for which followDisk cannot wait.
+func (s *supervisor) watchForPurges() {
+	for sleep.UntilTick(s.ctx, s.deps.Clock, time.Second) {
+		isFull := s.space.rejecting.Load()
+		s.space.lacksPurge.Store(isFull && s.monitor.BytesBehind(s.ctx) < -custody.MinFreeBytes)
+	}
 }
 
 // followDisk periodically measures the disk, which updates the server's limit, and sets the limit of the
@@ -124,13 +165,7 @@ func (s *supervisor) setFull(full bool) {
 	}
 
 	// The limit is set each time, since the server forgets it when it is reloaded or restarted.
-	var limits map[string]server.JetStreamAccountLimits
-	if full {
-		noStorage := jsapi.NoLimits
-		noStorage.MaxStore = 1
-		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
-	}
-	_ = current.Server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
+	_ = natsserver.SetAccountFull(current.Server, full) // fails only while JetStream is disabled
 }
 
 // roomForLog returns how many bytes one event log may reserve, if the other reservations grow by othersGrowth.

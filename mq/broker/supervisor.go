@@ -74,6 +74,7 @@ func (s *supervisor) supervise() {
 		s.wg.Go(s.followCluster)
 		keeper := &replicas.Keeper{Monitor: s.monitor, Holds: s.holds, Log: s.log}
 		s.wg.Go(func() { keeper.Run(s.ctx) })
+		s.wg.Go(s.watchForPurges)
 	} else {
 		s.wg.Go(s.superviseStandalone)
 	}

@@ -32,6 +32,8 @@ const (
 	Durable Class = 100
 	// Accepted data has been admitted elsewhere: replicas of streams, and discovery instances.
 	Accepted Class = 50
+	// Reserved is no class of writers. Its room is the free space above the reserve itself.
+	Reserved Class = 0
 )
 
 const (
@@ -42,6 +44,8 @@ const (
 	// blockBytes is added to each claim, since files grow by whole blocks.
 	blockBytes = 4 << 10
 	unlimited  = math.MaxInt64 / 2
+
+	statBlockBytes = 512 // the unit of Stat_t.Blocks
 )
 
 // Options configure an Account.
@@ -92,12 +96,11 @@ func Free(dir string) (int64, error) {
 
 // Allocated returns the bytes that a file takes on its disk, or 0 if that is unknown.
 func Allocated(path string) int64 {
-	const blockSize = 512
 	var st syscall.Stat_t
 	if syscall.Stat(path, &st) != nil {
 		return 0
 	}
-	return st.Blocks * blockSize
+	return st.Blocks * statBlockBytes
 }
 
 // OnDifferentFileSystems reports whether two files are known to be on different file systems.

@@ -54,6 +54,11 @@ func interval(items int) time.Duration {
 	return time.Second + time.Duration(items)*2*time.Millisecond
 }
 
+// isOutdated reports whether a new survey is due. The caller holds mu.
+func (m *Monitor) isOutdated() bool {
+	return m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams))
+}
+
 // Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey and
 // older reports of consumers.
 func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error) {
@@ -63,7 +68,7 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if fresh || m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams)) {
+	if fresh || m.isOutdated() {
 		if err := m.refresh(ctx, m.Server(), replica.Stale); err == errStuck {
 			return m.withoutSurvey(ctx)
 		} else if err != nil {

@@ -255,3 +255,9 @@ func (m MQ) Purge(ctx context.Context, queue, group string) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Purge, &api.PurgeRequest{Queue: queue, Group: group}))
 	return moved.Messages, err
 }
+
+// PurgeLog deletes all messages of an event log, and returns their number.
+func (m MQ) PurgeLog(ctx context.Context, topic string) (uint64, error) {
+	moved, err := value(Call(ctx, m.c, &api.PurgeLog, &api.PurgeLogRequest{Topic: topic}))
+	return moved.Messages, err
+}

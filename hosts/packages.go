@@ -17,6 +17,9 @@ import (
 // Dir returns the directory of the service in a data directory.
 func Dir(dataDir string) string { return filepath.Join(dataDir, "hosts") }
 
+// PackagesDir returns the directory of the packages in a data directory.
+func PackagesDir(dataDir string) string { return filepath.Join(Dir(dataDir), packages.DirName) }
+
 // Packages returns the packages of this node, for backups.
 func (s *Service) Packages() *packages.Service { return s.packages }
 

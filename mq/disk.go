@@ -7,9 +7,10 @@ import (
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/console"
+	peerapi "nekoq/services/peer/api"
 )
 
-// DiskUsers returns the queues and topics that hold messages, for the warning of a nearly full disk.
+// DiskUsers returns the queues and topics that hold messages in the state.
 func (s *Service) DiskUsers(ctx context.Context) (users []console.DiskUser) {
 	view, err := s.view(ctx, true /* stale */)
 	if err != nil {
@@ -17,16 +18,16 @@ func (s *Service) DiskUsers(ctx context.Context) (users []console.DiskUser) {
 	}
 	defer view.Release()
 
-	add := func(resource auth.Resource, bytes uint64) {
+	add := func(kind, name string, resource auth.Resource, bytes uint64) {
 		if bytes > 0 {
-			users = append(users, console.DiskUser{Resource: resource, Bytes: int64(bytes)})
+			users = append(users, console.DiskUser{Kind: kind, Name: name, Bytes: int64(bytes), Action: auth.Read, Resource: resource})
 		}
 	}
 	for name := range topology.Read(view).Queues() {
-		add(queueSource(name), queuetable.QueueBytes(view, name))
+		add(peerapi.DiskQueue, name, queueSource(name), queuetable.QueueBytes(view, name))
 	}
 	for name, topic := range topology.Read(view).Topics() {
-		add(auth.Resource{Service: "mq", Kind: "topic", Name: name}, queuetable.TopicBytes(view, &topic))
+		add(peerapi.DiskTopic, name, auth.Resource{Service: "mq", Kind: "topic", Name: name}, queuetable.TopicBytes(view, &topic))
 	}
 	return users
 }

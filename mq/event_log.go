@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"sync"
 	"time"
 
 	"nekoq/mq/api"
@@ -40,24 +41,73 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 		return nil, errs.New(errs.InvalidArgument, "from, since: specify only one of them").With(errs.Detail{Field: "since"})
 	}
 
-	if err := s.catchUpUnless(ctx, s.IsTopic(req.Topic)); err != nil {
-		return nil, err
-	}
-	t, known := s.topology().GetTopic(req.Topic)
-	if !known {
-		return nil, topology.NotFound("topic", req.Topic)
-	}
-	if !t.Log {
-		return nil, errs.New(errs.FailedPrecond,
-			"topic: %q is not an event log; receive its messages from a queue that is bound to it", req.Topic).
-			With(errs.Detail{Field: "topic", Value: req.Topic})
-	}
-
-	network, err := s.nats.get()
+	network, err := s.networkOfLog(ctx, req.Topic, "receive its messages from a queue that is bound to it")
 	if err != nil {
 		return nil, err
 	}
 	return network.ReadLog(ctx, req)
+}
+
+// PurgeLog deletes all messages of an event log.
+func (s *Service) PurgeLog(ctx context.Context, req *api.PurgeLogRequest) (*api.Moved, error) {
+	network, err := s.networkOfLog(ctx, req.Topic, "purge its queues, or shorten its retention")
+	if err != nil {
+		return nil, err
+	}
+	store, ok := network.(logStore)
+	if !ok {
+		return nil, errs.New(errs.ServiceOff, "the NATS listener of this node cannot purge event logs")
+	}
+
+	purged, err := store.PurgeLog(ctx, req.Topic)
+	return &api.Moved{Messages: purged}, err
+}
+
+// networkOfLog returns the NATS listener if a topic is an event log. advice is for the caller who names another topic.
+func (s *Service) networkOfLog(ctx context.Context, topic, advice string) (Network, error) {
+	if err := s.catchUpUnless(ctx, s.IsTopic(topic)); err != nil {
+		return nil, err
+	}
+	t, known := s.topology().GetTopic(topic)
+	if !known {
+		return nil, topology.NotFound("topic", topic)
+	}
+	if !t.Log {
+		return nil, errs.New(errs.FailedPrecond, "topic: %q is not an event log; %s", topic, advice).
+			With(errs.Detail{Field: "topic", Value: topic})
+	}
+	return s.nats.get()
+}
+
+// logStore is a Network that can measure and purge event logs.
+type logStore interface {
+	StreamContents(ctx context.Context) map[string]*api.Kept
+	PurgeLog(ctx context.Context, topic string) (uint64, error)
+}
+
+// getTopicWithLog is GetTopic for clients, who also get the size of an event log. That may need the other nodes.
+func (s *Service) getTopicWithLog(ctx context.Context, req *api.GetTopicRequest) (*api.Topic, error) {
+	topic, err := s.GetTopic(ctx, req)
+	if err == nil && topic.Kind == "log" {
+		topic.Kept = s.logs.contents(ctx)[topic.Name]
+	}
+	return topic, err
+}
+
+// listTopicsWithLogs is the same for ListTopics.
+func (s *Service) listTopicsWithLogs(ctx context.Context, req *api.ListTopicsRequest) (*api.TopicList, error) {
+	list, err := s.ListTopics(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+
+	contents := sync.OnceValue(func() map[string]*api.Kept { return s.logs.contents(ctx) })
+	for i := range list.Topics {
+		if topic := &list.Topics[i]; topic.Kind == "log" {
+			topic.Kept = contents()[topic.Name]
+		}
+	}
+	return list, nil
 }
 
 // eventLogs keeps the definitions of event logs and their streams in step. No transaction covers both, so
@@ -66,6 +116,15 @@ type eventLogs struct {
 	node
 	nats        *natsLink
 	submitTopic func(context.Context, *topology.SetTopic) (*api.Topic, error) // stores a definition
+}
+
+// contents returns what the event logs hold, as far as that is known. A manifest's draft needs only their definitions.
+func (l *eventLogs) contents(ctx context.Context) map[string]*api.Kept {
+	network, _ := l.nats.get() // nil without a listener
+	if store, ok := network.(logStore); ok && replica.DraftOf(ctx) == nil {
+		return store.StreamContents(ctx)
+	}
+	return nil
 }
 
 // set stores the definition of an event log, and then creates or updates its stream. The definition

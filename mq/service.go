@@ -202,7 +202,7 @@ func (s *Service) Drain(ctx context.Context) error {
 func (s *Service) Operations() []*operation.Operation {
 	maxBytes := s.cfg.Load().MaxPublishBytes
 	return []*operation.Operation{
-		api.SetTopic.Do(s.SetTopic), api.GetTopic.Do(s.GetTopic), api.ListTopics.Do(s.ListTopics), api.DeleteTopic.Do(s.DeleteTopic),
+		api.SetTopic.Do(s.SetTopic), api.GetTopic.Do(s.getTopicWithLog), api.ListTopics.Do(s.listTopicsWithLogs), api.DeleteTopic.Do(s.DeleteTopic),
 		api.SetQueue.Do(s.SetQueue), api.GetQueue.Do(s.GetQueue), api.ListQueues.Do(s.ListQueues), api.DeleteQueue.Do(s.DeleteQueue),
 		api.PauseQueue.Do(s.PauseQueue), api.ResumeQueue.Do(s.ResumeQueue),
 		api.SetGroup.Do(s.SetGroup), api.DeleteGroup.Do(s.DeleteGroup),
@@ -211,7 +211,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Enqueue.Do(s.Enqueue).BodyUpTo(maxBytes * 3 / 2), api.Forward.Do(s.Forward).BodyUpTo(maxBytes * 3 / 2),
 		api.Take.Do(s.Take), api.Next.Do(s.Take), api.Settle.Do(s.Settle),
 		api.Peek.Do(s.Peek), api.RetryByID.Do(s.RetryByID), api.RejectByID.Do(s.RejectByID),
-		api.Purge.Do(s.Purge), api.Seek.Do(s.Seek),
+		api.Purge.Do(s.Purge), api.PurgeLog.Do(s.PurgeLog), api.Seek.Do(s.Seek),
 		api.ListDead.Do(s.ListDead), api.Redrive.Do(s.Redrive), api.DropDead.Do(s.DropDead),
 		api.ListDelayed.Do(s.ListDelayed), api.Cancel.Do(s.Cancel), api.CancelEnqueued.Do(s.CancelEnqueued),
 		api.Prepare.Do(s.Prepare).BodyUpTo(maxBytes * 3 / 2), api.Finish.Do(s.Finish),

@@ -189,6 +189,7 @@ var notAudited = map[string]string{
 	"apps.promote": enrolled, "apps.restart": enrolled, "apps.rollback": enrolled, "packages.upload": enrolled, "packages.delete": enrolled,
 	"hosts.heartbeats": beats, "hosts.agent_heartbeat": beats, "hosts.agent_result": reports, "apps.agent_report": reports, "apps.agent_log": reports, "apps.agent_hook": reports, "packages.node_replicate": "it copies a file",
 	"mq.ask": messages, "mq.call": messages, "mq.cancel": messages, "mq.cancel_enqueued": messages, "mq.enqueue": messages, "mq.finish": messages, "mq.forward": messages, "mq.next": messages, "mq.prepare": messages, "mq.reply": messages, "mq.send": messages, "mq.settle": messages, "mq.take": messages,
+	"mq.log_purge":        "it needs a NATS listener; TestPurgeOfAnEventLog of the CLI requires its line",
 	"mq.jetstream_import": "migration.begin stands for it", "mq.jetstream_sync": "it only syncs files",
 	"mq.dead_delete": "as mq.purge", "mq.redrive": "as mq.purge", "mq.retry": "as mq.purge", "mq.reject": "as mq.purge", "mq.seek": "as mq.purge",
 	"mq.restore_queue": "as mq.queue_set", "mq.restore_binding": "as mq.bind", "mq.restore_messages": "it needs a backup; TestExtractDeletedQueue of the CLI has it",

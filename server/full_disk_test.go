@@ -133,7 +133,7 @@ func TestABacklogStopsFirstAndItsPurgeEndsTheAlarm(t *testing.T) {
 		require.Contains(t, refusal, `queue \"backlog\", which holds`)
 		require.Contains(t, expectStatus(t, a, 507, "POST /v1/mq/topics/both/messages "+small), `queue \"backlog\"`)
 		expectStatus(t, a, 201, "POST /v1/mq/queues/live/messages "+small)
-		require.Regexp(t, `1 MiB are refused\. The most messages are in queue backlog .*, queue live`, expectStatus(t, a, 200, "GET /v1/system/attention"))
+		require.Regexp(t, `1 MiB are refused\. The most space is used by queue backlog \([\d.]+ MiB\)\."`, expectStatus(t, a, 200, "GET /v1/system/attention"))
 
 		fillUntilFull(t, a, "PUT", "/v1/warehouse/kv/fill/#", large)
 		require.Contains(t, expectStatus(t, a, 507, "POST /v1/mq/queues/live/messages "+small), `queue \"live\"`)

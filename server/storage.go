@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/mq"
 	"nekoq/server/internal/datadir"
 	"nekoq/server/internal/heap"
 	"nekoq/services/console"
@@ -131,9 +130,9 @@ func (s *storage) droppedRule() console.Rule {
 			return nil
 		}
 		return []console.Notice{{
-			Code: code, Severity: console.Warn, Subject: s.cfg.Node.ID, Link: "/portal/cluster",
+			Code: code, Severity: console.Warn, Subject: s.cfg.Node.ID, Link: console.Link("cluster", s.cfg.Node.ID+"/disk"),
 			Text:   "Node " + s.cfg.Node.ID + " is deleting old data early to keep the disk reserve free: " + strings.Join(names, ", "),
-			Remedy: "Free space on the disk of the data directory, enlarge it, or lower traces.max_disk_bytes",
+			Remedy: "See what uses the disk with nekoq cluster disk, and free space. Or enlarge the disk, or lower traces.max_disk_bytes",
 		}}
 	}}
 }
@@ -145,14 +144,6 @@ func (n *node) diskSpace() (free, reserve int64, err error) {
 	}
 	free, err = disk.Free(n.dir.Path)
 	return free, reserve, err
-}
-
-// diskUsers returns the queues and topics that the disk warning may name.
-func (n *node) diskUsers(ctx context.Context) []console.DiskUser {
-	if service := instance[*mq.Service](n); service != nil {
-		return service.DiskUsers(ctx)
-	}
-	return nil
 }
 
 // defragNode counts expendable data as free space, and reclaims it before each step of a defragmentation.

@@ -42,7 +42,8 @@ func (w systemWiring) start(context.Context) error {
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
 		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
 		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Auth: w.auth,
-		Disk: w.diskSpace, DiskAlarm: w.diskAlarm, DiskUsers: w.diskUsers, Doors: w.connections, Rates: w.inbound.Rates, Inbound: w.inbound,
+		Disk: w.diskSpace, DiskAlarm: w.diskAlarm, DiskUsers: w.diskUsers, DataDir: w.dir.Path,
+		Doors: w.connections, Rates: w.inbound.Rates, Inbound: w.inbound,
 	})
 	w.scrapeMetrics.MustRegister(w.system.Collector(), w.certs)
 	w.system.Start()

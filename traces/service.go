@@ -93,7 +93,7 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 	}
 
 	s := &Service{deps: d, cfg: cfg, throttle: newThrottle(d.Clock, cfg), counters: newCounters(d.Clock, d.Metrics), processID: rand.Text()}
-	dir := filepath.Join(d.DataDir, "traces")
+	dir := Dir(d.DataDir)
 
 	// Metrics may take a quarter of the budget. The store gets what they do not use.
 	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{
@@ -165,3 +165,6 @@ func (s *Service) Drain(context.Context) error {
 	s.query.Drain()
 	return nil
 }
+
+// Dir returns the directory of the service in a data directory.
+func Dir(dataDir string) string { return filepath.Join(dataDir, "traces") }

@@ -82,7 +82,7 @@ type TopicSpec struct {
 type Topic struct {
 	Name string `json:"name" doc:"Name of the topic."`
 	TopicSpec
-	Kept     *Kept     `json:"kept,omitempty" doc:"Messages retained for replay."`
+	Kept     *Kept     `json:"kept,omitempty" doc:"Messages retained for replay. For an event log, they may be a few seconds old, and are omitted if its stream does not respond."`
 	Unrouted *Unrouted `json:"unrouted,omitempty" doc:"Messages that were not routed to any queue."`
 	Pending  *Pending  `json:"pending,omitempty" doc:"Delayed and prepared messages that count towards no queue."`
 	Exchange *Exchange `json:"exchange,omitempty" doc:"Declaration of a topic that is an AMQP exchange. An update keeps it."`

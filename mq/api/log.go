@@ -14,6 +14,19 @@ var ReadLog = operation.Call[LogRequest, LogPage]{
 	Needs: func(r *LogRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
 }
 
+// PurgeLog empties an event log.
+var PurgeLog = operation.Call[PurgeLogRequest, Moved]{
+	Name: "mq.log_purge", Method: 0x0536, Effect: operation.Repeat, Noted: "purge",
+	Route: "POST " + route + "/topics/{topic}/purge", Summary: "Purge an event log",
+	Text:  "Deletes all messages of a topic of kind log. New messages continue with the next position.",
+	Needs: func(r *PurgeLogRequest) []auth.Demand { return adminAndDelete(onTopic, r.Topic) },
+}
+
+// PurgeLogRequest names the event log to empty.
+type PurgeLogRequest struct {
+	Topic string `json:"topic" maxBytes:"255" doc:"Name of a topic of kind log."`
+}
+
 // LogRequest reads messages from an event log, which is a topic of kind log.
 type LogRequest struct {
 	Topic string             `json:"topic" maxBytes:"255" doc:"Name of a topic of kind log."`

@@ -21,6 +21,11 @@ func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error { return d.lo
 // DeleteLog implements mq.Network.
 func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.logs.Remove(ctx, topic) }
 
+// PurgeLog deletes all messages of an event log, and returns their number.
+func (d *Door) PurgeLog(ctx context.Context, topic string) (uint64, error) {
+	return d.logs.Purge(ctx, topic)
+}
+
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	d.access.CatchUp()

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -110,7 +111,7 @@ func (s *supervisor) rules() []console.Rule {
 	node := s.deps.NodeID
 	ruleFor := func(active *atomic.Bool, n console.Notice) console.Rule {
 		n.Subject = node
-		n.Link = console.Link("cluster", node+"/log")
+		n.Link = cmp.Or(n.Link, console.Link("cluster", node+"/log"))
 		return console.Rule{Code: n.Code, Judge: func(context.Context) []console.Notice {
 			if !active.Load() {
 				return nil
@@ -132,9 +133,9 @@ func (s *supervisor) rules() []console.Rule {
 			Remedy: "If this lasts, restart the node",
 		}),
 		ruleFor(&s.space.rejecting, console.Notice{
-			Code: "streams_disk_full", Severity: console.Bad,
+			Code: "streams_disk_full", Severity: console.Bad, Link: console.Link("cluster", node+"/disk"),
 			Text:   "Event logs and JetStream streams reject new messages on node " + node + ", to keep the disk reserve free",
-			Remedy: "Purge or delete streams, or free space on the disks of the data directories",
+			Remedy: "Free the space of what uses the most, which nekoq cluster disk lists for each node, or enlarge the disks",
 		}),
 		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,

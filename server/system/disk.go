@@ -1,14 +1,11 @@
 package system
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"nekoq/internal/bytesize"
-	"nekoq/services/auth"
-	"nekoq/services/console"
 	"nekoq/services/disk"
 	"nekoq/services/peer/api"
 )
@@ -19,10 +16,7 @@ const (
 	codeDiskFull       = "disk_full"
 )
 
-const (
-	minFreeDiskBytes = 512 << 20 // or twice the disk reserve, if that is more
-	namedDiskUsers   = 3
-)
+const minFreeDiskBytes = 512 << 20 // or twice the disk reserve, if that is more
 
 func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 	free, reserve, err := s.Disk()
@@ -34,7 +28,8 @@ func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 
 	n := &api.Notice{
 		Code: codeDiskNearlyFull, Severity: api.Warn, Text: "The data disk of node " + s.NodeID + " has only " + bytesize.Format(free) + " left",
-		Remedy: "Consume, purge or delete large queues, free space on that disk, or enlarge it", Link: linkCluster,
+		Remedy: "Free the space of what uses the most, which nekoq cluster disk " + s.NodeID + " lists, or enlarge the disk",
+		Link:   linkNode + s.NodeID + "/disk",
 	}
 	if alarm.FileLimit {
 		n.Text = "The state file of node " + s.NodeID + " is near state.max_file_bytes"
@@ -51,26 +46,39 @@ func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 	return n
 }
 
-// nameDiskUsers adds to the disk warning the largest queues and topics that the caller may read.
+// nameDiskUsers adds to the disk warning what uses the most, as far as the caller may see it.
 func (s *Service) nameDiskUsers(ctx context.Context, notices []api.Notice) {
 	i := slices.IndexFunc(notices, func(n api.Notice) bool { return n.Code == codeDiskNearlyFull || n.Code == codeDiskFull })
-	if i < 0 || s.DiskUsers == nil {
+	if i < 0 {
 		return
 	}
 
-	users := s.DiskUsers(ctx)
-	slices.SortStableFunc(users, func(a, b console.DiskUser) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	items := s.diskItems(ctx)
+	if s.DiskAlarm().FileLimit {
+		items = slices.DeleteFunc(items, func(item api.DiskItem) bool { return !slices.Contains(kindsInStateFile, item.Kind) })
+	}
+	if largest := describeLargest(items); largest != "" {
+		notices[i].Text += " The most space is used by " + largest + "."
+	}
+}
 
-	var names []string
-	for _, user := range users {
-		if len(names) == namedDiskUsers {
+var kindsInStateFile = []string{api.DiskQueue, api.DiskTopic, api.DiskKeys}
+
+// describeLargest lists the first of the sorted items. It omits those that are small beside NekoQ's largest, because
+// an operator who purged them would lose data and free nothing.
+func describeLargest(items []api.DiskItem) string {
+	const maxItems, smallFraction = 4, 10
+
+	var parts []string
+	var largestOwn int64
+	for _, item := range items {
+		if len(parts) == maxItems || item.Bytes < largestOwn/smallFraction {
 			break
 		}
-		if auth.May(auth.Unconfirmed(ctx), s.Auth, []auth.Demand{{Action: auth.Read, Resource: user.Resource}}) {
-			names = append(names, user.Resource.Kind+" "+user.Resource.Name+" ("+bytesize.Format(user.Bytes)+")")
+		if item.Kind != api.DiskOutside {
+			largestOwn = max(largestOwn, item.Bytes)
 		}
+		parts = append(parts, item.Label()+" ("+bytesize.Format(item.Bytes)+")")
 	}
-	if len(names) > 0 {
-		notices[i].Text += " The most messages are in " + strings.Join(names, ", ") + "."
-	}
+	return strings.Join(parts, ", ")
 }

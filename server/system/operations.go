@@ -29,6 +29,7 @@ func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operatio
 		api.GetLog.Do(s.ReadLog),
 		api.FollowLog.Open(s.FollowLog),
 		api.GetAttention.Do(s.Attention),
+		api.GetDiskUsage.Do(s.DiskUsage),
 		api.Invite.Do(s.Invite),
 
 		api.GetSecurity.Do(func(ctx context.Context, _ *operation.Empty) (*api.Security, error) {

@@ -77,8 +77,9 @@ type Deps struct {
 	Disk func() (free, reserve int64, err error)
 	// DiskAlarm says which writes this node rejects for lack of space.
 	DiskAlarm func() disk.Alarm
-	// DiskUsers returns the queues and topics that hold messages. It may be nil.
+	// DiskUsers returns everything that takes space on the disk of DataDir. It may be nil.
 	DiskUsers func(context.Context) []console.DiskUser
+	DataDir   string
 	// Doors returns the listeners that keep client connections. Rates is the rate limiter that all listeners share.
 	Doors func() []Connections
 	Rates *limits.Limiter
@@ -99,6 +100,7 @@ type Service struct {
 	Deps
 	localTracker, clusterTracker noticeTracker // for localNotices and clusterNotices
 	metrics                      attentionMetrics
+	diskUsers                    diskUserCache
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup

@@ -35,6 +35,7 @@ const (
 	MethodSecurity       Method = 0x0013
 	MethodSecurityChange Method = 0x0014
 	MethodFinalize       Method = 0x0015
+	MethodDiskUsage      Method = 0x0016
 
 	MethodClients         Method = 0x0060
 	MethodClientsRedirect Method = 0x0061

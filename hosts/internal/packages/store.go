@@ -18,6 +18,9 @@ import (
 	"nekoq/services/errs"
 )
 
+// DirName is the name of the packages' subdirectory in the directory of the service.
+const DirName = "packages"
+
 var errMismatch = errors.New("the content does not match the hash")
 
 // store is the files of a node: packages/HASH, and packages/partial/NAME for those that are arriving.
@@ -29,7 +32,7 @@ type store struct {
 }
 
 func newStore(dir string, c clock.Clock) *store {
-	return &store{dir: filepath.Join(dir, "packages"), clock: c}
+	return &store{dir: filepath.Join(dir, DirName), clock: c}
 }
 
 func (s *store) path(hash string) string { return filepath.Join(s.dir, hash) }

@@ -57,7 +57,7 @@ var writesWhileHeld = []string{
 
 	"mq.ask", "mq.bind", "mq.call", "mq.cancel", "mq.cancel_enqueued", "mq.dead_delete", "mq.definitions_import", "mq.enqueue", "mq.finish",
 	"mq.forward", "mq.group_delete", "mq.group_set", "mq.import_definitions", "mq.import_messages", "mq.jetstream_import",
-	"mq.jetstream_sync", "mq.mqtt_disconnect", "mq.mqtt_import_skip", "mq.mqtt_retained_delete", "mq.mqtt_session_delete",
+	"mq.jetstream_sync", "mq.log_purge", "mq.mqtt_disconnect", "mq.mqtt_import_skip", "mq.mqtt_retained_delete", "mq.mqtt_session_delete",
 	"mq.mqtt_subscription_delete", "mq.next", "mq.policy_delete", "mq.policy_set", "mq.prepare", "mq.publish", "mq.purge",
 	"mq.queue_configure", "mq.queue_delete", "mq.queue_pause", "mq.queue_resume", "mq.queue_set", "mq.redrive", "mq.reject",
 	"mq.reply", "mq.restore_binding", "mq.restore_messages", "mq.restore_queue", "mq.retry", "mq.seek", "mq.send", "mq.settle", "mq.take",

@@ -20,7 +20,7 @@ func StreamError(err error) error {
 	}
 	if IsOutOfSpace(err) {
 		return errs.New(errs.StorageFull,
-			"JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
+			"JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge what takes the most space (`nekoq cluster disk`), or free some disk space").Wrap(err)
 	}
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
 		return ErrRejected(e)

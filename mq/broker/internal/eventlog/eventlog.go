@@ -180,6 +180,34 @@ func (l *Logs) Remove(ctx context.Context, topic string) error {
 	return nil
 }
 
+// Purge deletes all messages of an event log, and returns their number.
+func (l *Logs) Purge(ctx context.Context, topic string) (uint64, error) {
+	js, err := l.jetStream(topic)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
+	defer cancel()
+
+	stream, err := js.Stream(ctx, topic)
+	if err != nil {
+		return 0, embedded.StreamError(err)
+	}
+
+	// The client does not return the number, so the purge ends with the last message that was counted.
+	counted := stream.CachedInfo().State
+	if counted.Msgs == 0 {
+		return 0, nil
+	}
+	err = stream.Purge(ctx, jetstream.WithPurgeSequence(counted.LastSeq+1))
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 { // such as for deny_purge
+		return 0, embedded.ErrRejected(e)
+	} else if err != nil {
+		return 0, embedded.StreamError(err)
+	}
+	return counted.Msgs, nil
+}
+
 // Publish appends messages to an event log.
 func (l *Logs) Publish(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	js, err := l.jetStream(topic)

@@ -128,13 +128,13 @@ func (g *Guard) admit(cmd *command.Command, alarm *disk.Alarm, maxLevel disk.Lev
 
 	if alarm.FileLimit {
 		return errs.New(errs.StorageFull, "the state file of node %s is near state.max_file_bytes, so %s; %s, or raise that limit",
-			alarm.Node, use.Refusal, emptyQueues)
+			alarm.Node, use.Refusal, freeSpace)
 	}
 	return errs.New(errs.StorageFull, "the disk of node %s is nearly full, so %s; %s, or free disk space (cluster.disk_reserve_bytes)",
-		alarm.Node, use.Refusal, emptyQueues)
+		alarm.Node, use.Refusal, freeSpace)
 }
 
-const emptyQueues = "consume or purge the largest queues, which `nekoq cluster attention` names"
+const freeSpace = "consume or purge what takes the most space (`nekoq cluster disk`)"
 
 // CheckWritable returns storage_full if this node rejects ordinary writes.
 func (g *Guard) CheckWritable() error {

@@ -34,7 +34,7 @@ func Command(state *invocation.State) *cobra.Command {
   nekoq cluster verify --content
   nekoq cluster log n2 --level warn`,
 	}
-	cmd.AddCommand(a.clusterAttention(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(),
+	cmd.AddCommand(a.clusterAttention(), a.clusterDisk(), a.clusterHistory(), a.clusterSettings(), a.clusterLog(), a.clusterStatus(),
 		a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(),
 		a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(),
 		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())

@@ -13,6 +13,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 )
@@ -35,6 +36,24 @@ func (a *app) clusterAttention() *cobra.Command {
 					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, output.UTC(n.Since)))
 					t.Row("      " + n.Remedy)
 				}
+			})
+		}),
+	}
+}
+
+func (a *app) clusterDisk() *cobra.Command {
+	return &cobra.Command{
+		Use: "disk [ID]", Short: "Show what uses a node's disk", Args: cobra.MaximumNArgs(1),
+		Long: `Show what uses the disk of a node (default: the connected node), largest first. Queues, topics,
+event logs and streams that you may not see are added up without their names.`,
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			usage, err := client.Call(ctx, c, &api.GetDiskUsage, &api.NodeRequest{OnNode: syntax.OptionalNode(args)})
+			return a.PrintResponse(err, usage, func(t *output.Table) {
+				t.Row("SIZE", "USED BY")
+				for _, item := range usage.Items {
+					t.Row(bytesize.Format(item.Bytes), item.Label())
+				}
+				t.Text(fmt.Sprintf("\nnode %s has %s free of %s\n", usage.Node, bytesize.Format(usage.FreeBytes), bytesize.Format(usage.TotalBytes)))
 			})
 		}),
 	}

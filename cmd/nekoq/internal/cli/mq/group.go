@@ -142,25 +142,51 @@ func (a *app) printMessageCount(err error, messages uint64, outcome string) erro
 
 func (a *app) mqPurge() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "purge QUEUE", Short: "Delete the ready, retrying and blocked messages of a consumer group",
+		Use: "purge QUEUE", Short: "Delete the waiting messages of a consumer group, or all messages of an event log",
 		Long: `Delete the ready, retrying and blocked messages of a consumer group. Running messages, delayed
-messages and dead letters stay.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
+messages and dead letters stay.
+
+If no queue has the name, but an event log does, delete all messages of that log.`,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(a.queueAndLogNames),
 	}
 	group := addGroupFlag(cmd)
+	onlyLog := cmd.Flags().Bool("log", false, "purge the event log of that name; needed if a queue has the same name, or if you have no permission on queues")
+	cmd.MarkFlagsMutuallyExclusive("group", "log")
+
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
-		count, err := c.MQ().Purge(ctx, args[0], *group)
+		name := args[0]
+		if *onlyLog {
+			return a.purgeLog(ctx, c, name)
+		}
+
+		count, err := c.MQ().Purge(ctx, name, *group)
+		if *group == "" && errs.Has(err, errs.NotFound) && isLog(ctx, c, name) {
+			return a.purgeLog(ctx, c, name)
+		}
+		if errs.Has(err, errs.Forbidden) && isLog(ctx, c, name) { // a queue of that name may exist
+			a.Notef("to purge the event log %s, add --log", name)
+		}
 		if err := a.printMessageCount(err, count, "deleted"); err != nil {
 			return err
 		}
 
-		queue, _ := c.MQ().GetQueue(ctx, args[0]) // the user may lack the permission, and the purge has worked
+		queue, _ := c.MQ().GetQueue(ctx, name) // the user may lack the permission, and the purge has worked
 		if g := findGroup(&queue, *group); g != nil && g.Running+g.Delayed+g.Dead > 0 {
 			a.Notef("kept: %d running, %d delayed, %d dead", g.Running, g.Delayed, g.Dead)
 		}
 		return nil
 	})
 	return cmd
+}
+
+func (a *app) purgeLog(ctx context.Context, c *client.Client, name string) error {
+	count, err := c.MQ().PurgeLog(ctx, name)
+	return a.printMessageCount(err, count, "deleted")
+}
+
+func isLog(ctx context.Context, c *client.Client, name string) bool {
+	topic, err := c.MQ().GetTopic(ctx, name)
+	return err == nil && topic.Kind == "log"
 }
 
 func (a *app) mqSeek() *cobra.Command {

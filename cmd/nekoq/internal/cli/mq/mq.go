@@ -66,6 +66,17 @@ func (a *app) queueNames(ctx context.Context, c *client.Client, prefix string) (
 	return slices.DeleteFunc(names, hasControl)
 }
 
+func (a *app) queueAndLogNames(ctx context.Context, c *client.Client, prefix string) []string {
+	names := a.queueNames(ctx, c, prefix)
+	topics, _ := c.MQ().Topics(ctx, a.stored(prefix))
+	for i := range topics {
+		if topics[i].Kind == "log" {
+			names = append(names, topics[i].Name)
+		}
+	}
+	return names
+}
+
 // hasControl reports whether a name would break the lines of a shell completion, or control the terminal.
 func hasControl(name string) bool { return strings.ContainsFunc(name, unicode.IsControl) }
 

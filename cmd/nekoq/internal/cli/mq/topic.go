@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,7 +13,9 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/internal/vhost"
+	mqapi "nekoq/mq/api"
 )
 
 // addTopicFlags binds flags to the settings in s, with their current values as the defaults.
@@ -57,21 +60,25 @@ func (a *app) mqTopics() *cobra.Command {
 func (a *app) listTopics(ctx context.Context, c *client.Client, args []string) error {
 	topics, err := c.MQ().Topics(ctx, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"topics": append([]client.Topic{}, topics...)}, func(t *output.Table) {
-		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "DESCRIPTION")
+		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "SIZE", "DESCRIPTION")
 		for i := range topics {
-			var retained any = 0
-			if topics[i].Kind == "log" {
-				retained = "" // only its stream knows
-			} else if topics[i].Kept != nil {
-				retained = topics[i].Kept.Messages
-			}
+			messages, size := describeKept(&topics[i])
 			kind := topics[i].Kind
 			if e := topics[i].Exchange; e != nil {
 				kind = e.Type
 			}
-			t.Row(vhost.Local(topics[i].Name), topics[i].Level, kind, topics[i].OrderBy, retained, topics[i].Description)
+			t.Row(vhost.Local(topics[i].Name), topics[i].Level, kind, topics[i].OrderBy, messages, size, topics[i].Description)
 		}
 	})
+}
+
+// describeKept returns the number and the size of a topic's retained messages.
+func describeKept(topic *client.Topic) (messages, size string) {
+	if topic.Kept == nil && topic.Kind == "log" {
+		return "?", "?" // its stream did not respond
+	}
+	kept := cmp.Or(topic.Kept, &mqapi.Kept{})
+	return fmt.Sprint(kept.Messages), bytesize.Format(int64(kept.Bytes))
 }
 
 func (a *app) showTopic(topic client.Topic, err error) error {
@@ -93,7 +100,7 @@ func (a *app) showTopic(topic client.Topic, err error) error {
 		t.Row("producers", strings.Join(topic.Producers, " "))
 
 		t.Row("retention", describeRetention(&topic.TopicSpec))
-		if topic.Kept != nil {
+		if topic.Kept != nil && topic.Kept.Messages > 0 {
 			t.Row("retained",
 				fmt.Sprintf("%s, %s, from %s", output.Count(topic.Kept.Messages, "message"), output.Count(topic.Kept.Bytes, "byte"), topic.Kept.First))
 		}

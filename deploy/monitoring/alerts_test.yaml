@@ -12,7 +12,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: critical, code: no_majority}
-            exp_annotations: {summary: "NekoQ reports no_majority. Run nekoq cluster attention for the remedy."}
+            exp_annotations:
+              summary: "NekoQ reports no_majority. Run nekoq cluster attention for the remedy."
+              runbook: docs/runbooks.md#find-the-problem
 
   - interval: 1m
     input_series:
@@ -26,7 +28,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, code: member_down}
-            exp_annotations: {summary: "NekoQ warns of member_down. Run nekoq cluster attention for the remedy."}
+            exp_annotations:
+              summary: "NekoQ warns of member_down. Run nekoq cluster attention for the remedy."
+              runbook: docs/runbooks.md#find-the-problem
 
   - interval: 1m
     input_series:
@@ -38,7 +42,9 @@ tests:
         eval_time: 25h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, code: upgrade_pending}
-            exp_annotations: {summary: "NekoQ has reported upgrade_pending for a day."}
+            exp_annotations:
+              summary: "NekoQ has reported upgrade_pending for a day."
+              runbook: docs/runbooks.md#unfinished-change
 
   - interval: 1m
     input_series:
@@ -50,7 +56,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: critical, instance: n1}
-            exp_annotations: {summary: "Prometheus cannot scrape n1."}
+            exp_annotations:
+              summary: "Prometheus cannot scrape n1."
+              runbook: docs/runbooks.md#node-down
 
   # Under any name: a node of the chart that never responds, a node that stops, and another program.
   - interval: 1m
@@ -68,9 +76,13 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: queue, severity: critical, instance: queue-0, product: nekoq}
-            exp_annotations: {summary: "Prometheus cannot scrape queue-0."}
+            exp_annotations:
+              summary: "Prometheus cannot scrape queue-0."
+              runbook: docs/runbooks.md#node-down
           - exp_labels: {job: pods, severity: critical, instance: node}
-            exp_annotations: {summary: "Prometheus cannot scrape node."}
+            exp_annotations:
+              summary: "Prometheus cannot scrape node."
+              runbook: docs/runbooks.md#node-down
 
   # A healthy cluster of the same name does not hide the one that is gone.
   - interval: 1m
@@ -89,7 +101,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {namespace: shop, job: queue, severity: critical}
-            exp_annotations: {summary: "Prometheus finds no node of queue any more."}
+            exp_annotations:
+              summary: "Prometheus finds no node of queue any more."
+              runbook: docs/runbooks.md#no-metrics
 
   - interval: 1m
     input_series:
@@ -101,7 +115,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "No NekoQ node reports metrics, so the rules that need them are silent."}
+            exp_annotations:
+              summary: "No NekoQ node reports metrics, so the rules that need them are silent."
+              runbook: docs/runbooks.md#no-metrics
 
   - interval: 1m
     input_series:
@@ -113,7 +129,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: critical, instance: n1, certificate: ca}
-            exp_annotations: {summary: "The ca certificate of n1 has less than a week left."}
+            exp_annotations:
+              summary: "The ca certificate of n1 has less than a week left."
+              runbook: docs/runbooks.md#expired-certificate
 
   - interval: 1m
     input_series:
@@ -125,7 +143,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning}
-            exp_annotations: {summary: "The leader keeps changing. Check the network and the disks."}
+            exp_annotations:
+              summary: "The leader keeps changing. Check the network and the disks."
+              runbook: docs/runbooks.md#unstable-leader-or-stalled-node
 
   - interval: 1m
     input_series:
@@ -141,7 +161,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "The slowest 1% of writes on n1 take over 250 ms."}
+            exp_annotations:
+              summary: "The slowest 1% of writes on n1 take over 250 ms."
+              runbook: docs/runbooks.md#slow-disk
 
   - interval: 1m
     input_series:
@@ -153,7 +175,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 gets more writes than it can commit."}
+            exp_annotations:
+              summary: "n1 gets more writes than it can commit."
+              runbook: docs/runbooks.md#overload-or-memory-pressure
 
   - interval: 1m
     input_series:
@@ -167,7 +191,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "The state file of n1 is over 10 minutes behind the log."}
+            exp_annotations:
+              summary: "The state file of n1 is over 10 minutes behind the log."
+              runbook: docs/runbooks.md#slow-disk
 
   - interval: 1m
     input_series:
@@ -179,7 +205,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 stalls, so leases expire late."}
+            exp_annotations:
+              summary: "n1 stalls, so leases expire late."
+              runbook: docs/runbooks.md#unstable-leader-or-stalled-node
 
   - interval: 1m
     input_series:
@@ -191,7 +219,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning}
-            exp_annotations: {summary: "Too many clients write, or they exit without closing their sessions."}
+            exp_annotations:
+              summary: "Too many clients write, or they exit without closing their sessions."
+              runbook: docs/runbooks.md#sessions-evicted
 
   - interval: 1m
     input_series:
@@ -203,7 +233,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "REST requests keep failing on n1."}
+            exp_annotations:
+              summary: "REST requests keep failing on n1."
+              runbook: docs/runbooks.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -217,7 +249,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "Requests of the Go SDK or the CLI keep failing on n1."}
+            exp_annotations:
+              summary: "Requests of the Go SDK or the CLI keep failing on n1."
+              runbook: docs/runbooks.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -231,7 +265,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "Requests of etcd clients keep failing on n1."}
+            exp_annotations:
+              summary: "Requests of etcd clients keep failing on n1."
+              runbook: docs/runbooks.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -245,7 +281,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "Requests of Consul clients keep failing on n1."}
+            exp_annotations:
+              summary: "Requests of Consul clients keep failing on n1."
+              runbook: docs/runbooks.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -259,7 +297,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, queue: mail}
-            exp_annotations: {summary: "Messages in mail wait for over 15 minutes."}
+            exp_annotations:
+              summary: "Messages in mail wait for over 15 minutes."
+              runbook: docs/runbooks.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -271,7 +311,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, queue: mail}
-            exp_annotations: {summary: "mail drops dead letters."}
+            exp_annotations:
+              summary: "mail drops dead letters."
+              runbook: docs/runbooks.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -283,7 +325,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, topic: orders}
-            exp_annotations: {summary: "Messages of orders keep reaching no queue."}
+            exp_annotations:
+              summary: "Messages of orders keep reaching no queue."
+              runbook: docs/runbooks.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -297,7 +341,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 drops core NATS messages."}
+            exp_annotations:
+              summary: "n1 drops core NATS messages."
+              runbook: docs/runbooks.md#core-nats-messages-lost
 
   - interval: 1m
     input_series:
@@ -309,7 +355,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning}
-            exp_annotations: {summary: "Scheduled runs were missed."}
+            exp_annotations:
+              summary: "Scheduled runs were missed."
+              runbook: docs/runbooks.md#jobs-late-or-missed
 
   - interval: 1m
     input_series:
@@ -325,4 +373,6 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
-            exp_annotations: {summary: "n1 starts runs over 5 s late."}
+            exp_annotations:
+              summary: "n1 starts runs over 5 s late."
+              runbook: docs/runbooks.md#jobs-late-or-missed

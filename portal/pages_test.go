@@ -22,7 +22,7 @@ func TestPagesOpen(t *testing.T) {
 
 	paths := map[string]string{}
 	for _, path := range []string{
-		"", "keys", "keys/app/settings.json", "config", "cluster", "cluster/local/parts", "cluster/local/settings", "ids", "messages", "messages/map",
+		"", "keys", "keys/app/settings.json", "config", "cluster", "cluster/local/disk", "cluster/local/parts", "cluster/local/settings", "ids", "messages", "messages/map",
 		"messages/mqtt", "jobs", "services", "services/shop", "access", "access?show=test", "access?show=accounts", "sets",
 	} {
 		paths[pictureOf(path)] = path

@@ -8,6 +8,7 @@ import {useGet} from '../ui/server.js';
 import {num, t, translate} from '../ui/text.js';
 import {Actions, Question} from './cluster-actions.js';
 import {Clients} from './cluster-clients.js';
+import {Disk} from './cluster-disk.js';
 import {Log} from './cluster-log.js';
 import {Parts} from './cluster-parts.js';
 import {Settings} from './cluster-settings.js';
@@ -18,9 +19,10 @@ export function Node({url, cluster, id, tab}) {
 	if (!member) return html`<h1>${t`Node ${id} not found`}</h1><p><a href="/portal/cluster">${t`All nodes`}</a></p>`;
 
 	const tabs = [
-		[t`Metrics`, base], [t`Components`, base + '/parts'], [t`Clients`, base + '/clients'], [t`Settings`, base + '/settings'], [t`Log`, base + '/log'],
+		[t`Metrics`, base], [t`Disk`, base + '/disk'], [t`Components`, base + '/parts'], [t`Clients`, base + '/clients'],
+		[t`Settings`, base + '/settings'], [t`Log`, base + '/log'],
 	];
-	const Shown = {parts: Parts, clients: Clients, settings: Settings, log: Log}[tab] ?? Figures;
+	const Shown = {disk: Disk, parts: Parts, clients: Clients, settings: Settings, log: Log}[tab] ?? Figures;
 	const others = cluster.nodes.length > 1, open = (e) => go('/portal/cluster/' + encodeURIComponent(e.target.value) + (tab && '/' + tab));
 	const [is, state] = memberState(member), role = member.leader ? t`leader` : member.role === 'voter' ? t`follower` : translate(member.role);
 

@@ -14,7 +14,9 @@ export function Topic({name}) {
 	const topic = useGet('/v1/mq/topics/' + segmentOf(name), {of: 'messages', every: 5000}), bindings = useGet('/v1/mq/bindings?topic=' + encodeURIComponent(name), {of: 'messages'}), [asked, ask] = useState(null);
 	return html`<div class="soft"><a href=${inHost('/portal/messages')}>${t`Messages`}</a><${HostCrumb} /> / <a href=${inHost('/portal/messages/topics')}>${t`topics`}</a></div>
 		<div class="row"><h1 class="mono">${localName(name)}</h1><${Managed} list="topics" item=${{name}} explain />${topic.data && html`<span class="push row"><button data-writes onClick=${() => ask({what: 'publish'})}>${t`Publish …`}</button>
-			<button data-writes onClick=${() => ask({what: 'bind'})}>${t`Bind a queue …`}</button><button data-writes class="danger" onClick=${() => ask({what: 'delete'})}>${t`Delete …`}</button></span>`}</div>
+			<button data-writes onClick=${() => ask({what: 'bind'})}>${t`Bind a queue …`}</button>
+			${topic.data.kind === 'log' && html`<button data-writes class="danger" onClick=${() => ask({what: 'purge', kept: topic.data.kept})}>${t`Purge …`}</button>`}
+			<button data-writes class="danger" onClick=${() => ask({what: 'delete'})}>${t`Delete …`}</button></span>`}</div>
 		<${Answer} of=${topic}>${(d) => html`<p class="soft">${d.description && d.description + ' · '}${t`Changed`} <${When} at=${d.updated} /> ${t`by`} ${d.actor}.${' '}
 			${d.kept && many(d.kept.messages, '1 message is retained for replay.', '{} messages are retained for replay.')}</p>`}<//>
 		${topic.data?.exchange && html`<${Exchange} exchange=${topic.data.exchange} alternate=${topic.data.alternate} />`}
@@ -47,6 +49,9 @@ function Question({name, asked, close}) {
 				<input class="mono" value=${key} placeholder="order.*" onInput=${(e) => type(e.target.value)} /><//><//>`;
 		case 'unbind': return html`<${Confirm} title=${t`Unbind ${asked.binding.destination ?? asked.binding.queue}?`} verb=${t`Unbind`} close=${close} action=${() => unbind(asked.binding)}>
 			<p>${t`The queue keeps its messages, but receives no new ones through this binding.`}</p><//>`;
+		case 'purge': return html`<${Confirm} danger title=${t`Purge event log ${name}?`} verb=${t`Purge`} word=${name} close=${close}
+			action=${() => call('POST', `/v1/mq/topics/${segmentOf(name)}/purge`, {})}>
+			<p>${asked.kept && many(asked.kept.messages, '1 message will be deleted.', '{} messages will be deleted.')}</p><//>`;
 		case 'delete': return html`<${Confirm} danger title=${t`Delete topic ${name}?`} verb=${t`Delete`} word=${name} close=${close}
 			action=${() => call('DELETE', '/v1/mq/topics/' + segmentOf(name)).then((done) => { go(inHost('/portal/messages/topics')); return done; })}>
 			<p>${t`This also deletes its bindings. Publishing to it will fail.`}</p><//>`;

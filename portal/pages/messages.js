@@ -77,13 +77,18 @@ function Queues({url}) {
 
 const levelNames = () => ({at_least_once: t`at least once`, at_most_once: t`at most once`, exactly_once: t`exactly once`});
 
+// The stream of an event log may not respond.
+const isUnmeasured = (topic) => topic.kind === 'log' && !topic.kept;
+
 function Topics({url}) {
 	const columns = [
 		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a> <${Managed} list="topics" item=${topic} />`},
 		{name: 'level', head: t`Delivery guarantee`, value: (topic) => topic.kind === 'log' ? t`event log` : levelNames()[topic.level]},
 		{name: 'exchange', head: t`Exchange type`, value: (topic) => topic.exchange?.type ?? ''},
 		{name: 'kept', head: t`Retained messages`, value: (topic) => topic.kept?.messages ?? 0, num: true,
-			cell: (topic) => topic.kind === 'log' ? '–' : num(topic.kept?.messages)},
+			cell: (topic) => isUnmeasured(topic) ? '–' : num(topic.kept?.messages)},
+		{name: 'size', head: t`Size`, value: (topic) => topic.kept?.bytes ?? 0, num: true,
+			cell: (topic) => isUnmeasured(topic) ? '–' : bytes(topic.kept?.bytes ?? 0)},
 		{name: 'description', head: t`Description`, value: (topic) => topic.description ?? ''},
 	];
 	return html`<${List} url=${url} path=${inHost('/v1/mq/topics')} field="topics" of="messages" every=${5000} columns=${columns} idOf=${(topic) => topic.name}

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/configs"
 	"nekoq/server"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
@@ -125,4 +127,28 @@ func TestPrefixAtItsQuota(t *testing.T) {
 	if a, err := c.AlarmList(ctx); err != nil || len(a.Alarms) != 0 {
 		t.Errorf("a prefix raises no alarm: %v %v", a, err)
 	}
+}
+
+// The limit of the state file rejects writes as a full disk does, and needs no mount.
+func TestFullDiskRaisesNoSpace(t *testing.T) {
+	t.Parallel()
+	n := node(t, func(c *configs.Config) { c.State.MaxFileBytes = 16 << 20 })
+	c, ctx := client(t, n), wait.Context(t)
+	alarms, err := c.AlarmList(ctx)
+	require.NoError(t, err)
+	require.Empty(t, alarms.Alarms)
+
+	value, puts := strings.Repeat("v", 200<<10), 0
+	wait.For(t, "puts fail, and the alarm is raised", func() bool {
+		for err = nil; err == nil; puts++ {
+			_, err = c.Put(ctx, fmt.Sprint("k/", puts), value)
+		}
+		require.ErrorContains(t, err, "database space exceeded")
+		alarms, err = c.AlarmList(ctx)
+		require.NoError(t, err)
+		return len(alarms.Alarms) > 0
+	})
+	require.Len(t, alarms.Alarms, 1)
+	require.Equal(t, pb.AlarmType_NOSPACE, alarms.Alarms[0].Alarm)
+	require.Equal(t, alarms.Header.MemberId, alarms.Alarms[0].MemberID)
 }

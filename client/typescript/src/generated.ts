@@ -2079,6 +2079,26 @@ export interface Disk {
   reserve_bytes: number;
 }
 
+export interface DiskItem {
+  /** Size on this node, in bytes. A message that several queues share counts for each of them. */
+  bytes: number;
+  /** Kind of data. keys includes their history, and traces includes logs. free_pages is unused space in the state file, other is the rest of the data directory, and outside is the rest of the file system. */
+  kind: "queue" | "topic" | "event_log" | "stream" | "keys" | "traces" | "packages" | "raft_log" | "free_pages" | "other" | "outside";
+  /** Name of the queue, topic, event log or stream. Omitted for the sum of those that are not listed. */
+  name?: string;
+}
+
+export interface DiskUsage {
+  /** Free space on the file system, in bytes. */
+  free_bytes: number;
+  /** What uses the disk, largest first. */
+  items: DiskItem[];
+  /** ID of the node. */
+  node: string;
+  /** Size of the file system, in bytes. */
+  total_bytes: number;
+}
+
 export interface DispatchRequest {
   /** Select all hosts. */
   all?: boolean;
@@ -7797,7 +7817,7 @@ export interface Topic {
   keep_bytes?: number;
   /** Maximum number of messages retained for replay. Default 0 (no limit). */
   keep_messages?: number;
-  /** Messages retained for replay. */
+  /** Messages retained for replay. For an event log, they may be a few seconds old, and are omitted if its stream does not respond. */
   kept?: Kept;
   /** Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue. */
   kind?: "queue" | "log";
@@ -10703,6 +10723,14 @@ export interface MqJetstreamSyncInput {
 
 export type MqJetstreamSyncOutput = SyncedStreams;
 
+/** Purge an event log. */
+export interface MqLogPurgeInput {
+  /** Name of a topic of kind log. */
+  topic: string;
+}
+
+export type MqLogPurgeOutput = Moved;
+
 /** Read an event log. */
 export interface MqLogReadInput {
   /** Name of a topic of kind log. */
@@ -12949,6 +12977,14 @@ export interface SystemCompareHashesInput {
 
 export type SystemCompareHashesOutput = HashReport;
 
+/** List what uses the disk of a node's data directory. */
+export interface SystemDiskInput {
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+}
+
+export type SystemDiskOutput = DiskUsage;
+
 /** Export a manifest. */
 export interface SystemExportInput {
   /** Lists to export, such as queues. Default: all. */
@@ -13984,6 +14020,7 @@ export interface Operations {
   "mq-import-messages": { request: MqImportMessagesInput; response: MqImportMessagesOutput };
   "mq-jetstream-get": { request: MqJetstreamGetInput; response: MqJetstreamGetOutput };
   "mq-jetstream-sync": { request: MqJetstreamSyncInput; response: MqJetstreamSyncOutput };
+  "mq-log-purge": { request: MqLogPurgeInput; response: MqLogPurgeOutput };
   "mq-log-read": { request: MqLogReadInput; response: MqLogReadOutput };
   "mq-mqtt-disconnect": { request: MqMqttDisconnectInput; response: MqMqttDisconnectOutput };
   "mq-mqtt-get": { request: MqMqttGetInput; response: MqMqttGetOutput };
@@ -14131,6 +14168,7 @@ export interface Operations {
   "system-clients-refuse": { request: SystemClientsRefuseInput; response: SystemClientsRefuseOutput };
   "system-cluster": { request: SystemClusterInput; response: SystemClusterOutput };
   "system-compare-hashes": { request: SystemCompareHashesInput; response: SystemCompareHashesOutput };
+  "system-disk": { request: SystemDiskInput; response: SystemDiskOutput };
   "system-export": { request: SystemExportInput; response: SystemExportOutput };
   "system-finalize": { request: SystemFinalizeInput; response: SystemFinalizeOutput };
   "system-handover": { request: SystemHandoverInput; response: SystemHandoverOutput };
@@ -14365,6 +14403,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-import-messages": { method: "POST", path: "/v1/mq/import/messages", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-jetstream-get": { method: "GET", path: "/v1/mq/jetstream", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "mq-jetstream-sync": { method: "POST", path: "/v1/mq/jetstream/sync", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-log-purge": { method: "POST", path: "/v1/mq/topics/{topic}/purge", pathParams: ["topic"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "mq-log-read": { method: "GET", path: "/v1/mq/topics/{topic}/log", pathParams: ["topic"], queryParams: ["from", "since", "key", "max", "wait"], body: null, idempotencyKey: false, streams: false },
   "mq-mqtt-disconnect": { method: "POST", path: "/v1/mq/mqtt/disconnect", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-mqtt-get": { method: "GET", path: "/v1/mq/mqtt", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -14512,6 +14551,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-clients-refuse": { method: "POST", path: "/v1/system/clients/refuse", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-cluster": { method: "GET", path: "/v1/system/cluster", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-compare-hashes": { method: "POST", path: "/v1/system/cluster/hashes", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "system-disk": { method: "GET", path: "/v1/system/disk", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-export": { method: "GET", path: "/v1/export", pathParams: [], queryParams: ["lists"], body: null, idempotencyKey: false, streams: false },
   "system-finalize": { method: "POST", path: "/v1/system/cluster/finalize", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "system-handover": { method: "POST", path: "/v1/system/cluster/handover", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -14770,6 +14810,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-import-messages": { "fence": "Fence", "messages": "AMQPMessage", "queue": "" },
   "mq-jetstream-get": {  },
   "mq-jetstream-sync": { "node": "" },
+  "mq-log-purge": { "topic": "" },
   "mq-log-read": { "topic": "", "from": "", "since": "", "key": "", "max": "", "wait": "" },
   "mq-mqtt-disconnect": { "client_id": "" },
   "mq-mqtt-get": {  },
@@ -14981,6 +15022,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-clients-refuse": { "address": "", "for": "", "name": "", "node": "" },
   "system-cluster": {  },
   "system-compare-hashes": { "content": "" },
+  "system-disk": { "node": "" },
   "system-export": { "lists": "" },
   "system-finalize": {  },
   "system-handover": { "force": "", "node": "", "undo": "" },

@@ -2002,6 +2002,24 @@ class Disk(TypedDict):
     reserve_bytes: int
 
 
+DiskItem = TypedDict("DiskItem", {  # noqa: RUF100, UP013
+    "bytes": "int",
+    "kind": "Literal['queue', 'topic', 'event_log', 'stream', 'keys', 'traces', 'packages', 'raft_log', 'free_pages', 'other', 'outside']",
+    "name": "NotRequired[str]",
+})
+
+
+class DiskUsage(TypedDict):
+    free_bytes: int
+    """Free space on the file system, in bytes."""
+    items: list[DiskItem]
+    """What uses the disk, largest first."""
+    node: str
+    """ID of the node."""
+    total_bytes: int
+    """Size of the file system, in bytes."""
+
+
 class DispatchRequest(TypedDict):
     all: NotRequired[bool]
     """Select all hosts."""
@@ -7579,7 +7597,7 @@ class Topic(TypedDict):
     keep_messages: NotRequired[int]
     """Maximum number of messages retained for replay. Default 0 (no limit)."""
     kept: NotRequired[Kept]
-    """Messages retained for replay."""
+    """Messages retained for replay. For an event log, they may be a few seconds old, and are omitted if its stream does not respond."""
     kind: NotRequired[Literal["queue", "log"]]
     """Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."""
     level: NotRequired[Literal["at_least_once", "at_most_once", "exactly_once"]]
@@ -10570,6 +10588,15 @@ class MqJetstreamSyncInput(TypedDict):
 MqJetstreamSyncOutput: TypeAlias = SyncedStreams
 
 
+class MqLogPurgeInput(TypedDict):
+    """Purge an event log."""
+    topic: str
+    """Name of a topic of kind log."""
+
+
+MqLogPurgeOutput: TypeAlias = Moved
+
+
 MqLogReadInput = TypedDict("MqLogReadInput", {  # noqa: RUF100, UP013
     "topic": "str",
     "from": "NotRequired[int]",
@@ -12939,6 +12966,15 @@ class SystemCompareHashesInput(TypedDict):
 SystemCompareHashesOutput: TypeAlias = HashReport
 
 
+class SystemDiskInput(TypedDict):
+    """List what uses the disk of a node's data directory."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+
+
+SystemDiskOutput: TypeAlias = DiskUsage
+
+
 class SystemExportInput(TypedDict):
     """Export a manifest."""
     lists: NotRequired[list[str]]
@@ -14007,6 +14043,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-import-messages": OperationInfo("POST", "/v1/mq/import/messages", (), (), "json", True, False),
     "mq-jetstream-get": OperationInfo("GET", "/v1/mq/jetstream", (), (), None, False, False),
     "mq-jetstream-sync": OperationInfo("POST", "/v1/mq/jetstream/sync", (), (), "json", True, False),
+    "mq-log-purge": OperationInfo("POST", "/v1/mq/topics/{topic}/purge", ("topic",), (), None, True, False),
     "mq-log-read": OperationInfo("GET", "/v1/mq/topics/{topic}/log", ("topic",), ("from", "since", "key", "max", "wait"), None, False, False),
     "mq-mqtt-disconnect": OperationInfo("POST", "/v1/mq/mqtt/disconnect", (), (), "json", True, False),
     "mq-mqtt-get": OperationInfo("GET", "/v1/mq/mqtt", (), (), None, False, False),
@@ -14154,6 +14191,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-clients-refuse": OperationInfo("POST", "/v1/system/clients/refuse", (), (), "json", True, False),
     "system-cluster": OperationInfo("GET", "/v1/system/cluster", (), (), None, False, False),
     "system-compare-hashes": OperationInfo("POST", "/v1/system/cluster/hashes", (), (), "json", True, False),
+    "system-disk": OperationInfo("GET", "/v1/system/disk", (), ("node",), None, False, False),
     "system-export": OperationInfo("GET", "/v1/export", (), ("lists",), None, False, False),
     "system-finalize": OperationInfo("POST", "/v1/system/cluster/finalize", (), (), None, True, False),
     "system-handover": OperationInfo("POST", "/v1/system/cluster/handover", (), (), "json", True, False),

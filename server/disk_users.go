@@ -22,7 +22,7 @@ func (n *node) diskUsers(ctx context.Context) (users []console.DiskUser) {
 		users = append(users, service.DiskUsers(ctx)...)
 	}
 	if nats := instance[*broker.Door](n); nats != nil {
-		users = append(users, nats.DiskUsers(ctx)...)
+		users = append(users, nats.DiskUsers()...)
 	}
 
 	add := func(kind string, bytes int64) { users = append(users, console.DiskUser{Kind: kind, Bytes: bytes}) }

@@ -27,7 +27,7 @@ var withoutScenario = map[string]string{
 		hosts: uplink_detach command_cancel invite_create invite_delete host_update host_maintenance host_remove
 		migration: begin update delete
 		mq: call ask reply topic_delete queue_delete queue_pause queue_resume group_set group_delete unbind take next settle purge seek redrive retry reject
-		mq: dead_delete cancel cancel_enqueued finish webhook_delete jetstream_sync
+		mq: dead_delete cancel cancel_enqueued finish webhook_delete jetstream_sync log_purge
 		mq: mqtt_disconnect mqtt_session_delete mqtt_subscription_delete mqtt_retained_delete mqtt_import_skip
 		naming: heartbeat deregister client_deregister report service_delete edit unedit
 		numgen: ids create update delete acquire_worker extend_worker release_worker lease_segment return_segment lease_terms

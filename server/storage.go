@@ -132,7 +132,7 @@ func (s *storage) droppedRule() console.Rule {
 		return []console.Notice{{
 			Code: code, Severity: console.Warn, Subject: s.cfg.Node.ID, Link: console.Link("cluster", s.cfg.Node.ID+"/disk"),
 			Text:   "Node " + s.cfg.Node.ID + " is deleting old data early to keep the disk reserve free: " + strings.Join(names, ", "),
-			Remedy: "See what uses the disk with nekoq cluster disk, and free space. Or enlarge the disk, or lower traces.max_disk_bytes",
+			Remedy: "Free the space of what uses the most, enlarge the disk, or lower traces.max_disk_bytes",
 		}}
 	}}
 }

@@ -10,11 +10,18 @@ import (
 
 func TestFullAccountRejectsPublishesButNotUpdates(t *testing.T) {
 	t.Parallel()
-	// Only a standalone server compares an account's limit with its own.
-	srv := start(t, newServer(t, server.Options{StoreDir: t.TempDir(), JetStreamMaxStore: 4 * fullAccountBytes}))
+	// Unlike a server in a cluster, a standalone one compares an account's limit with its own.
+	srv, err := server.NewServer(&server.Options{
+		Host: "127.0.0.1", Port: -1, NoSigs: true,
+		JetStream: true, StoreDir: t.TempDir(), JetStreamMaxStore: 4 * fullAccountBytes, JetStreamMaxMemory: 1 << 20,
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { stop(srv) })
+	start(t, srv)
+
 	js := jetStreamOf(t, srv)
 	config := jetstream.StreamConfig{Name: "events", MaxBytes: 1 << 20}
-	_, err := js.CreateStream(t.Context(), config)
+	_, err = js.CreateStream(t.Context(), config)
 	require.NoError(t, err)
 	_, err = js.Publish(t.Context(), "events", nil)
 	require.NoError(t, err)

@@ -135,7 +135,7 @@ func (s *supervisor) rules() []console.Rule {
 		ruleFor(&s.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad, Link: console.Link("cluster", node+"/disk"),
 			Text:   "Event logs and JetStream streams reject new messages on node " + node + ", to keep the disk reserve free",
-			Remedy: "Free the space of what uses the most, which nekoq cluster disk lists for each node, or enlarge the disks",
+			Remedy: "Free the space of what uses the most on the nodes whose disks are full, or enlarge these disks",
 		}),
 		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,

@@ -13,8 +13,8 @@ import (
 )
 
 // DiskUsers returns the event logs and streams of which this node has a copy in files.
-func (d *Door) DiskUsers(ctx context.Context) (users []console.DiskUser) {
-	for name, size := range d.supervisor.monitor.Sizes(ctx) {
+func (d *Door) DiskUsers() (users []console.DiskUser) {
+	for name, size := range d.supervisor.monitor.Sizes() {
 		user := console.DiskUser{
 			Kind: peerapi.DiskStream, Name: name, Bytes: size.LocalBytes,
 			Action: auth.Admin, Resource: grant.ResourceOf("nats", ""), // as for JetStream's own list
@@ -37,7 +37,7 @@ func (d *Door) StreamContents(ctx context.Context) map[string]*api.Kept {
 	contents := map[string]*api.Kept{}
 	external := d.logs.ExternalClient()
 	if external == nil {
-		for name, size := range d.supervisor.monitor.Sizes(ctx) {
+		for name, size := range d.supervisor.monitor.Sizes() {
 			contents[name] = keptOf(size.State.Msgs, size.State.Bytes, size.State.FirstSeq, size.State.LastSeq)
 		}
 		return contents

@@ -121,7 +121,7 @@ func (l *storeLimits) next(used int64, available func(disk.Class) int64, lacksPu
 func (s *supervisor) watchForPurges() {
 	for sleep.UntilTick(s.ctx, s.deps.Clock, time.Second) {
 		isFull := s.space.rejecting.Load()
-		s.space.lacksPurge.Store(isFull && s.monitor.BytesBehind(s.ctx) < -custody.MinFreeBytes)
+		s.space.lacksPurge.Store(isFull && s.monitor.BytesBehind() < -custody.MinFreeBytes)
 	}
 }
 

@@ -22,13 +22,13 @@ func TestPurgeOfAnEventLog(t *testing.T) {
 
 	s.mq("", "topics", "create", "clicks", "--kind", "log")
 	s.mq("", "pub", "clicks", strings.Repeat("x", 100<<10))
-	awaitWords("clicks at_least_once log 1 100 KiB", "mq", "topics")
+	awaitWords("clicks at_least_once log - 1 100 KiB", "mq", "topics")
 	awaitWords("100 KiB event log clicks", "cluster", "disk")
 
 	require.Equal(t, exit.NotFound, s.run("", "mq", "purge", "clicks", "--group", "typo").code)
 	require.Equal(t, "1 message deleted\n", s.mq("", "purge", "clicks"))
-	awaitWords("clicks at_least_once log 0 0 bytes", "mq", "topics")
-	awaitWords("purge topic clicks", "audit")
+	awaitWords("clicks at_least_once log - 0 0 bytes", "mq", "topics")
+	awaitWords("purged topic clicks", "audit")
 
 	// A queue of the same name comes first.
 	s.mq("", "pub", "clicks", "x")

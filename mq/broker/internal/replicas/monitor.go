@@ -47,16 +47,14 @@ type Monitor struct {
 	recent     map[string]uint64
 	recentTime time.Time
 	consumers  consumerWatch
+
+	sizes       map[string]Size
+	sizesExpire time.Time
 }
 
 // interval returns how long a survey stays valid. It grows with the number of streams or consumers in it.
 func interval(items int) time.Duration {
 	return time.Second + time.Duration(items)*2*time.Millisecond
-}
-
-// isOutdated reports whether a new survey is due. The caller holds mu.
-func (m *Monitor) isOutdated() bool {
-	return m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams))
 }
 
 // Streams returns the health of all streams. Unless fresh is set, it may reuse a recent survey and
@@ -68,7 +66,7 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if fresh || m.isOutdated() {
+	if fresh || m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams)) {
 		if err := m.refresh(ctx, m.Server(), replica.Stale); err == errStuck {
 			return m.withoutSurvey(ctx)
 		} else if err != nil {

@@ -28,7 +28,7 @@ func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 
 	n := &api.Notice{
 		Code: codeDiskNearlyFull, Severity: api.Warn, Text: "The data disk of node " + s.NodeID + " has only " + bytesize.Format(free) + " left",
-		Remedy: "Free the space of what uses the most, or enlarge the disk", Link:   linkNode + s.NodeID + "/disk",
+		Remedy: "Free the space of what uses the most, or enlarge the disk", Link: linkNode + s.NodeID + "/disk",
 	}
 	if alarm.FileLimit {
 		n.Text = "The state file of node " + s.NodeID + " is near state.max_file_bytes"

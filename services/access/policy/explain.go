@@ -10,7 +10,7 @@ import (
 var fixedNames = map[string][]string{
 	"management": strings.Fields("management monitoring policymaker administrator"),
 	"auth":       strings.Fields("users/ groups/ roles/ tokens/ enabled signing_keys audit"),
-	"system": strings.Fields(`attention backup changes clients cluster hashes history leader log member/ metrics migration node pprof search
+	"system": strings.Fields(`attention backup changes clients cluster disk hashes history leader log member/ metrics migration node pprof search
 		security services session settings tasks transactions uplink version hosts/ mq/ numgen/ scheduling/ warehouse/`),
 }
 

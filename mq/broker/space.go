@@ -41,6 +41,7 @@ type streamSpace struct {
 	rejecting atomic.Bool
 	// lacksPurge says that the disk is full, and that the local replicas would shrink if they caught up.
 	lacksPurge atomic.Bool
+	account    accountLimit
 
 	mu   sync.Mutex
 	full map[string]time.Time // when each node last reported a full disk
@@ -158,14 +159,19 @@ func (s *supervisor) setFull(full bool) {
 	if full {
 		_ = current.SystemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
-	nodes := s.space.fullNodes()
-	full = full || (nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster))
+	full = full || s.isQuorumFull()
 	if wasFull := s.space.rejecting.Swap(full); !full && !wasFull {
 		return
 	}
 
 	// The limit is set each time, since the server forgets it when it is reloaded or restarted.
-	_ = natsserver.SetAccountFull(current.Server, full) // fails only while JetStream is disabled
+	s.space.account.set(current.Server, full)
+}
+
+// isQuorumFull reports whether so many disks are full that a stream could not replicate a message.
+func (s *supervisor) isQuorumFull() bool {
+	nodes := s.space.fullNodes()
+	return nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster)
 }
 
 // roomForLog returns how many bytes one event log may reserve, if the other reservations grow by othersGrowth.

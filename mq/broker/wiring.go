@@ -111,6 +111,7 @@ func (p *parts) newListener(ctx context.Context, throttled prometheus.Counter) *
 		Certificates:    p.deps.TLS,
 		Inboxes:         p.inboxes,
 		Holds:           p.holds,
+		AdmitUpdate:     func() { p.supervisor.admitUpdate() },
 		Throttled:       throttled,
 		Log:             p.deps.Logger,
 		IsStopped:       p.isStopped,
@@ -160,6 +161,7 @@ func (p *parts) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 		inbox.StreamsSubject:         func(m *nats.Msg) { p.serveStreamInboxes(srv, m) },
 		bridge.PauseSubject:          func(m *nats.Msg) { p.listener.PausePublishers(string(m.Data), bridge.PauseTime) },
 		fullSubject:                  func(m *nats.Msg) { p.supervisor.space.recordFull(string(m.Data)) },
+		liftSubject:                  func(m *nats.Msg) { p.supervisor.space.account.serveLift(srv, m) },
 		replicas.HoldSubject:         p.holds.Serve,
 		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
 		replicas.ConsumersSubject:    func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },
@@ -201,16 +203,17 @@ func (p *parts) newSupervisor(ctx context.Context) *supervisor {
 
 func (p *parts) newEventLogs(ctx context.Context) *eventlog.Logs {
 	return eventlog.New(ctx, eventlog.Deps{
-		NodeID:     p.deps.NodeID,
-		MaxPayload: p.deps.MaxPayload,
-		MaxPending: maxPending(p.deps.MaxPayload),
-		Replicas:   func() int { return replicasFor(p.deps.Cluster) },
-		Running:    p.running,
-		Service:    p.deps.Service,
-		Encoder:    p.encoder,
-		Holds:      p.holds,
-		Clock:      p.clusterTime,
-		Log:        p.deps.Logger,
+		NodeID:      p.deps.NodeID,
+		MaxPayload:  p.deps.MaxPayload,
+		MaxPending:  maxPending(p.deps.MaxPayload),
+		Replicas:    func() int { return replicasFor(p.deps.Cluster) },
+		Running:     p.running,
+		Service:     p.deps.Service,
+		Encoder:     p.encoder,
+		Holds:       p.holds,
+		AdmitUpdate: func() { p.supervisor.admitUpdate() },
+		Clock:       p.clusterTime,
+		Log:         p.deps.Logger,
 	})
 }
 

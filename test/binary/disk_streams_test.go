@@ -178,21 +178,24 @@ func TestStreamsAreFreedOnFullDisks(t *testing.T) {
 		s.awaitSize(r.name, streamBytes, 2*streamBytes, s.Nodes...)
 	}
 
+	checkRejected := func(context.Context) error {
+		status, body := harness.Call(t, s.Nodes[0], "POST", "/v1/mq/topics/spare/messages", `{"messages":[{"text":"x"}]}`)
+		if status != http.StatusInsufficientStorage {
+			return fmt.Errorf("%d %s", status, body)
+		}
+		return nil
+	}
+
 	var fillers []func()
 	for _, r := range remedies {
 		for _, n := range s.Nodes {
 			fillers = append(fillers, fillDisk(t, n.Dir, streamReserve*3/8))
 		}
 		s.awaitEtcdHealth("ALARM NOSPACE")
-		s.Eventually("publishes are rejected", func(context.Context) error {
-			status, body := harness.Call(t, s.Nodes[0], "POST", "/v1/mq/topics/spare/messages", `{"messages":[{"text":"x"}]}`)
-			if status != http.StatusInsufficientStorage {
-				return fmt.Errorf("%d %s", status, body)
-			}
-			return nil
-		})
+		s.Eventually("publishes are rejected", checkRejected)
 
 		r.free(r.name)
+		require.NoError(t, checkRejected(t.Context()), "a publish has passed together with %s", r.name)
 		s.awaitSize(r.name, 0, streamBytes/4, s.Nodes...)
 	}
 

@@ -46,6 +46,8 @@ type Deps struct {
 	MaxPayload int64
 	MaxPending int64      // the bytes that the embedded server buffers for a connection
 	Replicas   func() int // of a new stream
+	// AdmitUpdate is called before the update of an embedded stream, which a full disk must not reject.
+	AdmitUpdate func()
 
 	Running embedded.Locator
 	Service *mq.Service
@@ -88,9 +90,9 @@ func (l *Logs) Set(ctx context.Context, topic *api.Topic) error {
 	if config.FirstSeq, err = l.firstPosition(ctx); err != nil {
 		return err
 	}
-	err = setStream(ctx, js, config)
+	err = l.setStream(ctx, js, config)
 	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) { // another node has just created it
-		err = setStream(ctx, js, config)
+		err = l.setStream(ctx, js, config)
 	}
 
 	// JetStream reports an invalid configuration and a lack of storage with the status 500.
@@ -130,7 +132,7 @@ func definedConfig(topic *api.Topic) jetstream.StreamConfig {
 // setStream creates or updates a stream. An existing one keeps its replica count, which only the supervisor
 // changes safely, and its other metadata. It also keeps its first sequence, since the server would purge the
 // messages before a higher one.
-func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+func (l *Logs) setStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
 	stream, err := js.Stream(ctx, config.Name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return createStream(ctx, js, config)
@@ -145,6 +147,9 @@ func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.Str
 	config.Metadata = metadata
 	config.Replicas = existing.Replicas
 	config.FirstSeq = existing.FirstSeq
+	if l.external == nil {
+		l.deps.AdmitUpdate()
+	}
 	_, err = js.CreateOrUpdateStream(ctx, config)
 	return err
 }

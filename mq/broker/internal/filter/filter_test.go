@@ -50,6 +50,7 @@ func admitted(t *testing.T, input io.Reader, handoff Handoff) *Filter {
 		Running:         noServer{},
 		Inboxes:         inbox.NewRegistry(noServer{}, false /* inCluster */),
 		Holds:           &replicas.Holds{},
+		AdmitUpdate:     func() {},
 		IsStopped:       func() bool { return false },
 		CatchUp:         func() {},
 		NewHandoff:      func(*embedded.LocalClient, bool) Handoff { return handoff },

@@ -65,6 +65,8 @@ type Deps struct {
 
 	// EnterHost counts a user's connection in the default virtual host, until leave is called.
 	EnterHost func(user string) (leave func(), err error)
+	// AdmitUpdate is called before a client's update of a stream, which a full disk must not reject.
+	AdmitUpdate func()
 	// IsStopped reports whether clients must get no response, as after a handover.
 	IsStopped func() bool
 	// CatchUp returns when the grants of all filters reflect the present policy.

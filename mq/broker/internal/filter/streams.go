@@ -17,6 +17,8 @@ var updatePrefix = []byte(server.JSApiPrefix + ".STREAM.UPDATE.")
 
 // beforeUpdate blocks a client's update of a stream until it is safe. The server then checks and handles it as usual.
 func (l *Listener) beforeUpdate(subject, body []byte) {
+	defer l.deps.AdmitUpdate() // last, since its effect is brief
+
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}

@@ -105,6 +105,22 @@ func (h *Holds) HoldAll(ctx context.Context) (release func()) {
 	return func() { h.apply(hold{ID: id}) }
 }
 
+// HoldStreams holds the publishes to all streams with file storage, on all nodes, for a time of up to maxHold.
+func (h *Holds) HoldStreams(srv *Server, duration time.Duration) {
+	msg := hold{ID: rand.Text()}
+	for _, copies := range takeSurvey(srv).copies {
+		if config := copies[0].Config; config.Storage == server.FileStorage {
+			msg.Subjects = append(msg.Subjects, config.Subjects...)
+		}
+	}
+
+	_ = announce(srv, msg) // a node that misses it goes on publishing, as does a stream's source
+	time.AfterFunc(duration, func() {
+		h.apply(hold{ID: msg.ID})
+		_ = announce(srv, hold{ID: msg.ID}) // a node that misses it waits for maxHold
+	})
+}
+
 // beforeRaise prepares an update that gives a stream count replicas. If it has only one, beforeRaise holds
 // its publishes and waits for those under way. Send the update then, and call release. Unless the update is
 // known to have failed, that waits until the stream writes through its log, and has a snapshot of all before.

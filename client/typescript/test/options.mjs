@@ -10,7 +10,7 @@ const handler = () => undefined;
 /** The arguments before the options, for each method. Null means that it has no options. */
 const METHODS = {
   client: { lock: ["a"], election: ["a"], transact: [[]], call: ["system-node", {}], runForever: null, stop: null, close: null },
-  ids: { create: ["a", "sequence"], next: ["a"], batch: ["a", 1], invoiceNumber: ["a"] },
+  ids: { create: ["a", "sequence"], next: ["a"], batch: ["a", 1], invoiceNumber: ["a"], set: ["a", 1] },
   kv: { get: ["a"], put: ["a", "v"], compareAndSet: ["a", 0, "v"], delete: ["a"], list: ["a"], txn: [], watch: ["a"] },
   config: { set: ["a", "k", "v"], draft: ["a", "k", "v"], drafts: ["a"], publish: ["a", "k"], get: ["a"], listen: ["a", handler] },
   mq: {

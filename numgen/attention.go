@@ -127,10 +127,14 @@ func (s *Service) checkWaits(ctx context.Context) (notices []console.Notice) {
 	}
 
 	for _, w := range waits {
+		remedy := "Look up the highest number in use, and set the generator's next number above it"
+		if w.IsSegment {
+			remedy += ". Before that, " + table.StopLocalClients
+		}
 		notices = append(notices, console.Notice{
 			Code: "ids_waiting", Severity: console.Bad, Subject: w.Name,
 			Text:   "ID generator " + w.Name + " " + w.Reason(),
-			Remedy: "Look up the highest number in use, and set the generator's next number above it",
+			Remedy: remedy,
 			Link:   console.Link("ids", "generators/"+w.Name),
 			Source: auth.Resource{Service: "numgen", Kind: "generator", Name: w.Name},
 		})

@@ -211,6 +211,13 @@ func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error 
 		return err
 	}
 
+	// The choice is about restores, so the newest one applies to any restored moment.
+	choice := successor.Options.AfterRestore
+	if choice != "" && choice != g.Options.AfterRestore && tx.AtLeastVersion(clusterversion.SetCounters) {
+		g.Options.AfterRestore = choice
+		tx.Put(Generators, []byte(g.Name), record.Encode(&g))
+	}
+
 	if g.Options.Reset != successor.Options.Reset { // their periods cannot be compared
 		c.next = max(c.next, newest.next)
 		c.put(tx, g.Element)

@@ -42,6 +42,9 @@ func resumeCounters(tx *state.Tx, r *state.Restoration) error {
 		if resumed.Waits {
 			waiting = append(waiting, g.Name)
 		}
+		if resumed.Waits && g.underlyingKind() == idgen.Segment {
+			r.Warnf("before you set the ID generator %q, %s", g.Name, StopLocalClients)
+		}
 	}
 	if len(waiting) > 0 {
 		r.Warnf("these ID generators issue nothing until you look up the highest number in use, "+
@@ -82,7 +85,8 @@ func resumeCounter(tx *state.Tx, r *state.Restoration, g *Generator) (out state.
 	out = state.ResumedCounter{Generator: g.Name, Last: c.last(), Known: known.UTC(), Waits: g.Options.AfterRestore == AfterRestoreWait}
 	if out.Waits {
 		skipped.past = resume.Counter{}
-		tx.Put(Meta, waitKey(g.Element), record.Encode(&Wait{Name: g.Name, Period: c.period, Last: out.Last, Known: out.Known}))
+		wait := Wait{Name: g.Name, Period: c.period, Last: out.Last, Known: out.Known, IsSegment: g.underlyingKind() == idgen.Segment}
+		tx.Put(Meta, waitKey(g.Element), record.Encode(&wait))
 	} else {
 		past.Reached = c.passed()
 		out.Next = jumpTarget(r, g, c, past)

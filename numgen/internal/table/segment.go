@@ -246,6 +246,13 @@ func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
 		low = b.Hi
 	}
 
+	// A node can return a block from before a Set together with a newer one.
+	skipped, err := readSkipped(tx, p.Element)
+	if err != nil {
+		return nil, err
+	}
+	p.Blocks = slices.DeleteFunc(p.Blocks, func(b Block) bool { return b.Lo < skipped.floor })
+
 	// All checks have passed; write the changes.
 	for _, b := range p.Blocks {
 		tx.Put(FreeBlocks, freeKey(p.Element, b.Lo), binary.BigEndian.AppendUint64(nil, b.Hi))

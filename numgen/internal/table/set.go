@@ -72,11 +72,14 @@ func applySet(tx *state.Tx, p Set) ([]byte, error) {
 	}
 	skipped.move(&c, p.Next)
 	skipped.exactFrom = cmp.Or(skipped.exactFrom, c.period)
+	if g.underlyingKind() == idgen.Segment {
+		skipped.floor = p.Next
+	}
 	tx.Put(Meta, skippedKey(p.Element), record.Encode(&skipped))
 	c.put(tx, p.Element)
 	tx.Delete(Meta, waitKey(p.Element))
 
-	// Blocks that were returned, or are returned later, would be leased again before the new number.
+	// Returned blocks would be leased again before the new number. The floor keeps out those that are returned later.
 	statetable.DeleteRange(tx, FreeBlocks, elementKey(p.Element), elementKey(p.Element+1))
 	statetable.DeleteRange(tx, SegmentHolders, elementKey(p.Element), elementKey(p.Element+1))
 

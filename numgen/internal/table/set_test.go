@@ -164,6 +164,32 @@ func TestSegmentOnlyGoesForward(t *testing.T) {
 	require.EqualValues(t, 5000, block.Lo)
 }
 
+func TestBlockFromBeforeASetIsNotLeasedAgain(t *testing.T) {
+	b := openBooks(t, "segment", Options{})
+	old, err := b.lease("node")
+	require.NoError(t, err)
+	require.NoError(t, b.set(5000, false))
+	prefetched, err := b.lease("node")
+	require.NoError(t, err)
+
+	b.Apply(KindReturnSegment, record.Encode(&ReturnSegment{Element: b.g.Element, Holder: "node", Nonce: 1, Blocks: []Block{old, prefetched}}))
+	for _, holder := range []string{"other", "node"} {
+		block, err := b.lease(holder)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, block.Lo, uint64(5000), holder)
+	}
+}
+
+func TestRestoreToAnEarlierMomentFollowsTheNewestChoice(t *testing.T) {
+	original := openBooks(t, "sequence", Options{})
+	original.Apply(KindUpdate, record.Encode(&Update{Name: "invoices", AfterRestore: AfterRestoreWait}))
+	original.take(2)
+
+	b := openBooks(t, "sequence", Options{})
+	resumed := b.restore(time.Hour, state.Restoration{Later: original.view()})[0]
+	require.True(t, resumed.Waits, "it continues at %d", resumed.Next)
+}
+
 func TestWaitingCounterContinuesWhereItIsSet(t *testing.T) {
 	b := openBooks(t, "format", yearlyWaiting)
 	b.take(5)
@@ -192,6 +218,7 @@ func TestSegmentWaits(t *testing.T) {
 	b.restore(time.Hour, state.Restoration{})
 	_, err := b.lease("a")
 	require.ErrorContains(t, err, "waits after a restore")
+	require.ErrorContains(t, err, "stop the Go clients")
 
 	require.NoError(t, b.set(1, false))
 	_, err = b.lease("a")

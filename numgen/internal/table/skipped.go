@@ -23,6 +23,9 @@ type skippedNumbers struct {
 	// exactFrom is the first period in which the user has said where the counter continues, by creating or setting it
 	// after the last restore. It is 0 if there is none.
 	exactFrom uint64
+
+	// floor is the number to which a segment was last set. Returned numbers below it are not leased again.
+	floor uint64
 }
 
 // Fields defines the binary encoding.
@@ -35,6 +38,7 @@ func (s *skippedNumbers) Fields(c *record.Codec) {
 	c.Uint(&s.past.Used)
 	c.Uint(&s.past.Limit)
 	record.Tagged(c, 52, clusterversion.SetCounters, &s.exactFrom, (*record.Codec).Uint)
+	record.Tagged(c, 53, clusterversion.SetCounters, &s.floor, (*record.Codec).Uint)
 }
 
 const skippedPrefix, skippedEnd = "skipped/", "skipped0"

@@ -26,6 +26,8 @@ type Wait struct {
 	Period uint64    // the reset period of the restore, as in counter
 	Last   uint64    // the last known number of that period; 0 if there is none
 	Known  time.Time // numbers that were issued after this time are unknown
+
+	IsSegment bool
 }
 
 // Fields defines the binary encoding.
@@ -34,6 +36,7 @@ func (w *Wait) Fields(c *record.Codec) {
 	c.Uint(&w.Period)
 	c.Uint(&w.Last)
 	c.Time(&w.Known)
+	c.Bool(&w.IsSegment)
 }
 
 const waitPrefix, waitEnd = "waiting/", "waiting0"
@@ -56,8 +59,16 @@ func (w *Wait) Reason() string {
 
 // Remedy says how the counter continues. It suggests no number, because only the users' records have the right one.
 func (w *Wait) Remedy() string {
-	return "look up the highest number in use, and continue above it with `nekoq id set " + w.Name + " --next N`"
+	remedy := "look up the highest number in use, and continue above it with `nekoq id set " + w.Name + " --next N`"
+	if w.IsSegment {
+		return StopLocalClients + "; then " + remedy
+	}
+	return remedy
 }
+
+// StopLocalClients must precede the Set of a waiting segment. A client that has issued 5 of its block would go on with 6,
+// and so would a counter that is set to 6.
+const StopLocalClients = "stop the Go clients that generate its IDs locally, because they have blocks that the backup lacks"
 
 // waitIn returns the Wait that stops a counter in a period.
 func waitIn(r state.Reader, element uint32, period uint64) (w Wait, waits bool, err error) {

@@ -12,9 +12,11 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// changedByRestore are the fields that a restore changes on purpose (docs/backup.md): revisions jump, and
-// runs that have not ended are lost.
-var changedByRestore = []string{"used_bytes", "jobs.state.running", "jobs.state.waiting", "runs.state", "runs.reason", "runs.not_before"}
+// changedByRestore are the fields that a restore changes on purpose (docs/backup.md): revisions and the positions
+// of event logs jump, and runs that have not ended are lost.
+var changedByRestore = []string{
+	"used_bytes", "topics.kept.last", "jobs.state.running", "jobs.state.waiting", "runs.state", "runs.reason", "runs.not_before",
+}
 
 // requireSameData requires a node to return everything that read.txt returned before.
 func (s *scripts) requireSameData(t *testing.T, n *process.Nekoq, before []response, ignore ...string) {

@@ -98,6 +98,9 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 			names = append(names, sub.Name())
 		}
 	}
+	if slices.Contains(names, "create") { // then "set" creates nothing
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "set" })
+	}
 	if len(names) == 0 {
 		names = findNested(c, word)
 	}

@@ -53,7 +53,7 @@ var needsNoNew = map[string][]string{
 	"the server chooses the ID": {
 		"auth.token_create", "auth.key_create", "auth.certificate_create", "hosts.invite_create", "scheduling.worker_register",
 	},
-	"it changes a value that always exists":           {"warehouse.limit_set", "system.maintenance", "hosts.host_maintenance"},
+	"it changes a value that always exists":           {"warehouse.limit_set", "system.maintenance", "hosts.host_maintenance", "numgen.set"},
 	"it never takes a claim from its holder":          {"warehouse.lock_acquire", "warehouse.election_acquire"},
 	"the name is the hash of the content":             {"packages.upload"},
 	"it resumes the one migration from a system":      {"migration.begin"},

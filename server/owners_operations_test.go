@@ -30,7 +30,7 @@ var withoutScenario = map[string]string{
 		mq: dead_delete cancel cancel_enqueued finish webhook_delete jetstream_sync log_purge
 		mq: mqtt_disconnect mqtt_session_delete mqtt_subscription_delete mqtt_retained_delete mqtt_import_skip
 		naming: heartbeat deregister client_deregister report service_delete edit unedit
-		numgen: ids create update delete acquire_worker extend_worker release_worker lease_segment return_segment lease_terms
+		numgen: ids create update set delete acquire_worker extend_worker release_worker lease_segment return_segment lease_terms
 		packages: upload delete
 		pipelines: delete try preview
 		scheduling: job_delete run_kill calendar_set calendar_delete limit_set limit_delete alarm_delete

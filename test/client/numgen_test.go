@@ -72,6 +72,7 @@ func TestNumgen(t *testing.T) {
 					t.Fatal(name, err)
 				}
 			}
+			made.Warning = "" // only the creation warns of options
 			if got, err := g.Get(ctx, name); err != nil || *got != *made {
 				t.Fatal(got, err)
 			}

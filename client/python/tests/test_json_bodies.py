@@ -156,3 +156,18 @@ def test_only_an_undecodable_body_is_a_dead_letter(client: nekoq.Client, name: s
     letters = eventually(dead_letters)
     assert [letter["text"] for letter in letters] == ["not JSON", '{"count":"1"}']
     assert "cannot decode the body: body.count is '1'; expected int" in str(letters[1])
+
+
+def test_json_without_a_type_fails_like_any_error(client: nekoq.Client, name: str) -> None:
+    deliveries = []
+
+    def handle(message: nekoq.Message) -> None:
+        deliveries.append(message.id)
+        message.json()
+
+    make_queue(client, name, back_off=["1ms"], max_deliveries=3)
+    client.mq.publish(name, "not JSON")
+    client.mq.consume(name, handle)
+
+    eventually(lambda: client.call("mq-dead-list", {"queue": name})["messages"])
+    assert len(deliveries) == 3

@@ -60,9 +60,6 @@ export class Reject extends Error {
   override readonly name = "Reject";
 }
 
-/** The errors of `Message.json`, with which another delivery would fail again. */
-const decodingErrors = new WeakSet<Error>();
-
 export class Message {
   readonly id: string;
   readonly body: Buffer;
@@ -104,17 +101,9 @@ export class Message {
     return this.body.toString();
   }
 
-  /**
-   * Parses the body. Integers beyond 2^53 become strings, and `T` is not checked at run time. A body that is not
-   * JSON throws a SyntaxError. Unless the handler catches it, the message becomes a dead letter.
-   */
+  /** Parses the body. Integers beyond 2^53 become strings, and `T` is not checked at run time. */
   json<T = unknown>(): T {
-    try {
-      return parseJSON(this.text) as T;
-    } catch (error) {
-      decodingErrors.add(error as Error);
-      throw error;
-    }
+    return parseJSON(this.text) as T;
   }
 
   /** Becomes true before another consumer may get the message. The handler should then return, and the message is delivered again. */
@@ -415,7 +404,6 @@ export class Consumer extends Background {
 
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
-      if (decodingErrors.has(error as Error)) return reject(`cannot decode the body: ${describe(error)}`);
       return requested ?? retry(describe(error));
     } finally {
       const elapsed = performance.now() - started;

@@ -39,15 +39,19 @@ it("rejects a body without a JSON form", async ({ client, name }) => {
   await assert.rejects(client.mq.publishMany(name, [{ key: "a" }]), /as \{ body \}/);
 });
 
-it("makes only an undecodable body a dead letter", async ({ client, name }) => {
-  await makeQueue(client, name);
-  await client.mq.publishMany(name, [{ body: { text: "not JSON" } }, "not JSON"]);
-  await client.mq.consume(name, (message) => JSON.parse(message.json().text));
+it("retries a body that is not JSON until it becomes a dead letter", async ({ client, name }) => {
+  await makeQueue(client, name, { back_off: ["1ms"], max_deliveries: 3 });
+  await client.mq.publish(name, "not JSON");
+
+  let deliveries = 0;
+  await client.mq.consume(name, (message) => {
+    deliveries++;
+    message.json();
+  });
 
   await eventually(async () => (await deadLetters(client, name)).length > 0);
-  const letters = await deadLetters(client, name);
-  assert.deepEqual(letters.map(({ text }) => text), ["not JSON"]);
-  assert.match(JSON.stringify(letters), /cannot decode the body: SyntaxError/);
+  assert.equal(deliveries, 3);
+  assert.match(JSON.stringify(await deadLetters(client, name)), /SyntaxError/);
 });
 
 for (const [kind, hang] of Object.entries({

@@ -103,12 +103,14 @@ class Message:
         """Parse the body. With `into`, check it against that type, and return an instance.
 
         The type can be a dataclass, TypedDict, NamedTuple, Pydantic model or built-in type, such as
-        `list[Order]`. Unknown fields are ignored. A body that does not fit raises a ValueError.
-        Unless the handler catches it, the message becomes a dead letter.
+        `list[Order]`. Unknown fields are ignored. A body that does not fit the type raises a
+        ValueError. Unless the handler catches it, the message becomes a dead letter at once.
         """
+        if into is None:
+            return json.loads(self.body)
+
         try:
-            parsed = json.loads(self.body)
-            return parsed if into is None else decode(parsed, into)
+            return decode(json.loads(self.body), into)
         except ValueError as error:
             self._decoding_error = error
             raise

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/client"
 	"nekoq/numgen"
 	"nekoq/numgen/api"
@@ -72,7 +74,10 @@ func TestNumgen(t *testing.T) {
 					t.Fatal(name, err)
 				}
 			}
-			made.Warning = "" // only the creation warns of options
+			if name == "format" { // only its creation asks for a choice
+				require.Contains(t, made.Warning, "--after-restore")
+				made.Warning = ""
+			}
 			if got, err := g.Get(ctx, name); err != nil || *got != *made {
 				t.Fatal(got, err)
 			}

@@ -136,7 +136,8 @@ func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	deps := amqp.Deps{
 		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
 		Clock: w.clock, Admit: w.admitListener,
-		Auth: w.auth, Owners: w.owners, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Auth: w.auth, Owners: w.owners,
+		Identify: w.access.Identify, ByPassword: w.access.IdentifyByPassword, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 		Logger: w.log, Metrics: w.metrics,
 	}
@@ -176,7 +177,7 @@ func (w mqWiring) mqttListener() listener {
 func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 	return instance[*mqtt.Service](w.node).Listen(mqtt.ListenerDeps{
 		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: w.admitListener,
-		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Identify: w.access.Identify, ByPassword: w.access.IdentifyByPassword, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 	})
 }
@@ -184,7 +185,7 @@ func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	deps := broker.Deps{
 		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth, Owners: w.owners,
-		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
+		Identify: w.access.Identify, ByPassword: w.access.IdentifyByPassword, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
 		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary, CheckServing: w.site.CheckServing,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,
 		Door: w.inbound.Door("nats"), Clock: w.clock, Logger: w.log, Metrics: w.metrics,

@@ -61,6 +61,8 @@ type Deps struct {
 	Owners owner.Checker
 	// Identify authenticates the value of an Authorization header.
 	Identify func(ctx context.Context, credentials, addr string) (auth.Principal, error)
+	// ByPassword authenticates a user name with its password, or with an API token in place of that.
+	ByPassword func(ctx context.Context, user, password, addr string) (auth.Principal, error)
 	// ByCertificate authenticates the user that a client certificate names. Without one, the result has no name.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
 

@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"cmp"
-	"encoding/base64"
 	"strings"
 
 	"nekoq/mq/amqp/internal/frame"
@@ -72,11 +71,11 @@ func parseCredentials(mechanism, response string) (user, secret string, err erro
 
 // identify verifies a password or an API token. Without a user name, the secret is a token of any kind.
 func (c *connection) identify(secret string) (auth.Principal, error) {
-	credentials := "Bearer " + secret
-	if c.login != "" {
-		credentials = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.login+":"+secret))
+	deps, addr := &c.listener.deps, c.caller.Load().Addr
+	if c.login == "" {
+		return deps.Identify(c.reading, "Bearer "+secret, addr)
 	}
-	return c.listener.deps.Identify(c.reading, credentials, c.caller.Load().Addr)
+	return deps.ByPassword(c.reading, c.login, secret, addr)
 }
 
 func (c *connection) identifyByCertificate() (auth.Principal, error) {

@@ -64,6 +64,22 @@ func TestLogin(t *testing.T) {
 	})
 }
 
+func TestNameWithColons(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		for name, password := range map[string]string{"a": "b:c", "a:b": "d"} {
+			b.addUser(name)
+			call(b, &access.SetUser, &access.SetUserRequest{User: name, Password: &password})
+			_, err := b.tryDial(&amqp091.PlainAuth{Username: name, Password: password})
+			require.NoError(t, err)
+		}
+		require.ElementsMatch(t, []string{"a", "a:b"}, b.clients())
+
+		b.rawSocket().logIn("a:b", "c").expectClose(frame.AccessRefused, "wrong user name or password")
+		b.rawSocket().logIn("a", "b:d").expectClose(frame.AccessRefused, "wrong user name or password")
+	})
+}
+
 func TestConnectionEndsWithItsLogin(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

@@ -74,6 +74,8 @@ type Deps struct {
 	// Identify authenticates a credential in the format of an Authorization header. If it is nil, the
 	// client's user name is trusted.
 	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
+	// ByPassword authenticates a user name with its password, or with an API token in place of that.
+	ByPassword func(ctx context.Context, user, password, addr string) (auth.Principal, error)
 	// ByCertificate authenticates a client that sent no credential by its certificate. A principal
 	// without a name means that no user was identified.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)

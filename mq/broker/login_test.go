@@ -16,10 +16,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker"
 	"nekoq/server"
 	"nekoq/services/access"
+	accessapi "nekoq/services/access/api"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -146,4 +148,25 @@ func TestThrottledLoginsAreNotRejectedForGood(t *testing.T) {
 		_, err = dialNATS(n.app.NATSAddr().String(), nats.UserInfo("alice", fmt.Sprint("guess", guess)))
 	}
 	require.Error(t, err)
+}
+
+func TestNameWithColons(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.enableAuth()
+	logIn := func(name, password string) error {
+		conn, err := dialNATS(n.app.NATSAddr().String(), nats.UserInfo(name, password))
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	}
+
+	for name, password := range map[string]string{"a": "b:c", "a:b": "d"} {
+		_, err := client.Call(t.Context(), n.client, &accessapi.SetUser, &accessapi.SetUserRequest{User: name, Password: &password})
+		require.NoError(t, err)
+		require.NoError(t, logIn(name, password))
+	}
+	require.ErrorIs(t, logIn("a:b", "c"), nats.ErrAuthorization)
+	require.ErrorIs(t, logIn("a", "b:d"), nats.ErrAuthorization)
 }

@@ -90,6 +90,7 @@ func (p *parts) newAccessControl(ctx context.Context) *clientauth.Control {
 		Clock:         p.deps.Clock,
 		Logger:        p.deps.Logger,
 		Identify:      p.deps.Identify,
+		ByPassword:    p.deps.ByPassword,
 		ByCertificate: p.deps.ByCertificate,
 		OriginOf:      func(c server.ClientAuthentication) filter.Origin { return p.listener.OriginOf(c) },
 		PrepareMQTT:   func(id uint64, user auth.Principal) error { return p.legacy.Prepare(id, user) },

@@ -3,7 +3,6 @@ package mqtt
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"maps"
 	"slices"
 	"strings"
@@ -150,7 +149,7 @@ func (c *connection) identify(ctx context.Context, p *packet.Connect) (caller au
 	case p.User == "":
 		caller, err = deps.Identify(ctx, "Bearer "+p.Password, c.caller.Addr)
 	default:
-		caller, err = deps.Identify(ctx, "Basic "+base64.StdEncoding.EncodeToString([]byte(p.User+":"+p.Password)), c.caller.Addr)
+		caller, err = deps.ByPassword(ctx, p.User, p.Password, c.caller.Addr)
 	}
 
 	if err == nil && (caller.Name == "" || caller.Name == auth.Anonymous) {

@@ -36,6 +36,20 @@ func TestLogin(t *testing.T) {
 	})
 }
 
+func TestNameWithColons(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		for name, password := range map[string]string{"a": "b:c", "a:b": "d"} {
+			b.addUser(name)
+			call(b, &access.SetUser, &access.SetUserRequest{User: name, Password: &password})
+			b.connect(mqtt.Options{User: name, Password: password})
+		}
+
+		require.Equal(t, byte(0x86), b.try(mqtt.Options{User: "a:b", Password: "c"}).connAck.Code)
+		require.Equal(t, byte(0x86), b.try(mqtt.Options{User: "a", Password: "b:d"}).connAck.Code)
+	})
+}
+
 func TestPermissionsOfTopics(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

@@ -41,10 +41,7 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 		if err != nil || !ok {
 			return p, errs.New(errs.Unauthenticated, "Authorization: Basic requires base64-encoded user:password")
 		}
-		if _, _, isToken := credentials.SplitToken(password); isToken {
-			return s.authenticator.identifyByTokenOrPassword(ctx, user, password, addr)
-		}
-		return s.authenticator.identifyByPassword(ctx, user, password, addr)
+		return s.IdentifyByPassword(ctx, user, password, addr)
 	}
 	if strings.EqualFold(scheme, "Bearer") {
 		credential = strings.TrimSpace(rest)
@@ -55,6 +52,23 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 		s.auditor.recordFailedLogin(ctx, "", addr, err)
 	}
 	return p, err
+}
+
+// IdentifyByPassword is Identify for a protocol that sends the user name and the password apart. Joined as
+// Basic credentials, a name such as a MAC address would be cut at its first colon.
+func (s *Service) IdentifyByPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
+	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
+	switch d := s.store.directory(); {
+	case d == nil:
+		return p, errs.New(errs.Unavailable, "the node is starting")
+	case !d.Enabled:
+		return s.authenticator.admitUnchecked(p), nil
+	}
+
+	if _, _, isToken := credentials.SplitToken(password); isToken {
+		return s.authenticator.identifyByTokenOrPassword(ctx, user, password, addr)
+	}
+	return s.authenticator.identifyByPassword(ctx, user, password, addr)
 }
 
 // IdentifyRequest is Identify for an HTTP request. An invalid session cookie is ignored, so that the

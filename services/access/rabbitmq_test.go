@@ -91,7 +91,6 @@ func TestBadRabbitAccountsChangeNothing(t *testing.T) {
 	for rest, want := range map[string]string{
 		`, {"name": "anonymous"}]`:                                       "reserves",
 		`, {"name": "root", "password": "x"}]`:                           "reserves",
-		`, {"name": "a:b", "password": "x"}]`:                            "colon",
 		`, {"name": "b", "password_hash": "eA=="}]`:                      "hashing_algorithm",
 		`], "permissions": [{"user": "nobody", "vhost": "s"}]`:           "user does not exist",
 		`], "permissions": [{"user": "app", "vhost": "missing"}]`:        "host does not exist",

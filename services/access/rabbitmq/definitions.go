@@ -114,8 +114,6 @@ func (u *User) Check(report rulewriter.Report) error {
 		return errs.New(errs.InvalidArgument, "give either a password of up to %d bytes or a password_hash", credentials.MaxPassword)
 	case u.PasswordHash != "" && !credentials.CanImport(u.Hash()):
 		return errs.New(errs.InvalidArgument, "its password_hash does not fit its hashing_algorithm, which must be RabbitMQ's sha256, sha512 or md5")
-	case u.Password+u.PasswordHash != "" && strings.Contains(u.Name, ":"):
-		return errs.New(errs.InvalidArgument, "a name with a colon cannot log in to NekoQ's AMQP listener; rename it")
 	case len(u.Tags) > maxTags || slices.ContainsFunc(u.Tags, func(tag string) bool { return len(tag) > maxTagBytes }):
 		return errs.New(errs.InvalidArgument, "its %d tags exceed the limit of %d tags of %d bytes", len(u.Tags), maxTags, maxTagBytes)
 	}

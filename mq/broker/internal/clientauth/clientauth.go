@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -68,6 +67,8 @@ type Deps struct {
 
 	// Identify authenticates a credential. If it is nil, the client's user name is trusted.
 	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
+	// ByPassword authenticates a user name with its password, or with an API token in place of that.
+	ByPassword func(ctx context.Context, user, password, addr string) (auth.Principal, error)
 	// ByCertificate authenticates a client that sent no credential. It may be nil.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
 	// OriginOf describes the connection of a client.
@@ -351,11 +352,8 @@ func (a *Control) identify(ctx context.Context, o *server.ClientOpts, from filte
 		return p, nil
 	}
 
-	credential := o.Token
-	if o.Username != "" && o.Password != "" {
-		credential = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password))
-	}
-	if credential == "" && a.deps.ByCertificate != nil {
+	hasPassword := o.Username != "" && o.Password != ""
+	if !hasPassword && o.Token == "" && a.deps.ByCertificate != nil {
 		if principal, err := a.deps.ByCertificate(ctx, from.TLS, p.Addr); principal.Name != "" || err != nil {
 			principal.Door = p.Door
 			if err != nil {
@@ -364,7 +362,14 @@ func (a *Control) identify(ctx context.Context, o *server.ClientOpts, from filte
 			return principal, a.checkUsersLoaded(ctx, principal)
 		}
 	}
-	principal, err := a.deps.Identify(auth.NewContext(ctx, p), credential, p.Addr)
+
+	var principal auth.Principal
+	var err error
+	if hasPassword {
+		principal, err = a.deps.ByPassword(auth.NewContext(ctx, p), o.Username, o.Password, p.Addr)
+	} else {
+		principal, err = a.deps.Identify(auth.NewContext(ctx, p), o.Token, p.Addr)
+	}
 	principal.Door = p.Door
 	if err != nil || principal.Name != auth.Anonymous {
 		return principal, err

@@ -242,7 +242,7 @@ export class Transport {
     try {
       granted = decodeBody(await this.#retry(request, { unref: true }, false)) as typeof granted;
     } catch (error) {
-      if (hasCode(error, "failed_precondition")) return this.#useBasic(`${user || key}:${password || secret}`);
+      if (hasCode(error, "failed_precondition")) return this.#useBasic(`${user || key}`, `${password || secret}`);
       // The caller's own request has not been sent.
       throw error instanceof NoResponseError ? new UnavailableError(error.code, error.detail, error) : error;
     }
@@ -256,8 +256,9 @@ export class Transport {
   }
 
   /** While authentication is disabled, requests carry the credentials themselves, so that they go on working once it is enabled. */
-  #useBasic(credentials: string): void {
-    this.#token = `Basic ${Buffer.from(credentials).toString("base64")}`;
+  #useBasic(name: string, secret: string): void {
+    // The server would cut a name at its colon. A rejected token leads to a login.
+    this.#token = name.includes(":") ? "Bearer none" : `Basic ${Buffer.from(`${name}:${secret}`).toString("base64")}`;
     this.#renewAt = Date.now() + BASIC_MS / 2;
     this.#expiresAt = Date.now() + BASIC_MS;
   }

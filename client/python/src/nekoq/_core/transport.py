@@ -383,6 +383,9 @@ class Transport:
             # go on working from the moment when it is enabled.
             name = credentials.get("user") or credentials["key"]
             secret = credentials.get("password") or credentials["secret"]
+            if ":" in name:
+                # The server would cut the name at its colon. A rejected token leads to a login.
+                return "Bearer none", _BASIC_SECONDS
             return "Basic " + to_base64(f"{name}:{secret}".encode()), _BASIC_SECONDS
 
         if "access_token" in body:

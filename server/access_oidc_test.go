@@ -22,6 +22,7 @@ import (
 	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
+	"nekoq/services/httpapi"
 	"nekoq/services/localswitch"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
@@ -202,6 +203,24 @@ func TestOIDCLogin(t *testing.T) {
 			res, _ = newBrowser(t, sw).get(t, "http://nekoq/v1/auth/oidc?return="+url.QueryEscape(elsewhere))
 			require.Equal(t, 400, res.StatusCode, elsewhere)
 		}
+	})
+
+	t.Run("a failure is a page", func(t *testing.T) {
+		b := newBrowser(t, sw)
+		res, body := logIn(b, jwt.MapClaims{"email": "<b>@example.com"})
+		require.Equal(t, "text/html; charset=utf-8", res.Header.Get("Content-Type"))
+		require.Contains(t, body, "has not verified the email address &lt;b&gt;@example.com")
+
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://nekoq/v1/auth/oidc/callback", nil)
+		require.NoError(t, err)
+		req.Header.Set("Accept", "application/json")
+		res, err = b.Do(req)
+		require.NoError(t, err)
+		defer res.Body.Close()
+		var problem httpapi.Problem
+		require.NoError(t, json.NewDecoder(res.Body).Decode(&problem))
+		require.Equal(t, httpapi.ProblemType, res.Header.Get("Content-Type"))
+		require.Equal(t, "unauthenticated", problem.Code)
 	})
 
 	t.Run("on the command line", func(t *testing.T) {

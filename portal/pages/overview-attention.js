@@ -42,7 +42,7 @@ export function Attention({notices}) {
 // server says: alert_firing, alert_delivery_failing, alert_rule_failing, telemetry_rejected, telemetry_not_forwarded
 // server says: streams_lost, streams_damaged, streams_expired, streams_future_messages, streams_no_leader, streams_under_replicated
 // server says: streams_given_up, streams_stuck, streams_not_moved, cluster_key_missing, migration_in_progress
-// server says: stored_token_unusable, stored_token_ends
+// server says: stored_token_unusable, stored_token_ends, oidc_role_missing
 
 /** @param {{notice: Notice, alerts: Alert[]}} props */
 function Item({notice: {code, severity, subject, text, since, remedy, link}, alerts}) {

@@ -8,7 +8,8 @@ import (
 	"nekoq/services/console"
 )
 
-// Rules returns the warnings about the limits that users share, and about stored tokens. node is this node's ID.
+// Rules returns the warnings about the limits that users share, stored tokens and single sign-on. node is this
+// node's ID.
 func (s *Service) Rules(node string) []console.Rule {
 	tokens := console.SharedLimit{
 		Name:   "tokens",
@@ -37,5 +38,6 @@ func (s *Service) Rules(node string) []console.Rule {
 		Code:  "stored_token_unusable",
 		Judge: func(context.Context) []console.Notice { return s.judgeStoredTokens(storedtoken.Path) },
 	}
-	return []console.Rule{tokens.Rule(), proofs.Rule(), stored}
+	mappedRoles := console.Rule{Code: "oidc_role_missing", Judge: s.sso.judgeRoles}
+	return []console.Rule{tokens.Rule(), proofs.Rule(), stored, mappedRoles}
 }

@@ -189,6 +189,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		sessionKey: s.sessionKey,
 		sessions:   s.sessions,
 		clock:      s.clock,
+		log:        s.log,
 	}
 	s.accessTokens = &accessTokenIssuer{
 		store:         s.store,

@@ -4,16 +4,20 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -28,11 +32,23 @@ type People interface {
 	Begin(ctx context.Context, callback string) (authURL string, flow []byte, err error)
 	// Finish exchanges the callback's code and state for the user's identity.
 	Finish(ctx context.Context, flow []byte, code, state string) (Person, error)
-	// BeginDevice starts a login for a client without a browser. FinishDevice waits until the user has
-	// entered the code or ctx ends.
+	// BeginDevice starts a login for a client without a browser.
 	BeginDevice(ctx context.Context) (*api.Device, error)
-	FinishDevice(ctx context.Context, code string, interval time.Duration) (Person, error)
+	// PollDevice asks once for the result of that login. Until the user has entered the code, it returns
+	// ErrPending or ErrSlowDown.
+	PollDevice(ctx context.Context, code string) (Person, error)
+
+	// Roles returns the roles that auth.oidc.roles names.
+	Roles() []string
+	// MapsTo reports whether auth.oidc.users lets someone log in as a local user.
+	MapsTo(user string) bool
 }
+
+// The results of People.PollDevice for a login that is not complete.
+var (
+	ErrPending  = errors.New("the code has not been entered")
+	ErrSlowDown = errors.New("the code has not been entered, and the provider is polled too often")
+)
 
 // Person is a user that the identity provider has authenticated.
 type Person struct {
@@ -58,6 +74,7 @@ type singleSignOn struct {
 	sessionKey *sessionKey
 	sessions   *sessionIssuer
 	clock      clock.Clock
+	log        *slog.Logger
 	provider   People // nil if none is configured
 }
 
@@ -137,28 +154,47 @@ func (sso *singleSignOn) beginDevice(ctx context.Context, _ *operation.Empty) (*
 	if err != nil {
 		return nil, err
 	}
-	return provider.BeginDevice(ctx)
+	device, err := provider.BeginDevice(ctx)
+	if err != nil {
+		return nil, err
+	}
+	device.Interval = int64(api.PollInterval(device.Interval) / time.Second)
+	return device, nil
 }
 
+// slowDownStep is added to the interval each time the provider asks for that (RFC 8628, section 3.5).
+const slowDownStep = 5 * time.Second
+
+// finishDevice polls the provider at least once, and for as long as another poll fits into api.DeviceWait. It
+// never interrupts a poll, because the provider hands out the tokens only once.
 func (sso *singleSignOn) finishDevice(ctx context.Context, req *api.DeviceRequest) (*api.DeviceSession, error) {
 	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
 	}
-	waitCtx, cancel := context.WithTimeout(ctx, api.DeviceWait)
-	defer cancel()
-	person, err := provider.FinishDevice(waitCtx, req.Code, time.Duration(req.Interval)*time.Second)
-	if err != nil {
-		if waitCtx.Err() != nil && ctx.Err() == nil {
-			return &api.DeviceSession{Pending: true}, nil
+
+	interval := api.PollInterval(req.Interval)
+	deadline := sso.clock.Now().Add(api.DeviceWait)
+	for sleep.On(ctx, sso.clock, interval) {
+		person, err := provider.PollDevice(ctx, req.Code)
+		switch {
+		case err == nil:
+			session, err := sso.logIn(ctx, person, "device")
+			if err != nil {
+				return nil, err
+			}
+			return &api.DeviceSession{Session: *session}, nil
+		case errors.Is(err, ErrSlowDown):
+			interval = min(interval+slowDownStep, api.MaxPollInterval)
+		case !errors.Is(err, ErrPending):
+			return nil, err
 		}
-		return nil, err
+
+		if !sso.clock.Now().Add(interval).Before(deadline) {
+			return &api.DeviceSession{Pending: true, Interval: int64(interval / time.Second)}, nil
+		}
 	}
-	session, err := sso.logIn(ctx, person, "device")
-	if err != nil {
-		return nil, err
-	}
-	return &api.DeviceSession{Session: *session}, nil
+	return nil, errs.From(ctx.Err())
 }
 
 // logIn creates a session for a user that the provider has authenticated. An oidc/ user is
@@ -168,7 +204,11 @@ func (sso *singleSignOn) logIn(ctx context.Context, person Person, method string
 	if err != nil {
 		return nil, err
 	}
-	roles := slices.Compact(slices.Sorted(slices.Values(person.Roles)))
+	roles, missing := splitRoles(d, person.Roles)
+	if len(missing) > 0 {
+		sso.log.Warn("auth.oidc.roles names roles that do not exist; the user logs in without them", "user", person.User, "roles", missing)
+	}
+
 	u, known := d.User(person.User)
 	isOIDCUser := strings.HasPrefix(person.User, accesstable.OIDCPrefix)
 	if !known && !isOIDCUser {
@@ -191,4 +231,46 @@ func (sso *singleSignOn) logIn(ctx context.Context, person Person, method string
 		return nil, addressNotAllowed(person.User, addr)
 	}
 	return sso.sessions.issue(ctx, d, perms, method), nil
+}
+
+// splitRoles sorts role names into those that exist and those that do not, without duplicates.
+func splitRoles(d *accesstable.Directory, names []string) (existing, missing []string) {
+	builtIn := accesstable.BuiltInRoles()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if _, isStored := d.Role(name); isStored || builtIn[name] != nil {
+			existing = append(existing, name)
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	return existing, missing
+}
+
+// judgeRoles reports the roles in auth.oidc.roles that do not exist.
+func (sso *singleSignOn) judgeRoles(context.Context) (notices []console.Notice) {
+	d := sso.store.directory()
+	if sso.provider == nil || d == nil || !d.Enabled {
+		return nil
+	}
+
+	_, missing := splitRoles(d, sso.provider.Roles())
+	for _, role := range missing {
+		notices = append(notices, console.Notice{
+			Code: "oidc_role_missing", Severity: console.Warn, Subject: "role " + role,
+			Text:   "The setting auth.oidc.roles names the role " + role + ", which does not exist, so users log in without it.",
+			Remedy: "Create the role, or correct the setting",
+			Link:   console.Link("access", "") + "?show=roles",
+		})
+	}
+	return notices
+}
+
+// tokenWarnings returns what the creator of an API token must know if its user logs in at the provider.
+func (sso *singleSignOn) tokenWarnings(user string) []string {
+	isMapped := sso.provider != nil && sso.provider.MapsTo(user)
+	if !isMapped && !strings.HasPrefix(user, accesstable.OIDCPrefix) {
+		return nil
+	}
+	return []string{"this token stays valid if " + user + " is removed at the single sign-on provider, until you revoke it " +
+		"or disable the user in NekoQ; for automation, use a service account (nekoq auth service)"}
 }

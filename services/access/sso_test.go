@@ -2,11 +2,15 @@ package access
 
 import (
 	"context"
+	"math"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
@@ -42,6 +46,95 @@ func TestSingleSignOnAcceptsOnlyItsOwnRecentFlows(t *testing.T) {
 		_, err = sso.finishOIDC(t.Context(), answer)
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
 	})
+}
+
+func (fixedProvider) Roles() []string { return []string{"team", "system:reader", "tpyo", "tpyo"} }
+
+func (fixedProvider) MapsTo(user string) bool { return user == "ann" }
+
+func TestMissingRoleIsReportedAndLocksNobodyOut(t *testing.T) {
+	f := newRevokeFixture(t)
+	sso := f.service.sso
+	sso.provider = fixedProvider{}
+	logIn := func(roles ...string) []string {
+		session, err := sso.logIn(t.Context(), Person{User: "oidc/bob", Roles: roles}, "oidc")
+		require.NoError(t, err)
+		return session.Roles
+	}
+
+	require.Equal(t, []string{"system:reader", "team"}, logIn(sso.provider.Roles()...))
+	require.Empty(t, logIn("tpyo"), "the roles of the last login do not stay")
+	notices := sso.judgeRoles(t.Context())
+	require.Len(t, notices, 1)
+	require.Contains(t, notices[0].Text, "tpyo")
+
+	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "tpyo"})
+	require.Empty(t, sso.judgeRoles(t.Context()))
+	require.Equal(t, []string{"tpyo"}, logIn("tpyo"))
+}
+
+func TestTokenOfASingleSignOnUserComesWithAWarning(t *testing.T) {
+	f := newRevokeFixture(t)
+	f.addUser("oidc/bob")
+	warnings := func(user string) string {
+		return strings.Join(f.token(f.request("root", ""), api.CreateTokenRequest{User: user}).Warnings, "")
+	}
+	require.Empty(t, warnings("ann"))
+
+	f.service.sso.provider = fixedProvider{}
+	require.Contains(t, warnings("oidc/bob"), "service account")
+	require.Contains(t, warnings("ann"), "service account")
+	require.Empty(t, warnings("service/ci"))
+}
+
+// polledProvider gives its responses in order, and then authenticates oidc/bob.
+type polledProvider struct {
+	People
+	responses []error
+	start     time.Time
+	polledAt  []int // seconds since start
+}
+
+func (p *polledProvider) PollDevice(context.Context, string) (Person, error) {
+	p.polledAt = append(p.polledAt, int(time.Since(p.start)/time.Second))
+	if poll := len(p.polledAt) - 1; poll < len(p.responses) {
+		return Person{}, p.responses[poll]
+	}
+	return Person{User: "oidc/bob"}, nil
+}
+
+func TestDeviceLoginPollsAtTheProvidersPace(t *testing.T) {
+	for name, c := range map[string]struct {
+		interval  int64
+		responses []error
+		polledAt  []int
+	}{
+		"no interval":            {0, slices.Repeat([]error{ErrPending}, 4), []int{5, 10, 15, 20, 25}},
+		"a short interval":       {1, []error{ErrPending}, []int{1, 2}},
+		"longer than a request":  {30, []error{ErrPending}, []int{30, 60}},
+		"slowing down stays":     {5, []error{ErrSlowDown, ErrPending, ErrSlowDown}, []int{5, 15, 25, 40}},
+		"longer than is allowed": {math.MaxInt64, []error{ErrSlowDown}, []int{60, 120}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				sso := newRevokeFixture(t).service.sso
+				provider := &polledProvider{responses: c.responses, start: time.Now()}
+				sso.provider = provider
+
+				result := &api.DeviceSession{Pending: true, Interval: c.interval}
+				for result.Pending {
+					req := &api.DeviceRequest{Interval: result.Interval}
+					began := time.Now()
+					var err error
+					result, err = sso.finishDevice(t.Context(), req)
+					require.NoError(t, err)
+					require.LessOrEqual(t, time.Since(began), req.Waits())
+				}
+				require.Equal(t, "oidc/bob", result.User)
+				require.Equal(t, c.polledAt, provider.polledAt)
+			})
+		})
+	}
 }
 
 func TestIsLocalPath(t *testing.T) {

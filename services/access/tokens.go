@@ -112,7 +112,8 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if created.ID != id {
 		return nil, errLostSecret(created.ID)
 	}
-	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: warningsOf(rules, s.knownAreas(ctx))}, nil
+	warnings := append(warningsOf(rules, s.knownAreas(ctx)), s.sso.tokenWarnings(user)...)
+	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: warnings}, nil
 }
 
 // credentialOf returns the API token or key behind the caller's login, as token/ID or key/ID. It is "" for

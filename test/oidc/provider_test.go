@@ -1,5 +1,6 @@
-// Package oidc has people log in at a real OpenID provider, that of github.com/zitadel/oidc. It is a
-// module of its own, so that the program doesn't depend on what the provider needs.
+// Package oidc logs in at two OpenID Connect providers that others have written: the built binary at the npm
+// package oidc-provider, and package oidc at github.com/zitadel/oidc. It is a module of its own, so that
+// the program does not depend on what the second needs.
 package oidc
 
 import (
@@ -10,7 +11,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/zitadel/oidc/v3/example/server/exampleop"
@@ -123,10 +123,13 @@ func TestDeviceFlow(t *testing.T) {
 	d, err := p.BeginDevice(t.Context())
 	require.NoError(t, err)
 
+	_, err = p.PollDevice(t.Context(), d.Code)
+	require.ErrorIs(t, err, access.ErrPending)
+
 	b := newBrowser(t)
 	b.submit(cfg.Issuer+"device/login", url.Values{"user_code": {d.UserCode}, "username": {"alice"}, "password": {password}})
 	b.submit(cfg.Issuer+"device/confirm", url.Values{"action": {"allowed"}})
-	who, err := p.FinishDevice(wait.Context(t), d.Code, time.Second)
+	who, err := p.PollDevice(wait.Context(t), d.Code)
 	require.NoError(t, err)
 	require.Equal(t, "oidc/alice@example.com", who.User)
 }

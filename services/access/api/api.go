@@ -279,7 +279,7 @@ type CreateTokenRequest struct {
 type NewToken struct {
 	Text string `json:"token" doc:"The API token. Send it as Authorization: Bearer TOKEN. It cannot be retrieved again."`
 	Token
-	Warnings []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections."`
+	Warnings []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider."`
 }
 
 // TokenRequest names a token.

@@ -29,17 +29,20 @@ var (
 	}
 )
 
+const failurePage = "An error is an HTML page, unless the Accept header asks for JSON."
+
 // The operations for logging in at an OpenID Connect provider.
 var (
 	BeginOIDC = operation.Call[OIDCRequest, OIDCBegin]{
 		Name: "auth.oidc", Method: 0x0633, Effect: operation.Repeat, Route: "GET " + route + "/oidc", Summary: "Start an OpenID Connect login",
 		InMaintenance: true,
-		Text:          "Redirects the browser to the provider configured in auth.oidc.", Needs: operation.Public[OIDCRequest],
+		Text:          "Redirects the browser to the provider configured in auth.oidc. " + failurePage, Needs: operation.Public[OIDCRequest],
 	}
 	FinishOIDC = operation.Call[OIDCAnswer, Session]{
 		Name: "auth.oidc_callback", Method: 0x0634, Effect: operation.Repeat, InMaintenance: true,
 		Route: "GET " + route + "/oidc/callback", Summary: "Complete an OpenID Connect login",
-		Text:  "The redirect URI to register with the provider. The browser receives its session and returns to the page it came from.",
+		Text: "The redirect URI to register with the provider. The browser receives its session and returns to the page it came from. " +
+			failurePage,
 		Needs: operation.Public[OIDCAnswer],
 	}
 	BeginDevice = operation.Call[operation.Empty, Device]{
@@ -51,7 +54,9 @@ var (
 	FinishDevice = operation.Call[DeviceRequest, DeviceSession]{
 		Name: "auth.device_session", Method: 0x0636, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/device/session", Summary: "Wait for a device login to complete",
-		Text: "Returns pending after 20 s if the code has not been entered; repeat the request then.", Needs: operation.Public[DeviceRequest],
+		Text: "Waits for up to 20 s, or for one interval if that is longer. Returns pending if the code has not been entered; " +
+			"repeat the request then, with the interval of the response.",
+		Needs: operation.Public[DeviceRequest],
 	}
 )
 
@@ -118,17 +123,29 @@ type Device struct {
 // DeviceRequest waits for a device login to complete.
 type DeviceRequest struct {
 	Code     string `json:"device_code" maxBytes:"8192" doc:"The device_code returned when the login started."`
-	Interval int64  `json:"interval,omitempty" doc:"The interval returned when the login started."`
+	Interval int64  `json:"interval,omitempty" doc:"The interval that was last returned, in seconds. Default: 5. More than 60 is taken as 60."`
 }
 
 // DeviceSession is the response to a DeviceRequest. Session is set unless Pending is true.
 type DeviceSession struct {
-	Pending bool `json:"pending,omitempty" doc:"Whether the code has yet to be entered."`
+	Pending  bool  `json:"pending,omitempty" doc:"Whether the code has yet to be entered."`
+	Interval int64 `json:"interval,omitempty" doc:"Interval to send with the next request, in seconds. It grows if the provider asks for that."`
 	Session
 }
 
-// DeviceWait is how long a DeviceRequest waits before it returns Pending.
+// DeviceWait is how long a DeviceRequest waits at most before it returns Pending, unless its interval is longer.
 const DeviceWait = 20 * time.Second
 
+// MaxPollInterval limits the interval of a device login, and so how long a DeviceRequest can block.
+const MaxPollInterval = time.Minute
+
+// PollInterval converts the interval of a device login. The default is that of RFC 8628, section 3.2.
+func PollInterval(seconds int64) time.Duration {
+	if seconds <= 0 {
+		return 5 * time.Second
+	}
+	return time.Duration(min(seconds, int64(MaxPollInterval/time.Second))) * time.Second
+}
+
 // Waits returns how long the request may block, so that listeners allow for it in their timeout.
-func (*DeviceRequest) Waits() time.Duration { return DeviceWait }
+func (r *DeviceRequest) Waits() time.Duration { return max(DeviceWait, PollInterval(r.Interval)) }

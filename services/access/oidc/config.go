@@ -1,7 +1,9 @@
 package oidc
 
 import (
+	"iter"
 	"net/url"
+	"slices"
 	"strings"
 
 	"nekoq/services/errs"
@@ -16,9 +18,9 @@ type Config struct {
 	Address      string   `koanf:"address" doc:"URL at which browsers reach this server, such as https://nekoq.example.com. Empty uses the URL of the browser's request. Register it with the provider, followed by /v1/auth/oidc/callback, as the redirect URI."`
 	Scopes       []string `koanf:"scopes" doc:"Scopes to request from the provider."`
 	UserClaim    string   `koanf:"user_claim" doc:"Claim that identifies the user: alice@example.com becomes the user oidc/alice@example.com. An email address is accepted only if the provider has verified it."`
-	RolesClaim   string   `koanf:"roles_claim" doc:"Claim from which roles are derived, such as groups or realm_access.roles."`
+	RolesClaim   string   `koanf:"roles_claim" doc:"Claim of the ID token or UserInfo from which roles are derived, such as groups or roles. A dot selects a nested field."`
 	Roles        []string `koanf:"roles" doc:"Maps values of roles_claim to roles, as GROUP=ROLE; *=ROLE applies to everyone who logs in. A user without a role has no permissions."`
-	Users        []string `koanf:"users" doc:"Maps provider identities to existing users, who keep their roles, as NAME=USER, such as alice@example.com=alice."`
+	Users        []string `koanf:"users" doc:"Maps provider identities to existing users, who keep their roles, as NAME=USER, such as alice@example.com=alice. Email addresses match in any letter case."`
 	CAFile       string   `koanf:"ca_file" doc:"PEM file with the CA certificates that verify the provider. Empty uses the system's CAs."`
 }
 
@@ -69,13 +71,55 @@ func isBaseURL(text string) bool {
 	return isHTTP && u.Host != "" && u.RawQuery == "" && u.Fragment == ""
 }
 
-// lookupMapping returns all values for name in a list of NAME=VALUE pairs.
-func lookupMapping(pairs []string, name string) (values []string) {
-	for _, pair := range pairs {
-		// Split at the last "=", because only the name may contain one.
-		if i := strings.LastIndexByte(pair, '='); i >= 0 && pair[:i] == name {
-			values = append(values, pair[i+1:])
+// mappings yields the two sides of each NAME=VALUE pair.
+func mappings(pairs []string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for _, pair := range pairs {
+			// Split at the last "=", because only the name may contain one.
+			if i := strings.LastIndexByte(pair, '='); i >= 0 && !yield(pair[:i], pair[i+1:]) {
+				return
+			}
 		}
 	}
-	return values
 }
+
+// everyone is the group in auth.oidc.roles to which all users belong.
+const everyone = "*"
+
+// mapsGroups reports whether any role depends on a user's groups.
+func (c *Config) mapsGroups() bool {
+	for group := range mappings(c.Roles) {
+		if group != everyone {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Config) rolesOf(groups []string) (roles []string) {
+	for group, role := range mappings(c.Roles) {
+		if slices.Contains(groups, group) {
+			roles = append(roles, role)
+		}
+	}
+	return roles
+}
+
+// mappedUser returns the user that auth.oidc.users has for a name. An exact match comes first.
+func (c *Config) mappedUser(name string) (user string, found bool) {
+	// Subjects that differ in case are different users, even if they look like addresses.
+	isAddress := c.UserClaim != "sub" && strings.Contains(name, "@")
+	for from, to := range mappings(c.Users) {
+		if from == name {
+			return to, true
+		}
+		if !found && isAddress && foldAddress(from) == foldAddress(name) {
+			user, found = to, true
+		}
+	}
+	return user, found
+}
+
+// foldAddress returns the form in which email addresses are compared. strings.EqualFold would also take
+// the letter ſ for s.
+func foldAddress(address string) string { return strings.ToLower(address) }

@@ -1,5 +1,5 @@
-// Package oidc logs users in at an OpenID Connect provider. It supports the authorization code flow, with
-// PKCE, state and nonce, and the device flow, and maps the provider's claims to users and roles.
+// Package oidc logs users in at an OpenID Connect provider. It supports the authorization code flow and
+// the device flow, both with PKCE, and maps the provider's claims to users and roles.
 //
 // A Provider is safe for concurrent use. It sends no request before the first login, so an unreachable
 // provider does not prevent a node from starting.
@@ -12,11 +12,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"errors"
-	"maps"
 	"net/http"
+	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +22,6 @@ import (
 	"golang.org/x/oauth2"
 
 	"nekoq/services/access"
-	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -33,7 +30,7 @@ import (
 // Provider is the client of one OpenID Connect provider. It implements access.People.
 type Provider struct {
 	cfg    Config
-	client *http.Client
+	client *client
 
 	mu         clock.Mutex
 	discovered *oidc.Provider // nil until discovery succeeds
@@ -59,14 +56,33 @@ func New(cfg Config) (*Provider, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
-	return &Provider{cfg: cfg, client: &http.Client{Transport: transport, Timeout: requestTimeout}}, nil
+	httpClient := &http.Client{Transport: limitedTransport{transport}, Timeout: requestTimeout}
+	return &Provider{cfg: cfg, client: newClient(cfg.ClientID, cfg.ClientSecret, httpClient)}, nil
 }
 
 // Name implements access.People.
 func (p *Provider) Name() string { return p.cfg.Name }
 
+// Roles implements access.People.
+func (p *Provider) Roles() (roles []string) {
+	for _, role := range mappings(p.cfg.Roles) {
+		roles = append(roles, role)
+	}
+	return roles
+}
+
+// MapsTo implements access.People.
+func (p *Provider) MapsTo(user string) bool {
+	for _, mapped := range mappings(p.cfg.Users) {
+		if mapped == user {
+			return true
+		}
+	}
+	return false
+}
+
 // Close closes idle connections to the provider.
-func (p *Provider) Close() { p.client.CloseIdleConnections() }
+func (p *Provider) Close() { p.client.http.CloseIdleConnections() }
 
 // discover fetches the provider's discovery document and caches it.
 func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
@@ -75,23 +91,13 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	if p.discovered != nil {
 		return p.discovered, nil
 	}
-	discovered, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), p.cfg.Issuer)
+	discovered, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client.http), p.cfg.Issuer)
 	if err != nil {
-		return nil, errs.New(errs.Unavailable, "OpenID Connect discovery failed for the provider %s (auth.oidc.issuer): %v",
+		return nil, errs.New(errs.Unavailable, "OpenID Connect discovery failed for the provider %s (auth.oidc.issuer): %.500v",
 			p.cfg.Issuer, err).Wrap(err)
 	}
 	p.discovered = discovered
 	return discovered, nil
-}
-
-func (p *Provider) oauthConfig(discovered *oidc.Provider, callback string) *oauth2.Config {
-	return &oauth2.Config{
-		ClientID:     p.cfg.ClientID,
-		ClientSecret: p.cfg.ClientSecret,
-		Endpoint:     discovered.Endpoint(),
-		RedirectURL:  callback,
-		Scopes:       p.cfg.Scopes,
-	}
 }
 
 // flow is the state of a login that Finish needs when the browser returns from the provider.
@@ -114,8 +120,8 @@ func (p *Provider) Begin(ctx context.Context, callback string) (authURL string, 
 
 	f := flow{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Callback: callback}
 	encodedFlow, err = json.Marshal(f)
-	return p.oauthConfig(discovered, callback).AuthCodeURL(f.State,
-		oidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)), encodedFlow, err
+	request := oauth2.Config{ClientID: p.cfg.ClientID, Endpoint: discovered.Endpoint(), RedirectURL: callback, Scopes: p.cfg.Scopes}
+	return request.AuthCodeURL(f.State, oidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)), encodedFlow, err
 }
 
 // Finish implements access.People.
@@ -124,17 +130,13 @@ func (p *Provider) Finish(ctx context.Context, encodedFlow []byte, code, state s
 	if err := json.Unmarshal(encodedFlow, &f); err != nil || subtle.ConstantTimeCompare([]byte(f.State), []byte(state)) != 1 {
 		return person, errs.New(errs.Unauthenticated, "state: the response belongs to a different login; start again")
 	}
-	discovered, err := p.discover(ctx)
-	if err != nil {
-		return person, err
-	}
-	ctx = oidc.ClientContext(ctx, p.client)
-	token, err := p.oauthConfig(discovered, f.Callback).Exchange(ctx, code, oauth2.VerifierOption(f.Verifier))
-	if err != nil {
-		return person, convertError(err)
-	}
-	return p.verifyIdentity(ctx, discovered, token, f.Nonce)
+	grant := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {f.Callback}, "code_verifier": {f.Verifier}}
+	return p.redeem(ctx, grant, f.Nonce)
 }
+
+// verifierMark separates the PKCE verifier from the provider's code in the device code that a client gets. The
+// client sends both back, so any node can complete the login.
+const verifierMark = ".pkce."
 
 // BeginDevice implements access.People.
 func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
@@ -142,145 +144,99 @@ func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if discovered.Endpoint().DeviceAuthURL == "" {
+	endpoint := discovered.Endpoint().DeviceAuthURL
+	if endpoint == "" {
 		return nil, errs.New(errs.FailedPrecond,
 			"the provider %s does not support device login (RFC 8628); log in to the portal, or use a token", p.cfg.Issuer)
 	}
-	var secret []oauth2.AuthCodeOption
-	if p.cfg.ClientSecret != "" {
-		secret = append(secret, oauth2.SetAuthURLParam("client_secret", p.cfg.ClientSecret))
+
+	verifier := oauth2.GenerateVerifier()
+	request := url.Values{
+		"client_id":             {p.cfg.ClientID},
+		"scope":                 {strings.Join(p.cfg.Scopes, " ")},
+		"code_challenge":        {oauth2.S256ChallengeFromVerifier(verifier)},
+		"code_challenge_method": {"S256"},
 	}
-	d, err := p.oauthConfig(discovered, "").DeviceAuth(oidc.ClientContext(ctx, p.client), secret...)
-	if err != nil {
-		return nil, convertError(err)
+	var d oauth2.DeviceAuthResponse
+	if err := p.client.post(ctx, endpoint, request, &d); err != nil {
+		return nil, err
 	}
 	return &api.Device{
-		Code: d.DeviceCode, UserCode: d.UserCode, URL: d.VerificationURI,
-		Complete: d.VerificationURIComplete, Until: d.Expiry, Interval: max(d.Interval, 1),
+		Code: verifier + verifierMark + d.DeviceCode, UserCode: d.UserCode, URL: d.VerificationURI,
+		Complete: d.VerificationURIComplete, Until: d.Expiry, Interval: d.Interval,
 	}, nil
 }
 
-// FinishDevice implements access.People.
-func (p *Provider) FinishDevice(ctx context.Context, code string, interval time.Duration) (person access.Person, err error) {
+// PollDevice implements access.People.
+func (p *Provider) PollDevice(ctx context.Context, code string) (access.Person, error) {
+	grant := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "client_id": {p.cfg.ClientID}, "device_code": {code}}
+	if verifier, deviceCode, ok := strings.Cut(code, verifierMark); ok { // not if a node of an older release began the login
+		grant.Set("device_code", deviceCode)
+		grant.Set("code_verifier", verifier)
+	}
+
+	person, err := p.redeem(ctx, grant, "" /* nonce */)
+	switch rejectionCode(err) {
+	case "authorization_pending":
+		return person, access.ErrPending
+	case "slow_down":
+		return person, access.ErrSlowDown
+	}
+	return person, err
+}
+
+// tokens is a response of the token endpoint.
+type tokens struct {
+	ID     string `json:"id_token"`
+	Access string `json:"access_token"`
+}
+
+// redeem exchanges a grant for tokens, verifies the ID token and its nonce, and maps the claims to a user.
+func (p *Provider) redeem(ctx context.Context, grant url.Values, nonce string) (person access.Person, err error) {
 	discovered, err := p.discover(ctx)
 	if err != nil {
 		return person, err
 	}
-	ctx = oidc.ClientContext(ctx, p.client)
-	token, err := p.oauthConfig(discovered, "").DeviceAccessToken(ctx,
-		&oauth2.DeviceAuthResponse{DeviceCode: code, Interval: int64(interval / time.Second)})
-	if err != nil {
-		return person, convertError(err)
+	var granted tokens
+	if err := p.client.post(ctx, discovered.Endpoint().TokenURL, grant, &granted); err != nil {
+		return person, err
 	}
-	return p.verifyIdentity(ctx, discovered, token, "")
-}
-
-// convertError distinguishes a rejection by the provider (unauthenticated) from a failure to reach it (unavailable).
-func convertError(err error) error {
-	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return errs.New(errs.Unauthenticated, "the provider rejected the login: %.100s %.500s",
-			rejection.ErrorCode, rejection.ErrorDescription).Wrap(err)
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return errs.From(err)
-	}
-	return errs.New(errs.Unavailable, "the provider is not responding: %v", err).Wrap(err)
-}
-
-// verifyIdentity verifies the ID token and its nonce, and maps its claims to a user.
-func (p *Provider) verifyIdentity(
-	ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, nonce string,
-) (person access.Person, err error) {
-	raw, ok := token.Extra("id_token").(string)
-	if !ok {
+	if granted.ID == "" {
 		return person, errs.New(errs.Unauthenticated, "the provider returned no id_token; auth.oidc.scopes must include openid")
 	}
-	id, err := discovered.VerifierContext(ctx, &oidc.Config{ClientID: p.cfg.ClientID}).Verify(ctx, raw)
+
+	ctx = oidc.ClientContext(ctx, p.client.http)
+	idToken, err := discovered.VerifierContext(ctx, &oidc.Config{ClientID: p.cfg.ClientID}).Verify(ctx, granted.ID)
 	if err != nil {
-		return person, errs.New(errs.Unauthenticated, "the provider's ID token is not valid: %v", err).Wrap(err)
+		return person, errs.New(errs.Unauthenticated, "the provider's ID token is not valid: %.500v", err).Wrap(err)
 	}
-	if subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(nonce)) != 1 {
+	if subtle.ConstantTimeCompare([]byte(idToken.Nonce), []byte(nonce)) != 1 {
 		return person, errs.New(errs.Unauthenticated, "nonce: the ID token belongs to a different login; start again")
 	}
 
-	claims := map[string]any{}
-	if err := id.Claims(&claims); err != nil {
+	id := identity{askUserInfo: func() (claimSet, error) { return userInfo(ctx, discovered, granted.Access, idToken.Subject) }}
+	if err := idToken.Claims(&id.idToken); err != nil {
 		return person, errs.New(errs.Unauthenticated, "the provider's claims cannot be read: %v", err).Wrap(err)
 	}
-	if err := p.addUserInfoClaims(ctx, discovered, token, id.Subject, claims); err != nil {
-		return person, err
-	}
-	return p.cfg.mapClaims(claims)
+	return p.cfg.personOf(&id)
 }
 
-// addUserInfoClaims completes claims from the UserInfo endpoint, because many providers omit profile and
-// groups from the ID token. Claims of the signed ID token take precedence.
-func (p *Provider) addUserInfoClaims(
-	ctx context.Context, discovered *oidc.Provider, token *oauth2.Token, subject string, claims map[string]any,
-) error {
-	complete := claim(claims, p.cfg.UserClaim) != nil && (len(p.cfg.Roles) == 0 || claim(claims, p.cfg.RolesClaim) != nil)
-	if complete || discovered.UserInfoEndpoint() == "" {
-		return nil
+// userInfo returns the claims that the UserInfo endpoint has about subject. A provider need not have one.
+func userInfo(ctx context.Context, discovered *oidc.Provider, accessToken, subject string) (claimSet, error) {
+	claims := claimSet{}
+	if discovered.UserInfoEndpoint() == "" {
+		return claims, nil
 	}
-	info, err := discovered.UserInfo(ctx, oauth2.StaticTokenSource(token))
+
+	info, err := discovered.UserInfo(ctx, oauth2.StaticTokenSource(&oauth2.Token{AccessToken: accessToken}))
+	if err == nil {
+		err = info.Claims(&claims)
+	}
 	if err != nil {
-		return errs.New(errs.Unavailable, "the provider's UserInfo request failed: %v", err).Wrap(err)
+		return nil, errs.New(errs.Unavailable, "the provider's UserInfo request failed: %.500v", err).Wrap(err)
 	}
-	extra := map[string]any{}
-	if err := info.Claims(&extra); err != nil || info.Subject != subject {
-		return errs.New(errs.Unauthenticated, "the provider returned two different subjects, %q and %q", subject, info.Subject)
+	if info.Subject != subject { // OpenID Connect Core, section 5.3.2
+		return nil, errs.New(errs.Unauthenticated, "the provider's UserInfo is about the subject %.255q instead of %.255q", info.Subject, subject)
 	}
-	for name, value := range extra {
-		if _, exists := claims[name]; !exists {
-			claims[name] = value
-		}
-	}
-	return nil
-}
-
-// claim returns the named claim, or nil. A dotted name, such as realm_access.roles, can select a nested field.
-func claim(claims map[string]any, name string) any {
-	if v, ok := claims[name]; ok {
-		return v
-	}
-	outer, inner, ok := strings.Cut(name, ".")
-	if !ok {
-		return nil
-	}
-	nested, _ := claims[outer].(map[string]any)
-	return claim(nested, inner)
-}
-
-// mapClaims derives the user name and roles from the provider's claims.
-func (c *Config) mapClaims(claims map[string]any) (person access.Person, err error) {
-	name, _ := claim(claims, c.UserClaim).(string)
-	if name == "" || len(name) > accesstable.MaxName/2 {
-		return person, errs.New(errs.Unauthenticated, "the provider returned no usable claim %s (auth.oidc.user_claim); its claims are %s",
-			c.UserClaim, strings.Join(slices.Sorted(maps.Keys(claims)), ", "))
-	}
-	if c.UserClaim == "email" {
-		verified := claims["email_verified"]
-		if verified != true && verified != "true" {
-			return person, errs.New(errs.Unauthenticated,
-				"the provider has not verified the email address %s, so anyone could claim it; use another auth.oidc.user_claim, such as sub", name)
-		}
-		name = strings.ToLower(name)
-	}
-
-	if local := lookupMapping(c.Users, name); len(local) > 0 {
-		return access.Person{User: local[0]}, nil
-	}
-	person.User = accesstable.OIDCPrefix + name
-	person.Roles = lookupMapping(c.Roles, "*")
-	switch groups := claim(claims, c.RolesClaim).(type) {
-	case string:
-		person.Roles = append(person.Roles, lookupMapping(c.Roles, groups)...)
-	case []any:
-		for _, g := range groups {
-			if group, ok := g.(string); ok {
-				person.Roles = append(person.Roles, lookupMapping(c.Roles, group)...)
-			}
-		}
-	}
-	return person, nil
+	return claims, nil
 }

@@ -20,7 +20,8 @@ import (
 func Forms() []httpapi.Form {
 	return []httpapi.Form{
 		httpapi.FormOf(&api.LogIn, documentLogIn, httpapi.OrFail(logIn)), httpapi.FormOf(&api.LogOut, documentLogOut, httpapi.OrFail(logOut)),
-		httpapi.FormOf(&api.BeginOIDC, documentBegin, httpapi.OrFail(beginOIDC)), httpapi.FormOf(&api.FinishOIDC, documentFinish, httpapi.OrFail(finishOIDC), httpapi.AnyQuery()),
+		httpapi.FormOf(&api.BeginOIDC, documentBegin, httpapi.OrFail(beginOIDC), httpapi.Errors(writeLoginFailure)),
+		httpapi.FormOf(&api.FinishOIDC, documentFinish, httpapi.OrFail(finishOIDC), httpapi.Errors(writeLoginFailure), httpapi.AnyQuery()),
 		httpapi.FormOf(&api.GetAccessToken, documentToken, httpapi.OrFail(getToken)),
 	}
 }

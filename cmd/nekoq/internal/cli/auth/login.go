@@ -66,9 +66,10 @@ func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session
 	}
 	a.Notef("open %s in a browser and enter the code %s", cmp.Or(device.Complete, device.URL), device.UserCode)
 
+	req := api.DeviceRequest{Code: device.Code, Interval: device.Interval}
 	for device.Until.IsZero() || time.Now().Before(device.Until) {
-		pollCtx, cancel := context.WithTimeout(ctx, api.DeviceWait+a.Timeout)
-		s, err := client.Call(pollCtx, c, &api.FinishDevice, &api.DeviceRequest{Code: device.Code, Interval: device.Interval})
+		pollCtx, cancel := context.WithTimeout(ctx, req.Waits()+a.Timeout)
+		s, err := client.Call(pollCtx, c, &api.FinishDevice, &req)
 		cancel()
 		if err != nil {
 			return nil, err
@@ -76,6 +77,7 @@ func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session
 		if !s.Pending {
 			return &s.Session, nil
 		}
+		req.Interval = cmp.Or(s.Interval, req.Interval) // a server of an older release returns none
 	}
 	return nil, errs.New(errs.DeadlineExceeded, "the code expired before it was entered; log in again")
 }

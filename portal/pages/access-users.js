@@ -32,8 +32,9 @@ export function Choices({legend, kind, chosen, choose}) {
 export function Users({url}) {
 	const columns = [
 		{name: 'name', head: t`User`, value: (u) => u.name, cell: (u) => html`<span class="mono">${u.name}</span>${u.disabled && html` <${Badge} is="warn">${t`disabled`}<//>`} <${Managed} list="users" item=${u} />`},
-		{name: 'roles', head: t`Roles`, value: (u) => u.roles.join(' ')},
-		{name: 'password', head: t`Login method`, value: (u) => u.password ? t`password` : t`tokens only`},
+		{name: 'roles', head: t`Roles`, value: (u) => [...u.roles, ...(u.given ?? [])].join(' '),
+			cell: (u) => html`${u.roles.join(' ')}${u.given?.map((role) => html` ${role} <${Badge}>${t`single sign-on`}<//>`)}`},
+		{name: 'password', head: t`Login method`, value: (u) => u.password ? t`password` : u.name.startsWith('oidc/') ? t`single sign-on` : t`tokens only`},
 		{name: 'description', head: t`Description`, value: (u) => u.description ?? ''},
 	];
 	return html`<${Named} url=${url} kind="users" columns=${columns} add=${t`New user …`} Edit=${EditUser}
@@ -59,6 +60,7 @@ function EditUser({old, close}) {
 		<${Field} name="password" label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Leave empty to keep the current password.` : t`Leave empty to allow only tokens.`}>
 			<input type="password" autocomplete="new-password" value=${user.password} onInput=${(e) => change({password: e.target.value})} /><//>
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${user.roles} choose=${(roles) => change({roles})} />
+		${old.given && html`<p class="note">${t`Roles from single sign-on, which each login updates: ${old.given.join(', ')}`}</p>`}
 		<${Field} name="description" label=${t`Description`}><input value=${user.description} onInput=${(e) => change({description: e.target.value})} /><//>
 		<label class="row"><input type="checkbox" checked=${user.disabled} onChange=${(e) => change({disabled: e.target.checked})} />${t`Disabled: deny all requests`}</label><//>`;
 }

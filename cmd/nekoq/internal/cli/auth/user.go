@@ -42,7 +42,7 @@ func (a *app) authUser() *cobra.Command {
 		RunE: invocation.RunCall(a.State, &api.ListUsers, &operation.Empty{}, func(t *output.Table, all *api.UserList) {
 			t.Row("USER", "ROLES", "PASSWORD", "DISABLED", "DESCRIPTION")
 			for _, u := range all.Users {
-				t.Row(u.Name, strings.Join(u.Roles, ","), u.Password, u.Disabled, u.Description)
+				t.Row(u.Name, strings.Join(rolesOf(u), ","), u.Password, u.Disabled, u.Description)
 			}
 		}),
 	}, &cobra.Command{
@@ -50,6 +50,15 @@ func (a *app) authUser() *cobra.Command {
 		RunE: invocation.RunDelete(a.State, &api.DeleteUser, func(name string) api.UserRequest { return api.UserRequest{User: name} }),
 	})
 	return cmd
+}
+
+// rolesOf lists a user's roles. It marks those from the single sign-on provider, because --role does not change them.
+func rolesOf(u api.User) []string {
+	roles := slices.Clone(u.Roles)
+	for _, role := range u.Given {
+		roles = append(roles, role+" (sso)")
+	}
+	return roles
 }
 
 func (a *app) authUserSet() *cobra.Command {

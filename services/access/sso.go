@@ -272,5 +272,5 @@ func (sso *singleSignOn) tokenWarnings(user string) []string {
 		return nil
 	}
 	return []string{"this token stays valid if " + user + " is removed at the single sign-on provider, until you revoke it " +
-		"or disable the user in NekoQ; for automation, use a service account (nekoq auth service)"}
+		"or disable the user in NekoQ; for automation, use a service account"}
 }

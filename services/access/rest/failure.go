@@ -1,7 +1,8 @@
 package rest
 
 import (
-	"html/template"
+	"fmt"
+	"html"
 	"strings"
 
 	"github.com/gin-gonic/gin"
@@ -10,7 +11,7 @@ import (
 )
 
 // failurePage needs no other file, because the portal may be switched off.
-var failurePage = template.Must(template.New("").Parse(`<!doctype html>
+const failurePage = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -18,11 +19,11 @@ var failurePage = template.Must(template.New("").Parse(`<!doctype html>
 <title>Login failed · NekoQ</title>
 <style>body { font: 1rem/1.5 system-ui, sans-serif; max-width: 40rem; margin: 4rem auto; padding: 0 1rem; overflow-wrap: anywhere }</style>
 <h1>Login failed</h1>
-<p>{{.Detail}}</p>
+<p>%s</p>
 <p><a href="/v1/auth/oidc">Try again</a> · <a href="/portal/">Go to the portal</a></p>
-<p><small>Error {{.Code}}, request {{.RequestID}}</small></p>
+<p><small>Error %s, request %s</small></p>
 </html>
-`))
+`
 
 // writeLoginFailure shows an error of a browser login as a page. A program that asks for JSON gets the problem document.
 func writeLoginFailure(c *gin.Context, p *httpapi.Problem) {
@@ -36,5 +37,5 @@ func writeLoginFailure(c *gin.Context, p *httpapi.Problem) {
 	c.Header("Content-Type", "text/html; charset=utf-8")
 	c.Header("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")
 	c.Status(p.Status)
-	_ = failurePage.Execute(c.Writer, p) // fails only if the browser has gone
+	fmt.Fprintf(c.Writer, failurePage, html.EscapeString(p.Detail), html.EscapeString(p.Code), html.EscapeString(p.RequestID))
 }

@@ -2024,11 +2024,13 @@ export interface Device {
 export interface DeviceRequest {
   /** The device_code returned when the login started. */
   device_code: string;
-  /** The interval returned when the login started. */
+  /** The interval that was last returned, in seconds. Default: 5. More than 60 is taken as 60. */
   interval?: number;
 }
 
 export interface DeviceSession {
+  /** Interval to send with the next request, in seconds. It grows if the provider asks for that. */
+  interval?: number;
   /** Whether the code has yet to be entered. */
   pending?: boolean;
   /** Path on this server to which the browser is redirected. */
@@ -5198,7 +5200,7 @@ export interface NewToken {
   token: string;
   /** User whose permissions the token has. */
   user: string;
-  /** The rules that probably match nothing, with the likely corrections. */
+  /** The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider. */
   warnings?: string[];
 }
 
@@ -9136,7 +9138,7 @@ export type AuthDeviceOutput = Device;
 export interface AuthDeviceSessionInput {
   /** The device_code returned when the login started. */
   device_code: string;
-  /** The interval returned when the login started. */
+  /** The interval that was last returned, in seconds. Default: 5. More than 60 is taken as 60. */
   interval?: number;
 }
 

@@ -1958,10 +1958,11 @@ class DeviceRequest(TypedDict):
     device_code: str
     """The device_code returned when the login started."""
     interval: NotRequired[int]
-    """The interval returned when the login started."""
+    """The interval that was last returned, in seconds. Default: 5. More than 60 is taken as 60."""
 
 
 DeviceSession = TypedDict("DeviceSession", {  # noqa: RUF100, UP013
+    "interval": "NotRequired[int]",
     "pending": "NotRequired[bool]",
     "return": "NotRequired[str]",
     "roles": "NotRequired[list[str]]",
@@ -5039,7 +5040,7 @@ class NewToken(TypedDict):
     user: str
     """User whose permissions the token has."""
     warnings: NotRequired[list[str]]
-    """The rules that probably match nothing, with the likely corrections."""
+    """The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider."""
 
 
 class NextBody(TypedDict):
@@ -8886,7 +8887,7 @@ class AuthDeviceSessionInput(TypedDict):
     device_code: str
     """The device_code returned when the login started."""
     interval: NotRequired[int]
-    """The interval returned when the login started."""
+    """The interval that was last returned, in seconds. Default: 5. More than 60 is taken as 60."""
 
 
 AuthDeviceSessionOutput: TypeAlias = DeviceSession

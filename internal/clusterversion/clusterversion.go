@@ -162,6 +162,8 @@ const (
 	QueueDeduplication = 6 // a queue has a dedupe_window, and a publish straight to it can have IDs and a delay
 
 	// The other services.
+	AppliedDefinitions = 6 // an app records the definition that was last applied, also if that started no release
+	BackgroundCalls    = 6 // span metrics keep the calls that a service makes outside any request apart from its requests
 	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are

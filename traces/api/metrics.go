@@ -40,7 +40,7 @@ type ServicesRequest struct{ Period }
 
 // ServiceList is the response to ListServices.
 type ServiceList struct {
-	Services []NamedFigures `json:"services" doc:"Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work."`
+	Services []NamedFigures `json:"services" doc:"Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work. Client and producer spans without a parent count only for a service that has no other requests in the period."`
 	Coverage
 	operation.Part
 }

@@ -18,6 +18,9 @@ import (
 // minErrorRateSpans is the number of received spans below which an error rate says too little.
 const minErrorRateSpans = 20
 
+// watched is a service that a rule watches.
+type watched struct{ rule, service string }
+
 // Conditions returns the alert conditions on span metrics.
 func (s *Service) Conditions() []alerts.Condition {
 	return []alerts.Condition{
@@ -48,8 +51,10 @@ func (s *Service) condition(
 				return reading, err
 			}
 
-			for _, service := range slices.Sorted(maps.Keys(services)) {
-				if services[service].Spans < minSpans {
+			for _, service := range slices.Sorted(maps.Keys(services.Requests)) {
+				summary, areCalls := requestsOrCalls(services, service)
+				_, hadBadRequests := s.badRequests.Load(watched{rule.Name, service})
+				if summary.Spans < minSpans || (areCalls && hadBadRequests) {
 					continue
 				}
 				subject := "Service " + service
@@ -57,8 +62,14 @@ func (s *Service) condition(
 					subject = fmt.Sprintf("Operation %q of service %s", rule.Operation, service)
 				}
 
-				value, text := measure(services[service], rule.Above)
+				value, text := measure(summary, rule.Above)
 				holds := value > rule.Above
+				if holds && !areCalls {
+					s.badRequests.Store(watched{rule.Name, service}, true)
+				} else {
+					s.badRequests.Delete(watched{rule.Name, service})
+				}
+
 				reading.Targets = append(reading.Targets, alerts.Measurement{
 					Target: service, Value: value, Holds: holds, Unknown: !holds && len(coverage.MissingNodes) > 0,
 					Text: fmt.Sprintf("%s has %s over the last %s.", subject, text, time.Duration(rule.Window)),

@@ -20,30 +20,44 @@ func statsQuery(r api.MetricsRequest) stats.Query {
 }
 
 func (s *Service) listServices(ctx context.Context, r *api.ServicesRequest) (*api.ServiceList, error) {
-	services, coverage, err := s.totals(ctx, api.MetricsRequest{Period: r.Period})
+	matches, coverage, err := s.totals(ctx, api.MetricsRequest{Period: r.Period})
 	if err != nil {
 		return nil, err
+	}
+
+	services := stats.Summaries[string]{}
+	for name := range matches.Requests {
+		services[name], _ = requestsOrCalls(matches, name)
 	}
 	return &api.ServiceList{Services: figuresByName(services), Coverage: coverage}, nil
 }
 
+// requestsOrCalls returns the requests of a service or, if it has none, the calls that it has made.
+func requestsOrCalls(matches stats.Matches[string], service string) (_ *stats.Summary, areCalls bool) {
+	if requests := matches.Requests[service]; requests.Spans > 0 {
+		return requests, false
+	}
+	return matches.Calls.At(service), true
+}
+
 // totals returns the summaries of one service or, without a name, of all.
-func (s *Service) totals(ctx context.Context, r api.MetricsRequest) (stats.Summaries[string], api.Coverage, error) {
+func (s *Service) totals(ctx context.Context, r api.MetricsRequest) (stats.Matches[string], api.Coverage, error) {
+	services := stats.NewMatches[string]()
 	r, err := resolveMetrics(r, s.Clock.Now(), anyPoints, anyPoints)
 	if err != nil {
-		return nil, api.Coverage{}, err
+		return services, api.Coverage{}, err
 	}
 	shares, coverage, err := gather(ctx, s, &nodeTotals, limited(s.scans, s.localTotals), func(node string) *nodeMetricsRequest {
 		return &nodeMetricsRequest{on(node), r}
 	})
 	if err != nil {
-		return nil, coverage, err
+		return services, coverage, err
 	}
 
-	services := stats.Summaries[string]{}
 	for _, share := range shares {
-		if err := services.MergeEncoded(share.response.Services); err != nil {
-			return nil, coverage, err
+		err := cmp.Or(services.Requests.MergeEncoded(share.response.Services), services.Calls.MergeEncoded(share.response.Calls))
+		if err != nil {
+			return services, coverage, err
 		}
 	}
 	return services, coverage, nil
@@ -63,10 +77,10 @@ func (s *Service) localTotals(ctx context.Context, request *nodeMetricsRequest) 
 
 	for _, service := range s.Store.LogServices(r.From, r.To) {
 		if wanted(service) {
-			services.At(service)
+			services.Requests.At(service)
 		}
 	}
-	return &totals{Services: services.Encode()}, nil
+	return &totals{Services: services.Requests.Encode(), Calls: services.Calls.Encode()}, nil
 }
 
 func (s *Service) getMetrics(ctx context.Context, request *api.MetricsRequest) (*api.Metrics, error) {
@@ -81,15 +95,18 @@ func (s *Service) getMetrics(ctx context.Context, request *api.MetricsRequest) (
 		return nil, err
 	}
 
-	points := stats.Summaries[int64]{}
+	points, calls := stats.Summaries[int64]{}, stats.Summaries[int64]{}
 	operations := stats.Summaries[string]{}
 	for _, share := range shares {
-		if err := points.MergeEncoded(share.response.Points); err != nil {
+		if err := cmp.Or(points.MergeEncoded(share.response.Points), calls.MergeEncoded(share.response.Calls)); err != nil {
 			return nil, err
 		}
 		if err := operations.MergeEncoded(share.response.Operations); err != nil {
 			return nil, err
 		}
+	}
+	if len(points) == 0 {
+		points = calls
 	}
 
 	metrics := &api.Metrics{
@@ -115,7 +132,7 @@ func (s *Service) localHistory(ctx context.Context, request *nodeMetricsRequest)
 		return nil, err
 	}
 	points, operations, err := s.Stats.History(ctx, statsQuery(r), r.Service)
-	return &history{Points: points.Encode(), Operations: operations.Encode()}, err
+	return &history{Points: points.Requests.Encode(), Calls: points.Calls.Encode(), Operations: operations.Encode()}, err
 }
 
 func figuresByName(summaries stats.Summaries[string]) []api.NamedFigures {

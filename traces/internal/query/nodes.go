@@ -68,11 +68,13 @@ type nodeMetricsRequest struct {
 
 type totals struct {
 	Services map[string][]byte `json:"services" doc:"Encoded summary of each service with spans or logs."`
+	Calls    map[string][]byte `json:"calls,omitempty" doc:"Encoded summary of the calls that each service has made outside any request."`
 	operation.Part
 }
 
 type history struct {
 	Points     map[int64][]byte  `json:"points" doc:"Encoded summaries by Unix time."`
+	Calls      map[int64][]byte  `json:"calls,omitempty" doc:"The same for the calls that the service has made outside any request."`
 	Operations map[string][]byte `json:"operations" doc:"Encoded summaries by operation."`
 }
 

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog"
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
+	"nekoq/services/alerts"
 	alertsapi "nekoq/services/alerts/api"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -91,6 +92,10 @@ func (n *node) Call(ctx context.Context, id string, method wire.Method, request 
 
 // spans adds count requests of the service shop, each a trace of its own with an ID from first on.
 func (n *node) spans(first, count int, duration time.Duration, failed bool) {
+	n.spansOfKind(ptrace.SpanKindUnspecified, first, count, duration, failed)
+}
+
+func (n *node) spansOfKind(kind ptrace.SpanKind, first, count int, duration time.Duration, failed bool) {
 	traces := ptrace.NewTraces()
 	resource := traces.ResourceSpans().AppendEmpty()
 	resource.Resource().Attributes().PutStr("service.name", "shop")
@@ -98,6 +103,7 @@ func (n *node) spans(first, count int, duration time.Duration, failed bool) {
 	for i := range count {
 		span, end := spans.AppendEmpty(), time.Now()
 		span.SetName("get")
+		span.SetKind(kind)
 		span.SetTraceID(pcommon.TraceID{byte(first + i)})
 		span.SetSpanID(pcommon.SpanID{1})
 		span.SetStartTimestamp(pcommon.NewTimestampFromTime(end.Add(-duration)))
@@ -313,6 +319,45 @@ func TestMissingDataNeverResolvesAnAlert(t *testing.T) {
 	c.down.Store(true)
 	require.Equal(t, "unknown", state(errorRate, alertsapi.Rule{Above: 0.5}))
 	require.Contains(t, state(errorRate, alertsapi.Rule{Above: 0.1}), "19.2%")
+}
+
+func TestBackgroundCallsCountOnlyWithoutRequestsOnAnyNode(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a, b, c := startCluster(t)
+		time.Sleep(time.Second) // a period that ends on the minute leaves that minute out
+		period := api.Period{Since: operation.Duration(5 * time.Minute)}
+		count := func() float64 {
+			list, err := a.listServices(t.Context(), &api.ServicesRequest{Period: period})
+			require.NoError(t, err)
+			metrics, err := a.getMetrics(t.Context(), &api.MetricsRequest{Service: "shop", Period: period})
+			require.NoError(t, err)
+			require.Equal(t, list.Services[0].Figures, metrics.Total)
+			return metrics.Total.Count
+		}
+		measure := func() []alerts.Measurement {
+			reading, err := a.Conditions()[0].Measure(t.Context(), &alertsapi.Rule{Above: 0.05, Window: period.Since})
+			require.NoError(t, err)
+			return reading.Targets
+		}
+
+		b.spansOfKind(ptrace.SpanKindClient, 1, 180, time.Millisecond, false)
+		b.spansOfKind(ptrace.SpanKindClient, 1, 20, time.Millisecond, true)
+		require.EqualValues(t, 200, count())
+		require.InDelta(t, 0.1, measure()[0].Value, 1e-9)
+
+		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, false)
+		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, true)
+		require.EqualValues(t, 40, count())
+		require.InDelta(t, 0.5, measure()[0].Value, 1e-9)
+
+		time.Sleep(10 * time.Minute)
+		b.spansOfKind(ptrace.SpanKindClient, 1, 200, time.Millisecond, false)
+		require.EqualValues(t, 200, count())
+		require.Empty(t, measure(), "successful calls say nothing about the requests that have failed")
+
+		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, false)
+		require.False(t, measure()[0].Holds)
+	})
 }
 
 func TestDefaultStep(t *testing.T) {

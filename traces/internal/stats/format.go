@@ -10,7 +10,7 @@ import (
 // A file is a sequence of frames, each with summaries of one service:
 //
 //	frame   = length:uint32 crc32c:uint32 payload
-//	payload = service:bytes (operation:bytes request:bool summary:bytes)...
+//	payload = service:bytes (operation:bytes role:byte summary:bytes)...
 //
 // A series may occur in many frames, and its value is their sum. The version is the suffix of the file's name.
 const (
@@ -32,7 +32,7 @@ func (f frames) add(s series, summary []byte) {
 }
 
 func appendEntry(payload []byte, s series, summary []byte) []byte {
-	payload = record.AppendBool(record.AppendBytes(payload, s.operation), s.request)
+	payload = append(record.AppendBytes(payload, s.operation), byte(s.role))
 	return record.AppendBytes(payload, summary)
 }
 
@@ -104,7 +104,7 @@ func decodeFrames(data []byte, wanted func(service string) bool, visit func(seri
 		}
 
 		for r.Len() > 0 {
-			s, summary := series{service, string(r.Bytes()), r.Bool()}, r.Bytes()
+			s, summary := series{service, string(r.Bytes()), role(r.Byte())}, r.Bytes()
 			if r.Failed() || visit(s, summary) != nil {
 				return false
 			}

@@ -22,7 +22,7 @@ const (
 
 // journal is the write-ahead log of the spans between two flushes. Its file has a frame for each batch:
 //
-//	payload = (minute:uvarint service:bytes operation:bytes request:bool summary:bytes)...
+//	payload = (minute:uvarint service:bytes operation:bytes role:byte summary:bytes)...
 //
 // A flush appends to several files, and then deletes the journal. Each append begins with the journal's
 // marker, so that recovery can undo an interrupted flush before it repeats it.
@@ -79,7 +79,7 @@ func (f *files) readJournal(j journal) (Summaries[cell], error) {
 	for frame, rest, ok := cutFrame(data); ok && frame.intact(); frame, rest, ok = cutFrame(rest) {
 		for entries := frame.payload; len(entries) > 0; {
 			r := record.NewReader(entries)
-			key := cell{minute: int64(r.Uint()), series: series{string(r.Bytes()), string(r.Bytes()), r.Bool()}}
+			key := cell{minute: int64(r.Uint()), series: series{string(r.Bytes()), string(r.Bytes()), role(r.Byte())}}
 			summary := r.Bytes()
 			entries = r.Rest()
 			if err := r.Err("span metrics"); err != nil {

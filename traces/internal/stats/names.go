@@ -21,7 +21,7 @@ const (
 // series identifies what is counted together.
 type series struct {
 	service, operation string
-	request            bool // server, consumer and root spans
+	role               role
 }
 
 // limits bound the number of names. The name api.Other is always available and does not count.
@@ -60,7 +60,7 @@ func (n *names) admitFor(user string, s series, now time.Time) series {
 	service := n.byService[s.service]
 	if service == nil {
 		if s.service == api.Other || !n.servicesByUser.Acquire(int64(n.services), user, 1) {
-			return series{api.Other, api.Other, s.request}
+			return series{api.Other, api.Other, s.role}
 		}
 		service = &serviceNames{user: user, operations: map[string]*time.Time{}}
 		n.byService[s.service] = service
@@ -71,7 +71,7 @@ func (n *names) admitFor(user string, s series, now time.Time) series {
 	if lastUse == nil {
 		fitsService := s.operation != api.Other && len(service.operations) < n.operationsPerService
 		if !fitsService || !n.operationsByUser.Acquire(int64(n.operations), service.user, 1) {
-			return series{s.service, api.Other, s.request}
+			return series{s.service, api.Other, s.role}
 		}
 		lastUse = new(time.Time)
 		service.operations[s.operation] = lastUse

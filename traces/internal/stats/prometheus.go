@@ -27,11 +27,13 @@ type exported struct {
 
 	mu     sync.Mutex
 	names  *names
-	totals Summaries[series]
+	totals Summaries[series] // without roleCall
+
+	hasRequests map[string]bool // by service
 }
 
 func newExported(flush func()) *exported {
-	return &exported{flush: flush, names: newNames(exportedLimits), totals: Summaries[series]{}}
+	return &exported{flush: flush, names: newNames(exportedLimits), totals: Summaries[series]{}, hasRequests: map[string]bool{}}
 }
 
 func (e *exported) add(summaries Summaries[series], now time.Time) {
@@ -40,9 +42,22 @@ func (e *exported) add(summaries Summaries[series], now time.Time) {
 
 	e.names.expire(now)
 	maps.DeleteFunc(e.totals, func(s series, _ *Summary) bool { return !e.names.has(s) })
-	for _, s := range byFrequency(summaries) {
-		e.totals.At(e.names.admit(s, now)).Merge(summaries[s])
+	for s := range summaries {
+		if s.role == roleRequest {
+			e.hasRequests[s.service] = true
+		}
 	}
+
+	for _, s := range byFrequency(summaries) {
+		key := e.names.admit(s, now)
+		if key.role == roleCall && e.hasRequests[s.service] {
+			key.role = roleNone
+		} else if key.role == roleCall {
+			key.role = roleRequest
+		}
+		e.totals.At(key).Merge(summaries[s])
+	}
+	maps.DeleteFunc(e.hasRequests, func(service string, _ bool) bool { return e.names.byService[service] == nil })
 }
 
 // Describe implements prometheus.Collector.
@@ -58,7 +73,7 @@ func (e *exported) Collect(out chan<- prometheus.Metric) {
 	defer e.mu.Unlock()
 
 	for s, total := range e.totals {
-		values := []string{s.service, s.operation, strconv.FormatBool(s.request)}
+		values := []string{s.service, s.operation, strconv.FormatBool(s.role == roleRequest)}
 		sum, buckets := histogram(total)
 		out <- prometheus.MustNewConstHistogram(durationDesc, uint64(math.Round(total.Count)), sum, buckets, values...)
 		out <- prometheus.MustNewConstMetric(errorsDesc, prometheus.CounterValue, total.Errors, values...)

@@ -57,11 +57,26 @@ type Query struct {
 	Operation string // empty for the requests of a service
 }
 
-func (q Query) matches(s series) bool {
-	if q.Operation == "" {
-		return s.request
+// Matches are the spans that a query selects. Whether Calls count depends on the requests that all nodes have.
+type Matches[K comparable] struct {
+	Requests Summaries[K] // or all spans of the query's operation
+	Calls    Summaries[K] // those that services have made outside any request
+}
+
+// NewMatches returns empty matches.
+func NewMatches[K comparable]() Matches[K] { return Matches[K]{Summaries[K]{}, Summaries[K]{}} }
+
+// add adds the encoded summary of a series under key, if the query selects it.
+func (m Matches[K]) add(q Query, s series, key K, summary []byte) error {
+	switch {
+	case q.Operation != "" && s.operation != q.Operation:
+		return nil
+	case q.Operation != "", s.role == roleRequest:
+		return m.Requests.At(key).MergeEncoded(summary)
+	case s.role == roleCall:
+		return m.Calls.At(key).MergeEncoded(summary)
 	}
-	return s.operation == q.Operation
+	return nil
 }
 
 // buckets returns the buckets that make up the period. With coarse, it uses longer steps where they fit.
@@ -80,35 +95,32 @@ func (q Query) buckets(coarse bool) (buckets []bucket) {
 	return buckets
 }
 
-// Totals returns a summary of the period for each wanted service that has any spans in it.
-func (s *Stats) Totals(ctx context.Context, q Query, wanted func(service string) bool) (Summaries[string], error) {
+// Totals returns summaries of the period. Requests has each wanted service that has any spans in it.
+func (s *Stats) Totals(ctx context.Context, q Query, wanted func(service string) bool) (Matches[string], error) {
 	// Over a long period, more names can have been in use than at any one time.
-	totals, names := Summaries[string]{}, newNames(limits{services: 2 * api.MaxServices})
+	totals, names := NewMatches[string](), newNames(limits{services: 2 * api.MaxServices})
 	err := s.scan(ctx, q.buckets(true), wanted, func(_ bucket, key series, summary []byte) error {
 		service := names.admit(key, time.Time{}).service
 		if !wanted(service) {
 			return nil
 		}
-		total := totals.At(service)
-		if q.matches(key) {
-			return total.MergeEncoded(summary)
-		}
-		return nil
+		totals.Requests.At(service)
+		return totals.add(q, key, service, summary)
 	})
 	return totals, err
 }
 
 // History returns the summaries of a service by the Unix time of each step, and those of all its operations.
-func (s *Stats) History(ctx context.Context, q Query, service string) (points Summaries[int64], operations Summaries[string], err error) {
-	points, operations = Summaries[int64]{}, Summaries[string]{}
+func (s *Stats) History(ctx context.Context, q Query, service string) (points Matches[int64], operations Summaries[string], err error) {
+	points, operations = NewMatches[int64](), Summaries[string]{}
 	err = s.scan(ctx, q.buckets(false), func(name string) bool { return name == service }, func(b bucket, key series, summary []byte) error {
 		if len(operations) >= 8*api.MaxOperations {
 			operations = TopOperations(operations)
 		}
-		if err := operations.At(key.operation).MergeEncoded(summary); err != nil || !q.matches(key) {
+		if err := operations.At(key.operation).MergeEncoded(summary); err != nil {
 			return err
 		}
-		return points.At(b.start).MergeEncoded(summary)
+		return points.add(q, key, b.start, summary)
 	})
 	return points, TopOperations(operations), err
 }

@@ -11,12 +11,28 @@ import (
 var longPollURL = regexp.MustCompile(
 	`/v1/(.*[?&]wait=|(mq/queues/.+/(take|next)|scheduling/workers/.+/poll)(\?|$)|warehouse/(locks|elections)/)`)
 
-// isRequest reports whether a span counts for the rate and latency of its service.
-func isRequest(span ptrace.Span) bool {
-	if span.Kind() == ptrace.SpanKindServer {
-		return true
+// role says whether a span counts for the rate and latency of its service. The values are stored.
+type role byte
+
+const (
+	roleNone    role = 0
+	roleRequest role = 1
+
+	// roleCall is a call that a service makes outside any request, such as a poll of its database. Hundreds of them
+	// would hide the failures of a few requests, so they count only for a service that has no requests, such as a script.
+	roleCall role = 2
+)
+
+func roleOf(span ptrace.Span) role {
+	switch kind := span.Kind(); {
+	case kind == ptrace.SpanKindServer:
+		return roleRequest
+	case kind != ptrace.SpanKindConsumer && !span.ParentSpanID().IsEmpty(), isWait(span):
+		return roleNone
+	case kind == ptrace.SpanKindClient, kind == ptrace.SpanKindProducer:
+		return roleCall
 	}
-	return (span.Kind() == ptrace.SpanKindConsumer || span.ParentSpanID().IsEmpty()) && !isWait(span)
+	return roleRequest
 }
 
 // isWait reports whether a span covers a wait for work, which takes longest when the service is idle.

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 )
 
-func TestWaitsAreNotRequests(t *testing.T) {
+func TestRolesOfSpans(t *testing.T) {
 	type attributes = map[string]any
 	const server, client, consumer = ptrace.SpanKindServer, ptrace.SpanKindClient, ptrace.SpanKindConsumer
 	root, child := pcommon.SpanID{}, pcommon.SpanID{1}
@@ -17,26 +17,59 @@ func TestWaitsAreNotRequests(t *testing.T) {
 		kind       ptrace.SpanKind
 		parent     pcommon.SpanID
 		attributes attributes
-		want       bool
+		want       role
 	}{
-		{server, child, nil, true},
-		{client, child, nil, false},
-		{consumer, root, attributes{"messaging.operation.type": "process"}, true},
-		{client, root, attributes{"messaging.operation.type": "receive"}, false},
-		{consumer, root, attributes{"messaging.operation": "receive"}, false},
-		{consumer, child, attributes{"messaging.operation": "receive"}, true},
-		{consumer, root, attributes{"messaging.operation": "receive", "messaging.system": "rabbitmq"}, true},
-		{client, root, attributes{"url.full": "http://n1/v1/mq/queues/mail/take"}, false},
-		{client, root, attributes{"url.full": "http://n1/v1/scheduling/workers/w1/poll"}, false},
-		{client, root, attributes{"http.url": "http://n1/v1/warehouse/watch?prefix=a&wait=30s"}, false},
-		{client, root, attributes{"url.full": "http://n1/v1/mq/queues/mail/settle"}, true},
-		{client, root, attributes{"url.full": 7}, true},
+		{server, child, nil, roleRequest},
+		{client, child, nil, roleNone},
+		{ptrace.SpanKindInternal, root, nil, roleRequest},
+		{ptrace.SpanKindProducer, root, nil, roleCall},
+		{consumer, root, attributes{"messaging.operation.type": "process"}, roleRequest},
+		{client, root, attributes{"messaging.operation.type": "receive"}, roleNone},
+		{consumer, root, attributes{"messaging.operation": "receive"}, roleNone},
+		{consumer, child, attributes{"messaging.operation": "receive"}, roleRequest},
+		{consumer, root, attributes{"messaging.operation": "receive", "messaging.system": "rabbitmq"}, roleRequest},
+		{client, root, attributes{"url.full": "http://n1/v1/mq/queues/mail/take"}, roleNone},
+		{client, root, attributes{"url.full": "http://n1/v1/scheduling/workers/w1/poll"}, roleNone},
+		{client, root, attributes{"http.url": "http://n1/v1/warehouse/watch?prefix=a&wait=30s"}, roleNone},
+		{client, root, attributes{"url.full": "http://n1/v1/mq/queues/mail/settle"}, roleCall},
+		{client, root, attributes{"url.full": 7}, roleCall},
 	} {
 		span := ptrace.NewSpan()
 		span.SetKind(c.kind)
 		span.SetParentSpanID(c.parent)
 		require.NoError(t, span.Attributes().FromRaw(c.attributes))
 
-		require.Equal(t, c.want, isRequest(span), "%+v", c)
+		require.Equal(t, c.want, roleOf(span), "%+v", c)
 	}
+}
+
+func TestCallsAreStoredAsRequestsWhileADowngradeIsPossible(t *testing.T) {
+	f := open(t, t.TempDir(), 0)
+	asCall := func(_ int, span ptrace.Span) { span.SetKind(ptrace.SpanKindClient) }
+	for _, mayDowngrade := range []bool{true, false, false} {
+		f.cfg.MayDowngrade = func() bool { return mayDowngrade }
+		f.add("shop", 1, asCall)
+	}
+
+	totals, err := f.Totals(t.Context(), Query{From: noon.Add(-day), To: noon, Step: Minute}, func(string) bool { return true })
+	require.NoError(t, err)
+	require.EqualValues(t, 1, sum(totals.Requests))
+	require.EqualValues(t, 2, sum(totals.Calls))
+}
+
+func TestCallsAreExportedAsRequestsOnlyWithoutOthers(t *testing.T) {
+	f := open(t, t.TempDir(), 0)
+	asCall := func(_ int, span ptrace.Span) { span.SetKind(ptrace.SpanKindClient) }
+	f.add("shop", 1, nil)
+	f.add("shop", 5, asCall)
+	f.add("script", 3, asCall)
+	f.flush()
+
+	counts := map[series]float64{}
+	for key, summary := range f.exported.totals {
+		counts[key] = summary.Count
+	}
+	require.Equal(t, map[series]float64{
+		{"shop", "get", roleRequest}: 1, {"shop", "get", roleNone}: 5, {"script", "get", roleRequest}: 3,
+	}, counts)
 }

@@ -40,6 +40,10 @@ type Config struct {
 	Clock         clock.Clock
 	Logger        *slog.Logger
 	RetentionTime func() time.Time // if set, the time by which files are deleted for their age
+
+	// MayDowngrade, if set, reports whether an older release may yet read the files. It would take roleCall for
+	// damage, so calls are stored as requests until then.
+	MayDowngrade func() bool
 }
 
 // Stats is the span metrics of one node.
@@ -122,6 +126,7 @@ func (s *Stats) Collector() prometheus.Collector { return s.exported }
 // When Add returns, the counts survive a crash of the process.
 func (s *Stats) Add(user string, traces ptrace.Traces) {
 	now := s.cfg.Clock.Now()
+	mayDowngrade := s.cfg.MayDowngrade != nil && s.cfg.MayDowngrade()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -134,7 +139,12 @@ func (s *Stats) Add(user string, traces ptrace.Traces) {
 
 		for _, scope := range resource.ScopeSpans().All() {
 			for _, span := range scope.Spans().All() {
-				s.addSpan(batch, user, service, span, now)
+				key := series{service, cleanName(span.Name()), roleOf(span)}
+				if key.role == roleCall && mayDowngrade {
+					key.role = roleRequest
+				}
+				batch.At(cell{s.names.admitFor(user, key, now), minuteOf(span, now)}).addSpan(span)
+
 				if len(s.pending)+len(batch) >= maxPending {
 					s.commit(batch)
 				}
@@ -164,17 +174,18 @@ func (s *Stats) commit(batch Summaries[cell]) {
 	}
 }
 
-func (s *Stats) addSpan(batch Summaries[cell], user, service string, span ptrace.Span, now time.Time) {
-	start, end := span.StartTimestamp(), span.EndTimestamp()
-	duration := min(float64(end-min(start, end)), float64(maxDuration))
-
-	ended := int64(end / 1e9)
+func minuteOf(span ptrace.Span, now time.Time) int64 {
+	ended := int64(span.EndTimestamp() / 1e9)
 	if age := now.Unix() - ended; age < 0 || age > int64(Minute.Retention()/time.Second) {
 		ended = now.Unix()
 	}
+	return Minute.floor(ended)
+}
 
-	key := cell{s.names.admitFor(user, series{service, cleanName(span.Name()), isRequest(span)}, now), Minute.floor(ended)}
-	batch.At(key).add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
+func (s *Summary) addSpan(span ptrace.Span) {
+	start, end := span.StartTimestamp(), span.EndTimestamp()
+	duration := min(float64(end-min(start, end)), float64(maxDuration))
+	s.add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
 }
 
 // flush moves the pending spans to disk. It drops what it cannot write, and logs only the first failure of a series.

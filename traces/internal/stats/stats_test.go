@@ -69,7 +69,7 @@ func setTimes(span ptrace.Span, end time.Time, duration time.Duration) {
 func (f *fixture) history(service string, step Step) (Summaries[int64], Summaries[string]) {
 	points, operations, err := f.History(f.t.Context(), Query{From: noon.Add(-2 * day), To: f.clock.Now(), Step: step}, service)
 	require.NoError(f.t, err)
-	return points, operations
+	return points.Requests, operations
 }
 
 func (f *fixture) count(service string, step Step) float64 {
@@ -80,7 +80,7 @@ func (f *fixture) count(service string, step Step) float64 {
 func (f *fixture) totals(q Query) Summaries[string] {
 	totals, err := f.Totals(f.t.Context(), q, func(string) bool { return true })
 	require.NoError(f.t, err)
-	return totals
+	return totals.Requests
 }
 
 func sum[K comparable](summaries Summaries[K]) (count float64) {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -40,6 +41,7 @@ type Log struct {
 	logger    *slog.Logger
 	stop      chan struct{}
 	following sync.WaitGroup
+	written   leader.Signal // to the spool
 	stored    leader.Signal
 
 	mu           sync.Mutex
@@ -62,7 +64,7 @@ func Open(dir string, watcher *Watcher, logger *slog.Logger) (*Log, error) {
 	}
 
 	l := &Log{
-		dir: dir, logger: logger, stop: make(chan struct{}), stored: leader.NewSignal(),
+		dir: dir, logger: logger, stop: make(chan struct{}), written: leader.NewSignal(), stored: leader.NewSignal(),
 		segmentBytes: maxSegmentBytes, punch: punchHole,
 	}
 	for _, entry := range entries {
@@ -77,7 +79,7 @@ func Open(dir string, watcher *Watcher, logger *slog.Logger) (*Log, error) {
 		l.segments, l.end = append(l.segments, start), start+info.Size()
 	}
 
-	if l.spool, err = os.OpenFile(filepath.Join(dir, spoolName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+	if l.spool, err = l.create(l.spoolPath(), os.O_RDWR); err != nil {
 		return nil, err
 	}
 	l.following.Go(func() { l.follow(watcher) })
@@ -91,10 +93,20 @@ func (l *Log) Output(uid int) (*os.File, error) {
 	defer l.mu.Unlock()
 
 	l.drain()
-	if err := errors.Join(l.spool.Truncate(0), l.spool.Chown(uid, -1)); err != nil {
+
+	// Somebody may have deleted the file while the last process wrote to it.
+	spool, err := l.create(l.spoolPath(), os.O_RDWR|os.O_TRUNC)
+	if err != nil {
 		return nil, err
 	}
-	return os.OpenFile(l.spool.Name(), os.O_WRONLY|os.O_APPEND, 0)
+	_ = l.spool.Close()
+	l.spool = spool
+	l.written.Notify() // so that follow watches this file
+
+	if err := spool.Chown(uid, -1); err != nil {
+		return nil, err
+	}
+	return os.OpenFile(l.spoolPath(), os.O_WRONLY|os.O_APPEND, 0)
 }
 
 // Append adds the output of another process than the app's.
@@ -117,11 +129,10 @@ func (l *Log) Close() {
 }
 
 func (l *Log) follow(watcher *Watcher) {
-	written := leader.NewSignal()
-	defer watcher.forget(written)
+	defer watcher.forget(l.written)
 	for {
 		var poll <-chan time.Time
-		if watcher.notifyOnce(l.spool.Name(), written) != nil {
+		if watcher.notifyOnce(l.spoolPath(), l.written) != nil {
 			poll = time.After(pollInterval)
 		}
 		l.mu.Lock()
@@ -129,7 +140,7 @@ func (l *Log) follow(watcher *Watcher) {
 		l.mu.Unlock()
 
 		select {
-		case <-written:
+		case <-l.written:
 			time.Sleep(batchDelay)
 		case <-poll:
 		case <-l.stop:
@@ -214,7 +225,7 @@ func (l *Log) store(text []byte) {
 }
 
 func (l *Log) append(text []byte) error {
-	if n := len(l.segments); n == 0 || l.end-l.segments[n-1]+int64(len(text)) > l.segmentBytes {
+	if !l.fitsLastSegment(len(text)) {
 		l.segments = append(l.segments, l.end)
 	}
 	for len(l.segments) > maxSegments {
@@ -223,7 +234,7 @@ func (l *Log) append(text []byte) error {
 	}
 
 	start := l.segments[len(l.segments)-1]
-	f, err := os.OpenFile(l.segmentPath(start), os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := l.create(l.segmentPath(start), os.O_WRONLY)
 	if err != nil {
 		return err
 	}
@@ -231,6 +242,31 @@ func (l *Log) append(text []byte) error {
 	l.end += int64(n)
 	return errors.Join(err, f.Close())
 }
+
+// fitsLastSegment reports whether text can continue the last segment. One that somebody has deleted or emptied
+// would get zeros in place of its earlier text.
+func (l *Log) fitsLastSegment(textBytes int) bool {
+	if len(l.segments) == 0 {
+		return false
+	}
+	start := l.segments[len(l.segments)-1]
+	if start == l.end {
+		return true
+	}
+
+	info, err := os.Stat(l.segmentPath(start))
+	return err == nil && info.Size() >= l.end-start && l.end-start+int64(textBytes) <= l.segmentBytes
+}
+
+// create opens a file of the log, even if somebody has deleted it or the whole directory.
+func (l *Log) create(path string, flags int) (*os.File, error) {
+	if err := os.Mkdir(l.dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	return os.OpenFile(path, flags|os.O_CREATE, 0o600)
+}
+
+func (l *Log) spoolPath() string { return filepath.Join(l.dir, spoolName) }
 
 func (l *Log) segmentPath(start int64) string {
 	return filepath.Join(l.dir, fmt.Sprintf(segmentFormat, start))

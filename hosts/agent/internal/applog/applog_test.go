@@ -211,3 +211,29 @@ func TestTailSaysWhenItOmitsOutput(t *testing.T) {
 	require.Equal(t, "two\n", tail(1))
 	require.Empty(t, tail(0))
 }
+
+func TestLogSurvivesTheLossOfItsFiles(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(l *Log) error{
+		"directory deleted": func(l *Log) error { return os.RemoveAll(l.dir) },
+		"files deleted":     func(l *Log) error { return errors.Join(os.Remove(l.spoolPath()), os.Remove(l.segmentPath(0))) },
+		"segment emptied":   func(l *Log) error { return os.Truncate(l.segmentPath(0), 0) },
+	} {
+		l, output := openLog(t, t.TempDir())
+		write(t, output, "lost\n")
+		require.Equal(t, "lost\n", readAll(t, l), name)
+		require.NoError(t, lose(l), name)
+
+		write(t, output, "same process\n")
+		next, err := l.Output(os.Geteuid())
+		require.NoError(t, err, name)
+		write(t, next, "next process\n")
+		wait.For(t, "the output to be moved without a reader", func() bool {
+			text, _, _ := l.ReadSince(0, 1000)
+			return string(text) == "same process\nnext process\n"
+		})
+
+		require.NoError(t, next.Close())
+		l.Close()
+	}
+}

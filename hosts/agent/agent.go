@@ -20,6 +20,7 @@ import (
 	"nekoq/hosts/agent/internal/link"
 	"nekoq/hosts/agent/internal/machine"
 	"nekoq/hosts/agent/internal/policy"
+	"nekoq/hosts/agent/internal/reserve"
 	"nekoq/hosts/agent/internal/tasks"
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
@@ -114,9 +115,10 @@ func Run(ctx context.Context, o Options) (err error) {
 }
 
 func (a *agent) run(ctx context.Context) (err error) {
+	space := reserve.Open(a.Dir)
 	a.apps, err = apps.Open(apps.Options{
 		Dir: a.Dir, Host: a.identity.Host, Address: a.facts.Address, Client: a.client,
-		Allow: a.rules.AllowApp, ShipLogs: a.rules.Apps.ShipLogs, Logger: a.Logger,
+		Allow: a.rules.AllowApp, ShipLogs: a.rules.Apps.ShipLogs, Reserve: space, Logger: a.Logger,
 	})
 	if err != nil {
 		return errs.FileIn("--dir", "the agent's directory "+a.Dir, err, "choose another directory with --dir")
@@ -130,6 +132,7 @@ func (a *agent) run(ctx context.Context) (err error) {
 		Processor: a.apps.Processor,
 		Confirm:   a.confirmTask,
 		Report:    a.reportResult,
+		Reserve:   space,
 		Logger:    a.Logger,
 	})
 	if err != nil {

@@ -151,6 +151,8 @@ func (a *agent) sendHeartbeats(ctx context.Context, s *stream) error {
 			return nil
 		}
 
+		a.apps.CheckDisk()
+
 		settings := s.settings.Load()
 		var heartbeat api.Heartbeat
 		if now := time.Now(); now.After(a.nextSample) {

@@ -92,7 +92,7 @@ const (
 	InstanceStarting  = "starting"  // the process runs, and no check has passed yet
 	InstanceHealthy   = "healthy"   // the process runs, and passes its check if it has one
 	InstanceUnhealthy = "unhealthy" // the process runs, and fails its check
-	InstanceCrashing  = "crashing"  // the process ends or does not start, and is restarted with a backoff
+	InstanceCrashing  = "crashing"  // the process does not start, or keeps ending even if it is healthy in between
 	InstanceStopped   = "stopped"
 )
 

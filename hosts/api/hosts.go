@@ -191,7 +191,7 @@ type Sample struct {
 	MemoryUsedBytes int64     `json:"memory_used_bytes" doc:"Memory in use, without caches."`
 	MemoryBytes     int64     `json:"memory_bytes" doc:"Size of the main memory."`
 	DiskUsedBytes   int64     `json:"disk_used_bytes" doc:"Used space on the file system of the agent's data directory."`
-	DiskBytes       int64     `json:"disk_bytes" doc:"Size of that file system."`
+	DiskBytes       int64     `json:"disk_bytes" doc:"Size of that file system, without the space that only root may use."`
 }
 
 // MetricsRequest asks for the samples of a host.

@@ -223,6 +223,42 @@ func TestFullDiskRejectsCommands(t *testing.T) {
 	assert.Zero(t, g.runs())
 }
 
+func TestAgentWorksOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	c := startLocalSwitch(t)
+	a := c.newAgent("web1")
+	a.join(c.invite(api.InviteRequest{}))
+
+	// The agent gets a mount namespace in which a copy of its directory is on a small file system.
+	const script = `cp -a "$1" "$1.copy" && mount -t tmpfs -o size=8m tmpfs "$1" && cp -a "$1.copy/." "$1" && exec "$0" agent --dir "$1"`
+	args := []string{"--mount", "sh", "-c", script, bin, a.dir}
+	if os.Geteuid() != 0 {
+		args = append([]string{"--map-root-user"}, args...)
+	}
+	var err error
+	a.Process, err = process.Start(c.Dir, a.name, nil, "unshare", args...)
+	require.NoError(t, err)
+	a.awaitLog("connected to the cluster")
+
+	file := filepath.Join(t.TempDir(), "shop.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("{name: shop, command: [/bin/sleep, '3600'], update: {healthy_for: 100ms}}"), 0o600))
+	c.MustNekoq("app", "apply", "-f", file, "--follow")
+	awaitStatus := func(namesDisk bool) {
+		wait.For(t, "the status to change", func() bool {
+			return strings.Contains(c.MustNekoq("app", "status", "shop"), "disk is full") == namesDisk
+		})
+	}
+
+	filler := filepath.Join(a.dir, "filler")
+	c.run(onHosts("sh", "cat /dev/zero >"+filler))
+	awaitStatus(true)
+	c.MustNekoq("app", "restart", "shop", "--follow")
+
+	r := c.run(onHosts("sh", "rm "+filler))[a.name]
+	require.Equal(t, api.OK, r.State, r.Error)
+	awaitStatus(false)
+}
+
 // The steps of a command at which a process can die.
 const (
 	stepSent     = "sent"

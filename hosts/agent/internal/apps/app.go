@@ -85,11 +85,14 @@ type app struct {
 	saved       []byte // hash of the state on disk
 	unsaved     bool   // the last attempt to save failed
 	maintenance bool
+	diskFull    bool
 
 	instance *instance // nil while nothing runs
 	listing  listing
 	restarts int
 	failures int // in a row
+	crashes  crashes
+	looping  bool // as last reported
 	message  string
 	startAt  time.Time // of the next attempt
 	missing  bool      // the directory of the active release must be prepared again before a start
@@ -169,6 +172,7 @@ func (a *app) accept() {
 	a.m.mu.Lock()
 	wanted := a.wanted
 	a.maintenance = a.m.host.Maintenance
+	a.diskFull = a.m.diskFull
 	a.m.mu.Unlock()
 
 	// An app that was deleted and created again inherits nothing but its data.
@@ -246,6 +250,7 @@ func (a *app) awaitEvent() {
 		a.judgeStep()
 	case <-timerIf(a.instance == nil && a.Active != nil && (!a.missing || a.preparation == nil), a.startAt):
 	case <-timerIf(a.preparation == nil && a.needsSwitch(), a.prepareAt):
+	case <-timerIf(a.looping, a.crashes.loopEnd()):
 	case <-timerIf(a.unsaved, time.Now().Add(a.m.maxBackoff)):
 	}
 }
@@ -269,10 +274,12 @@ func (a *app) save() {
 		return
 	}
 
-	err := makeTraversable(a.dir)
-	if err == nil {
-		err = datafile.SaveJSON(a.path(stateFile), &a.state)
-	}
+	err := a.m.Reserve.Lend(func() error {
+		if err := makeTraversable(a.dir); err != nil {
+			return err
+		}
+		return datafile.SaveJSON(a.path(stateFile), &a.state)
+	})
 	if err == nil && a.saved == nil {
 		err = datafile.SyncDir(a.m.Dir)
 	}
@@ -292,18 +299,22 @@ func (a *app) publish() {
 		Step: a.Step.ID, StepDone: a.Step.Done, StepError: a.Step.Error, Staged: a.Staged, StageError: a.StageError,
 	}
 	report.Restarts, report.Message = a.restarts, clip(a.message)
+	if a.diskFull && a.Active != nil {
+		report.Message = clip(a.withFullDisk(a.message))
+	}
 
 	handles := a.Handles
 	if release := cmp.Or(a.Active, a.Task.Run); release != nil {
 		handles = release.Spec.Handles
 	}
 	socket, crashLoop := "", a.failures > 1
+	a.looping = time.Now().Before(a.crashes.loopEnd())
 
 	switch i := a.instance; {
 	case i != nil:
 		report.State, report.Release, report.PID, report.Port, report.Started = i.health, i.Release, i.Process.PID, i.Port, i.Started.Round(0)
 		socket, crashLoop = i.Socket, crashLoop && time.Since(i.Started) < a.m.stableAfter
-		if crashLoop && i.health == api.InstanceStarting {
+		if a.looping || (crashLoop && i.health == api.InstanceStarting) {
 			report.State = api.InstanceCrashing
 		}
 	case a.Active != nil:

@@ -157,7 +157,9 @@ func (h *hook) openOutput() (err error) {
 	return err
 }
 
-func (h *hook) save() error { return datafile.SaveJSON(h.app.path(hookDir, hookFile), &h.hookRecord) }
+func (h *hook) save() error {
+	return h.app.m.Reserve.Lend(func() error { return datafile.SaveJSON(h.app.path(hookDir, hookFile), &h.hookRecord) })
+}
 
 // run claims the command, starts it and waits for its end. An error means that it has not started.
 func (h *hook) run(ctx context.Context, spec supervise.Spec) (err error) {

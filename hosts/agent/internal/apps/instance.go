@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -41,6 +42,7 @@ type record struct {
 	Files      []fileVersion      `json:"files,omitempty"` // of restart.on_change, at the start
 	Stop       api.StopSpec       `json:"stop,omitzero"`
 	Restarts   int                `json:"restarts,omitempty"`
+	Crashes    crashes            `json:"crashes,omitempty"`
 	Message    string             `json:"message,omitempty"`
 }
 
@@ -79,7 +81,7 @@ func (a *app) adopt() {
 
 	current := a.Active != nil && r.Generation == a.Generation
 	if current {
-		a.restarts, a.message = r.Restarts, r.Message
+		a.restarts, a.crashes, a.message = r.Restarts, r.Crashes, r.Message
 	} else {
 		a.rewindStep()
 	}
@@ -143,6 +145,7 @@ func (a *app) start() {
 
 	i := &instance{health: api.InstanceStarting}
 	i.record = record{Generation: a.Generation, Release: a.Active.Number, Started: time.Now(), Restarts: a.restarts, Message: a.message}
+	i.Crashes = a.crashes
 	i.Stop = a.Active.Spec.Stop
 	if err := a.launch(i); err != nil {
 		i.removeSocket()
@@ -161,7 +164,7 @@ func (a *app) start() {
 
 	// If this fails, the next agent finds the process by its tag and restarts it.
 	text, _ := json.Marshal(&i.record)
-	if err := os.WriteFile(a.path(processFile), text, 0o600); err != nil {
+	if err := a.m.Reserve.Lend(func() error { return os.WriteFile(a.path(processFile), text, 0o600) }); err != nil {
 		a.logger.Warn("cannot record the process", "error", err)
 	}
 }
@@ -379,7 +382,9 @@ func (a *app) exited() {
 	if i.process.Succeeded() && uptime < a.m.stableAfter {
 		reason += "; an app must stay in the foreground, so turn off its daemon mode"
 	}
-	a.restarts++
+	if !i.process.Succeeded() || uptime < a.m.stableAfter { // some workers end on purpose after a number of tasks
+		a.crashes = a.crashes.with(time.Now())
+	}
 	a.failed(reason, uptime)
 	a.end(0)
 }
@@ -391,7 +396,7 @@ func (a *app) restart(reason string) {
 	a.publish() // the stop can take long
 
 	a.stop()
-	a.restarts++
+	a.crashes = a.crashes.with(time.Now())
 	a.failed(reason, uptime)
 }
 
@@ -408,6 +413,11 @@ func (a *app) breached(b breach) {
 
 // failed schedules the next start after a failure.
 func (a *app) failed(reason string, uptime time.Duration) {
+	if a.m.Reserve.IsDiskFull() {
+		reason = a.withFullDisk(reason)
+	}
+	a.restarts++ // also if no process could be started, or that would never count as a crash loop
+
 	if uptime >= a.m.stableAfter {
 		a.failures = 0
 	}
@@ -419,6 +429,19 @@ func (a *app) failed(reason string, uptime time.Duration) {
 
 	a.message, a.startAt = reason, time.Now().Add(delay)
 	a.failStep(reason)
+}
+
+// withFullDisk adds the full disk to a message. Most programs crash when they cannot print, and the reason is lost
+// with their output.
+func (a *app) withFullDisk(message string) string {
+	note := "the host's disk is full, so the app cannot write its output; free some space for " + filepath.Dir(a.m.Dir)
+	switch {
+	case message == "":
+		return note
+	case strings.Contains(message, note):
+		return message
+	}
+	return message + "; " + note
 }
 
 // checked handles the result of a health check.

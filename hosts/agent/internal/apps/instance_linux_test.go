@@ -91,6 +91,41 @@ func TestCrashLoopAndUnchangedStateAreNotReported(t *testing.T) {
 	r.await(func(s api.InstanceReport) bool { return s.Restarts >= 10 }) // the status can lag behind the output
 }
 
+func TestRecentCrashesMakeARunningAppCrashing(t *testing.T) {
+	r := newRig(t, func(t *timings) { t.stableAfter = 0 }) // every run is long enough to reset the backoff
+	s := r.deploy(1, r.script(1, idle))
+
+	// The last agent has seen two crashes, minutes apart.
+	r.m.Close()
+	var stored record
+	text, err := os.ReadFile(r.path(processFile))
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(text, &stored))
+	stored.Crashes = crashes{time.Now().Add(-4 * time.Minute), time.Now().Add(-2 * time.Minute)}
+	text, _ = json.Marshal(&stored)
+	require.NoError(t, os.WriteFile(r.path(processFile), text, 0o600))
+	r.open()
+	r.await(healthy)
+
+	require.NoError(t, syscall.Kill(s.PID, syscall.SIGKILL))
+	s = r.await(func(next api.InstanceReport) bool { return next.PID != 0 && next.PID != s.PID })
+	require.Equal(t, api.InstanceCrashing, s.State)
+
+	r.deploy(2, r.script(2, idle)) // a new release starts with a clean record
+}
+
+func TestFailedStartsCountAsRestarts(t *testing.T) {
+	r := newRig(t)
+	release := r.script(1, idle)
+	s := r.deploy(1, release)
+
+	programs, err := filepath.Glob(r.path(releasesDir, "*", "run"))
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(programs[0]))
+	require.NoError(t, syscall.Kill(s.PID, syscall.SIGKILL))
+	r.await(func(s api.InstanceReport) bool { return s.State == api.InstanceCrashing && s.Restarts >= loopCrashes })
+}
+
 func TestRestartForTooMuchMemory(t *testing.T) {
 	r := newRig(t, func(t *timings) { t.grace = time.Second }) // a child that is forked during the stop gets no SIGTERM
 	release := r.script(1, `mkdir "$NEKOQ_DATA_DIR/once" || `+idle+"\ndd if=/dev/zero bs=32M count=1 | sleep 600")

@@ -33,6 +33,7 @@ import (
 	"nekoq/client"
 	"nekoq/hosts/agent/internal/applog"
 	"nekoq/hosts/agent/internal/relay"
+	"nekoq/hosts/agent/internal/reserve"
 	"nekoq/hosts/agent/internal/sidecar"
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
@@ -52,6 +53,7 @@ type Options struct {
 	Address string // under which apps are checked and registered; by default loopback and the address that the cluster sees
 	Client  *client.Client
 	Allow   func(app api.AppRef, user string) error // the allow-list; an empty user is the agent's
+	Reserve *reserve.Reserve
 	Logger  *slog.Logger
 
 	ShipLogs bool // send the output of apps to the cluster
@@ -111,9 +113,10 @@ type Manager struct {
 
 	stopping atomic.Bool // set by StopAll, under mu
 
-	mu   sync.Mutex
-	host hostState
-	apps map[string]*app // by AREA/NAME
+	mu       sync.Mutex
+	host     hostState
+	diskFull bool
+	apps     map[string]*app // by AREA/NAME
 }
 
 // Open adopts or starts the apps that are stored in the directory. It needs no cluster.
@@ -176,7 +179,7 @@ func (m *Manager) loadHost() {
 }
 
 func (m *Manager) saveHost() {
-	if err := datafile.SaveJSON(filepath.Join(m.Dir, hostFile), &m.host); err != nil {
+	if err := m.Reserve.Lend(func() error { return datafile.SaveJSON(filepath.Join(m.Dir, hostFile), &m.host) }); err != nil {
 		m.Logger.Warn("cannot save the host's state", "error", err)
 	}
 }
@@ -235,6 +238,21 @@ func (m *Manager) SetMaintenance(on bool) {
 
 	m.host.Maintenance = on
 	m.saveHost()
+	for _, a := range m.apps {
+		a.changed.Notify()
+	}
+}
+
+// CheckDisk makes the status of each app name the disk while it is full. An app that ignores errors loses its output silently.
+func (m *Manager) CheckDisk() {
+	full := m.Reserve.IsDiskFull()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.diskFull == full {
+		return
+	}
+
+	m.diskFull = full
 	for _, a := range m.apps {
 		a.changed.Notify()
 	}

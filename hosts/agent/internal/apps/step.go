@@ -69,6 +69,7 @@ func (a *app) activate(release *api.HostRelease) {
 	}
 	a.Active, a.missing = release, false
 	a.Generation++
+	a.crashes = nil
 	a.failures, a.startAt, a.deadline = 0, time.Time{}, time.Time{}
 }
 
@@ -224,6 +225,7 @@ func (a *app) judgeStep() {
 	}
 	a.logger.Info("the release is healthy", "release", a.Active.Number)
 	a.Step.Done, a.Step.Error = true, ""
+	a.crashes = nil // or the crashes before this verdict would fail the rollout after it
 	a.setCompleted(a.Active)
 	if a.preparation == nil {
 		a.prune()

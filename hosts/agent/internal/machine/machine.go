@@ -108,7 +108,8 @@ func (s *Sampler) Sample() *api.Sample {
 		sample.MemoryUsedBytes, sample.MemoryBytes = int64(memory.Used), int64(memory.Total)
 	}
 	if usage, err := disk.Usage(s.dir); err == nil {
-		sample.DiskUsedBytes, sample.DiskBytes = int64(usage.Used), int64(usage.Total)
+		// Like df, leave out the blocks that only root may use. With them, a disk that is full for apps shows 95 %.
+		sample.DiskUsedBytes, sample.DiskBytes = int64(usage.Used), int64(usage.Used+usage.Free)
 	}
 	return sample
 }

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/hosts/agent/internal/journal"
 	"nekoq/hosts/agent/internal/policy"
+	"nekoq/hosts/agent/internal/reserve"
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
 	"nekoq/internal/proctree"
@@ -41,8 +42,9 @@ type Options struct {
 	// Confirm asks the cluster whether a task may begin.
 	Confirm func(context.Context, *api.TaskRef) (*api.Permit, error)
 	// Report sends a result to the cluster.
-	Report func(context.Context, *api.ResultReport) error
-	Logger *slog.Logger
+	Report  func(context.Context, *api.ResultReport) error
+	Reserve *reserve.Reserve
+	Logger  *slog.Logger
 }
 
 // Runner executes tasks.
@@ -173,7 +175,7 @@ func (r *Runner) handle(ctx context.Context, task *api.Task, maintenance bool) {
 		return // the agent's next run receives the task again
 	}
 
-	if err := r.journal.Begin(task.Key, task.ID); err != nil {
+	if err := r.Reserve.Lend(func() error { return r.journal.Begin(task.Key, task.ID) }); err != nil {
 		release()
 		r.decline(task, err)
 		return

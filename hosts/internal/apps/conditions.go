@@ -86,12 +86,14 @@ func measureRollback(app *table.App, now time.Time) alerts.Measurement {
 	switch {
 	case app.Rollout != nil && app.Rollout.Stuck != "":
 		return alerts.Measurement{Holds: true, Value: 1, Text: "App " + app.Key + ": " + stuckRollback + app.Rollout.Stuck}
+	case app.Failure == "" && app.Rollout != nil: // it may fail like the last one
+		return alerts.Measurement{Unknown: true}
 	case app.Failure == "":
 		return alerts.Measurement{Text: "App " + app.Key + " has changed since its rollout failed"}
-	case now.Sub(app.FailedAt).Abs() > failureAlertFor:
-		return alerts.Measurement{Text: "The rollout of app " + app.Key + " failed more than a day ago"}
 	case app.Current == 0 || app.Stopped:
 		return alerts.Measurement{Holds: true, Value: 1, Text: "App " + app.Key + " has no running release: " + app.Failure}
+	case now.Sub(app.FailedAt).Abs() > failureAlertFor:
+		return alerts.Measurement{Text: "The rollout of app " + app.Key + " failed more than a day ago"}
 	}
 	return alerts.Measurement{Holds: true, Value: 1, Text: fmt.Sprintf("App %s stays on release %d: %s", app.Key, app.Current, app.Failure)}
 }

@@ -71,3 +71,20 @@ func TestRollbackCondition(t *testing.T) {
 	f.settle()
 	require.Equal(t, "fine", f.verdict(f.measureRollbacks))
 }
+
+func TestRollbackConditionLastsUntilAReleaseRuns(t *testing.T) {
+	f := newFixture(t, "a")
+	f.apply(version("bad"))
+	f.clock.Advance(2 * failureAlertFor)
+	require.Equal(t, "holds", f.verdict(f.measureRollbacks), "the app has no running release")
+	require.Contains(t, f.alertCodes(), alertRolloutFailed)
+
+	_, err := f.try(version("bad"))
+	require.NoError(t, err)
+	require.Equal(t, "unknown", f.verdict(f.measureRollbacks), "the next attempt may fail too")
+	f.settle()
+	require.Equal(t, "holds", f.verdict(f.measureRollbacks))
+
+	f.apply(version("1"))
+	require.Equal(t, "fine", f.verdict(f.measureRollbacks))
+}

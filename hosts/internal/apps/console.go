@@ -30,7 +30,7 @@ const (
 	alertConfigBlocked   = "app_config_blocked"
 )
 
-// failureAlertFor is how long a failed rollout raises an alert, unless the app is changed before.
+// failureAlertFor is how long a failed rollout raises an alert if an earlier release runs, unless the app is changed before.
 const failureAlertFor = 24 * time.Hour
 
 // alertCache caches what is wrong with apps, because rules are asked often.
@@ -49,7 +49,8 @@ func (s *Service) Rules() []console.Rule {
 	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing, alertHostBehind, owner.Code} {
 		rules = append(rules, console.Rule{Code: code, Judge: func(ctx context.Context) []console.Notice {
 			return slices.DeleteFunc(s.notices(ctx), func(n console.Notice) bool {
-				return n.Code != code || (code == alertRolloutFailed && s.Clock.Now().Sub(n.Since).Abs() > failureAlertFor)
+				runsEarlierRelease := n.Code == alertRolloutFailed && n.Severity == console.Warn
+				return n.Code != code || (runsEarlierRelease && s.Clock.Now().Sub(n.Since).Abs() > failureAlertFor)
 			})
 		}})
 	}

@@ -78,6 +78,10 @@ func (p *plan) checkLoose() error {
 		for _, name := range current.names() {
 			id := k.list + "/" + name
 			o := current.objects[name]
+			if rule, ok := o.item.(*alerts.Rule); ok && deleted[watchedBy(rule)] != nil {
+				p.report.notef("warning: %s is deleted, although %s watches it; change or delete that rule, or it will never fire", watchedBy(rule), id)
+			}
+
 			listed := p.entries[id]
 			if listed == nil {
 				warnOfUse(id, o, deleted)
@@ -121,6 +125,19 @@ func (p *plan) checkStillValid(e *entry, o *object, deleted map[string]*api.Item
 
 func errInvalidAfterPruning(cause error) error {
 	return errs.New(errs.CodeOf(cause), "it would be invalid after pruning: %s", errs.From(cause).Message)
+}
+
+// watchedBy returns the ID of the item that a rule watches, or "". A rule does not need it, since it may come later.
+func watchedBy(rule *alerts.Rule) string {
+	switch rule.On {
+	case alerts.Backlog, alerts.DeadLetters, alerts.OldestMessage:
+		return "queues/" + rule.Target
+	case alerts.PipelineFailed, alerts.PipelineStalled:
+		return "pipelines/" + rule.Target
+	case alerts.CrashLoop, alerts.Rollback:
+		return "apps/" + rule.Target
+	}
+	return ""
 }
 
 // referencesOf returns the IDs of the topics, queues and bindings that an item needs.

@@ -275,6 +275,32 @@ func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
 	})
 }
 
+func TestPruningWarnsOfTheRulesThatWatchAnItem(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const kept = `
+set: a
+topics: [{name: in}, {name: out}]
+alerts:
+  - {name: backlog, "on": backlog, target: mail, topic: out}
+  - {name: all, "on": backlog, topic: out}
+  - {name: crashes, "on": crash_loop, target: web, topic: out}
+`
+		m := newManifests(t)
+		m.apply(kept+"queues: [{name: mail}]\napps: [{name: web, command: [/bin/true]}]\npipelines: [{name: p, source: {topic: in}, sink: {topic: out}}]",
+			applyOptions{})
+		m.apply(`{set: b, alerts: [{name: other, "on": pipeline_failed, target: p, topic: out}]}`, applyOptions{})
+
+		applied, err := m.try(kept, applyOptions{Prune: true})
+		require.NoError(t, err, "a warning needs no confirmation")
+		const wayOut = " watches it; change or delete that rule, or it will never fire"
+		assert.ElementsMatch(t, []string{
+			"warning: queues/mail is deleted, although alerts/backlog" + wayOut,
+			"warning: apps/default/web is deleted, although alerts/crashes" + wayOut,
+			"warning: pipelines/p is deleted, although alerts/other" + wayOut,
+		}, applied.Notes)
+	})
+}
+
 func TestPruningKeepsTheQueueAndBindingOfAPipeline(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const text = "set: a\ntopics: [{name: in}, {name: out}]\npipelines: [{name: p, source: {topic: in}, sink: {topic: out}}]"

@@ -47,7 +47,7 @@ func (p *plan) compare(e *entry, now *object) error {
 		c.takeOver(caller, p.report)
 	}
 
-	e.changed = c.changed
+	e.changed = c.changed || (e.kind.remembersPut && e.wrote)
 	if c.updateRecord() {
 		p.batch.putRecord(stored)
 	}

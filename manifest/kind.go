@@ -50,6 +50,8 @@ type kindOf[T any] struct {
 	linked bool
 	// loose is set if the objects that an item needs can be deleted under it.
 	loose bool
+	// remembersPut is set if a put may store something that its object does not show. It is committed all the same.
+	remembersPut bool
 }
 
 type kind = kindOf[any]
@@ -63,6 +65,9 @@ func define[T any](k kindOf[T]) *kind {
 		keeps:  k.keeps,
 		linked: k.linked,
 		loose:  k.loose,
+
+		remembersPut: k.remembersPut,
+
 		name:   func(item any) string { return k.name(item.(T)) },
 		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
 		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },

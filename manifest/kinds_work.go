@@ -198,10 +198,12 @@ var appKind = define(kindOf[*api.AppItem]{
 	list:  "apps",
 	name:  func(a *api.AppItem) string { return inArea(a.Area, a.Name) },
 	loose: true,
+
+	remembersPut: true, // so that a release which was rolled back starts again when a file drops it and then brings it back
 	read: func(d *draft, add func(object)) error {
 		return each(d, &hosts.ListApps, &hosts.ListAppsRequest{}, func(a *hosts.App) {
 			inputs := blocked(a.Blocked)
-			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
+			inputs["release"] = a.Latest.Number // a new one also follows from new configuration
 			add(object{
 				item:    &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec},
 				owner:   &a.Owner,
@@ -233,7 +235,17 @@ func putApp(p *plan, a *api.AppItem, _ *object) error {
 			return err
 		}
 	}
-	return run(p, &hosts.ApplyApp, &hosts.ApplyAppRequest{AppRef: a.AppRef, AppSpec: a.AppSpec})
+
+	applied, err := call(p.draft, &hosts.ApplyApp, &hosts.ApplyAppRequest{AppRef: a.AppRef, AppSpec: a.AppSpec, IfChanged: !p.req.Redeploy})
+	if err != nil {
+		return err
+	}
+	if applied.Kept != "" {
+		p.report.notef(`apps/%s stays as it is, because %s and its item is unchanged; to start a release anyway, pass the item to "nekoq app apply"`,
+			applied.AppRef, applied.Kept)
+	}
+	p.report.addRelease(api.ItemRelease{Area: applied.Area, Name: applied.Name, Number: applied.Release, IsNew: applied.Changed})
+	return nil
 }
 
 var alertKind = define(kindOf[*alerts.Rule]{

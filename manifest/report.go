@@ -56,6 +56,13 @@ func (r *report) keep(k *kind, name, reason string) {
 	r.Kept = append(r.Kept, api.KeptItem{List: k.list, Name: name, Reason: reason})
 }
 
+// addRelease reports the release of an app, unless an earlier put of its item has done so.
+func (r *report) addRelease(release api.ItemRelease) {
+	if !slices.ContainsFunc(r.Releases, func(other api.ItemRelease) bool { return other.Area == release.Area && other.Name == release.Name }) {
+		r.Releases = append(r.Releases, release)
+	}
+}
+
 // notef adds a note, unless the report has it already.
 func (r *report) notef(format string, args ...any) {
 	note := fmt.Sprintf(format, args...)

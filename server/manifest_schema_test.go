@@ -276,7 +276,7 @@ func TestManifestItemsHaveTheFieldsOfTheirRequests(t *testing.T) {
 		"mq.policy_set": "policies", "config.group_put": "config_groups changed warnings", "config.publish": "config at force", "config.settings": "config",
 		"naming.service_set": "services service", "scheduling.calendar_set": "calendars calendar revision updated actor",
 		"scheduling.limit_set": "limits limit running revision updated actor", "scheduling.job_set": "jobs job",
-		"pipelines.apply": "pipelines dry_run reset", "apps.apply": "apps", "alerts.rule_set": "alerts",
+		"pipelines.apply": "pipelines dry_run reset", "apps.apply": "apps if_changed", "alerts.rule_set": "alerts",
 		"auth.group_set": "user_groups group add remove if_roles", "warehouse.quota_set": "quotas if_limits",
 		"config.scope_put": "scopes changed", "traces.sampling_set": "sampling",
 	}

@@ -142,12 +142,17 @@ type ApplyAppRequest struct {
 	AppRef
 	AppSpec
 	New bool `json:"new,omitempty" in:"query" doc:"Fail if the app already exists."`
+
+	IfChanged bool `json:"if_changed,omitempty" in:"query" doc:"If this is the definition that was last applied, do not undo a rollback or a stop, and do not repeat a failed release. Manifests are applied this way."`
 }
 
 // AppliedApp is the response to ApplyApp.
 type AppliedApp struct {
 	App
-	Changed bool `json:"changed" doc:"False if the app had this definition already."`
+	Changed bool `json:"changed" doc:"False if the app had this definition already, or was kept."`
+
+	Release uint64 `json:"release,omitempty" doc:"Number of the release that has this definition."`
+	Kept    string `json:"kept,omitempty" doc:"With if_changed: why the app does not run this definition, and was left as it is."`
 }
 
 // The states of an App.

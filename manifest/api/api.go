@@ -38,6 +38,7 @@ type ApplyManifestRequest struct {
 	Check      bool   `json:"check,omitempty" doc:"Like dry_run, but the permission to read an item suffices. The secrets of an item that the caller may not set are not compared."`
 	Prune      bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
 	Force      bool   `json:"force,omitempty" doc:"Also make the changes that have a warning, because they destroy something that no manifest restores, such as messages or keys."`
+	Redeploy   bool   `json:"redeploy,omitempty" doc:"Also start a release for an unchanged app whose release has failed or was rolled back, as applying the app alone does."`
 
 	Confirmed []string `json:"confirmed,omitempty" maxCount:"50000" maxBytes:"131072" doc:"Like force, for single items, each as LIST/NAME of a dry run's change."`
 	Uploads   []string `json:"uploads,omitempty" maxCount:"10000" maxBytes:"64" doc:"Hashes of the packages that a dry run takes as uploaded."`
@@ -45,11 +46,20 @@ type ApplyManifestRequest struct {
 
 // AppliedManifest is the response of [Apply].
 type AppliedManifest struct {
-	Changes   []ItemChange `json:"changes" doc:"The items that change, in the order in which they do."`
-	Unchanged int          `json:"unchanged" doc:"Number of items that are already as described."`
-	Kept      []KeptItem   `json:"kept,omitempty" doc:"What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."`
-	Notes     []string     `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value, and warnings that need no confirmation."`
-	Revision  uint64       `json:"revision,omitempty" doc:"Store revision after the change. Absent if nothing was written."`
+	Changes   []ItemChange  `json:"changes" doc:"The items that change, in the order in which they do."`
+	Unchanged int           `json:"unchanged" doc:"Number of items that are already as described."`
+	Kept      []KeptItem    `json:"kept,omitempty" doc:"What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."`
+	Notes     []string      `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value, and warnings that need no confirmation."`
+	Revision  uint64        `json:"revision,omitempty" doc:"Store revision after the change. Absent if nothing was written."`
+	Releases  []ItemRelease `json:"releases,omitempty" doc:"The release of each app of the manifest, in the same order."`
+}
+
+// ItemRelease names the release that has the definition of an app's item.
+type ItemRelease struct {
+	Area   string `json:"area" doc:"Area of the app."`
+	Name   string `json:"name" doc:"Name of the app."`
+	Number uint64 `json:"number" doc:"Number of the release."`
+	IsNew  bool   `json:"new,omitempty" doc:"True if this apply has started it."`
 }
 
 // The actions of an [ItemChange].

@@ -574,7 +574,7 @@ export interface AppliedApp {
   area?: string;
   /** Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts. */
   blocked?: string;
-  /** False if the app had this definition already. */
+  /** False if the app had this definition already, or was kept. */
   changed: boolean;
   /** Number of the last completed release, which new hosts get. */
   current?: number;
@@ -586,12 +586,16 @@ export interface AppliedApp {
   hosts: number;
   /** State on each host. Not in lists. */
   instances?: HostsInstance[];
+  /** With if_changed: why the app does not run this definition, and was left as it is. */
+  kept?: string;
   /** The newest release. */
   latest: HostsRelease;
   /** Name of the app, which is also its name in discovery. */
   name: string;
   /** User with whose permissions the app acts. Absent if it was applied without authentication. */
   owner?: string;
+  /** Number of the release that has this definition. */
+  release?: number;
   /** Store revision of the last change, which includes the progress of a rollout. */
   revision?: number;
   /** The rollout that is under way. */
@@ -609,6 +613,8 @@ export interface AppliedManifest {
   kept?: KeptItem[];
   /** What is left to do, such as secrets that have no value, and warnings that need no confirmation. */
   notes?: string[];
+  /** The release of each app of the manifest, in the same order. */
+  releases?: ItemRelease[];
   /** Store revision after the change. Absent if nothing was written. */
   revision?: number;
   /** Number of items that are already as described. */
@@ -656,6 +662,8 @@ export interface ApplyManifestRequest {
   queues?: QueueItem[];
   /** Quotas of key prefixes. */
   quotas?: QuotaItem[];
+  /** Also start a release for an unchanged app whose release has failed or was rolled back, as applying the app alone does. */
+  redeploy?: boolean;
   /** With source: the repository that holds that path. Pruning what came from another needs force. */
   repository?: string;
   /** Roles. */
@@ -3365,6 +3373,17 @@ export interface ItemList {
   items: Item[];
   /** Token for the next page. Absent on the last page. */
   next_page_token?: string;
+}
+
+export interface ItemRelease {
+  /** Area of the app. */
+  area: string;
+  /** Name of the app. */
+  name: string;
+  /** True if this apply has started it. */
+  new?: boolean;
+  /** Number of the release. */
+  number: number;
 }
 
 export interface JetStream {
@@ -6691,7 +6710,7 @@ export interface SASL {
 export interface Sample {
   /** Share of all processors that was busy since the previous sample, 0 to 1. */
   cpu: number;
-  /** Size of that file system. */
+  /** Size of that file system, without the space that only root may use. */
   disk_bytes: number;
   /** Used space on the file system of the agent's data directory. */
   disk_used_bytes: number;
@@ -7930,7 +7949,7 @@ export interface TracesServiceList {
   filtered?: boolean;
   /** Nodes that did not respond. Their share of the data is missing. */
   missing_nodes?: string[];
-  /** Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work. */
+  /** Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work. Client and producer spans without a parent count only for a service that has no other requests in the period. */
   services: NamedFigures[];
 }
 
@@ -8716,6 +8735,8 @@ export interface AppsApplyInput {
   name: string;
   /** Fail if the app already exists. */
   new?: boolean;
+  /** If this is the definition that was last applied, do not undo a rollback or a stop, and do not repeat a failed release. Manifests are applied this way. */
+  if_changed?: boolean;
   /** A command that runs once before each release, such as a database migration. */
   before_release?: HookSpec;
   /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
@@ -12893,6 +12914,8 @@ export interface SystemApplyInput {
   queues?: QueueItem[];
   /** Quotas of key prefixes. */
   quotas?: QuotaItem[];
+  /** Also start a release for an unchanged app whose release has failed or was rolled back, as applying the app alone does. */
+  redeploy?: boolean;
   /** With source: the repository that holds that path. Pruning what came from another needs force. */
   repository?: string;
   /** Roles. */
@@ -14253,7 +14276,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "alerts-silence-delete": { method: "DELETE", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-silence-list": { method: "GET", path: "/v1/alerts/silences", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-silence-set": { method: "PUT", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
-  "apps-apply": { method: "PUT", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
+  "apps-apply": { method: "PUT", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area", "new", "if_changed"], body: "json", idempotencyKey: true, streams: false },
   "apps-delete": { method: "DELETE", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
   "apps-get": { method: "GET", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: false, streams: false },
   "apps-list": { method: "GET", path: "/v1/hosts/apps", pathParams: [], queryParams: ["limit", "page_token", "area", "host"], body: null, idempotencyKey: false, streams: false },
@@ -14646,7 +14669,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "ServiceSpec": { "check": "CheckSpec", "port": "" },
   "StopSpec": { "grace": "", "main_first": "", "signal": "" },
   "UpdateSpec": { "batch": "", "canary": "", "deadline": "", "healthy_for": "", "promote": "" },
-  "apps-apply": { "area": "", "name": "", "new": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },
+  "apps-apply": { "area": "", "name": "", "new": "", "if_changed": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },
   "apps-delete": { "area": "", "name": "" },
   "apps-get": { "area": "", "name": "" },
   "apps-list": { "limit": "", "page_token": "", "area": "", "host": "" },
@@ -15017,7 +15040,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "UserItem": { "description": "", "disabled": "", "name": "", "networks": "", "password": "", "roles": "" },
   "VirtualHostItem": { "default_queue_type": "", "description": "", "max_bytes": "", "max_connections": "", "max_queues": "", "name": "", "tags": "" },
   "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "queue_paused": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
-  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "repository": "", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
+  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "redeploy": "", "repository": "", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },
   "system-clients": { "node": "" },
   "system-clients-redirect": { "address": "", "name": "", "node": "" },

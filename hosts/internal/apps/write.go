@@ -83,6 +83,12 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		return nil, err
 	}
 
+	if r.IfChanged && !r.New {
+		if kept, err := s.keepUnchanged(ctx, r.AppRef, payload); kept != nil || err != nil {
+			return kept, err
+		}
+	}
+
 	to := replica.CreateOnly(s.Replica, r.New, state.RowByName(table.Apps, "app", r.AppRef.String()))
 	applied, _, err := replica.SubmitFor[table.AppApplied](ctx, to, table.KindAppApply, payload)
 	if err != nil {
@@ -92,7 +98,14 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	if err != nil {
 		return nil, err
 	}
-	return &api.AppliedApp{App: *app, Changed: applied.Changed}, nil
+
+	release := app.Latest.Number
+	if !applied.Changed && app.Rollout != nil {
+		release = app.Rollout.Release
+	} else if !applied.Changed {
+		release = app.Current
+	}
+	return &api.AppliedApp{App: *app, Changed: applied.Changed, Release: release}, nil
 }
 
 // keepMainFirst copies stop.main_first from the app's definition, if the caller is a Go client or CLI that does not

@@ -3,7 +3,9 @@ package table
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"strings"
 	"time"
 
@@ -61,6 +63,9 @@ type App struct {
 	// Since clusterversion.AgentProtocol.
 	Fallback uint64 // the release of a user's rollback away from Current, until a rollout completes
 	Hook     uint64 // the release whose Hook is running
+
+	// Since clusterversion.AppliedDefinitions.
+	Applied string // see LastApplied
 }
 
 // Fields is the stored form.
@@ -77,10 +82,22 @@ func (a *App) Fields(c *record.Codec) {
 	c.StringMap(&a.Config)
 	c.String(&a.Failure)
 	c.Time(&a.FailedAt)
-	if c.More(a.Fallback != 0 || a.Hook != 0) {
+	if c.More(a.Fallback != 0 || a.Hook != 0 || a.Applied != "") {
 		c.Uint(&a.Fallback)
 		c.Uint(&a.Hook)
 	}
+	if c.More(a.Applied != "") {
+		c.String(&a.Applied)
+	}
+}
+
+// LastApplied returns the SpecHash of the definition that a user has applied last. That need not be the latest
+// release's: applying the release that runs starts none, and one for new configuration repeats the release that runs.
+func (a *App) LastApplied(releases []Release) string {
+	if a.Applied != "" || len(releases) == 0 {
+		return a.Applied
+	}
+	return releases[len(releases)-1].SpecHash()
 }
 
 // LastGood returns the release to which a failure returns the app: the completed one, unless a user has rolled that back.
@@ -220,6 +237,12 @@ func (d *Definition) Fields(c *record.Codec) {
 	c.Bytes(&d.Values)
 	c.Bool(&d.Sealed)
 	record.List(c, &d.Needs, demandFields)
+}
+
+// SpecHash is equal for equal definitions, whatever their configuration.
+func (d *Definition) SpecHash() string {
+	sum := sha256.Sum256(d.Spec)
+	return hex.EncodeToString(sum[:])
 }
 
 func demandFields(c *record.Codec, need *auth.Demand) {

@@ -118,10 +118,11 @@ func applyApp(tx *state.Tx, cmd *command.Command, p ApplyApp, areas Areas) ([]by
 	}
 
 	configChanged := app.rememberConfig(p.Hashes, releases)
+	appliedChanged := tx.AtLeastVersion(clusterversion.AppliedDefinitions) && app.rememberApplied(&p, releases)
 	if i := slices.IndexFunc(releases, func(r Release) bool { return r.Number == app.Target() && r.Digest == p.Digest }); i >= 0 {
 		if takeOver(tx, app, &releases[i], &p) {
 			publishApp(tx, app)
-		} else if configChanged {
+		} else if configChanged || appliedChanged {
 			tx.Note(state.Note{})
 			putApp(tx, app)
 		}
@@ -228,6 +229,16 @@ func (a *App) rememberConfig(hashes map[string]string, releases []Release) bool 
 	changed := !maps.Equal(config, a.Config)
 	a.Config = config
 	return changed
+}
+
+// rememberApplied updates Applied, and reports whether LastApplied has changed.
+func (a *App) rememberApplied(p *ApplyApp, releases []Release) bool {
+	last := a.LastApplied(releases)
+	a.Applied = p.SpecHash()
+	if p.IfRevision != 0 { // the command derives from a stored release
+		a.Applied = last
+	}
+	return a.Applied != last
 }
 
 // PreviousRelease returns the number of the release that the current one replaced, 0 for none. If an

@@ -26,7 +26,17 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, shareSamples()...)
 	samples = append(samples, restoreSamples()...)
 	samples = append(samples, lateSamples()...)
+	samples = append(samples, appliedSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
+}
+
+// appliedSamples raise the cluster version, after which an app records the definition that was last applied.
+func appliedSamples() []formats.Command {
+	upgrade := state.SetClusterVersion(clusterversion.AppliedDefinitions)
+	return []formats.Command{
+		{Kind: upgrade.Kind, Payload: upgrade.Payload},
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "applied", Definition: Definition{Digest: "first", Spec: []byte("{}")}}),
+	}
 }
 
 // shareSamples raise the cluster version, after which a command counts for its user.

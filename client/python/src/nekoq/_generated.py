@@ -556,7 +556,7 @@ class AppliedApp(TypedDict):
     blocked: NotRequired[str]
     """Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."""
     changed: bool
-    """False if the app had this definition already."""
+    """False if the app had this definition already, or was kept."""
     current: NotRequired[int]
     """Number of the last completed release, which new hosts get."""
     failure: NotRequired[str]
@@ -567,12 +567,16 @@ class AppliedApp(TypedDict):
     """Number of hosts that the app selects."""
     instances: NotRequired[list[HostsInstance]]
     """State on each host. Not in lists."""
+    kept: NotRequired[str]
+    """With if_changed: why the app does not run this definition, and was left as it is."""
     latest: HostsRelease
     """The newest release."""
     name: str
     """Name of the app, which is also its name in discovery."""
     owner: NotRequired[str]
     """User with whose permissions the app acts. Absent if it was applied without authentication."""
+    release: NotRequired[int]
+    """Number of the release that has this definition."""
     revision: NotRequired[int]
     """Store revision of the last change, which includes the progress of a rollout."""
     rollout: NotRequired[Rollout]
@@ -590,6 +594,8 @@ class AppliedManifest(TypedDict):
     """What stays although the manifest does not list it, up to 1,000 entries. Complete only with prune, check or dry_run."""
     notes: NotRequired[list[str]]
     """What is left to do, such as secrets that have no value, and warnings that need no confirmation."""
+    releases: NotRequired[list[ItemRelease]]
+    """The release of each app of the manifest, in the same order."""
     revision: NotRequired[int]
     """Store revision after the change. Absent if nothing was written."""
     unchanged: int
@@ -637,6 +643,8 @@ class ApplyManifestRequest(TypedDict):
     """Queues."""
     quotas: NotRequired[list[QuotaItem]]
     """Quotas of key prefixes."""
+    redeploy: NotRequired[bool]
+    """Also start a release for an unchanged app whose release has failed or was rolled back, as applying the app alone does."""
     repository: NotRequired[str]
     """With source: the repository that holds that path. Pruning what came from another needs force."""
     roles: NotRequired[list[RoleItem]]
@@ -3262,6 +3270,17 @@ class ItemList(TypedDict):
     """Items, sorted by area, group and key."""
     next_page_token: NotRequired[str]
     """Token for the next page. Absent on the last page."""
+
+
+class ItemRelease(TypedDict):
+    area: str
+    """Area of the app."""
+    name: str
+    """Name of the app."""
+    new: NotRequired[bool]
+    """True if this apply has started it."""
+    number: int
+    """Number of the release."""
 
 
 class JetStream(TypedDict):
@@ -6487,7 +6506,7 @@ class Sample(TypedDict):
     cpu: float
     """Share of all processors that was busy since the previous sample, 0 to 1."""
     disk_bytes: int
-    """Size of that file system."""
+    """Size of that file system, without the space that only root may use."""
     disk_used_bytes: int
     """Used space on the file system of the agent's data directory."""
     load: float
@@ -7709,7 +7728,7 @@ class TracesServiceList(TypedDict):
     missing_nodes: NotRequired[list[str]]
     """Nodes that did not respond. Their share of the data is missing."""
     services: list[NamedFigures]
-    """Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work."""
+    """Services with spans or logs, by name. The figures are those of their requests: server, consumer and root spans, except waits for work. Client and producer spans without a parent count only for a service that has no other requests in the period."""
 
 
 class TransferRequest(TypedDict):
@@ -8468,6 +8487,8 @@ class AppsApplyInput(TypedDict):
     """Name of the app, which is also its name in discovery."""
     new: NotRequired[bool]
     """Fail if the app already exists."""
+    if_changed: NotRequired[bool]
+    """If this is the definition that was last applied, do not undo a rollback or a stop, and do not repeat a failed release. Manifests are applied this way."""
     before_release: NotRequired[HookSpec]
     """A command that runs once before each release, such as a database migration."""
     command: NotRequired[list[str]]
@@ -12877,6 +12898,8 @@ class SystemApplyInput(TypedDict):
     """Queues."""
     quotas: NotRequired[list[QuotaItem]]
     """Quotas of key prefixes."""
+    redeploy: NotRequired[bool]
+    """Also start a release for an unchanged app whose release has failed or was rolled back, as applying the app alone does."""
     repository: NotRequired[str]
     """With source: the repository that holds that path. Pruning what came from another needs force."""
     roles: NotRequired[list[RoleItem]]
@@ -13892,7 +13915,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "alerts-silence-delete": OperationInfo("DELETE", "/v1/alerts/silences/{name}", ("name",), (), None, True, False),
     "alerts-silence-list": OperationInfo("GET", "/v1/alerts/silences", (), (), None, False, False),
     "alerts-silence-set": OperationInfo("PUT", "/v1/alerts/silences/{name}", ("name",), ("new",), "json", True, False),
-    "apps-apply": OperationInfo("PUT", "/v1/hosts/apps/{name}", ("name",), ("area", "new"), "json", True, False),
+    "apps-apply": OperationInfo("PUT", "/v1/hosts/apps/{name}", ("name",), ("area", "new", "if_changed"), "json", True, False),
     "apps-delete": OperationInfo("DELETE", "/v1/hosts/apps/{name}", ("name",), ("area",), None, True, False),
     "apps-get": OperationInfo("GET", "/v1/hosts/apps/{name}", ("name",), ("area",), None, False, False),
     "apps-list": OperationInfo("GET", "/v1/hosts/apps", (), ("limit", "page_token", "area", "host"), None, False, False),

@@ -41,7 +41,7 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 		if *dryRun {
 			manifest, err := manifestfile.ReadWith(*files, a.Stdin, a.Variable)
 			if err == nil {
-				_, err = apply.Run(ctx, a.State, c, manifest, manifestapi.ApplyManifestRequest{DryRun: true})
+				_, err = apply.Run(ctx, a.State, c, manifest, manifestapi.ApplyManifestRequest{DryRun: true, Redeploy: true})
 			}
 			return err
 		}

@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -73,6 +74,42 @@ func TestCommandLineDeploysPromotesAndRollsBack(t *testing.T) {
 	c.MustNekoq("host", "maintenance", "on", "web2")
 	out, _ = apply("exec sleep 3602", "{healthy_for: 100ms}")
 	assert.Contains(t, out, "release 4 is healthy on 1 of 2 hosts; another release still runs on 1")
+}
+
+func TestManifestFollowsReleasesAndKeepsRollbacks(t *testing.T) {
+	t.Parallel()
+	c := startLocalSwitch(t)
+	c.startAgent("web1")
+
+	file := filepath.Join(t.TempDir(), "shop.yaml")
+	merge := func(script, healthyFor string) (string, int) {
+		text := fmt.Sprintf("{name: shop, command: [/bin/sh, -c, %q], update: {healthy_for: %s}}", script, healthyFor)
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		return c.Nekoq("apply", "-f", file, "--follow")
+	}
+	mustMerge := func(script, want string) {
+		t.Helper()
+		out, code := merge(script, "100ms")
+		require.Zero(t, code, out)
+		require.Contains(t, out, want)
+	}
+
+	mustMerge("exec sleep 3601", "release 1 is healthy on 1 of 1 host")
+	mustMerge("exec sleep 3602", "release 2 is healthy")
+	c.MustNekoq("app", "rollback", "shop", "--follow")
+	mustMerge("exec sleep 3602", `because release 2 was rolled back and its item is unchanged; to start a release anyway, pass the item to "nekoq app apply"`)
+	assert.Contains(t, c.MustNekoq("app", "apply", "-f", file, "--dry-run"), "release: 2 -> 3")
+
+	// The file is reverted, and later has the release again.
+	mustMerge("exec sleep 3601", "1 unchanged")
+	mustMerge("exec sleep 3602", "release 3 is healthy")
+
+	for range 2 {
+		out, code := merge("exit 3", "2m")
+		assert.Equal(t, 1, code)
+		assert.Contains(t, out, "shop: release 4 failed: host web1")
+	}
+	mustMerge("exec sleep 3602", "1 unchanged")
 }
 
 func TestCommandLineDeploysASingleFileWithRenderedFiles(t *testing.T) {

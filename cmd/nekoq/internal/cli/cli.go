@@ -63,7 +63,7 @@ var commands = []struct {
 	{backup.StandbyCommand, serverGroup, false},
 	{agent.Command, serverGroup, false},
 	{connect.Command, serverGroup, true},
-	{apply.Command, serviceGroup, true},
+	{applyCommand, serviceGroup, true},
 	{apply.ExportCommand, serviceGroup, true},
 	{apply.SetsCommand, serviceGroup, true},
 	{id.Command, serviceGroup, true},
@@ -222,3 +222,5 @@ func (a *app) checkGlobalFlags(cmd *cobra.Command) error {
 	}
 	return a.ResolveConnection(cmd)
 }
+
+func applyCommand(s *invocation.State) *cobra.Command { return apply.Command(s, apps.FollowReleases) }

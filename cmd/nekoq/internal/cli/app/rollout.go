@@ -127,26 +127,38 @@ func describeHook(run *api.HookRun) []string {
 // followRelease waits for the outcome of an app's latest release.
 func (a *app) followRelease(ctx context.Context, apps client.Apps, start *api.App) error {
 	p := a.newProgress(start)
-	release, err := apps.Wait(ctx, start.AppRef, start.Latest.Number, p.update)
+	failure, err := p.awaitRelease(ctx, apps, start.Latest.Number)
 	if err != nil {
-		return p.interrupted(err)
+		return err
+	}
+	if failure != "" {
+		return p.failed(failure)
+	}
+	return a.printState(&p.last, nil)
+}
+
+// awaitRelease waits for the outcome of a release, and returns why it was no success, or "".
+func (p *progress) awaitRelease(ctx context.Context, apps client.Apps, number uint64) (failure string, err error) {
+	release, err := apps.Wait(ctx, p.last.AppRef, number, p.update)
+	if err != nil {
+		return "", p.interrupted(err)
 	}
 
 	if len(release.Pending) > 0 {
-		a.Notef("these hosts are offline or in maintenance, and follow later: %s", strings.Join(release.Pending, ", "))
+		p.Notef("these hosts are offline or in maintenance, and follow later: %s", strings.Join(release.Pending, ", "))
 	}
 	switch release.State {
 	case api.ReleaseFailed:
-		return p.failed(fmt.Sprintf("release %d failed: %s", release.Number, release.Error))
+		return fmt.Sprintf("release %d failed: %s", release.Number, release.Error), nil
 	case api.ReleaseSuperseded:
-		return p.failed(fmt.Sprintf("release %d was replaced, rolled back or stopped before it completed", release.Number))
+		return fmt.Sprintf("release %d was replaced, rolled back or stopped before it completed", release.Number), nil
 	case api.ReleaseRollingOut:
-		a.Notef(`the canary is healthy; continue with "nekoq app promote %s"`, shortName(start.AppRef))
+		p.Notef(`the canary is healthy; continue with "nekoq app promote %s"`, shortName(p.last.AppRef))
 	}
 	if p.last.Hosts == 0 {
-		return p.failed(fmt.Sprintf("release %d runs nowhere until a host matches", release.Number))
+		return fmt.Sprintf("release %d runs nowhere until a host matches", release.Number), nil
 	}
-	return a.printState(&p.last, nil)
+	return "", nil
 }
 
 // followRollout waits for the end of a rollback or restart. Neither creates a release that followRelease

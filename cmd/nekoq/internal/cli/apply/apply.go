@@ -19,8 +19,11 @@ import (
 	"nekoq/services/errs"
 )
 
+// FollowFunc waits for the releases of apps, and fails if one of them has failed.
+type FollowFunc func(context.Context, *invocation.State, client.Apps, []api.ItemRelease) error
+
 // Command returns "nekoq apply".
-func Command(s *invocation.State) *cobra.Command {
+func Command(s *invocation.State, followReleases FollowFunc) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply -f FILE [FILE...]", Short: "Create or update the definitions of all services from files", Args: cobra.ArbitraryArgs,
 		Long: `Apply manifests: files in YAML, JSON or TOML with lists such as topics, queues, roles and jobs. Job,
@@ -30,7 +33,9 @@ The cluster remembers which set has applied an item. The set is named by --set, 
 a file, or else after the only file or directory. --prune deletes what that set no longer lists.
 
 A change that destroys something, such as messages or keys, is named with its amount, and needs a
-confirmation: your answer, --confirm for that item, or --yes for all items.`,
+confirmation: your answer, --confirm for that item, or --yes for all items.
+
+While the item of an app is unchanged, an apply neither undoes its rollback nor repeats its failed release.`,
 		Example: "  nekoq apply -f shop.yaml --dry-run\n  nekoq apply -f shop/ --prune\n  nekoq apply -f shop.yaml --check\n" +
 			"  nekoq apply -f shop/ --prune --unattended --confirm queues/mail",
 	}
@@ -44,6 +49,9 @@ confirmation: your answer, --confirm for that item, or --yes for all items.`,
 	f.BoolVarP(&req.Force, "yes", "y", false, "do not ask before a change that destroys something")
 	f.StringArrayVar(&req.Confirmed, "confirm", nil, "do not ask before the change of this `ITEM`, such as queues/mail (repeatable)")
 	unattended := f.Bool("unattended", false, "fail instead of asking; with --check or --dry-run, fail if the apply would ask")
+	follow := f.Bool("follow", false, "wait for the releases of the apps, and exit with 1 if one has failed, also in an earlier apply")
+	cmd.MarkFlagsMutuallyExclusive("follow", "dry-run")
+	cmd.MarkFlagsMutuallyExclusive("follow", "check")
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
@@ -60,48 +68,69 @@ confirmation: your answer, --confirm for that item, or --yes for all items.`,
 		}
 
 		req.DryRun = req.DryRun || req.Check
-		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-			changes, err := run(ctx, s, c, files, req, *unattended)
-			switch {
-			case !req.Check:
-				return err
-			case err == nil && changes > 0:
-				return exit.Status(exit.Conflict)
-			case err != nil && exit.For(errs.CodeOf(err)) == exit.Conflict: // that status must mean only that the cluster differs
-				return &exit.Override{Code: exit.Error, Err: err}
-			default:
-				return err
+		var applied *api.AppliedManifest
+		err = s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) (err error) {
+			applied, err = run(ctx, s, c, files, req, *unattended)
+			if req.Check {
+				return checkStatus(applied, err)
 			}
+			return err
 		})
+		if err != nil || !*follow || len(files.Apps) == 0 {
+			return err
+		}
+
+		if len(applied.Releases) == 0 {
+			return errs.New(errs.VersionTooOld, `the files were applied, but the server is too old for --follow; upgrade it, or see "nekoq app list"`)
+		}
+		return s.WithRetryingClient(func(c *client.Client) error { return followReleases(cmd.Context(), s, c.Apps(), applied.Releases) })
 	}
 	return cmd
 }
 
-// Run applies files, prints the changes and returns their number.
-func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
-	return run(ctx, s, c, files, req, false /* unattended */)
+// checkStatus returns the outcome of --check.
+func checkStatus(applied *api.AppliedManifest, err error) error {
+	switch {
+	case err == nil && len(applied.Changes) > 0:
+		return exit.Status(exit.Conflict)
+	case err != nil && exit.For(errs.CodeOf(err)) == exit.Conflict: // that status must mean only that the cluster differs
+		return &exit.Override{Code: exit.Error, Err: err}
+	default:
+		return err
+	}
 }
 
-func run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest, unattended bool) (int, error) {
+// Run applies files, prints the changes and returns their number.
+func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
+	applied, err := run(ctx, s, c, files, req, false /* unattended */)
+	if err != nil {
+		return 0, err
+	}
+	return len(applied.Changes), nil
+}
+
+func run(
+	ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest, unattended bool,
+) (*api.AppliedManifest, error) {
 	s.Warn(files.Warnings())
 	applied, err := files.Apply(ctx, c, req)
 	if needsConfirmation(err) {
 		applied, err = confirmAndApply(ctx, s, c, files, req, unattended)
 	}
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 
 	if err := s.Print(applied, func(t *output.Table) { printApplied(t, files, applied, req.DryRun) }); err != nil {
-		return 0, err
+		return nil, err
 	}
 	printNotes(s, applied.Notes)
 	warnOfUnusedConfirmations(s, req.Confirmed, applied)
 
 	if asked := unconfirmed(&req, applied); unattended && req.DryRun && len(asked) > 0 {
-		return 0, errUnconfirmed("the apply would ask for a confirmation", asked)
+		return nil, errUnconfirmed("the apply would ask for a confirmation", asked)
 	}
-	return len(applied.Changes), nil
+	return applied, nil
 }
 
 func printApplied(t *output.Table, files *manifestfile.Files, applied *api.AppliedManifest, dryRun bool) {

@@ -173,13 +173,18 @@ def test_credentials_work_before_authentication_is_enabled() -> None:
         admin.call("auth-role-set", {"role": "shop", "rules": ["allow * *"]})
         admin.call("auth-account-set", {"service": "shop", "roles": ["shop"]})
         made = admin.call("auth-key-create", {"service": "shop"})
+        admin.call("auth-user-set", {"user": "a4:cf", "password": PASSWORD, "roles": ["shop"]})
+        admin.call("auth-user-set", {"user": "a4", "password": f"cf:{PASSWORD}"})
         with (
+            nekoq.Client(server.url, user="a4:cf", password=PASSWORD) as device,
             nekoq.Client(server.url, key=made["key"], secret=made["secret"]) as shop,
             nekoq.Client(server.url, user="root", password=PASSWORD) as root,
             shop.kv.watch("k") as watch,
         ):
             assert root.kv.get("k") is None
+            assert device.kv.get("k") is None
             admin.call("auth-enable", {"password": PASSWORD})
+            assert device.call("auth-self")["user"] == "a4:cf"
             root.kv.put("k", "1")
             assert next(iter(watch)).key == "k"
             assert "shop" in shop.call("auth-self")["user"]

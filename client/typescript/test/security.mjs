@@ -127,8 +127,10 @@ it("works with credentials before authentication is enabled", async ({ connect, 
   await admin.call("auth-role-set", { role: "shop", rules: ["allow * *"] });
   await admin.call("auth-account-set", { service: "shop", roles: ["shop"] });
   const { key, secret } = await admin.call("auth-key-create", { service: "shop" });
+  await admin.call("auth-user-set", { user: "a4:cf", password, roles: ["shop"] });
+  await admin.call("auth-user-set", { user: "a4", password: `cf:${password}` });
 
-  const clients = [connect(server.url, { key, secret }), connect(server.url, { user: "root", password })];
+  const clients = [{ key, secret }, { user: "root", password }, { user: "a4:cf", password }].map((login) => connect(server.url, login));
   for (const client of clients) await client.kv.put("before", "1");
   await admin.call("auth-enable", { password });
   for (const client of clients) await client.kv.put("after", "1");

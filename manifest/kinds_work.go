@@ -174,7 +174,12 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 
 func putPipeline(p *plan, item *api.PipelineItem, old *object) error {
 	stepsBefore := len(p.Steps)
-	err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+	applied, err := call(p.draft, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+	if err == nil {
+		for _, warning := range applied.Warnings {
+			p.report.notef("pipelines/%s has a warning: %s", item.Name, warning)
+		}
+	}
 
 	// Any command beside the pipeline's own has created one of its topics, its queue or its binding.
 	// That is a change even if the pipeline reads the same.

@@ -103,6 +103,11 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 		return nil, err
 	}
 
+	warnings, err := s.warningsOf(ctx, c.Name, c.spec)
+	if err != nil {
+		return nil, err
+	}
+
 	result, err := s.commit(ctx, table.KindApply, &c.Apply, func() ([]write, error) { return s.planTopology(ctx, c) })
 	if err != nil {
 		return nil, err
@@ -116,7 +121,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyRequest) (*api.Applied,
 	if err != nil {
 		return nil, err
 	}
-	return &api.Applied{Outcome: applied.Outcome, Pipeline: *pipeline}, nil
+	return &api.Applied{Outcome: applied.Outcome, Pipeline: *pipeline, Warnings: warnings}, nil
 }
 
 // validate returns the change that a request makes.
@@ -365,6 +370,11 @@ func (s *Service) dryRun(ctx context.Context, r *api.ApplyRequest) (*api.Applied
 		return nil, err
 	}
 
+	warnings, err := s.warningsOf(ctx, c.Name, c.spec)
+	if err != nil {
+		return nil, err
+	}
+
 	pipeline := &api.Pipeline{Name: c.Name, Desired: api.Running, Status: api.Status{State: api.Pending}, Tasks: []api.TaskStatus{}}
 	if c.old != nil {
 		if pipeline, err = s.describe(ctx, replica.Stale, c.Name); err != nil {
@@ -374,7 +384,7 @@ func (s *Service) dryRun(ctx context.Context, r *api.ApplyRequest) (*api.Applied
 
 	hideAll(c.spec)
 	c.spec.KeepAMQP = c.shownKeepAMQP
-	applied := &api.Applied{Outcome: c.outcome, Pipeline: *pipeline}
+	applied := &api.Applied{Outcome: c.outcome, Pipeline: *pipeline, Warnings: warnings}
 	applied.Pipeline.Spec = *c.spec
 	if c.old != nil && auth.May(ctx, s.deps.Auth, api.Get.Needs(&r.Ref)) {
 		applied.Fields = fielddiff.Shorten(fielddiff.Compare(&pipeline.Spec, c.spec))

@@ -90,10 +90,10 @@ func (s *Service) Rules() []console.Rule {
 }
 
 // rule checks each pipeline with judge, whose text continues a sentence that begins with the pipeline's name.
-func (s *Service) rule(code string, severity peerapi.Severity, judge func(*described) (text, remedy string)) console.Rule {
+func (s *Service) rule(code string, severity peerapi.Severity, judge func(context.Context, *described) (text, remedy string)) console.Rule {
 	return console.Rule{Code: code, Judge: func(ctx context.Context) (notices []console.Notice) {
 		for _, d := range s.overview(ctx) {
-			if text, remedy := judge(d); text != "" {
+			if text, remedy := judge(ctx, d); text != "" {
 				notices = append(notices, console.Notice{
 					Code: code, Severity: severity, Subject: "pipeline " + d.Name,
 					Text: "Pipeline " + d.Name + " " + text, Remedy: remedy, Link: console.Link("pipelines", d.Name), Source: api.PipelineResource(d.Name),
@@ -113,19 +113,28 @@ func (s *Service) ownerNotices(ctx context.Context) (notices []console.Notice) {
 	return notices
 }
 
-func judgeFailure(d *described) (text, remedy string) {
+func judgeFailure(_ context.Context, d *described) (text, remedy string) {
+	if d.unbound != "" { // also if it is stopped, because its queue should fill meanwhile
+		return "misses the messages of its source: " + d.unbound, "Apply the pipeline again. It does not get the messages that are published until then"
+	}
 	if d.State != api.Failed {
 		return "", ""
 	}
 	return "has failed: " + d.Reason, "Inspect the failure, fix its cause and restart the pipeline"
 }
 
-func (s *Service) judgePending(d *described) (text, remedy string) {
+func (s *Service) judgePending(ctx context.Context, d *described) (text, remedy string) {
 	switch {
+	case d.unbound != "":
+		return "", "" // judgeFailure reports it
 	case errs.Has(d.blocked, errs.Forbidden):
 		return "", "" // ownerNotices reports it
 	case errors.Is(d.blocked, errNeedsApply):
 		return "cannot run: " + errs.From(d.blocked).Message, "Undo the change of the configuration, or apply the pipeline again"
+	}
+
+	if problem, found := s.findObstacle(ctx, d); found {
+		return "cannot run: " + problemText(problem), "Fix the cause, or stop the pipeline"
 	}
 
 	if d.State != api.Pending || d.pendingSince.IsZero() || s.deps.Clock.Now().Sub(d.pendingSince) < s.cfg.PendingAlertAfter {
@@ -137,8 +146,24 @@ func (s *Service) judgePending(d *described) (text, remedy string) {
 	return "cannot start: " + d.Reason, "Fix the cause, or stop the pipeline"
 }
 
+// findObstacle returns what an apply would have to repair. A task without records does not notice that it has lost
+// a topic or a queue, so for a running pipeline it also returns what the next record would wait for.
+func (s *Service) findObstacle(ctx context.Context, d *described) (_ api.Problem, found bool) {
+	if d.Desired == api.Stopped || d.State == api.Complete {
+		return api.Problem{}, false
+	}
+	problems, others, _ := s.allMessagingProblems(ctx, d.Name, &d.Spec) // it fails only where no task can run
+	if d.State == api.Running {
+		problems = append(problems, others...)
+	}
+	if len(problems) == 0 {
+		return api.Problem{}, false
+	}
+	return problems[0], true
+}
+
 // describeOverruns reports steps that keep exceeding their limits: the reason of a running task that does not wait.
-func describeOverruns(d *described) (text, remedy string) {
+func describeOverruns(_ context.Context, d *described) (text, remedy string) {
 	if d.State != api.Running || d.Reason == "" || d.Waiting != "" {
 		return "", ""
 	}
@@ -146,7 +171,7 @@ func describeOverruns(d *described) (text, remedy string) {
 		"Fix the step, or filter such records out before it. They go to the on_error topic"
 }
 
-func (s *Service) judgeRetainedLog(d *described) (text, remedy string) {
+func (s *Service) judgeRetainedLog(_ context.Context, d *described) (text, remedy string) {
 	if d.RetainedBytes <= uint64(s.cfg.RetainedAlert) {
 		return "", ""
 	}

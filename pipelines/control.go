@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"nekoq/internal/clusterversion"
@@ -123,7 +124,7 @@ func (s *Service) Check(ctx context.Context, r *api.Ref) (*api.Checked, error) {
 	if err != nil {
 		return nil, err
 	}
-	problems, err := s.messagingProblems(ctx, r.Name, &task.Spec)
+	repairs, others, err := s.allMessagingProblems(ctx, r.Name, &task.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (s *Service) Check(ctx context.Context, r *api.Ref) (*api.Checked, error) {
 	if err != nil {
 		return nil, err
 	}
-	problems = append(append([]api.Problem{}, problems...), result.Checked.Problems...)
+	problems := append([]api.Problem{}, slices.Concat(repairs, others, result.Checked.Problems)...)
 
 	// The probe has no position, so only the task knows of a lost slot or a bad record.
 	p, err := s.Get(ctx, r)

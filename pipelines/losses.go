@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,7 +82,7 @@ func (l *coordinator) wasRestarted(lost loss) bool {
 
 // describeLosses reports a task that has lost more than one runtime. It suspects a record only if the last of them
 // has ended just after it began the task, and the task has not run for longer since.
-func (s *Service) describeLosses(d *described) (text, remedy string) {
+func (s *Service) describeLosses(_ context.Context, d *described) (text, remedy string) {
 	l := s.leader.Load()
 	if l == nil || d.Desired == api.Stopped || d.State == api.Complete {
 		return "", ""

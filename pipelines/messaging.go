@@ -168,6 +168,33 @@ func (s *Service) checkSourceTopic(ctx context.Context, c *change) error {
 	return err
 }
 
+const applyAgain = "apply the pipeline again"
+
+func describeDeletedQueue(name string) string {
+	return fmt.Sprintf("the pipeline's queue %q was deleted", name)
+}
+
+func describeMissingTopic(name string) (message, fix string) {
+	return fmt.Sprintf("topic %q not found", name), "run nekoq mq topics create " + name
+}
+
+// problemText returns a problem as the reason of a state.
+func problemText(p api.Problem) string { return p.Field + ": " + p.Message + "; " + p.Fix }
+
+// allMessagingProblems returns what an apply would have to repair, and what else keeps a task from running.
+func (s *Service) allMessagingProblems(ctx context.Context, pipeline string, spec *api.Spec) (repairs, others []api.Problem, err error) {
+	missing, err := s.missingParts(ctx, pipeline, spec)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, part := range missing {
+		repairs = append(repairs, part.Problem)
+	}
+
+	others, err = s.messagingProblems(ctx, pipeline, spec)
+	return repairs, slices.DeleteFunc(others, func(p api.Problem) bool { return slices.Contains(repairs, p) }), err
+}
+
 // messagingProblems returns why a pipeline cannot use its queue and topics now.
 func (s *Service) messagingProblems(ctx context.Context, pipeline string, spec *api.Spec) (problems []api.Problem, err error) {
 	if queue := api.SourceQueue(pipeline, &spec.Source); queue != "" {
@@ -179,8 +206,8 @@ func (s *Service) messagingProblems(ctx context.Context, pipeline string, spec *
 		case spec.Source.Topic != "":
 			problems = append(problems, api.Problem{
 				Field:   "source.topic",
-				Message: fmt.Sprintf("the pipeline's queue %q was deleted", queue),
-				Fix:     "apply the pipeline again",
+				Message: describeDeletedQueue(queue),
+				Fix:     applyAgain,
 			})
 		case spec.Source.Group != "":
 			problems = append(problems, api.Problem{
@@ -234,7 +261,8 @@ func (s *Service) topicProblem(ctx context.Context, name string) (message, fix s
 	case err != nil:
 		return "", "", err
 	case topic == nil:
-		return fmt.Sprintf("topic %q not found", name), "run nekoq mq topics create " + name, nil
+		message, fix = describeMissingTopic(name)
+		return message, fix, nil
 	case whyUnusable(topic) != "":
 		return whyUnusable(topic), useQueueTopic, nil
 	case topic.KeepAge > 0 || topic.KeepBytes > 0 || topic.KeepMessages > 0 || topic.Alternate != "":

@@ -77,7 +77,7 @@ func (s *Service) Resume(ctx context.Context, r *api.Lease) (*api.Checkpoint, er
 }
 
 func errPending(p api.Problem) error {
-	return errs.New(errs.Conflict, "%s: %s; %s", p.Field, p.Message, p.Fix).With(errs.Detail{Field: p.Field})
+	return errs.New(errs.Conflict, "%s", problemText(p)).With(errs.Detail{Field: p.Field})
 }
 
 // Commit advances a task.

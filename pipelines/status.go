@@ -30,6 +30,8 @@ type described struct {
 	blocked error
 	// runningSince is when the last of its running tasks began to run.
 	runningSince time.Time
+	// unbound is why the messages of its source topic do not reach it, or "".
+	unbound string
 }
 
 // load returns a pipeline without its status.
@@ -113,6 +115,27 @@ func (s *Service) addStatus(ctx context.Context, all ...*described) {
 		s.withholdTexts(ctx, d, o)
 		d.setStatus(o)
 		s.measureQueue(ctx, d)
+		s.checkBinding(ctx, d)
+	}
+}
+
+// checkBinding notices a source topic that no longer fills the pipeline's queue. The tasks cannot tell that from
+// a topic without messages. They go on with what the queue still has.
+func (s *Service) checkBinding(ctx context.Context, d *described) {
+	if d.State == api.Complete {
+		return
+	}
+	missing, _ := s.missingBinding(ctx, d.Name, &d.Spec.Source) // it fails only where no task can run
+	if missing == nil {
+		return
+	}
+
+	d.unbound = problemText(missing.Problem)
+	if d.State != api.Failed {
+		d.Reason, d.Waiting = d.unbound, ""
+	}
+	if isBusy(d.State) {
+		d.State = api.Pending
 	}
 }
 

@@ -2,6 +2,7 @@ package pipelines
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"nekoq/internal/vhost"
@@ -20,21 +21,16 @@ func (s *Service) planTopology(ctx context.Context, c *change) (writes []write, 
 	if err := s.checkMessaging(ctx, c); err != nil {
 		return nil, err
 	}
-	for _, name := range c.spec.Topics() {
-		created, err := s.planTopic(ctx, c, name)
+	missing, err := s.missingParts(ctx, c.Name, c.spec)
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range missing {
+		created, err := part.plan()
 		if err != nil {
-			return nil, inField(topicField(c.spec, name), err)
+			return nil, inField(part.Field, err)
 		}
 		writes = append(writes, created...)
-	}
-
-	if c.spec.Source.Topic != "" {
-		binding := &mqapi.Binding{Topic: c.spec.Source.Topic, Queue: api.SourceQueue(c.Name, &c.spec.Source)}
-		bound, err := s.planBinding(ctx, binding, mqapi.QueueSpec{MaxDeliveries: sourceDeliveries, Description: sourceDescription(c.Name)})
-		if err != nil {
-			return nil, inField("source.topic", err)
-		}
-		writes = append(writes, bound...)
 	}
 
 	if c.old == nil {
@@ -44,20 +40,90 @@ func (s *Service) planTopology(ctx context.Context, c *change) (writes []write, 
 	return append(writes, released...), err
 }
 
-// planTopic gives a topic for bad records a queue of its name, to keep them. Other topics get none:
-// a queue that nobody consumes would fill up and block the pipeline.
-func (s *Service) planTopic(ctx context.Context, c *change, name string) ([]write, error) {
-	request := &mqapi.SetTopicRequest{Topic: name, TopicSpec: mqapi.TopicSpec{Description: "Created for pipeline " + c.Name}}
+// missingPart is a topic, a queue or a binding that an apply creates. A check reports its problem.
+type missingPart struct {
+	api.Problem
+	plan func() ([]write, error)
+}
+
+// missingParts returns all that an apply of a definition has to create or repair.
+func (s *Service) missingParts(ctx context.Context, pipeline string, spec *api.Spec) (parts []missingPart, err error) {
+	for _, name := range spec.Topics() {
+		field := topicField(spec, name)
+		topic, err := s.topic(ctx, name)
+		if err != nil {
+			return nil, inField(field, err)
+		}
+		if topic == nil {
+			message, fix := describeMissingTopic(name)
+			parts = append(parts, missingPart{
+				Problem: api.Problem{Field: field, Message: message, Fix: fix},
+				plan:    func() ([]write, error) { return s.planTopic(ctx, pipeline, spec, name) },
+			})
+		}
+	}
+
+	binding, err := s.missingBinding(ctx, pipeline, &spec.Source)
+	if err != nil {
+		return nil, inField("source.topic", err)
+	}
+	if binding != nil {
+		parts = append(parts, *binding)
+	}
+	return parts, nil
+}
+
+// missingBinding returns nil unless the messages of a source topic do not reach the pipeline's queue.
+// The binding is deleted with its topic, and does not come back when an application declares that again.
+func (s *Service) missingBinding(ctx context.Context, pipeline string, source *api.Source) (*missingPart, error) {
+	if source.Topic == "" {
+		return nil, nil
+	}
+	binding := &mqapi.Binding{Topic: source.Topic, Queue: api.SourceQueue(pipeline, source)}
+	if bound, err := s.isBound(ctx, binding); bound || err != nil {
+		return nil, err
+	}
+
+	topic, err := s.topic(ctx, binding.Topic)
+	if err != nil {
+		return nil, err
+	}
+	queue, err := s.queue(ctx, binding.Queue)
+	if err != nil {
+		return nil, err
+	}
+
+	problem := api.Problem{Field: "source.topic", Fix: applyAgain}
+	switch {
+	case topic == nil:
+		problem.Message, problem.Fix = fmt.Sprintf("topic %q was deleted", binding.Topic), "create it, and "+applyAgain
+	case whyUnusable(topic) != "":
+		problem.Message, problem.Fix = whyUnusable(topic), useQueueTopic+", and "+applyAgain
+	case queue == nil:
+		problem.Message = describeDeletedQueue(binding.Queue)
+	default:
+		problem.Message = fmt.Sprintf("the pipeline's queue %q is not bound to topic %q, as after the topic was deleted and created again",
+			binding.Queue, binding.Topic)
+	}
+
+	queueSpec := mqapi.QueueSpec{MaxDeliveries: sourceDeliveries, Description: sourceDescription(pipeline)}
+	return &missingPart{problem, func() ([]write, error) { return s.planBinding(ctx, binding, queueSpec) }}, nil
+}
+
+// planTopic creates a missing topic, if the caller may. It gives a topic for bad records a queue of its name,
+// to keep them. Other topics get none: a queue that nobody consumes would fill up and block the pipeline.
+func (s *Service) planTopic(ctx context.Context, pipeline string, spec *api.Spec, name string) ([]write, error) {
+	request := &mqapi.SetTopicRequest{Topic: name, TopicSpec: mqapi.TopicSpec{Description: "Created for pipeline " + pipeline}}
 	needs := mqapi.SetTopic.Needs(request)
-	binding, forErrors := &mqapi.Binding{Topic: name, Queue: name}, topicField(c.spec, name) == "on_error.topic"
+	binding, forErrors := &mqapi.Binding{Topic: name, Queue: name}, topicField(spec, name) == "on_error.topic"
 	if forErrors {
 		needs = append(needs, mqapi.Bind.Needs(binding)...)
-	} else if c.spec.Source.Postgres != nil || c.spec.Source.MySQL != nil {
+	} else if spec.Source.Postgres != nil || spec.Source.MySQL != nil {
 		request.OrderBy = "header:ce-subject"
 	}
 
-	if topic, err := s.topic(ctx, name); topic != nil || err != nil || (!auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs)) {
-		return nil, err
+	if !auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs) {
+		return nil, nil
 	}
 	topics, err := s.deps.Topics()
 	if err != nil {
@@ -68,7 +134,7 @@ func (s *Service) planTopic(ctx context.Context, c *change, name string) ([]writ
 	if queue, err := s.queue(ctx, name); !forErrors || queue != nil || err != nil {
 		return writes, err // the consumers of an existing queue don't expect these records
 	}
-	bound, err := s.planBinding(ctx, binding, mqapi.QueueSpec{Description: "Bad records of pipeline " + c.Name})
+	bound, err := s.planBinding(ctx, binding, mqapi.QueueSpec{Description: "Bad records of pipeline " + pipeline})
 	return append(writes, bound...), err
 }
 

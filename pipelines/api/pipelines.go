@@ -104,6 +104,8 @@ type Applied struct {
 	Pipeline Pipeline `json:"pipeline" doc:"The pipeline after the request."`
 
 	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"In a dry run, the fields that differ from the stored definition."`
+
+	Warnings []string `json:"warnings,omitempty" doc:"Effects of the definition that may be unintended, such as a loop of pipelines."`
 }
 
 // ListRequest lists pipelines.

@@ -213,7 +213,9 @@ func (p *Plan) addParameter(item parameter) error {
 		return p.addPolicy(policy{item.named, value}, true /* operator */)
 	case limitsComponent:
 		return p.addLimitsParameter(item)
-	case "shovel", "federation-upstream", "federation-upstream-set":
+	case "federation-upstream", "federation-upstream-set":
+		return fmt.Errorf("the component %q is not supported; remove it from the file. NekoQ has no federation. %s", item.Component, shovelAdvice)
+	case "shovel":
 		return fmt.Errorf("the component %q is not supported; remove it from the file. %s", item.Component, shovelAdvice)
 	}
 	return fmt.Errorf("the component %q is not supported; remove it from the file", item.Component)
@@ -221,7 +223,8 @@ func (p *Plan) addParameter(item parameter) error {
 
 const shovelAdvice = "A pipeline can replace a shovel between two queues of this cluster: " +
 	"save {name: shovel, source: {queue: amq.vhost/HOST/FROM}, sink: {queue: amq.vhost/HOST/TO}} as shovel.yaml, " +
-	"and run nekoq pipeline apply -f shovel.yaml. For an exchange write topic in place of queue, and in the virtual host / leave out amq.vhost/HOST/. " +
+	"and run nekoq pipeline apply -f shovel.yaml. In the virtual host / leave out amq.vhost/HOST/. " +
+	"To read from an exchange, bind a queue to it. To publish to one, write topic in place of queue. " +
 	"A cluster needs a runtime (nekoq connect) with the role system:runtime and, for each HOST, the rule allow read,write vhost/HOST/*. " +
 	"To exchange messages with a RabbitMQ broker, run a shovel on that broker"
 

@@ -112,6 +112,9 @@ func (a *app) applyAll(
 		if err := a.Print(r, func(t *output.Table) { showApplied(t, r, opts.DryRun) }); err != nil {
 			return cmp.Or(failure, err)
 		}
+		for _, warning := range r.Warnings {
+			a.Notef("warning: %s: %s", r.Pipeline.Name, output.Neutralize(warning))
+		}
 	}
 	return failure
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"nekoq/pipelines/api"
 	"nekoq/services/alerts"
@@ -46,36 +47,62 @@ func (s *Service) measureEach(ctx context.Context, r *alertsapi.Rule, measure fu
 
 func (s *Service) measureFailures(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
 	return s.measureEach(ctx, r, func(d *described, m *alerts.Measurement) {
-		switch d.State {
-		case api.Failed:
+		switch {
+		case d.State == api.Failed:
 			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" has failed: "+d.Reason
-		case api.Running: // a task that keeps failing also runs between its restarts
-			m.Unknown = s.deps.Clock.Now().Sub(d.runningSince) < s.cfg.RecoveredAfter
-		case api.Pending, api.Starting: // also all that a new leader knows before the first heartbeat
+		case d.missesMessages():
+			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" has failed: "+d.unbound
+		case d.State == api.Running:
+			// After a restart or a move, a task knows nothing of its failure, and runs until its writes have timed out again.
+			m.Unknown = s.deps.Clock.Now().Sub(d.runningSince) < s.cfg.RecoveredAfter || slices.ContainsFunc(d.Tasks, writesNothing)
+		case d.State == api.Pending, d.State == api.Starting: // also all that a new leader knows before the first heartbeat
 			m.Unknown = true
 		}
 	})
 }
 
-// measureStalls finds the pipelines with a task that is pending or holds records back.
+// writesNothing tells a blocked task from one whose source only waits for some of its tables or files.
+func writesNothing(t api.TaskStatus) bool { return holdsRecordsBack(t) && t.Rate == 0 }
+
+// stallReportTime is how long a task that has begun to run may take to notice that its sink does not respond.
+const stallReportTime = 10 * time.Second
+
+// measureStalls finds the pipelines with a task that is pending, holds records back or keeps failing.
 func (s *Service) measureStalls(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
 	return s.measureEach(ctx, r, func(d *described, m *alerts.Measurement) {
-		stalled := slices.IndexFunc(d.Tasks, isStalled)
-		switch {
-		case stalled < 0:
-			m.Unknown = d.State == api.Starting || d.State == api.Failed
+		switch reason, stalled := d.findStall(); {
+		case d.missesMessages():
+			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" is stalled: "+d.unbound
 		case d.hasEmptyQueue():
 			m.Text = "Pipeline " + d.Name + " has no messages to process"
+		case stalled:
+			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" is stalled: "+reason
+		case d.State == api.Running:
+			hasJustStarted := s.deps.Clock.Now().Sub(d.runningSince) < stallReportTime+s.cfg.HeartbeatInterval
+			m.Unknown = hasJustStarted && d.Waiting != api.WaitingForRate
 		default:
-			task := &d.Tasks[stalled]
-			m.Holds, m.Value, m.Text = true, 1, "Pipeline "+d.Name+" is stalled: "+cmp.Or(task.Waiting, task.Reason)
+			m.Unknown = d.State == api.Starting || d.State == api.Failed
 		}
 	})
 }
 
-func isStalled(t api.TaskStatus) bool {
-	return t.State == api.Pending || (isBusy(t.State) && t.Waiting != "" && t.Waiting != api.WaitingForRate)
+// findStall returns what the first stalled task waits for. A failure that waits for a user is no stall.
+func (d *described) findStall() (reason string, found bool) {
+	for i, t := range d.Tasks {
+		restarts := t.State == api.Failed && !d.rows[i].Failed()
+		if restarts || t.State == api.Pending || holdsRecordsBack(t) {
+			return cmp.Or(t.Waiting, t.Reason), true
+		}
+	}
+	return "", false
 }
+
+func holdsRecordsBack(t api.TaskStatus) bool {
+	return isBusy(t.State) && t.Waiting != "" && t.Waiting != api.WaitingForRate
+}
+
+// missesMessages reports whether a pipeline that should run is cut off from its source topic.
+func (d *described) missesMessages() bool { return d.unbound != "" && d.Desired == api.Running }
 
 // hasEmptyQueue reports whether a pipeline follows a queue without messages, so that its runtimes may be scaled to zero.
 func (d *described) hasEmptyQueue() bool { return d.Spec.Follows() && d.QueueEmpty }

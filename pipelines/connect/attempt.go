@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"nekoq/client"
@@ -35,6 +36,8 @@ type attempt struct {
 	keepsDelivery bool   // the cluster accepts one
 	sinkState     sinkState
 	ledger        ledger // what earlier attempts have committed, and this one has not read yet
+
+	hasRead atomic.Bool // the source has returned records
 }
 
 // attempt returns nil when the source has ended and all of it is committed.
@@ -181,10 +184,11 @@ func (a *attempt) pump(ctx context.Context) error {
 	}()
 
 	// A source without a position commits its starting point first: from then on, nothing is missed.
-	// After a transactional sink's error, the task stays failed until it delivers a batch or turns out to have none.
-	if (a.committed > 0 || a.queue != nil) && (!a.blocked || a.sinkState.mark == nil) {
+	if a.committed > 0 || a.queue != nil {
 		a.setState(api.Running, "")
 	}
+	defer a.recoverIfIdle()()
+
 	for {
 		b, err := a.nextBatch(batches)
 		if err != nil {
@@ -195,14 +199,12 @@ func (a *attempt) pump(ctx context.Context) error {
 		}
 
 		began := time.Now()
-		err = a.deliverInTime(ctx, b)
-		a.blocked = err != nil
-		if err != nil {
+		if err := a.deliverInTime(ctx, b); err != nil {
 			return err
 		}
 		a.source.Committed(b.position)
 		a.status.addBatch(b, time.Since(began))
-		a.setState(api.Running, "")
+		a.noteCommit(b.counts)
 	}
 
 	if errors.Is(readErr, errEnd) {

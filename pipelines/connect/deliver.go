@@ -24,15 +24,16 @@ const (
 )
 
 // deliver writes a batch to the sink and commits it.
-func (a *attempt) deliver(ctx context.Context, b *batch) error {
+func (a *attempt) deliver(ctx context.Context, b *batch) (err error) {
+	defer a.status.endRetries()
 	if a.sinks != nil {
 		defer a.handOver()
 		return a.ship(ctx, b, a.commitInstallments)
 	}
 
 	defer b.release()
-	a.status.addWrites(1)
-	defer a.status.addWrites(-1)
+	a.status.beginWrite()
+	defer func() { a.status.endWrite(err == nil) }()
 
 	d := delivery{attempt: a, batch: b, spec: &a.spec.Load().Spec}
 	if err := d.checkBad(); err != nil {

@@ -27,8 +27,8 @@ func (a *attempt) commitInstallments() error {
 	for len(a.installments) > 0 {
 		err := a.commitInstallment(&a.installments[0])
 		if err == nil {
+			a.noteCommit(a.installments[0].Counts)
 			a.installments[0], a.installments = installment{}, a.installments[1:]
-			a.setState(api.Running, "")
 			continue
 		}
 

@@ -131,9 +131,9 @@ func (s *shipment) sendLane(ctx context.Context, sink connector.Sink, l lane) (e
 	return nil
 }
 
-func (s *shipment) writeTo(ctx context.Context, sink connector.Sink, b connector.Batch) (int, error) {
-	s.status.addWrites(1)
-	defer s.status.addWrites(-1)
+func (s *shipment) writeTo(ctx context.Context, sink connector.Sink, b connector.Batch) (written int, err error) {
+	s.status.beginWrite()
+	defer func() { s.status.endWrite(written > 0 || err == nil || errors.As(err, &connector.Rejected{})) }()
 	return sink.Write(ctx, b)
 }
 

@@ -234,9 +234,6 @@ func (a *attempt) nextBatch(batches <-chan *batch) (*batch, error) {
 			return nil, fmt.Errorf("sink: %w", err)
 		} else if err != nil && a.reading.Err() == nil {
 			a.status.noteError(fmt.Errorf("sink: %w", err))
-		} else if err == nil && a.blocked {
-			a.blocked = false
-			a.setState(api.Running, "")
 		}
 	}
 }

@@ -104,6 +104,10 @@ func (a *attempt) read(ctx context.Context, out chan<- *batch) error {
 			return fmt.Errorf("source: %w", err)
 		}
 
+		if len(in.Records) > 0 {
+			a.hasRead.Store(true)
+		}
+
 		b := &batch{position: in.Position, reservation: reservation, readTime: time.Since(began)}
 		if a.sinks != nil {
 			b.inputs, b.locate = in.Records, in.Locate

@@ -30,8 +30,11 @@ type status struct {
 	waiting  string           // what the sink waits for
 	starved  bool             // the pipeline gets no memory to read
 
-	writes    int       // in flight
-	lastWrite time.Time // when one began or ended
+	// failure is the reason of a failure that the task has restarted after, until it has recovered.
+	failure string
+
+	writes         int       // in flight
+	unwrittenSince time.Time // since when the attempt has tried to write without success, or zero
 
 	since              time.Time
 	records            int
@@ -60,13 +63,35 @@ func (s *status) set(state, reason string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	if state == api.Running && s.failure != "" {
+		return s.show(api.Failed, s.failure)
+	}
+
 	reason = clip(reason, maxTextBytes)
-	isNews := state != s.shown.State || reason != s.shown.Reason
-	s.shown.State, s.shown.Reason = state, reason
 	if state == api.Failed {
 		s.shown.LastError, s.shown.LastErrorAt = reason, time.Now()
 	}
+	return s.show(state, reason)
+}
+
+// show needs mu.
+func (s *status) show(state, reason string) bool {
+	isNews := state != s.shown.State || reason != s.shown.Reason
+	s.shown.State, s.shown.Reason = state, reason
 	return isNews
+}
+
+// keepFailure makes a failure take the place of the state running, until it is called with "".
+func (s *status) keepFailure(reason string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failure = clip(reason, maxTextBytes)
+}
+
+func (s *status) hasFailure() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failure != ""
 }
 
 // explainStart sets the reason if the task is still starting.
@@ -125,11 +150,33 @@ func (s *status) setRetained(bytes uint64) bool {
 	return isFirst
 }
 
-// addWrites counts the writes that begin or end.
-func (s *status) addWrites(n int) {
+func (s *status) beginWrite() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.writes, s.lastWrite = s.writes+n, time.Now()
+	s.writes++
+	if s.unwrittenSince.IsZero() {
+		s.unwrittenSince = time.Now()
+	}
+}
+
+// endWrite lets the wait go on after a failed write. Otherwise each retry would hide a stall for slowWriteTime.
+func (s *status) endWrite(succeeded bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writes--
+	switch {
+	case succeeded && s.writes > 0:
+		s.unwrittenSince = time.Now()
+	case succeeded:
+		s.unwrittenSince = time.Time{}
+	}
+}
+
+// endRetries notes that no failed write will be repeated.
+func (s *status) endRetries() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unwrittenSince = time.Time{}
 }
 
 func (s *status) addRead(records uint64) {
@@ -163,8 +210,8 @@ func (s *status) snapshot(now time.Time) api.Status {
 	}
 
 	shown := s.shown
-	if s.writes > 0 && now.Sub(s.lastWrite) >= slowWriteTime {
-		shown.Waiting = "waiting for the sink to finish a write, since " + s.lastWrite.UTC().Format(time.RFC3339)
+	if !s.unwrittenSince.IsZero() && now.Sub(s.unwrittenSince) >= slowWriteTime {
+		shown.Waiting = "waiting for the sink to finish a write, since " + s.unwrittenSince.UTC().Format(time.RFC3339)
 	}
 	shown.Waiting = cmp.Or(s.waiting, shown.Waiting)
 	if s.starved && shown.State != api.Failed {

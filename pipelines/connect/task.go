@@ -50,7 +50,6 @@ type task struct {
 	batchRecords int // shrinks if batches turn out too large for one commit
 	next         forecast
 	installments []installment // not committed yet
-	blocked      bool          // the last batch could not be delivered
 }
 
 // start runs a task once its previous assignment to this runtime, if any, has ended.
@@ -116,7 +115,9 @@ func (t *task) stop() {
 
 func (t *task) report() api.Report {
 	status := t.status.snapshot(time.Now())
-	status.Waiting = cmp.Or(t.pacer.reason(), status.Waiting)
+	if pause := t.pacer.reason(); pause != api.WaitingForRate || status.Waiting == "" { // the rate limit must not hide a stall
+		status.Waiting = cmp.Or(pause, status.Waiting)
+	}
 	switch status.State {
 	case api.Running:
 		status.Reason = cmp.Or(status.Waiting, t.overruns.reason(time.Now()))
@@ -196,11 +197,13 @@ func (t *task) run() {
 
 		case connector.IsPermanent(err):
 			log.Error("the task has failed, and waits for a change or a restart", "error", withoutRecord(err))
+			t.status.keepFailure("")
 			t.fail(err, revision)
 
 		default:
 			delay := restart.Next()
 			log.Warn("the task has failed", "error", withoutRecord(err), "restart_in", delay)
+			t.status.keepFailure(err.Error())
 			t.setState(api.Failed, err.Error())
 			t.idle(time.After(delay))
 		}

@@ -192,6 +192,7 @@ func (t *task) run() {
 			log.Info("reading a batch again once there is memory for it", "bytes", t.next.bytes)
 
 		case errors.As(err, &notReady{}):
+			t.status.keepFailure("") // this is the present cause, and its repair must not bring the earlier one back
 			t.setState(api.Pending, err.Error())
 			t.idle(time.After(pendingInterval))
 

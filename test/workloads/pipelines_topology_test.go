@@ -57,6 +57,7 @@ func TestPipelineReportsWhatWasDeletedUnderIt(t *testing.T) {
 			require.NotContains(t, s.attention(), "Pipeline p")
 
 			c.damage(s)
+			time.Sleep(5 * time.Second) // a task that loses its queue fails once
 			if c.field == "source.topic" {
 				s.await("p", api.Pending, c.message)
 			}

@@ -13,6 +13,7 @@ import (
 	"nekoq/client"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 	"nekoq/services/errs"
 )
 
@@ -73,8 +74,12 @@ func blockedBy(bad *connector.Record, err error) error {
 // originFingerprint identifies the source's record across attempts and changes of the steps. The cluster stores it.
 func originFingerprint(r *connector.Record) string {
 	origin, hash := cmp.Or(r.Origin, r), sha256.New()
-	fmt.Fprintf(hash, "%q", origin.Attribute("id"))
-	hash.Write(origin.Data)
+	if dropped, ok := errors.AsType[sqlsink.DroppedTable](r.Err); ok {
+		fmt.Fprintf(hash, "table %q", dropped.Origin)
+	} else {
+		fmt.Fprintf(hash, "%q", origin.Attribute("id"))
+		hash.Write(origin.Data)
+	}
 	return fmt.Sprintf("%.8x", hash.Sum(nil))
 }
 

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,7 +88,7 @@ func (r *runtime) check(ctx context.Context, t api.Task) *api.Checked {
 	source, sink := r.drivers(&t.Spec)
 
 	problems := []api.Problem{}
-	for _, check := range []func(context.Context, connector.Env) []api.Problem{source.Check, checkSteps, sink.Check} {
+	for _, check := range []func(context.Context, connector.Env) []api.Problem{source.Check, checkSteps, sink.Check, r.checkMatches} {
 		if check != nil {
 			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 			problems = append(problems, check(ctx, env)...)
@@ -101,6 +102,27 @@ func (r *runtime) check(ctx context.Context, t api.Task) *api.Checked {
 		p.Message, p.Fix = clip(p.Message, maxTextBytes), clip(p.Fix, maxTextBytes)
 	}
 	return &api.Checked{Runtime: r.self.Name, Problems: problems}
+}
+
+// checkMatches looks for the targets of the tables that a database source's patterns match. It leaves errors to the
+// checks of the source and the sink.
+func (r *runtime) checkMatches(ctx context.Context, env connector.Env) []api.Problem {
+	spec := &env.Task.Spec
+	_, sink := r.drivers(spec)
+	if spec.Source.Database() == nil || cmp.Or(spec.Sink.Postgres, spec.Sink.MySQL) == nil || len(spec.Steps) > 0 { // steps may filter tables out
+		return nil
+	}
+
+	origins, err := sourceTables(ctx, env)
+	if err != nil {
+		return nil
+	}
+	inspector, err := sink.Inspect(ctx, env)
+	if err != nil {
+		return nil
+	}
+	defer inspector.Close()
+	return inspector.(tableInspector).MissingMatches(ctx, origins)
 }
 
 // checkSteps starts the plug-ins among the steps.

@@ -35,6 +35,7 @@ type side func(ctx context.Context, emit func(key string, content []byte)) error
 // tableInspector is the inspector of an SQL sink.
 type tableInspector interface {
 	IncludeMatches(ctx context.Context, list func() ([]tableset.Name, error)) error
+	MissingMatches(ctx context.Context, origins []tableset.Name) []api.Problem
 }
 
 // verify compares what the source and the steps yield with what the sink has.

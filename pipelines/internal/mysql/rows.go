@@ -120,7 +120,7 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*keyedTable, error) {
 	triggered, err := lockTriggers(ctx, c, name)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
-		return nil, sqlsink.MissingTable(&d.env, name)
+		return nil, sqlsink.MissingTable(&d.env, name, name)
 	}
 	if err != nil {
 		return nil, err

@@ -53,7 +53,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 	for _, name := range d.KnownTargets() {
 		t, problem, err := probeTable(ctx, c, name, true)
 		if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
-			problem.Message = sqlsink.MissingTable(&env, name).Error()
+			problem.Message = sqlsink.MissingTable(&env, name, name).Error()
 		} else if err != nil {
 			problem = accessProblem(err, name, "SELECT, INSERT, UPDATE, DELETE", account)
 		}

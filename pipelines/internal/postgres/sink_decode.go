@@ -84,7 +84,7 @@ func (d *rowDecoder) table(ctx context.Context, target sqlsink.Name) (*sinkTable
 		return nil, fmt.Errorf("table %s: %w", name, err)
 	}
 	if t == nil {
-		return nil, sqlsink.MissingTable(&d.env, name)
+		return nil, sqlsink.MissingTable(&d.env, target, name)
 	}
 
 	if t.denied != nil {

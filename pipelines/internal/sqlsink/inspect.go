@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlvalue"
@@ -86,11 +87,22 @@ func (in *inspector) IncludeMatches(ctx context.Context, list func() ([]Name, er
 	}
 	origins, err := list()
 	for _, origin := range origins {
-		if _, err := in.load(ctx, in.decoder.targetOf(origin)); err != nil && !errors.Is(err, errMissingTable) {
+		if _, err := in.load(ctx, in.decoder.targetOf(origin)); err != nil && !errors.As(err, &missingTable{}) {
 			return err
 		}
 	}
 	return err
+}
+
+// MissingMatches returns the problems of the tables that a pattern matches, and that the sink lacks. The sink's own
+// check knows only the tables that the definition names.
+func (in *inspector) MissingMatches(ctx context.Context, origins []Name) (problems []api.Problem) {
+	for _, origin := range origins {
+		if _, err := in.load(ctx, in.decoder.targetOf(origin)); errors.As(err, &missingTable{}) {
+			problems = append(problems, api.Problem{Field: in.decoder.tableField, Message: err.Error()})
+		}
+	}
+	return problems
 }
 
 func (in *inspector) load(ctx context.Context, target Name) (*inspectedTable, error) {

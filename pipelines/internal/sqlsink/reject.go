@@ -1,7 +1,6 @@
 package sqlsink
 
 import (
-	"errors"
 	"fmt"
 
 	"nekoq/pipelines/connector"
@@ -42,15 +41,4 @@ func WarnSkipped(env *connector.Env, table fmt.Stringer) {
 func CascadeError(table fmt.Stringer, foreignKey, fix string) error {
 	return fmt.Errorf("a changed key of the table %s must be applied as a delete and an insert, so the foreign key %s "+
 		"would delete or change rows that the source still has. Fix: %s", table, foreignKey, fix)
-}
-
-var errMissingTable = errors.New("does not exist in the sink's database")
-
-// MissingTable is the error for a target that does not exist.
-func MissingTable(env *connector.Env, table fmt.Stringer) error {
-	hint := ""
-	if source := &env.Task.Spec.Source; source.Postgres != nil || source.MySQL != nil {
-		hint = "; `nekoq pipeline schema " + env.Task.Pipeline + "` prints the statements"
-	}
-	return fmt.Errorf("the table %s %w: create the table%s", table, errMissingTable, hint)
 }

@@ -147,6 +147,9 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
 		s.rollback(ctx)
 		err = s.write(ctx, b, true)
 	}
+	if missing, ok := errors.AsType[missingTable](err); ok {
+		err = s.rejectMissing(ctx, b.Records, missing)
+	}
 
 	switch {
 	case err == nil:

@@ -187,6 +187,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if err := keepDatabaseTLS(ctx, c.spec, c.old); err != nil {
 		return err
 	}
+	keepExcludedTables(ctx, c.spec, c.old)
 	restored, err := restoreHidden(c.spec, c.old)
 	if err != nil {
 		return err
@@ -214,6 +215,9 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 
 	if len(c.spec.Accept) > 0 && view.ClusterVersion() < clusterversion.PipelineAccept {
 		return state.ErrVersionTooOld("accept", clusterversion.PipelineAccept, view.ClusterVersion())
+	}
+	if excludesTables(c.spec) && view.ClusterVersion() < clusterversion.ExcludedTables {
+		return state.ErrVersionTooOld("exclude_tables", clusterversion.ExcludedTables, view.ClusterVersion())
 	}
 	if c.spec.Sink.Queue != "" && view.ClusterVersion() < clusterversion.ForwardedAMQP {
 		return state.ErrVersionTooOld("sink.queue", clusterversion.ForwardedAMQP, view.ClusterVersion())

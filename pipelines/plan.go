@@ -13,6 +13,7 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
+	"nekoq/pipelines/internal/tableset"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
@@ -39,11 +40,15 @@ type needs struct {
 	// These need protocol 2.
 	certificates bool
 	queueSink    bool
+
+	excludedTables bool // needs protocol 3
 }
 
 // protocol returns the oldest version of the runtime protocol that will do.
 func (n *needs) protocol() int {
 	switch {
+	case n.excludedTables:
+		return 3
 	case n.certificates, n.queueSink:
 		return 2
 	case n.feature != "":
@@ -56,6 +61,7 @@ func needsOf(spec *api.Spec) needs {
 	return needs{
 		labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(),
 		feature: newFeature(spec), certificates: usesCertificates(spec), queueSink: spec.Sink.Queue != "",
+		excludedTables: excludesTables(spec),
 	}
 }
 
@@ -102,6 +108,8 @@ func (n *needs) unmet(builtIn, outdated bool) string {
 	}
 	switch {
 	case !outdated || builtIn:
+	case n.excludedTables:
+		wanted = append(wanted, "a version that supports exclude_tables")
 	case n.certificates:
 		wanted = append(wanted, "a version that supports "+certificatesFeature)
 	case n.queueSink:
@@ -309,6 +317,7 @@ func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.
 	d := &definition{resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(task), redactor: credential.Redactor(&task)}
 	if e.TableChanges.Any() {
 		d.needs.feature = tableChange
+		d.needs.excludedTables = d.needs.excludedTables || len(tableset.SourceOf(e.TableChanges.Initial).ExcludeTables) > 0
 	}
 	return d
 }

@@ -25,8 +25,16 @@ func protocolOf(view *state.View) int {
 		return 0
 	case version < clusterversion.PipelineCertificates:
 		return api.Protocol
+	case version < clusterversion.ExcludedTables:
+		return api.ProtocolWithCertificates
 	}
-	return api.ProtocolWithCertificates
+	return api.ProtocolWithExcludedTables
+}
+
+// excludesTables reports whether a definition needs a runtime of protocol 3. An older one would read those tables.
+func excludesTables(spec *api.Spec) bool {
+	d := spec.Source.Database()
+	return d != nil && len(d.ExcludeTables) > 0
 }
 
 // requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.

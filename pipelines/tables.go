@@ -38,10 +38,10 @@ func selectionOf(source *api.Source) (*tableset.Selection, error) {
 // replacedTables returns the tables of the stored definition, if a change selects others at the same position.
 func (c *change) replacedTables() []string {
 	was, now := c.old.Source.Database(), c.spec.Source.Database()
-	if c.Reset || was == nil || now == nil || slices.Equal(was.Tables, now.Tables) {
+	if c.Reset || was == nil || now == nil || slices.Equal(tableset.Entries(was), tableset.Entries(now)) {
 		return nil
 	}
-	return was.Tables
+	return tableset.Entries(was)
 }
 
 // Recopy has a database source copy tables again.

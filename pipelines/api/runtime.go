@@ -18,6 +18,8 @@ const (
 	ProtocolWithCertificates = 2
 	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and KeepsAMQP.
 	ProtocolWithForward = 2
+	// ProtocolWithExcludedTables also has DatabaseSource.ExcludeTables.
+	ProtocolWithExcludedTables = 3
 )
 
 // The operations of runtimes.
@@ -113,7 +115,7 @@ type Task struct {
 
 	Owner         string        `json:"owner,omitempty" doc:"User who applied the definition."`
 	Revision      uint64        `json:"revision,omitempty" doc:"Store revision of the definition."`
-	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables of the source at the start of the epoch, if they have changed since."`
+	InitialTables []string      `json:"initial_tables,omitempty" doc:"Tables and excluded tables of the source at the start of the epoch, if they have changed since."`
 	Recopies      []TableRecopy `json:"recopies,omitempty" doc:"Requests of this epoch to copy tables again, oldest first."`
 	Skipped       []string      `json:"skipped,omitempty" doc:"Fingerprints of the records to drop if they are bad."`
 

@@ -93,6 +93,7 @@ type DatabaseSource struct {
 	URL    Credential `json:"url" doc:"Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."`
 	Tables []string   `json:"tables" maxCount:"256" maxBytes:"512" doc:"Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."`
 
+	ExcludeTables  []string `json:"exclude_tables,omitempty" maxCount:"256" maxBytes:"512" doc:"Tables that the patterns in tables leave out, as TABLE in any schema or SCHEMA.TABLE, where * matches any characters."`
 	ExcludeColumns []string `json:"exclude_columns,omitempty" maxCount:"256" maxBytes:"512" doc:"Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."`
 
 	TLS *DatabaseTLS `json:"tls,omitempty" doc:"CA certificates and client certificate."`

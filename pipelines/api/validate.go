@@ -282,6 +282,11 @@ func (d *DatabaseSource) validate(field string, schemes []string) error {
 			return err
 		}
 	}
+	for i, name := range d.ExcludeTables {
+		if err := checkTable(fmt.Sprintf("%s.exclude_tables[%d]", field, i), name); err != nil {
+			return err
+		}
+	}
 	if err := d.TLS.validate(field + ".tls"); err != nil {
 		return err
 	}
@@ -362,11 +367,13 @@ func (s *Spec) checkLoop() error {
 		}
 		return schema + name
 	}
-	same := func(name string) bool {
-		matches, _ := path.Match(qualified(name), qualified(to.Table))
-		return matches || qualified(name) == qualified(to.Table)
+	names := func(name string) bool { return qualified(name) == qualified(to.Table) }
+	matches := func(pattern string) bool {
+		matched, _ := path.Match(qualified(pattern), qualified(to.Table))
+		return matched
 	}
-	if to.Table == "" || slices.ContainsFunc(from.Tables, same) {
+	isMatched := slices.ContainsFunc(from.Tables, matches) && !slices.ContainsFunc(from.ExcludeTables, matches)
+	if to.Table == "" || isMatched || slices.ContainsFunc(from.Tables, names) {
 		return rejected(field, "the sink would write to a table that the source reads; name another table or database")
 	}
 	return nil

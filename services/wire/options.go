@@ -196,6 +196,7 @@ const (
 	MessagesWithMainFirst   = 3 // of an app
 
 	MessagesWithQueueDedupeWindow = 3
+	MessagesWithExcludeTables     = 3 // of a pipeline
 )
 
 type serverHello struct {

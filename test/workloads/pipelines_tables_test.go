@@ -58,7 +58,7 @@ func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		r := s.runtime("r")
-		require.Equal(t, api.ProtocolWithCertificates, r.poll().Protocol)
+		require.Equal(t, api.ProtocolWithExcludedTables, r.poll().Protocol)
 		all := map[string]string{
 			"recopied": database,
 			"pattern":  withTables(`["\"Sales\".*"]`),
@@ -79,5 +79,20 @@ func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
 		for name := range all {
 			r.task(name)
 		}
+	})
+}
+
+func TestExcludedTablesNeedARuntimeThatKnowsThem(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
+		s.apply("p", withTables(`["*"],"exclude_tables":["tmp_*"]`))
+		s.await("p", api.Pending, "a version that supports exclude_tables")
+
+		// The position still counts by the first definition.
+		s.apply("p", withTables(`["*"]`))
+		s.await("p", api.Pending, "a version that supports exclude_tables")
+		r.Protocol = api.ProtocolWithExcludedTables
+		require.Len(t, r.task("p").InitialTables, 2)
 	})
 }

@@ -178,6 +178,10 @@ func (s *source) readChunk(ctx context.Context, c *conn, next *chunk) error {
 			t, s.env.Task.Pipeline))
 	}
 
+	if err := plan.CheckLookalike(s.selection.Selection, t.tableName, columnNames(t.columns)); err != nil {
+		return err
+	}
+
 	var records []connector.Record
 	s.cursor.table, s.cursor.after = t, at.After
 	if current := s.tables[plan.Current()]; current != s.described {

@@ -10,9 +10,9 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	mqapi "nekoq/mq/api"
-	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/tableset"
 )
 
 // follower turns the binary log into records, with a goroutine and connections of its own.
@@ -180,7 +180,7 @@ func (f *follower) commit(ctx context.Context, tx *transaction, last event) (err
 		Server: f.start.Anchor.Server, File: tx.file, End: uint64(last.end()), Offset: last.offset(), Fingerprint: last.fingerprint(),
 	}}
 	if len(f.env.Task.InitialTables) > 0 {
-		f.out.countedTables = f.env.Task.Spec.Source.MySQL.Tables
+		f.out.countedTables = tableset.Entries(f.env.Task.Spec.Source.MySQL)
 	}
 	if tx.gtid == f.start.Open {
 		if f.out.former, err = f.formerSelection(); err != nil {
@@ -213,7 +213,7 @@ func (f *follower) formerSelection() (*selection, error) {
 	if len(tables) == 0 {
 		return nil, nil
 	}
-	former, err := newSelection(&api.DatabaseSource{Tables: tables}, f.session.database, f.selection.foldCase)
+	former, err := newSelection(tableset.SourceOf(tables), f.session.database, f.selection.foldCase)
 	return &former, err
 }
 

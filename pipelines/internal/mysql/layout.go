@@ -13,6 +13,7 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 )
 
@@ -58,6 +59,12 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 	if err != nil {
 		return nil, err
 	}
+	if t.selected {
+		if err := f.first.Plan.CheckLookalike(f.selection.Selection, t.tableName, columnNames(l.columns)); err != nil {
+			return nil, connector.Permanent(err) // the log keeps these rows, even if the table is dropped
+		}
+	}
+
 	for _, i := range m.PrimaryKey {
 		l.key = append(l.key, slices.Index(l.indexes, int(i)))
 	}

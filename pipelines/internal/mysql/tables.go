@@ -68,14 +68,20 @@ func (s selection) problem(t *table) (_ api.Problem, found bool) {
 }
 
 func (s selection) checkColumns(t *table) error {
-	var names, key []string
+	var key []string
 	for i, c := range t.columns {
-		names = append(names, c.name)
 		if slices.Contains(t.key, i) {
 			key = append(key, c.name)
 		}
 	}
-	return s.CheckColumns(t.tableName, names, key)
+	return s.CheckColumns(t.tableName, columnNames(t.columns), key)
+}
+
+func columnNames(columns []column) (names []string) {
+	for _, c := range columns {
+		names = append(names, c.name)
+	}
+	return names
 }
 
 // project returns a table without its excluded columns.

@@ -83,11 +83,15 @@ func (d *decoder) resolve(ctx context.Context, r *relation) (err error) {
 	marked := r.identity == 'd' && slices.ContainsFunc(columns, func(c layoutColumn) bool { return c.key })
 	r.keyless = !marked && !markKey(columns, r.types, r.table, r.identity) && !markKey(columns, r.types, t.table(name), r.identity)
 
-	// If an excluded column had another name then, it is among those that the table no longer has.
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = c.name
 	}
+	if err := t.plan.CheckLookalike(t.selection, name, names); err != nil {
+		return err
+	}
+
+	// If an excluded column had another name then, it is among those that the table no longer has.
 	renamed := t.selection.CheckColumns(name, names, nil) != nil
 
 	var kept []layoutColumn

@@ -159,6 +159,9 @@ func (s *source) copy(ctx context.Context) ([]connector.Record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("copy %s: %w", table.name, err)
 	}
+	if err := t.checkLookalike(s.copier.table); err != nil { // the copier may have found further columns
+		return nil, err
+	}
 	s.waits.set(waitCopy, "")
 
 	if s.env.Task.Spec.Follows() {

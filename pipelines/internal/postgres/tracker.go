@@ -79,6 +79,11 @@ func (t *tracker) refresh(ctx context.Context, at position) error {
 	if len(found.problems) > 0 {
 		return problemError(found.problems[0])
 	}
+	for _, table := range found.tables { // before it is published, so that dropping it ends the failure
+		if err := t.checkLookalike(table); err != nil {
+			return err
+		}
+	}
 
 	if publication, err = t.publish(ctx, found, publication); err != nil {
 		return err
@@ -89,6 +94,14 @@ func (t *tracker) refresh(ctx context.Context, at position) error {
 	}
 	t.looked, t.hurry = time.Now(), false
 	return nil
+}
+
+func (t *tracker) checkLookalike(table *sourceTable) error {
+	var columns []string
+	for _, c := range table.published() {
+		columns = append(columns, c.Name)
+	}
+	return t.plan.CheckLookalike(t.selection, table.name, columns)
 }
 
 // publish fits the publication to the tables as far as it can, shows what is left, and returns the result.

@@ -109,6 +109,9 @@ type pattern struct {
 
 func (p pattern) isLiteral() bool { return p.schema.isLiteral() && p.table.isLiteral() }
 
+// asName takes the wildcards for asterisks.
+func (p pattern) asName() Name { return Name{strings.Join(p.schema, "*"), strings.Join(p.table, "*")} }
+
 func (p pattern) matches(n Name) bool {
 	return p.schema.matches(n.Schema, p.ignoreCase) && p.table.matches(n.Table, p.ignoreCase)
 }

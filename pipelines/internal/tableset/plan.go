@@ -45,6 +45,9 @@ type Plan struct {
 
 	Patterns []string `json:"patterns,omitempty"` // the tables with wildcards, as of the last update
 	Recopied uint64   `json:"recopied,omitempty"` // the revision of the last request that was taken
+
+	// Lookalikes are the known tables that CheckLookalike has to watch, because they may get a column later.
+	Lookalikes []digest `json:"lookalikes,omitempty"`
 }
 
 // Upgrade returns the plan of a position that has none. copying is the index of the table that it is
@@ -53,7 +56,7 @@ func Upgrade(task *api.Task, s *Selection, copying int) (Plan, error) {
 	initial := s
 	if len(task.InitialTables) > 0 {
 		var err error
-		if initial, err = Parse(&api.DatabaseSource{Tables: task.InitialTables}, s.dialect); err != nil {
+		if initial, err = Parse(SourceOf(task.InitialTables), s.dialect); err != nil {
 			return Plan{}, err
 		}
 	}
@@ -79,6 +82,7 @@ func (p Plan) Update(env *connector.Env, s *Selection, tables []Name) (next Plan
 	next.Known = s.digests(tables)
 	next.Pending = nil
 	next.Patterns = nil
+	next.Lookalikes = nil
 	for i, d := range p.Pending {
 		if slices.Contains(next.Known, d) {
 			next.Pending = append(next.Pending, d)
@@ -96,6 +100,9 @@ func (p Plan) Update(env *connector.Env, s *Selection, tables []Name) (next Plan
 	for i, n := range tables {
 		if !slices.Contains(p.Known, next.Known[i]) && (env.Task.Spec.Copies() || s.matchesAny(n, p.Patterns...)) {
 			next = next.Recopy(s, n)
+		}
+		if len(p.resembled(s, n)) > 0 {
+			next.Lookalikes = append(next.Lookalikes, next.Known[i])
 		}
 	}
 	for _, r := range env.Task.Recopies {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"nekoq/pipelines/api"
 )
@@ -21,10 +20,11 @@ type Name struct{ Schema, Table string }
 
 func (n Name) String() string { return n.Schema + "." + n.Table }
 
-// Selection is the parsed tables and exclude_columns of a source. It is immutable.
+// Selection is the parsed tables, exclude_tables and exclude_columns of a source. It is immutable.
 type Selection struct {
 	dialect  Dialect
 	tables   []pattern
+	leftOut  []pattern // of the tables that wildcards match
 	excluded []exclusion
 }
 
@@ -42,6 +42,12 @@ func Parse(source *api.DatabaseSource, d Dialect) (*Selection, error) {
 			return nil, fmt.Errorf("tables: %w", err)
 		}
 		s.tables = append(s.tables, p)
+	}
+
+	for _, text := range source.ExcludeTables {
+		if err := s.leaveOut(text); err != nil {
+			return nil, fmt.Errorf("exclude_tables: %w", err)
+		}
 	}
 
 	for _, text := range source.ExcludeColumns {
@@ -63,6 +69,34 @@ func Parse(source *api.DatabaseSource, d Dialect) (*Selection, error) {
 	return s, nil
 }
 
+// leaveOut adds an entry of exclude_tables. It rejects one that has no effect, so that no table is read by mistake.
+func (s *Selection) leaveOut(text string) error {
+	parts := s.dialect.split(text)
+	if len(parts) == 1 {
+		parts = slices.Insert(parts, 0, anyWord)
+	}
+	if len(parts) != 2 {
+		return fmt.Errorf("%q is not a table name: use TABLE or SCHEMA.TABLE, with %s", text, s.dialect.quoting)
+	}
+
+	excluded := pattern{text, parts[0], parts[1], s.dialect.ignoreTableCase}
+	applies := false
+	for _, p := range s.tables {
+		switch {
+		case !excluded.mayOverlap(p):
+		case !p.isLiteral():
+			applies = true
+		case excluded.table.isLiteral():
+			return fmt.Errorf("%q is also in tables, as %q; remove one of them", text, p.text)
+		}
+	}
+	if !applies {
+		return fmt.Errorf("%q belongs to no pattern in tables; correct or remove it", text)
+	}
+	s.leftOut = append(s.leftOut, excluded)
+	return nil
+}
+
 func (d Dialect) parseTable(text string) (pattern, error) {
 	switch parts := d.split(text); {
 	case len(parts) == 2:
@@ -79,7 +113,7 @@ func (d Dialect) parseTable(text string) (pattern, error) {
 // ParseName reads the name of one table, in which an asterisk is no wildcard.
 func (d Dialect) ParseName(text string) (Name, error) {
 	p, err := d.parseTable(text)
-	return Name{strings.Join(p.schema, "*"), strings.Join(p.table, "*")}, err
+	return p.asName(), err
 }
 
 // HasPatterns reports whether Resolve needs the catalog, and may give other tables later.
@@ -94,20 +128,34 @@ func (s *Selection) Names(n Name) bool {
 
 // Matches reports whether the source reads a table.
 func (s *Selection) Matches(n Name) bool {
-	return slices.ContainsFunc(s.tables, func(p pattern) bool { return p.selects(n) })
+	return slices.ContainsFunc(s.tables, func(p pattern) bool { return s.selects(p, n) })
 }
 
-func (p pattern) selects(n Name) bool {
-	return p.matches(n) && (p.isLiteral() || n.Table != positionsTable)
+// selects reports whether an entry of tables selects a table. A name without wildcards always does.
+func (s *Selection) selects(p pattern, n Name) bool {
+	if p.isLiteral() {
+		return p.matches(n)
+	}
+	return p.matches(n) && n.Table != positionsTable && !s.leavesOut(n)
+}
+
+func (s *Selection) leavesOut(n Name) bool {
+	return slices.ContainsFunc(s.leftOut, func(p pattern) bool { return p.matches(n) })
 }
 
 // CheckTable rejects a name or pattern that cannot match any of the source's tables.
 func (s *Selection) CheckTable(text string) error {
 	p, err := s.dialect.parseTable(text)
-	if err == nil && !slices.ContainsFunc(s.tables, p.mayOverlap) {
+	if err != nil {
+		return err
+	}
+
+	// An exclusion that matches the asterisks of a pattern matches all that they stand for.
+	isLeftOut := s.leavesOut(p.asName())
+	if !slices.ContainsFunc(s.tables, func(entry pattern) bool { return entry.mayOverlap(p) && (entry.isLiteral() || !isLeftOut) }) {
 		return fmt.Errorf("the source does not read %q; to add a table, apply the pipeline with it", text)
 	}
-	return err
+	return nil
 }
 
 // Resolve returns each table once, in the order of the definition. catalog has the tables that wildcards
@@ -124,7 +172,7 @@ func (s *Selection) Resolve(catalog []Name) (tables []Name, err error) {
 			candidates = []Name{{p.schema[0], p.table[0]}}
 		}
 		for _, n := range candidates {
-			if p.selects(n) && !seen[s.digest(n)] {
+			if s.selects(p, n) && !seen[s.digest(n)] {
 				seen[s.digest(n)] = true
 				tables = append(tables, n)
 			}

@@ -3,6 +3,7 @@ package tableset
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -115,5 +116,52 @@ func TestPositionWithoutAPlan(t *testing.T) {
 		p, err := Upgrade(&task, s, copying)
 		require.NoError(t, err)
 		require.Equal(t, want, copies(t, &p, task, nil, "d", "c", "a"))
+	}
+}
+
+func TestExcludedTables(t *testing.T) {
+	source := &api.DatabaseSource{Tables: []string{"*.*", "orders_eu"}, ExcludeTables: []string{"orders_*", `"Sales".*`}}
+	require.Equal(t, source, SourceOf(Entries(source)))
+	s, err := Parse(source, Postgres())
+	require.NoError(t, err)
+
+	names, err := s.Resolve(catalog)
+	require.NoError(t, err)
+	require.Equal(t, "[public.items public.orders_eu]", fmt.Sprint(names))
+	for _, n := range catalog {
+		require.Equal(t, slices.Contains(names, n), s.Matches(n), n)
+	}
+	for text, isRead := range map[string]bool{"orders_us": false, `"Sales".*`: false, "orders_eu": true, "orders_*": true, "*.*": true} {
+		require.Equal(t, isRead, s.CheckTable(text) == nil, text)
+	}
+
+	for text, want := range map[string]string{"a.b.c": "is not a table name", "items": "is also in tables", "tmp": "belongs to no pattern"} {
+		_, err := Parse(&api.DatabaseSource{Tables: []string{"items", "orders_*"}, ExcludeTables: []string{text}}, Postgres())
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestLookalikes(t *testing.T) {
+	source := &api.DatabaseSource{
+		Tables: []string{"*", "customers_named"}, ExcludeColumns: []string{"customers.password", "customers_safe.password", "card*.secret_*"},
+	}
+	s, err := Parse(source, Postgres())
+	require.NoError(t, err)
+	initial, later := Name{"public", "customers_archive"}, Name{"public", "_Customers_new"}
+	columns := []string{"id", "password"}
+
+	require.NoError(t, Plan{}.CheckLookalike(s, initial, columns))
+	started, _ := Plan{}.Update(&connector.Env{}, s, []Name{initial})
+	known, _ := started.Update(&connector.Env{}, s, []Name{initial, later})
+	known, _ = known.Update(&connector.Env{}, s, []Name{initial, later})
+
+	for _, plan := range []Plan{started, known} {
+		require.ErrorContains(t, plan.CheckLookalike(s, later, columns), `add "\"_Customers_new\".password" to exclude_columns`)
+		require.Error(t, plan.CheckLookalike(s, Name{"public", "_cards_gho"}, []string{"secret_pin"}))
+
+		require.NoError(t, plan.CheckLookalike(s, later, []string{"id"}))
+		for _, table := range []string{initial.Table, "customers", "customers_named", "customers_safe", "users"} {
+			require.NoError(t, plan.CheckLookalike(s, Name{"public", table}, columns), table)
+		}
 	}
 }

@@ -137,9 +137,9 @@ func describeSource(s *api.Source) string {
 	case s.Topic != "":
 		return "topic " + s.Topic
 	case s.Postgres != nil:
-		return "postgres " + strings.Join(s.Postgres.Tables, ", ")
+		return "postgres " + describeTables(s.Postgres)
 	case s.MySQL != nil:
-		return "mysql " + strings.Join(s.MySQL.Tables, ", ")
+		return "mysql " + describeTables(s.MySQL)
 	case s.File != nil:
 		return "file " + s.File.Path
 	case s.Kafka != nil:
@@ -148,6 +148,14 @@ func describeSource(s *api.Source) string {
 		return "plugin " + s.Plugin.Name
 	}
 	return ""
+}
+
+func describeTables(d *api.DatabaseSource) string {
+	tables := strings.Join(d.Tables, ", ")
+	if len(d.ExcludeTables) > 0 {
+		tables += " except " + strings.Join(d.ExcludeTables, ", ")
+	}
+	return tables
 }
 
 func describeSink(s *api.Sink) string {

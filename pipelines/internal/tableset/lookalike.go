@@ -1,0 +1,55 @@
+package tableset
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A lookalike is a table that appears under a pattern after the pipeline's start, and whose name contains that of a
+// table with an excluded column. An online schema change copies customers to _customers_new, for example, and
+// renames the original to _customers_old. The exclusion of customers.password covers neither.
+
+// CheckLookalike rejects a lookalike that would publish such a column. Call it before any row of a table is returned.
+func (p Plan) CheckLookalike(s *Selection, n Name, columns []string) error {
+	for _, e := range p.resembled(s, n) {
+		for _, column := range columns {
+			if e.column.matches(column, s.dialect.ignoreColumnCase) && !s.Excludes(n, column) {
+				return fmt.Errorf("the new table %s has the column %s, and may be a copy that gets around the entry %q of exclude_columns, "+
+					"as in an online schema change. Apply the pipeline with one of these changes: "+
+					"to leave the table out, add its name or a pattern to exclude_tables; "+
+					"to read it without the column, add %q to exclude_columns; to publish the column, add the table's name to tables",
+					n, column, e.text, s.dialect.quote(n.Table)+"."+s.dialect.quote(column))
+			}
+		}
+	}
+	return nil
+}
+
+// resembled returns the exclusions of whose tables a table is a lookalike.
+func (p Plan) resembled(s *Selection, n Name) (found []exclusion) {
+	for _, e := range s.excluded {
+		containing := slices.Concat(word{""}, e.table, word{""})
+		if !e.matches(n) && containing.matches(n.Table, true /* ignoreCase */) {
+			found = append(found, e)
+		}
+	}
+
+	hasStarted := p.Following || p.Copying()
+	if len(found) == 0 || !hasStarted || s.Names(n) || (p.Knows(s, n) && !slices.Contains(p.Lookalikes, s.digest(n))) {
+		return nil
+	}
+	return found
+}
+
+// quote returns a name as a definition spells it.
+func (d Dialect) quote(name string) string {
+	if parts := d.split(name); len(parts) == 1 && slices.Equal(parts[0], word{name}) {
+		return name
+	}
+	mark := "`"
+	if d.foldUnquoted {
+		mark = `"`
+	}
+	return mark + strings.ReplaceAll(name, mark, mark+mark) + mark
+}

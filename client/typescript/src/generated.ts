@@ -1823,6 +1823,8 @@ export interface DatabaseSink {
 export interface DatabaseSource {
   /** Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters. */
   exclude_columns?: string[];
+  /** Tables that the patterns in tables leave out, as TABLE in any schema or SCHEMA.TABLE, where * matches any characters. */
+  exclude_tables?: string[];
   /** Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key. */
   tables: string[];
   /** CA certificates and client certificate. */
@@ -5647,6 +5649,8 @@ export interface PipelinesApplied {
   outcome: "created" | "updated" | "unchanged";
   /** The pipeline after the request. */
   pipeline: Pipeline;
+  /** Effects of the definition that may be unintended, such as a loop of pipelines. */
+  warnings?: string[];
 }
 
 export interface PipelinesApplyBody {
@@ -14941,7 +14945,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "FileMove": { "settle": "", "to": "" },
   "Multiline": { "continuation": "", "end": "", "max_lines": "", "start": "", "timeout": "" },
   "FileSource": { "delimiter": "", "exclude": "", "format": "", "move": "FileMove", "multiline": "Multiline", "path": "" },
-  "DatabaseSource": { "exclude_columns": "", "tables": "", "tls": "DatabaseTLS", "url": "Credential" },
+  "DatabaseSource": { "exclude_columns": "", "exclude_tables": "", "tables": "", "tls": "DatabaseTLS", "url": "Credential" },
   "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
   "Route": { "topic": "", "when": "" },
   "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },

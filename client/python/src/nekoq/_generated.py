@@ -1756,6 +1756,8 @@ class DatabaseSink(TypedDict):
 class DatabaseSource(TypedDict):
     exclude_columns: NotRequired[list[str]]
     """Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."""
+    exclude_tables: NotRequired[list[str]]
+    """Tables that the patterns in tables leave out, as TABLE in any schema or SCHEMA.TABLE, where * matches any characters."""
     tables: list[str]
     """Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."""
     tls: NotRequired[DatabaseTLS]
@@ -5482,6 +5484,8 @@ class PipelinesApplied(TypedDict):
     """What the request did, or would do in a dry run."""
     pipeline: Pipeline
     """The pipeline after the request."""
+    warnings: NotRequired[list[str]]
+    """Effects of the definition that may be unintended, such as a loop of pipelines."""
 
 
 class PipelinesApplyBody(TypedDict):

@@ -42,7 +42,10 @@ func TestRecordsNeedATableOfTheUser(t *testing.T) {
 		rejected := db.rejects([]int{0, 1}, record("row", `{"id":1}`), db.change("nekoq_positions.truncate", 0))
 		require.ErrorContains(db, rejected, choose(db, "sink.postgres.table", "sink.mysql.table"))
 
-		db.fails("u does not exist", db.change("u.insert", 1))
+		rejected = db.rejects([]int{1, 2}, db.change("t.insert", 1), db.change("u.insert", 1), db.change("u.delete", 1))
+		require.ErrorContains(db, rejected, "u does not exist")
+		db.has("t", "")
+
 		db.sql("ALTER TABLE t RENAME TO u")
 		db.write(db.change("u.insert", 1))
 	})

@@ -6,6 +6,7 @@ package email
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/mail"
@@ -68,7 +69,8 @@ func (c *Client) Recipients(field, list string) ([]string, error) {
 	return recipients, nil
 }
 
-// Send makes one attempt to submit m for a list of addresses. Its error does not contain the password.
+// Send makes one attempt to submit m for a list of addresses. Some of them may have received it after an ErrRejected
+// or a DeferredError. The error does not contain the password.
 func (c *Client) Send(ctx context.Context, list string, m *Message) error {
 	to, err := c.Recipients("email", list)
 	if err != nil {
@@ -86,13 +88,25 @@ func (c *Client) Send(ctx context.Context, list string, m *Message) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 
-	if err = c.submit(ctx, mailbox(from), to, m.encode(from, to)); err == nil {
+	if err = c.submit(ctx, from, to, m); err == nil {
 		return nil
 	}
-	if ctx.Err() != nil && !errors.Is(err, ErrRejected) {
+	if ctx.Err() != nil && !isVerdict(err) {
 		err = ctx.Err()
 	}
 	var secrets outgoing.Redactor // A reply may quote the command that it rejects.
 	secrets.Add(c.cfg.Password)
+	if c.cfg.Username != "" {
+		secrets.Add(base64.StdEncoding.EncodeToString([]byte("\x00" + c.cfg.Username + "\x00" + c.cfg.Password))) // as in AUTH PLAIN
+	}
+	if deferred, ok := errors.AsType[*DeferredError](err); ok {
+		deferred.Rejected = secrets.Error(deferred.Rejected)
+	}
 	return secrets.Error(fmt.Errorf("SMTP server %s: %w", c.cfg.Address, err))
+}
+
+// isVerdict reports whether err says who must not get the message again. No later failure may replace such an error.
+func isVerdict(err error) bool {
+	_, isDeferred := errors.AsType[*DeferredError](err)
+	return isDeferred || errors.Is(err, ErrRejected)
 }

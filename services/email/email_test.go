@@ -74,7 +74,7 @@ func TestThePasswordStaysSecret(t *testing.T) {
 	o.TLS, cfg.CAFile = certificate(t)
 	cfg.Address = smtptest.Start(t, o).Address
 	require.EqualError(t, send(t, cfg, ops),
-		"SMTP server "+cfg.Address+": authentication failed with code 535; check smtp.username and smtp.password")
+		"SMTP server "+cfg.Address+": authentication failed: 535 no: AUTH PLAIN (hidden); check smtp.username and smtp.password")
 }
 
 func TestTextStaysText(t *testing.T) {
@@ -125,7 +125,8 @@ func TestNegativeReplies(t *testing.T) {
 		delivered     int
 	}{
 		{"RCPT TO:<gone", "550", true, 1},
-		{"RCPT TO:<gone", "450", false, 0},
+		{"RCPT TO:<gone", "450", false, 1},
+		{"RCPT TO:<gone", "421", false, 0},
 		{"RCPT", "550", true, 0},
 		{"RCPT", "530", false, 0},
 		{"MAIL", "553", false, 0},
@@ -137,5 +138,42 @@ func TestNegativeReplies(t *testing.T) {
 		require.ErrorContains(t, err, c.code)
 		require.Equal(t, c.permanent, errors.Is(err, email.ErrRejected), c)
 		require.Len(t, server.Take(), c.delivered, c)
+	}
+}
+
+func TestEachRecipientHasItsOwnOutcome(t *testing.T) {
+	server, cfg := start(t, smtptest.Options{Reject: func(command string) string {
+		return rejecting("RCPT TO:<full", "452")(command) + rejecting("RCPT TO:<gone", "550")(command)
+	}})
+
+	err := send(t, cfg, "full@example.com, gone@example.com, 猫@example.com, "+ops)
+	require.Equal(t, []string{ops}, server.Take()[0].To)
+	require.NotErrorIs(t, err, email.ErrRejected)
+
+	var deferred *email.DeferredError
+	require.ErrorAs(t, err, &deferred)
+	require.Equal(t, []string{"full@example.com"}, deferred.Recipients)
+	require.ErrorIs(t, deferred.Rejected, email.ErrRejected)
+	require.ErrorContains(t, deferred.Rejected, "gone@example.com")
+	require.ErrorContains(t, deferred.Rejected, "猫@example.com")
+}
+
+func TestSMTPUTF8IsUsedOnlyWhereNeeded(t *testing.T) {
+	commands := make(chan string, 1)
+	server, cfg := start(t, smtptest.Options{Extensions: []string{"8BITMIME", "SMTPUTF8"}, Reject: func(command string) string {
+		if strings.HasPrefix(command, "MAIL") {
+			commands <- command
+		}
+		return ""
+	}})
+
+	for _, c := range []struct{ to, path, parameters string }{
+		{ops, ops, ""},
+		{"ops@bücher.example", "ops@xn--bcher-kva.example", ""},
+		{"猫@example.com", "猫@example.com", " BODY=8BITMIME SMTPUTF8"},
+	} {
+		require.NoError(t, email.New(cfg, nil).Send(t.Context(), c.to, &email.Message{Subject: "größe", Text: "größe"}))
+		require.Equal(t, "MAIL FROM:<nekoq@example.com>"+c.parameters, <-commands)
+		require.Equal(t, []string{c.path}, server.Take()[0].To)
 	}
 }

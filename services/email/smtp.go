@@ -1,16 +1,18 @@
 package email
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/mail"
+	"net/netip"
 	"net/smtp"
 	"net/textproto"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -26,7 +28,7 @@ type limitedConn struct {
 func (c limitedConn) Read(p []byte) (int, error) { return c.replies.Read(p) }
 
 // submit sends one message on its own connection.
-func (c *Client) submit(ctx context.Context, from string, to []string, message []byte) (err error) {
+func (c *Client) submit(ctx context.Context, from *mail.Address, to []string, m *Message) (err error) {
 	conn, err := c.guard.Dial(ctx, "tcp", c.cfg.Address)
 	if err != nil {
 		return err
@@ -36,7 +38,7 @@ func (c *Client) submit(ctx context.Context, from string, to []string, message [
 
 	replies := &io.LimitedReader{R: conn, N: maxReplyBytes}
 	defer func() {
-		if replies.N == 0 && err != nil && !errors.Is(err, ErrRejected) {
+		if replies.N == 0 && err != nil && !isVerdict(err) {
 			err = fmt.Errorf("its replies exceed the limit of %d KiB; check smtp.address", maxReplyBytes>>10)
 		}
 	}()
@@ -48,7 +50,7 @@ func (c *Client) submit(ctx context.Context, from string, to []string, message [
 	if err := c.authenticate(session); err != nil {
 		return err
 	}
-	err = transfer(session, from, to, message)
+	err = transfer(session, from, to, m)
 	_ = session.Quit() // The outcome is already known.
 	return err
 }
@@ -68,13 +70,34 @@ func (c *Client) greet(conn net.Conn) (*smtp.Client, error) {
 	}
 
 	hostname, _ := os.Hostname()
-	if err := session.Hello(cmp.Or(hostname, "localhost")); err != nil || c.cfg.TLS != StartTLS {
+	if err := session.Hello(clientName(hostname, conn.LocalAddr())); err != nil || c.cfg.TLS != StartTLS {
 		return session, err
 	}
 	if offered, _ := session.Extension("STARTTLS"); !offered {
 		return nil, errors.New(`it does not offer STARTTLS; for a trusted relay without TLS, set smtp.tls = "none"`)
 	}
 	return session, session.StartTLS(config)
+}
+
+// fullName matches a domain name of several labels. The last one starts with a letter, unlike that of an IP address.
+var fullName = regexp.MustCompile(`^(?i:([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)+[a-z]([a-z0-9-]*[a-z0-9])?)$`)
+
+// clientName returns the argument of EHLO: a fully qualified name, or else an address literal (RFC 5321, 4.1.4).
+// Strict servers reject all email after a short host name.
+func clientName(hostname string, local net.Addr) string {
+	if fullName.MatchString(hostname) {
+		return hostname
+	}
+
+	endpoint, err := netip.ParseAddrPort(local.String())
+	if err != nil {
+		return "[127.0.0.1]"
+	}
+	address := endpoint.Addr().Unmap().WithZone("")
+	if address.Is6() {
+		return "[IPv6:" + address.String() + "]"
+	}
+	return "[" + address.String() + "]"
 }
 
 func (c *Client) authenticate(session *smtp.Client) (err error) {
@@ -93,8 +116,9 @@ func (c *Client) authenticate(session *smtp.Client) (err error) {
 		return fmt.Errorf("smtp.username needs AUTH PLAIN or LOGIN, but the server offers %q", offered)
 	}
 
-	if reply, ok := errors.AsType[*textproto.Error](err); ok { // Its text may quote the credentials.
-		return fmt.Errorf("authentication failed with code %d; check smtp.username and smtp.password", reply.Code)
+	if reply, ok := errors.AsType[*textproto.Error](err); ok {
+		// Only the text tells a wrong password from a provider that has switched passwords off.
+		return fmt.Errorf("authentication failed: %d %s; check smtp.username and smtp.password", reply.Code, reply.Msg)
 	}
 	return err
 }
@@ -113,52 +137,4 @@ func (a *loginAuth) Next(_ []byte, more bool) (response []byte, err error) {
 	}
 	response, a.responses = []byte(a.responses[0]), a.responses[1:]
 	return response, nil
-}
-
-// transfer runs one mail transaction. A recipient that is rejected permanently does not keep the message
-// from the others. One that is deferred defers all, so that the retry sends no duplicates.
-func transfer(session *smtp.Client, from string, to []string, message []byte) error {
-	if offered, _ := session.Extension("SMTPUTF8"); !offered && !isASCII(from+strings.Join(to, "")) {
-		return fmt.Errorf("%w: an address is not ASCII, and the server does not offer SMTPUTF8", ErrRejected)
-	}
-	if err := session.Mail(from); err != nil {
-		return fmt.Errorf("sender %s: %w", from, err) // This is retried, because new settings can fix it.
-	}
-
-	var rejected []error
-	for _, recipient := range to {
-		if err := classify("recipient "+recipient, session.Rcpt(recipient)); errors.Is(err, ErrRejected) {
-			rejected = append(rejected, err)
-		} else if err != nil {
-			return err
-		}
-	}
-	if len(rejected) < len(to) {
-		if err := writeData(session, message); err != nil {
-			return classify("message", err)
-		}
-	}
-	return errors.Join(rejected...)
-}
-
-func writeData(session *smtp.Client, message []byte) error {
-	data, err := session.Data()
-	if err != nil {
-		return err
-	}
-	if _, err := data.Write(message); err != nil {
-		return err
-	}
-	return data.Close()
-}
-
-// classify adds ErrRejected to a permanent negative reply, unless that asks for authentication (530).
-func classify(subject string, err error) error {
-	if err == nil {
-		return nil
-	}
-	if reply, ok := errors.AsType[*textproto.Error](err); ok && reply.Code/100 == 5 && reply.Code != 530 {
-		return fmt.Errorf("%s %w: %w", subject, ErrRejected, err)
-	}
-	return fmt.Errorf("%s: %w", subject, err)
 }

@@ -16,6 +16,7 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -43,7 +44,8 @@ type alerter struct {
 	log      *slog.Logger
 	areas    *topAreas
 
-	inFlight share.Counter // notices, by top area
+	inFlight    share.Counter // notices, by top area
+	undelivered undelivered   // also has the email of jobs
 }
 
 // run evaluates alarms and delivers notices, for one term of leadership.
@@ -176,12 +178,15 @@ func notificationOf(notice *api.Notice) notify.Notification {
 }
 
 func (al *alerter) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
+	to := destination{subject: "job alert " + a.Name, source: auth.Resource{Service: "scheduling", Kind: "alarm", Name: a.Name}}
 	return engine.Delivery{
 		Notification: notificationOf(notice),
 		Receiver:     func(context.Context) (*engine.Receiver, error) { return al.receiverOf(a), nil },
+		OnSuccess:    func() { al.undelivered.forget(to) },
 		OnFailure: func(f engine.Failure) (retry bool) {
-			// A forbidden delivery is not retried, because the other alarms of its notice wait behind it.
-			if f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden) {
+			retry = f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden)
+			al.undelivered.failed(to, deliveryFailure{at: al.clock.Now(), cause: f.Err, isLost: !retry})
+			if retry {
 				return true
 			}
 			al.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)

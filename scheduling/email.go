@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -62,7 +63,14 @@ func (s *Service) runMailer(ctx context.Context, _ uint64) {
 	m := s.newMailer()
 	defer m.outbox.close()
 
-	s.engine.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails, OnPending: m.announce})
+	ctx = replica.AsNode(ctx, "jobs")
+	var retrying sync.WaitGroup
+	defer retrying.Wait()
+
+	retrying.Go(func() {
+		s.engine.Run(ctx, engine.Source{Pending: m.pendingDeferred, PendingTopic: table.TopicDeferredEmails})
+	})
+	s.engine.Run(ctx, engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails, OnPending: m.announce})
 }
 
 func (s *Service) newMailer() *mailer {
@@ -98,10 +106,9 @@ func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.
 			continue
 		}
 
-		e := &runEmail{mailer: m, Email: row, run: formatRunID(row.Key, false /* isPart */)}
 		batches = append(batches, engine.Batch{
 			Queue:      job,
-			Deliveries: []engine.Delivery{{Receiver: e.readReceiver, Compose: e.compose, OnFailure: e.onFailure}},
+			Deliveries: []engine.Delivery{m.newRunEmail(row).delivery()},
 			Done:       func(ctx context.Context) error { return submit(ctx, m.replica, table.KindEmailed, &row.Key) },
 		})
 	}
@@ -112,10 +119,26 @@ func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.
 type runEmail struct {
 	*mailer
 	table.Email
-	run string
+	run      string
+	deferred *table.DeferredEmail // set if it is retried for one recipient
 
 	// These are read from the job's current definition before each attempt.
 	job, description, on string
+	destination          destination
+}
+
+func (m *mailer) newRunEmail(row table.Email) *runEmail {
+	return &runEmail{mailer: m, Email: row, run: formatRunID(row.Key, false /* isPart */)}
+}
+
+func (e *runEmail) delivery() engine.Delivery {
+	return engine.Delivery{
+		Receiver:  e.readReceiver,
+		Compose:   e.compose,
+		Defer:     e.deferRecipient,
+		OnFailure: e.onFailure,
+		OnSuccess: func() { e.alerts.undelivered.forget(e.destination) },
+	}
 }
 
 // readReceiver returns nil if the job is deleted or silenced, or no longer sends email. The read is
@@ -128,7 +151,7 @@ func (e *runEmail) readReceiver(ctx context.Context) (*engine.Receiver, error) {
 	defer v.Release()
 
 	head, exists, err := table.ReadHead(v, e.Key.Job)
-	if err != nil || !exists || !table.IsEmailPending(v, e.Key) {
+	if err != nil || !exists {
 		return nil, err
 	}
 	if isSilenced, err := e.silences(v, timeOf(e.Result.Ended)); err != nil || isSilenced(head.Area, head.Name) {
@@ -138,13 +161,23 @@ func (e *runEmail) readReceiver(ctx context.Context) (*engine.Receiver, error) {
 	if err != nil || spec.Email == nil {
 		return nil, err
 	}
+	recipients := e.pendingRecipients(v, spec.Email.To)
+	if recipients == "" {
+		e.alerts.undelivered.forget(e.destination) // The recipient of earlier attempts has been removed.
+		return nil, nil
+	}
 
 	e.job, e.description, e.on = head.Area+"/"+head.Name, spec.Description, cmp.Or(spec.Email.On, api.EmailOnOutput)
 	job := api.JobResource(head.Area, head.Name)
+	e.destination = destination{subject: "job " + e.job, source: job}
+	if e.deferred != nil {
+		e.destination.recipient = e.deferred.Recipient
+	}
+
 	return &engine.Receiver{
 		Owner:   version.EffectiveOwner(),
 		Needs:   []auth.Demand{{Action: auth.Read, Resource: job}, {Action: auth.Write, Resource: job}},
-		Decrypt: func() (notify.Destination, error) { return notify.Destination{Email: spec.Email.To}, nil },
+		Decrypt: func() (notify.Destination, error) { return notify.Destination{Email: recipients}, nil },
 	}, nil
 }
 
@@ -196,7 +229,13 @@ func (e *runEmail) readOutput(ctx context.Context) (output string, incomplete bo
 }
 
 func (e *runEmail) onFailure(f engine.Failure) (retry bool) {
-	if f.Blocked || f.Permanent || e.clock.Now().Sub(timeOf(e.Result.Ended)).Abs() >= emailRetryPeriod {
+	now := e.clock.Now()
+	isLost := f.Blocked || f.Permanent || now.Sub(timeOf(e.Result.Ended)).Abs() >= emailRetryPeriod
+	if e.job != "" { // else the job could not be read
+		e.alerts.undelivered.failed(e.destination, deliveryFailure{at: now, cause: f.Err, isLost: isLost})
+	}
+
+	if isLost {
 		e.log.Error("jobs: gave up on the email of a run", "job", e.job, "run", e.run, "error", f.Err)
 		return false
 	}

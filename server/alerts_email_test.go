@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,20 +24,31 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
-const opsAddress = "ops@example.com"
+const (
+	opsAddress  = "ops@example.com"
+	fullAddress = "full@example.com"
+	goneAddress = "gone@example.com"
+)
 
 // inbox is an SMTP server that defers all email while it is down.
 type inbox struct {
 	*smtptest.Server
 	t    *testing.T
 	down atomic.Bool
+	full atomic.Bool // the mailbox of fullAddress
+	gone atomic.Bool // that of goneAddress
 }
 
 func newInbox(t *testing.T) *inbox {
 	box := &inbox{t: t}
-	box.Server = smtptest.Start(t, smtptest.Options{Reject: func(string) string {
-		if box.down.Load() {
+	box.Server = smtptest.Start(t, smtptest.Options{Reject: func(command string) string {
+		switch {
+		case box.down.Load():
 			return "421 try again later"
+		case box.full.Load() && strings.Contains(command, fullAddress):
+			return "452 the mailbox is full"
+		case box.gone.Load() && strings.Contains(command, goneAddress):
+			return "550 no such user"
 		}
 		return ""
 	}})
@@ -58,6 +70,20 @@ func (b *inbox) expect(seconds time.Duration, subjects ...string) []smtptest.Mes
 		require.Contains(b.t, messages[i].Subject, subjects[i])
 	}
 	return messages
+}
+
+// expectFor is expect for messages that have only one recipient.
+func (b *inbox) expectFor(recipient string, seconds time.Duration, subjects ...string) {
+	b.t.Helper()
+	for _, m := range b.expect(seconds, subjects...) {
+		require.Equal(b.t, []string{recipient}, m.To)
+	}
+}
+
+// attention returns the notices, once they have been refreshed.
+func (s *alertSite) attention() string {
+	time.Sleep(15 * time.Second)
+	return s.get("/v1/system/attention")
 }
 
 func (s *alertSite) silence(d time.Duration, silence api.Silence) {
@@ -213,5 +239,93 @@ func TestAlertOnAPipelineWithoutARuntime(t *testing.T) {
 			insist(s, &pipelines.Poll, poll)
 			box.expect(4, step[1])
 		}
+	})
+}
+
+func TestAFullMailboxDelaysNobodyElse(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		box.full.Store(true)
+		c := startCluster(t, evaluateOften, box.configure)
+		s := newAlertSite(t, c.Followers()[0])
+		const both = fullAddress + ", " + opsAddress
+
+		s.declare("mail")
+		s.set("a", api.Rule{On: api.Backlog, Email: both, Repeat: operation.Duration(30 * time.Second)})
+		s.publish("mail")
+		box.expectFor(opsAddress, 3, "[firing]")
+		box.expectFor(opsAddress, 32, "[still firing]")
+		s.purge("mail")
+		box.expectFor(opsAddress, 3, "[resolved]")
+		s.awaitAlert("a", api.Resolved, "the mailbox is full")
+
+		c.Leader().Stop()
+		box.expect(20)
+		box.full.Store(false)
+		box.expectFor(fullAddress, 60, "[firing]", "[still firing]", "[resolved]")
+		require.Empty(t, s.awaitAlert("a", api.Resolved, "").DeliveryError)
+	})
+}
+
+func TestAFullMailboxDelaysNoOtherJobEmail(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		box.full.Store(true)
+		c := startCluster(t, evaluateOften, box.configure)
+		s := newAlertSite(t, c.Followers()[0])
+		const both = fullAddress + ", " + opsAddress
+
+		run := s.startJob(&jobs.Email{To: both})
+		run("first\n", "")
+		box.expectFor(opsAddress, 5, "[succeeded]")
+		run("second\n", "no space")
+		box.expectFor(opsAddress, 5, "[failed]")
+
+		c.Leader().Stop()
+		box.expect(20)
+		require.Contains(t, s.attention(), "The job default/dump cannot deliver its notifications")
+		box.full.Store(false)
+		box.expectFor(fullAddress, 90, "[succeeded]", "[failed]")
+		require.NotContains(t, s.attention(), "alert_delivery_failing")
+
+		box.full.Store(true)
+		run = s.startJob(nil)
+		run("", "") // An alert is sent for the first failure in a row.
+		box.expect(2)
+		insist(s, &jobs.SetAlarm, &jobs.Alarm{Alarm: "ops", Email: both})
+		run("", "third")
+		box.expectFor(opsAddress, 10, "[failed] ops")
+		box.full.Store(false)
+		box.expectFor(fullAddress, 10, "[failed] ops")
+	})
+}
+
+func TestLostNotificationsNeedAttention(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		box.gone.Store(true)
+		box.full.Store(true)
+		s := startAlertSite(t, box.configure, func(c *configs.Config) { c.Alerts.RetryFor = 10 * time.Second })
+
+		s.declare("mail")
+		s.set("rejected", api.Rule{On: api.Backlog, Email: goneAddress + "," + opsAddress})
+		s.set("expired", api.Rule{On: api.Backlog, Email: fullAddress + "," + opsAddress})
+		s.publish("mail")
+		box.expectFor(opsAddress, 20, "[firing]", "[firing]")
+
+		insist(s, &jobs.SetAlarm, &jobs.Alarm{Alarm: "ops", Email: goneAddress})
+		run := s.startJob(&jobs.Email{To: goneAddress, On: jobs.EmailAlways})
+		run("", "no space")
+		notices := s.attention()
+		for _, sender := range []string{"Alert rule rejected", "Alert rule expired", "The job alert ops", "The job default/dump"} {
+			require.Contains(t, notices, sender+" has lost")
+		}
+
+		box.gone.Store(false)
+		box.full.Store(false)
+		require.NoError(t, s.c.Alerts().TestRule(t.Context(), "rejected"))
+		require.NoError(t, s.c.Alerts().TestRule(t.Context(), "expired"))
+		run("", "")
+		require.NotContains(t, s.attention(), "alert_delivery_failing")
 	})
 }

@@ -165,6 +165,7 @@ const (
 	AppliedDefinitions = 6 // an app records the definition that was last applied, also if that started no release
 	BackgroundCalls    = 6 // span metrics keep the calls that a service makes outside any request apart from its requests
 	ExcludedTables     = 6 // version 3 of the protocol of pipeline runtimes, with the option exclude_tables
+	DeferredEmail      = 6 // a recipient whom the SMTP server defers gets a queue of its own, and a test clears a delivery error
 	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are

@@ -59,22 +59,27 @@ func (s *Service) Finders() []console.Finder {
 
 // summary is the state of the rules on this node.
 type summary struct {
-	firing  map[string]int    // by rule
-	failing map[string]string // the errors of receivers with pending notifications, by rule
+	firing  map[string]int  // by rule
+	failing map[string]bool // the rules whose notifications are being retried
+	losing  map[string]bool // the rules whose last notification was given up
 	pending int
 }
 
 // summarize reads the summary. It ignores errors, because reading fails only while the node stops.
 func (s *Service) summarize(ctx context.Context) summary {
-	sum := summary{firing: map[string]int{}, failing: map[string]string{}}
+	sum := summary{firing: map[string]int{}, failing: map[string]bool{}, losing: map[string]bool{}}
 	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 		receivers, err := table.ListReceivers(view)
 		for _, r := range receivers {
 			pending := table.CountPending(view, r.ID)
 			sum.pending += pending
 			sum.firing[r.Rule] = table.CountFiring(view, r.Rule)
-			if r.Error != "" && pending > 0 {
-				sum.failing[r.Rule] = r.Error
+			switch {
+			case r.Error == "":
+			case pending > 0:
+				sum.failing[r.Rule] = true
+			default:
+				sum.losing[r.Rule] = true
 			}
 		}
 		return err
@@ -176,11 +181,21 @@ func firingNotice(firing []table.Alert) console.Notice {
 }
 
 func (s *Service) deliveryNotices(ctx context.Context) (notices []console.Notice) {
-	for rule := range s.summarize(ctx).failing {
-		n := notice(codeDeliveryFailing, rule, "cannot deliver its notifications",
-			"Read the alert's delivery error, and fix the endpoint, the topic or the SMTP settings")
+	add := func(rule, predicate, remedy string) {
+		n := notice(codeDeliveryFailing, rule, predicate, remedy)
 		n.Link = page
 		notices = append(notices, n)
+	}
+
+	const remedy = "Read the alert's delivery error, and fix the recipients, the endpoint, the topic or the SMTP settings"
+	sum := s.summarize(ctx)
+	for rule := range sum.losing {
+		add(rule, "has lost its last notification", remedy+"; then run nekoq alert test "+rule)
+	}
+	for rule := range sum.failing {
+		if !sum.losing[rule] {
+			add(rule, "cannot deliver its notifications", remedy)
+		}
 	}
 	return notices
 }

@@ -57,6 +57,7 @@ func (s *Service) newDelivery(receiverID uint64, n *table.Notification) engine.D
 		OnFailure:    d.onFailure,
 		OnSuccess:    func() { s.metrics.notifications.WithLabelValues("delivered").Inc() },
 		Record:       d.record,
+		Defer:        d.deferRecipient,
 	}
 }
 
@@ -64,28 +65,42 @@ func (s *Service) newDelivery(receiverID uint64, n *table.Notification) engine.D
 // a deposed leader sends nothing.
 func (d *delivery) readReceiver(ctx context.Context) (*engine.Receiver, error) {
 	var row *table.Receiver
+	var deferred []table.Receiver
 	err := replica.WithView(ctx, d.deps.Replica, replica.Linearizable, func(view *state.View) (err error) {
-		if table.IsPending(view, d.receiverID, d.sequence) {
-			row, err = table.FindReceiver(view, d.receiverID)
-			d.retired = row != nil && isRetired(view, row)
+		if !table.IsPending(view, d.receiverID, d.sequence) {
+			return nil
+		}
+		if row, err = table.FindReceiver(view, d.receiverID); err != nil || row == nil {
+			return err
+		}
+
+		d.retired = isRetired(view, row)
+		if row.Email != "" {
+			deferred, err = table.ListDeferred(view, row.ID)
 		}
 		return err
 	})
 	if err != nil || row == nil {
 		return nil, err
 	}
-	return d.receiverOf(row)
+
+	receiver, err := d.receiverOf(row)
+	if err != nil {
+		return nil, err
+	}
+	for i := range deferred {
+		receiver.Behind = append(receiver.Behind, deferred[i].Email)
+	}
+	return receiver, nil
 }
 
 // onFailure counts and logs a failed attempt, and retries until the notification reaches the age of alerts.retry_for.
 func (d *delivery) onFailure(f engine.Failure) (retry bool) {
-	if f.Blocked && d.retired {
-		return false // No user can take over a receiver without a rule.
-	}
 	d.metrics.notifications.WithLabelValues("failed").Inc()
 
 	alert := &d.alert
-	if f.Permanent || d.deps.Clock.Now().Sub(d.queued) >= d.cfg.RetryFor {
+	isOrphaned := f.Blocked && d.retired // No user can take over a receiver without a rule.
+	if isOrphaned || f.Permanent || d.deps.Clock.Now().Sub(d.queued) >= d.cfg.RetryFor {
 		d.metrics.notifications.WithLabelValues("given_up").Inc()
 		d.deps.Logger.Error("gave up on an alert notification", "rule", alert.Rule, "target", alert.Target, "state", alert.State, "error", f.Err)
 		return false
@@ -103,6 +118,15 @@ func (d *delivery) record(ctx context.Context, cause error, retry bool) error {
 		outcome.Error = truncate(cause.Error())
 	}
 	_, err := replica.Submit(ctx, d.deps.Replica, table.KindDelivery, record.Encode(&outcome))
+	return err
+}
+
+func (d *delivery) deferRecipient(ctx context.Context, recipient string, cause error) error {
+	command := table.Defer{Receiver: d.receiverID, Sequence: d.sequence, Recipient: recipient}
+	if cause != nil {
+		command.Error = truncate(cause.Error())
+	}
+	_, err := replica.Submit(ctx, d.deps.Replica, table.KindDefer, record.Encode(&command))
 	return err
 }
 

@@ -193,5 +193,10 @@ func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, e
 		// Clients do not retry this code, so the test stays one attempt.
 		return nil, errs.New(errs.FailedPrecond, "the test notification was not delivered: %s", cmp.Or(ctx.Err(), err))
 	}
+
+	if row.Error != "" {
+		// The test has succeeded even if this fails. The next notification then clears the error.
+		_, _ = replica.Submit(ctx, s.deps.Replica, table.KindTested, record.Encode(&table.Tested{Receiver: row.ID}))
+	}
 	return &operation.Empty{}, nil
 }

@@ -208,6 +208,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
 	registerLateResults(reg)
+	registerDeferredEmails(reg)
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)
 	reg.OnResumed(skipAfterHold)

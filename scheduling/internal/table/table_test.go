@@ -130,6 +130,8 @@ func TestFormats(t *testing.T) {
 		{Kind: KindEnd, Payload: record.Encode(&End{Items: []AttemptResult{
 			{Key: RunKey{6, 1, 0}, Token: 43, Outcome: Succeeded, Output: "end", Long: LongResult{Text: "start", Truncated: true}},
 		}})},
+		{Kind: KindDeferEmail, Payload: record.Encode(&DeferredEmail{Recipient: "a@b", Email: Email{Key: RunKey{4, 1, 0}, Result: Result{Ended: start}}})},
+		{Kind: KindDeferredEmailed, Payload: record.Encode(&DeferredEmail{Recipient: "a@b", Email: Email{Key: RunKey{4, 1, 0}, Result: Result{Ended: start}}})},
 	})
 }
 

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
@@ -13,7 +14,7 @@ import (
 	"nekoq/services/replica"
 )
 
-// Batch is the deliveries of one stored row, which are made one after another. A source removes the
+// Batch is the deliveries of one stored row, which do not wait for each other. A source removes the
 // row either in Done or in Delivery.Record.
 type Batch struct {
 	Queue      uint64
@@ -44,6 +45,12 @@ type Delivery struct {
 	// The command must fail with not_found if the notification is no longer pending. It shares a
 	// transaction with a publish, so that a topic gets the notification exactly once.
 	Record func(ctx context.Context, cause error, retry bool) error
+
+	// Defer, if set, moves the notification of one of several email recipients to a queue of its own, so that later
+	// notifications need not wait for it. The cause is nil for a recipient that is in Receiver.Behind.
+	Defer func(ctx context.Context, recipient string, cause error) error
+
+	mailing mailing
 }
 
 // Failure describes a failed attempt.
@@ -59,6 +66,9 @@ type Receiver struct {
 	Owner   owner.Owner
 	Needs   []auth.Demand // the permissions that setting the rule requires
 	Decrypt func() (notify.Destination, error)
+
+	// Behind has the email recipients that must get their deferred notifications before this one.
+	Behind []string
 }
 
 // CheckOwner returns a forbidden error unless the owner of r could set its rule now.
@@ -73,9 +83,12 @@ func (e *Engine) Open(r *Receiver) (notify.Destination, error) {
 }
 
 func (e *Engine) deliverBatch(ctx context.Context, batch Batch) {
+	var delivering sync.WaitGroup
 	for i := range batch.Deliveries {
-		e.deliver(ctx, &batch.Deliveries[i])
+		delivering.Go(func() { e.deliver(ctx, &batch.Deliveries[i]) })
 	}
+	delivering.Wait()
+
 	if batch.Done != nil {
 		e.commit(ctx, batch.Done)
 	}
@@ -115,7 +128,7 @@ func (e *Engine) attempt(ctx context.Context, d *Delivery) (blocked bool, err er
 		d.Notification = *composed
 	}
 
-	err = e.send(ctx, to, d)
+	err = e.send(ctx, to, receiver.Behind, d)
 	if err == nil && d.OnSuccess != nil {
 		d.OnSuccess()
 	}
@@ -124,7 +137,7 @@ func (e *Engine) attempt(ctx context.Context, d *Delivery) (blocked bool, err er
 
 // send publishes and records a notification in one transaction. That is impossible for a webhook and
 // for a topic outside the Raft log. There, a crash between the two steps repeats it with the same ID.
-func (e *Engine) send(ctx context.Context, to notify.Destination, d *Delivery) error {
+func (e *Engine) send(ctx context.Context, to notify.Destination, behind []string, d *Delivery) error {
 	if to.Topic != "" && d.Record != nil {
 		_, err := replica.Together(ctx, e.Replica, []func(context.Context) error{
 			func(ctx context.Context) error { return e.Sender.Send(ctx, to, d.Notification) },
@@ -135,11 +148,16 @@ func (e *Engine) send(ctx context.Context, to notify.Destination, d *Delivery) e
 		}
 	}
 
-	if err := e.Sender.Send(ctx, to, d.Notification); err != nil {
-		return err
+	var err error
+	if to.Email != "" {
+		err = e.sendEmail(ctx, to.Email, behind, d)
+	} else {
+		err = e.Sender.Send(ctx, to, d.Notification)
 	}
-	e.record(ctx, d, nil, false /* retry */)
-	return nil
+	if err == nil {
+		e.record(ctx, d, nil, false /* retry */)
+	}
+	return err
 }
 
 func (e *Engine) record(ctx context.Context, d *Delivery, cause error, retry bool) {

@@ -6,7 +6,6 @@ import (
 
 	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -151,13 +150,9 @@ func (d *Delivery) Fields(c *record.Codec) {
 }
 
 func applyDelivery(tx *state.Tx, p Delivery) ([]byte, error) {
-	key := notificationKey(p.Receiver, p.Sequence)
-	n, err := statetable.Get[Notification](tx, Notifications, key)
+	n, err := getPending(tx, p.Receiver, p.Sequence)
 	if err != nil {
 		return nil, err
-	}
-	if n == nil {
-		return nil, errs.New(errs.NotFound, "notification %s is not pending", p.Sequence)
 	}
 	receiver, err := FindReceiver(tx, p.Receiver)
 	if err != nil {
@@ -178,14 +173,50 @@ func applyDelivery(tx *state.Tx, p Delivery) ([]byte, error) {
 		return nil, nil
 	}
 
-	tx.Delete(Notifications, key)
+	tx.Delete(Notifications, notificationKey(p.Receiver, p.Sequence))
 	if rule == nil || rule.Receiver != receiver.ID {
 		deleteIfIdle(tx, receiver.ID)
 	}
 	if p.Error == "" {
 		return nil, nil
 	}
-	return nil, markUndelivered(tx, &n.Alert, p.Error)
+	return nil, recordLoss(tx, receiver, &n.Alert, p.Error)
+}
+
+// Tested clears the error of a receiver that has got a test notification.
+type Tested struct{ Receiver uint64 }
+
+// Fields defines the stored encoding.
+func (t *Tested) Fields(c *record.Codec) { c.Uint(&t.Receiver) }
+
+func applyTested(tx *state.Tx, p Tested) ([]byte, error) {
+	if CountPending(tx, p.Receiver) > 0 {
+		return nil, nil // the next retry decides
+	}
+	return nil, setError(tx, p.Receiver, "")
+}
+
+// setError changes the error of a receiver, unless that has been deleted.
+func setError(tx *state.Tx, id uint64, text string) error {
+	receiver, err := FindReceiver(tx, id)
+	if err != nil || receiver == nil {
+		return err
+	}
+
+	receiver.Error = text
+	tx.Put(Receivers, ReceiverKey(id), record.Encode(receiver))
+	return nil
+}
+
+// recordLoss records why a notification was given up. A deferred receiver passes the error to the rule's own,
+// because it is deleted with its last notification.
+func recordLoss(tx *state.Tx, receiver *Receiver, alert *Alert, reason string) error {
+	if receiver.DeferredFrom != 0 {
+		if err := setError(tx, receiver.DeferredFrom, reason); err != nil {
+			return err
+		}
+	}
+	return markUndelivered(tx, alert, reason)
 }
 
 // markUndelivered records why the notification of an alert was given up, unless the alert has left the history.

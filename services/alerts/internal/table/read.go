@@ -74,3 +74,11 @@ func IsPending(r state.Reader, receiver uint64, s Sequence) bool {
 	_, ok := r.Get(Notifications, notificationKey(receiver, s))
 	return ok
 }
+
+func getPending(r state.Reader, receiver uint64, s Sequence) (*Notification, error) {
+	n, err := statetable.Get[Notification](r, Notifications, notificationKey(receiver, s))
+	if err == nil && n == nil {
+		return nil, errs.New(errs.NotFound, "notification %s is not pending", s)
+	}
+	return n, err
+}

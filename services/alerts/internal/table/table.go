@@ -36,6 +36,8 @@ const (
 	KindRemind        command.Kind = 0x0805 // Remind
 	KindSetSilence    command.Kind = 0x0806 // Silence
 	KindDeleteSilence command.Kind = 0x0807 // DeleteSilence
+	KindDefer         command.Kind = 0x0808 // Defer
+	KindTested        command.Kind = 0x0809 // Tested
 )
 
 // Topic has an event for every change, with the rule's name as key. The data is a bool: whether the
@@ -60,7 +62,11 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindTransition, "alert_transition", clusterversion.Alerts, statetable.Decoded(applyTransition))
 	reg.Handle(KindDelivery, "alert_delivery", clusterversion.Alerts, statetable.Decoded(applyDelivery))
 	reg.Handle(KindRemind, "alert_remind", clusterversion.AlertDelivery, statetable.Decoded(applyRemind))
-	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery, KindRemind)
+	reg.Handle(KindDefer, "alert_defer", clusterversion.DeferredEmail, statetable.Decoded(applyDefer))
+	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery, KindRemind, KindDefer)
+
+	reg.Handle(KindTested, "alert_tested", clusterversion.DeferredEmail, statetable.Decoded(applyTested))
+	reg.Unaudited("it only clears a delivery error", KindTested)
 
 	reg.Handle(KindAdopt, "alert_rule_adopt", clusterversion.Owners, statetable.Decoded(applyAdopt))
 	reg.Unaudited("it repeats what the audit log says", KindAdopt)
@@ -68,8 +74,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetSilence, "alert_silence_set", clusterversion.AlertDelivery, statetable.WithCommand(applySetSilence))
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", clusterversion.AlertDelivery, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
-	reg.Essential(KindDeleteRule, KindDeleteSilence)
-	reg.Essential(KindTransition, KindDelivery, KindRemind) // an alert must be able to report a full disk
+	reg.Essential(KindDeleteRule, KindDeleteSilence, KindTested)
+	reg.Essential(KindTransition, KindDelivery, KindRemind, KindDefer) // an alert must be able to report a full disk
 	state.Payload[Silence](reg, KindSetSilence)
 	statetable.OnClockStep(reg, Silences, (*Silence).followClock)
 }
@@ -137,12 +143,15 @@ type Receiver struct {
 	ID   uint64 // revision of its creation
 	Rule string
 	Destination
-	Error string // why its first pending notification has not been delivered
+	Error string // why its last attempt has failed
 
 	// Owner is the user who set the rule last, and must be allowed to read Watched. Both are stored here
 	// because notifications outlive their rule.
 	Owner   owner.Owner
 	Watched Definition
+
+	// DeferredFrom is the receiver from whose email recipients Defer has taken this one, or 0.
+	DeferredFrom uint64
 }
 
 // Fields defines the stored encoding.
@@ -156,6 +165,7 @@ func (r *Receiver) Fields(c *record.Codec) {
 		r.Watched.Fields(c)
 		r.trailingFields(c)
 	}
+	record.Tagged(c, 81, clusterversion.DeferredEmail, &r.DeferredFrom, (*record.Codec).Uint)
 }
 
 // IsOwnerRecorded is false for a row from before cluster version 3. A recorded owner may be zero.

@@ -269,5 +269,9 @@ func TestFormats(t *testing.T) {
 		{Kind: KindDeleteSilence, Payload: record.Encode(&DeleteSilence{Name: "s"})},
 		{Kind: KindRemind, Payload: record.Encode(&Remind{Rule: "a"})},
 		{Kind: KindRemind, Payload: record.Encode(&Remind{Rule: "a"})}, // changes nothing while a notification is pending
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.DeferredEmail).Payload},
+		{Kind: KindDefer, Payload: record.Encode(&Defer{Receiver: 12, Sequence: Sequence{16, 0}, Recipient: "a@b", Error: "full"})},
+		{Kind: KindDelivery, Payload: record.Encode(&Delivery{Receiver: 12, Sequence: Sequence{16, 0}, Error: "gone"})},
+		{Kind: KindTested, Payload: record.Encode(&Tested{Receiver: 12})},
 	})
 }

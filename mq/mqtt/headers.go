@@ -7,6 +7,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
 )
@@ -32,7 +33,7 @@ func headersOf(properties packet.Properties) (headers api.Headers) {
 		h := api.Header{Name: propertyHeaders[p.ID], Value: lineBreaks.Replace(string(p.Value))}
 		switch p.ID {
 		case packet.UserProperty:
-			h.Name = stored.EscapeHeaderName(p.Name)
+			h.Name = content.EscapeHeaderName(p.Name)
 		case packet.PayloadFormat:
 			h.Value = string(rune('0' + p.Number))
 		case packet.CorrelationData:

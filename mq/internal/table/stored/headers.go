@@ -2,7 +2,6 @@ package stored
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,7 +99,7 @@ func deriveHeaders(p content.Properties) []Header {
 	}
 
 	for field, value := range p.Headers().All() {
-		name := EscapeHeaderName(field)
+		name := content.EscapeHeaderName(field)
 		if isShadowed(&p, name) || len(value.Data) > MaxDerivedBytes {
 			budget.omitted++
 		} else {
@@ -120,19 +119,6 @@ func isShadowed(p *content.Properties, name string) bool {
 		return len(p[i]) > 0 || i == content.UserID
 	}
 	return name == SubjectHeader
-}
-
-// EscapeHeaderName percent-encodes the bytes that HTTP does not allow in a header name.
-func EscapeHeaderName(name []byte) string {
-	escaped := make([]byte, 0, len(name))
-	for _, c := range name {
-		if c > ' ' && c < 0x7f && strings.IndexByte(`"(),/:;<=>?@[\]{}`, c) < 0 {
-			escaped = append(escaped, c)
-		} else {
-			escaped = fmt.Appendf(escaped, "%%%02X", c)
-		}
-	}
-	return string(escaped)
 }
 
 // deriveProperties returns the properties of a message that has no Envelope.

@@ -82,7 +82,7 @@ func applyChanges(p *content.Properties, before, after []Header) {
 	hasOwnID := false
 	table := p.Headers()[:0:0] // an absent table stays absent
 	for field, value := range p.Headers().All() {
-		name := EscapeHeaderName(field)
+		name := content.EscapeHeaderName(field)
 		hasOwnID = hasOwnID || foldedName(name) == eventIDHeader
 		if isShadowed(p, name) || !isChanged(name) {
 			table = table.Append(string(field), value)

@@ -8,7 +8,6 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
@@ -227,7 +226,7 @@ func (b Binding) WithArguments(source ExchangeType, arguments content.Table) *Bi
 	if source == HeadersExchange {
 		b.Headers = map[string]string{}
 		for name, value := range b.AMQP.conditions() {
-			b.Headers[stored.EscapeHeaderName(name)] = value.Text()
+			b.Headers[content.EscapeHeaderName(name)] = value.Text()
 		}
 		b.AnyHeader = b.AMQP.matchesAny() && len(b.Headers) > 0
 	}

@@ -35,7 +35,7 @@ func recordWithOriginal(m *mqapi.Message) connector.Record {
 func noteOriginals(records []connector.Record, user string) {
 	for i := range records {
 		r := &records[i]
-		if r.Original == nil {
+		if r.Original == nil || r.Original.Partial {
 			continue
 		}
 
@@ -45,6 +45,13 @@ func noteOriginals(records []connector.Record, user string) {
 		if r.Original.Structured != nil {
 			r.Original.Structured.SetAttribute(hopsAttribute, r.Attribute(hopsAttribute))
 		}
+	}
+}
+
+// dropOriginals leaves records only their text headers, for a cluster that cannot forward AMQP messages yet.
+func dropOriginals(records []connector.Record) {
+	for i := range records {
+		records[i].Original = nil
 	}
 }
 

@@ -26,7 +26,7 @@ type Record struct {
 	Origin *Record
 	// Definition grows whenever a database source's table may have been altered. It is valid within the process.
 	Definition uint64
-	// Original is set if the record stems from an AMQP message. A step that builds a new record passes it on.
+	// Original is set if the record stems from an AMQP message, or has binary headers. A step that builds a new record passes it on.
 	Original *Original
 }
 
@@ -40,6 +40,9 @@ type Original struct {
 	Structured *Record
 	// Editor is the user whose steps the record passes.
 	Editor string
+	// Partial is set if Properties has only some typed headers of a record from another source. Headers then has
+	// the text of those, and the record's other headers are added to them.
+	Partial bool
 }
 
 // Notice is the error of a bad record that reports routine maintenance, such as a dropped partition.

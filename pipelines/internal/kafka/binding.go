@@ -47,6 +47,11 @@ func (d *decoder) decode(in *kgo.Record) connector.Record {
 		out.Err = fmt.Errorf("topic %s, partition %d, offset %d: %w", d.topic, in.Partition, in.Offset, err)
 	}
 
+	var binary *mqapi.BinaryHeaders
+	if out.Headers, binary = mqapi.EncodeBinaryHeaders(out.Headers); binary != nil {
+		out.Original = &connector.Original{Properties: binary.Properties, Headers: binary.Text, Partial: true}
+	}
+
 	if isText(in.Key) {
 		out.SetAttribute(keyAttribute, string(in.Key))
 	} else if len(in.Key) > 0 {
@@ -175,7 +180,11 @@ func encode(in *connector.Record, token []byte) (*kgo.Record, error) {
 		}
 	}
 
-	for i, h := range in.Headers {
+	headers := in.Headers
+	if in.Original != nil {
+		headers = mqapi.DecodeBinaryHeaders(headers, in.Original.Properties)
+	}
+	for i, h := range headers {
 		name, isAttribute := strings.CutPrefix(strings.ToLower(h.Name), "ce-")
 		switch {
 		case !isAttribute && name == tokenHeader:

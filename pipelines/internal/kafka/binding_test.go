@@ -74,3 +74,18 @@ func TestInvalidEventsAreBadRecords(t *testing.T) {
 		require.Equal(t, "input", string(r.Data))
 	}
 }
+
+func TestBinaryHeadersSurvive(t *testing.T) {
+	raw := headers("id", "\x00\x00\x00\n", "mixed", "a\tb", "mixed", "\xff", "dd:span", "7", "text", "größe")
+	r := testDecoder.decode(&kgo.Record{Headers: raw})
+	require.NoError(t, r.Err)
+	require.Equal(t, "AAAACg==", r.Headers.Get("id"))
+	require.Equal(t, "7", r.Headers.Get("dd%3Aspan"))
+	require.Equal(t, "größe", r.Headers.Get("text"))
+
+	out, err := encode(&r, nil)
+	require.NoError(t, err)
+	require.Subset(t, out.Headers, raw)
+
+	require.Nil(t, testDecoder.decode(&kgo.Record{Headers: headers("text", "a\tb")}).Original)
+}

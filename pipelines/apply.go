@@ -219,6 +219,9 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if excludesTables(c.spec) && view.ClusterVersion() < clusterversion.ExcludedTables {
 		return state.ErrVersionTooOld("exclude_tables", clusterversion.ExcludedTables, view.ClusterVersion())
 	}
+	if setsCompression(c.spec) && view.ClusterVersion() < clusterversion.KafkaCompression {
+		return state.ErrVersionTooOld(compressionFeature, clusterversion.KafkaCompression, view.ClusterVersion())
+	}
 	if c.spec.Sink.Queue != "" && view.ClusterVersion() < clusterversion.ForwardedAMQP {
 		return state.ErrVersionTooOld("sink.queue", clusterversion.ForwardedAMQP, view.ClusterVersion())
 	}

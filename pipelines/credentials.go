@@ -178,9 +178,9 @@ func destination(spec *api.Spec, field string) (owner string, value any) {
 		d := cmp.Or(spec.Sink.Postgres, spec.Sink.MySQL)
 		return owner, databaseServer(d.URL, d.TLS)
 	case "source.kafka":
-		return owner, withoutTopic(*spec.Source.Kafka)
+		return owner, kafkaConnection(*spec.Source.Kafka)
 	case "sink.kafka":
-		return owner, withoutTopic(*spec.Sink.Kafka)
+		return owner, kafkaConnection(*spec.Sink.Kafka)
 	case "source.plugin":
 		return owner, spec.Source.Plugin
 	case "sink.plugin":
@@ -202,8 +202,9 @@ func databaseServer(url api.Credential, tls *api.DatabaseTLS) []*api.Credential 
 	return []*api.Credential{&url, tls.CA}
 }
 
-func withoutTopic(k api.Kafka) api.Kafka {
+func kafkaConnection(k api.Kafka) api.Kafka {
 	k.Topic = ""
+	k.Compression = ""
 	return k
 }
 

@@ -41,13 +41,15 @@ type needs struct {
 	certificates bool
 	queueSink    bool
 
-	excludedTables bool // needs protocol 3
+	// These need protocol 3.
+	excludedTables bool
+	compression    bool
 }
 
 // protocol returns the oldest version of the runtime protocol that will do.
 func (n *needs) protocol() int {
 	switch {
-	case n.excludedTables:
+	case n.excludedTables, n.compression:
 		return 3
 	case n.certificates, n.queueSink:
 		return 2
@@ -61,7 +63,7 @@ func needsOf(spec *api.Spec) needs {
 	return needs{
 		labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(),
 		feature: newFeature(spec), certificates: usesCertificates(spec), queueSink: spec.Sink.Queue != "",
-		excludedTables: excludesTables(spec),
+		excludedTables: excludesTables(spec), compression: setsCompression(spec),
 	}
 }
 
@@ -110,6 +112,8 @@ func (n *needs) unmet(builtIn, outdated bool) string {
 	case !outdated || builtIn:
 	case n.excludedTables:
 		wanted = append(wanted, "a version that supports exclude_tables")
+	case n.compression:
+		wanted = append(wanted, "a version that supports "+compressionFeature)
 	case n.certificates:
 		wanted = append(wanted, "a version that supports "+certificatesFeature)
 	case n.queueSink:

@@ -37,6 +37,13 @@ func excludesTables(spec *api.Spec) bool {
 	return d != nil && len(d.ExcludeTables) > 0
 }
 
+// compressionFeature needs a runtime of protocol 3 too. An older one would use Snappy.
+const compressionFeature = "sink.kafka.compression"
+
+func setsCompression(spec *api.Spec) bool {
+	return spec.Sink.Kafka != nil && spec.Sink.Kafka.Compression != ""
+}
+
 // requireCertificates rejects a resolved definition that an older node would run without its certificates, or not at all.
 func requireCertificates(view *state.View, spec *api.Spec) error {
 	version := view.ClusterVersion()

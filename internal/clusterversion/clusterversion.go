@@ -164,10 +164,11 @@ const (
 	// The other services.
 	AppliedDefinitions = 6 // an app records the definition that was last applied, also if that started no release
 	BackgroundCalls    = 6 // span metrics keep the calls that a service makes outside any request apart from its requests
-	ExcludedTables     = 6 // version 3 of the protocol of pipeline runtimes, with the option exclude_tables
 	DeferredEmail      = 6 // a recipient whom the SMTP server defers gets a queue of its own, and a test clears a delivery error
+	ExcludedTables     = 6 // version 3 of the protocol of pipeline runtimes, with the option exclude_tables
 	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
+	KafkaCompression   = 6 // an option of a Kafka sink chooses its compression
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are
 	RunResults         = 6 // a run keeps its worker's whole result
 	SetCounters        = 6 // a counter can be set, or wait for that after a restore; one that is new or was set skips nothing

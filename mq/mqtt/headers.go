@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/mqtttopic"
-	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
 )

@@ -18,7 +18,7 @@ const (
 	ProtocolWithCertificates = 2
 	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and KeepsAMQP.
 	ProtocolWithForward = 2
-	// ProtocolWithExcludedTables also has DatabaseSource.ExcludeTables.
+	// ProtocolWithExcludedTables also has DatabaseSource.ExcludeTables and Kafka.Compression.
 	ProtocolWithExcludedTables = 3
 )
 

@@ -126,6 +126,8 @@ type Kafka struct {
 	TLS     bool        `json:"tls,omitempty" doc:"Connect with TLS."`
 	CA      *Credential `json:"ca,omitempty" doc:"CA certificates in PEM for TLS. Defaults to the system's."`
 	SASL    *SASL       `json:"sasl,omitempty" doc:"Authentication."`
+
+	Compression string `json:"compression,omitempty" enum:"none,gzip,snappy,lz4,zstd" doc:"Codec with which a sink compresses record batches. Defaults to snappy."`
 }
 
 // SASL authenticates to Kafka.

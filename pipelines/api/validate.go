@@ -170,6 +170,9 @@ func (s *Source) validate() error {
 	case s.File != nil:
 		return s.File.validate()
 	case s.Kafka != nil:
+		if s.Kafka.Compression != "" {
+			return rejected("source.kafka.compression", "only a sink has it, and a source reads every codec; leave it out")
+		}
 		return s.Kafka.validate("source.kafka")
 	}
 	return s.Plugin.validate("source.plugin")
@@ -320,6 +323,10 @@ func (k *Kafka) validate(field string) error {
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/@ ") {
 			return errs.Invalid(fmt.Sprintf("%s.brokers[%d]", field, i), broker, "HOST:PORT")
 		}
+	}
+
+	if err := checkEnum(field+".compression", k.Compression, "none", "gzip", "snappy", "lz4", "zstd"); err != nil {
+		return err
 	}
 
 	switch {

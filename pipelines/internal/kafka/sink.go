@@ -29,6 +29,16 @@ const defaultMessageBytes = 1048588
 // noPartition marks a record that the producer has not assigned yet.
 const noPartition = -1
 
+// codecs has the values of the option compression.
+var codecs = map[string]kgo.CompressionCodec{
+	"":       kgo.SnappyCompression(),
+	"none":   kgo.NoCompression(),
+	"gzip":   kgo.GzipCompression(),
+	"snappy": kgo.SnappyCompression(),
+	"lz4":    kgo.Lz4Compression(),
+	"zstd":   kgo.ZstdCompression(),
+}
+
 type sink struct {
 	env    connector.Env
 	client *client
@@ -66,7 +76,8 @@ func (s *sink) adoptLimit(ctx context.Context, admin *client) error {
 
 	// The producer is idempotent by default. Delivery is at least once, so a write may be cancelled.
 	producer, err := newClient(s.env, admin.spec, kgo.DefaultProduceTopic(admin.spec.Topic), kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.AllowIdempotentProduceCancellation(), kgo.ProducerBatchMaxBytes(int32(limit)))
+		kgo.AllowIdempotentProduceCancellation(), kgo.ProducerBatchMaxBytes(int32(limit)),
+		kgo.ProducerBatchCompression(codecs[admin.spec.Compression]))
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"nekoq/pipelines/api"
@@ -91,6 +92,18 @@ func TestSinkFindsTheRecordThatABrokerRejects(t *testing.T) {
 		require.NoError(t, err)
 		f.expect("a", "b", "c")
 	})
+}
+
+func TestSinkCompression(t *testing.T) {
+	for option, codec := range map[string]uint8{"": 2, "none": 0, "gzip": 1, "snappy": 2, "lz4": 3, "zstd": 4} {
+		f := newFixture(t, api.ModeCopy)
+		f.env.Task.Spec.Sink.Kafka.Compression = option
+		f.write(events(strings.Repeat("long ", 200))...)
+
+		records := f.client(kgo.ConsumeTopics("out")).PollFetches(f.ctx).Records()
+		require.Len(t, records, 1)
+		require.Equal(t, codec, records[0].Attrs.CompressionType(), option)
+	}
 }
 
 func TestSinkAdoptsARaisedLimit(t *testing.T) {

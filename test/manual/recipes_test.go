@@ -53,6 +53,7 @@ func TestRecipes(t *testing.T) {
 type recipe struct {
 	*shell
 	cluster *harness.Cluster
+	page    string
 }
 
 func newRecipe(t *testing.T, binDir string, c *harness.Cluster) recipe {
@@ -61,12 +62,12 @@ func newRecipe(t *testing.T, binDir string, c *harness.Cluster) recipe {
 
 	u := newUser(t, binDir)
 	u.env = slices.Concat(u.env, c.Env(c.Nodes[0].Token), []string{"PYTHONPATH=" + sdk, "PYTHONUNBUFFERED=1", "PYTHONDONTWRITEBYTECODE=1"})
-	return recipe{startShell(t, u), c}
+	return recipe{startShell(t, u), c, "docs/recipes.md"}
 }
 
 // block returns the first block that contains a text, after replacing pairs of strings that it must contain too.
 func (r recipe) block(text string, replace ...string) string {
-	blocks := readPage(r.t, "docs/recipes.md").blocks
+	blocks := readPage(r.t, r.page).blocks
 	i := slices.IndexFunc(blocks, func(b block) bool { return strings.Contains(b.text(), text) })
 	require.NotEqual(r.t, -1, i, "no block contains %q", text)
 

@@ -65,8 +65,8 @@ deps: ## install the programs that release-check and lint need (Debian, as root 
 # Each name is a target test-NAME. test/suite/suites.go selects their tests, and docs/testing.md describes them.
 CI_PARTS := slow smoke race-core upgrade
 RACE_PARTS := race-server race-messaging race-rest
-EXTERNAL_PARTS := binary faults releases older-releases services differential migrate sdk browser manual install oidc
-RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long seeds soak $(RACE_PARTS) platforms
+EXTERNAL_PARTS := binary faults releases older-releases services differential migrate sdk browser manual install oidc postfix alertmanager
+RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long seeds soak $(RACE_PARTS) platforms arm64
 ALL_PARTS := $(CI_PARTS) static $(RELEASE_PARTS)
 UNKNOWN_PARTS = $(filter-out $(ALL_PARTS),$(PARTS))
 

@@ -11,8 +11,8 @@ var (
 
 	// externalPackages drive the built binary, a browser or other programs in all their tests.
 	externalPackages = []string{
-		"./portal", "./test/amqp", "./test/binary", "./test/hosts", "./test/install", "./test/migrate", "./test/mqtt",
-		"./test/oidc", "./test/pipelines", "./test/recovery", "./test/sdk", "./test/traces",
+		"./portal", "./test/amqp", "./test/arm64", "./test/binary", "./test/hosts", "./test/install", "./test/migrate", "./test/mqtt",
+		"./test/oidc", "./test/pipelines", "./test/postfix", "./test/recovery", "./test/sdk", "./test/traces",
 	}
 
 	// manualPackage has quick checks of the text, and slow tests that run its examples.
@@ -68,6 +68,9 @@ var (
 	releaseTests      = slices.Concat(lastReleaseTests, olderReleaseTests)
 	lastReleaseTests  = []string{"Test.*TheRelease.*"}
 	olderReleaseTests = []string{"Test.*(Version[0-9]+|Format3).*"}
+
+	// alertmanagerTests follow the manual with Prometheus and Alertmanager.
+	alertmanagerTests = []string{"TestAlertmanager.*"}
 
 	// withoutRaceDetector lists the tests that only run without it.
 	withoutRaceDetector = slices.Concat(longTests, soakTests, []string{
@@ -140,7 +143,10 @@ var suites = map[string]suite{
 	"differential": {kind: external, packages: []string{"./test/amqp", "./test/mqtt", "./test/pipelines"}, exceptTests: soakTests},
 	"migrate":      {kind: external, packages: []string{"./test/migrate"}},
 	"sdk":          {kind: external, packages: []string{"./test/sdk"}},
-	"manual":       {kind: external, packages: manualPackage},
+	"manual":       {kind: external, packages: manualPackage, exceptTests: alertmanagerTests},
+	"alertmanager": {kind: external, packages: manualPackage, tests: alertmanagerTests},
+	"postfix":      {kind: external, packages: []string{"./test/postfix"}},
+	"arm64":        {kind: external, packages: []string{"./test/arm64"}},
 	"install":      {kind: external, packages: []string{"./test/install"}},
 	"oidc":         {kind: external, packages: []string{"./test/oidc"}, module: "./test/oidc"},
 

@@ -3589,6 +3589,8 @@ export interface Kafka {
   brokers: string[];
   /** CA certificates in PEM for TLS. Defaults to the system's. */
   ca?: Credential;
+  /** Codec with which a sink compresses record batches. Defaults to snappy. */
+  compression?: "none" | "gzip" | "snappy" | "lz4" | "zstd";
   /** Authentication. */
   sasl?: SASL;
   /** Connect with TLS. */
@@ -14937,7 +14939,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Credential": { "secret": "", "value": "" },
   "HTTPSink": { "batch": "", "concurrency": "", "headers": "*Credential", "rate": "", "secret": "Credential", "timeout": "", "unordered": "", "url": "Credential" },
   "SASL": { "mechanism": "", "password": "Credential", "user": "" },
-  "Kafka": { "brokers": "", "ca": "Credential", "sasl": "SASL", "tls": "", "topic": "" },
+  "Kafka": { "brokers": "", "ca": "Credential", "compression": "", "sasl": "SASL", "tls": "", "topic": "" },
   "DatabaseTLS": { "ca": "Credential", "cert": "Credential", "key": "Credential" },
   "DatabaseSink": { "table": "", "tls": "DatabaseTLS", "url": "Credential" },
   "Plugin": { "config": "", "name": "", "secrets": "*Credential" },

@@ -3486,6 +3486,8 @@ class Kafka(TypedDict):
     """Bootstrap servers, as HOST:PORT."""
     ca: NotRequired[Credential]
     """CA certificates in PEM for TLS. Defaults to the system's."""
+    compression: NotRequired[Literal["none", "gzip", "snappy", "lz4", "zstd"]]
+    """Codec with which a sink compresses record batches. Defaults to snappy."""
     sasl: NotRequired[SASL]
     """Authentication."""
     tls: NotRequired[bool]

@@ -27,7 +27,8 @@ func (c *cluster) awaitFiring(want ...string) {
 				firing = append(firing, alert.Rule+"/"+alert.Target)
 			}
 		}
-		if slices.Sort(firing); err == nil && !slices.Equal(firing, want) {
+		slices.Sort(firing)
+		if err == nil && !slices.Equal(firing, want) {
 			err = fmt.Errorf("these fire: %q", firing)
 		}
 		return err

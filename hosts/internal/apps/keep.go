@@ -14,37 +14,44 @@ import (
 	"nekoq/services/replica"
 )
 
-// keepUnchanged leaves an app as it is if its definition is unchanged, but applying it would undo a rollback or a stop,
-// or repeat a release that has failed. It returns nil if the definition should be applied.
-func (s *Service) keepUnchanged(ctx context.Context, ref api.AppRef, p *table.ApplyApp) (*api.AppliedApp, error) {
-	var kept *api.AppliedApp
-	var takeOver *table.ApplyApp
-	err := s.readApp(ctx, replica.Linearizable, ref.String(), func(app *appView) error {
+// abandonedRelease is the release of an unchanged definition that the app has left. Applying that definition would
+// undo a rollback or a stop, or repeat a failure.
+type abandonedRelease struct {
+	number   uint64
+	reason   string
+	takeOver *table.ApplyApp // see takeOverTarget
+}
+
+// findAbandoned returns nil if the definition should be applied.
+func (s *Service) findAbandoned(ctx context.Context, ref api.AppRef, p *table.ApplyApp) (found *abandonedRelease, err error) {
+	err = s.readApp(ctx, replica.Linearizable, ref.String(), func(app *appView) error {
 		release, err := app.abandoned(p)
 		if release == nil || err != nil {
 			return err
 		}
-		kept = &api.AppliedApp{Release: release.Number, Kept: app.whyAbandoned(release)}
-		takeOver, err = app.takeOverTarget(ctx, p)
+		found = &abandonedRelease{number: release.Number, reason: app.whyAbandoned(release)}
+		found.takeOver, err = app.takeOverTarget(ctx, p)
 		return err
 	})
 	if errs.Has(err, errs.NotFound) {
 		return nil, nil
-	} else if kept == nil || err != nil {
-		return nil, err
 	}
+	return found, err
+}
 
-	if takeOver != nil {
-		if err := s.Submit(ctx, table.KindAppApply, takeOver); err != nil {
+// keep leaves an app as it is, except for its owner.
+func (s *Service) keep(ctx context.Context, ref api.AppRef, release *abandonedRelease) (*api.AppliedApp, error) {
+	if release.takeOver != nil {
+		if err := s.Submit(ctx, table.KindAppApply, release.takeOver); err != nil {
 			return nil, err
 		}
 	}
+
 	app, err := s.status(ctx, replica.Stale, ref.String())
 	if err != nil {
 		return nil, err
 	}
-	kept.App = *app
-	return kept, nil
+	return &api.AppliedApp{App: *app, Release: release.number, Kept: release.reason}, nil
 }
 
 // abandoned returns the newest release of a definition, if that is the one that was last applied, and the app has left it since.

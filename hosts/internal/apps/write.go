@@ -84,8 +84,12 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	}
 
 	if r.IfChanged && !r.New {
-		if kept, err := s.keepUnchanged(ctx, r.AppRef, payload); kept != nil || err != nil {
-			return kept, err
+		abandoned, err := s.findAbandoned(ctx, r.AppRef, payload)
+		if err != nil {
+			return nil, err
+		}
+		if abandoned != nil {
+			return s.keep(ctx, r.AppRef, abandoned)
 		}
 	}
 

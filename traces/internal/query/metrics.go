@@ -55,8 +55,10 @@ func (s *Service) totals(ctx context.Context, r api.MetricsRequest) (stats.Match
 	}
 
 	for _, share := range shares {
-		err := cmp.Or(services.Requests.MergeEncoded(share.response.Services), services.Calls.MergeEncoded(share.response.Calls))
-		if err != nil {
+		if err := services.Requests.MergeEncoded(share.response.Services); err != nil {
+			return services, coverage, err
+		}
+		if err := services.Calls.MergeEncoded(share.response.Calls); err != nil {
 			return services, coverage, err
 		}
 	}
@@ -98,7 +100,10 @@ func (s *Service) getMetrics(ctx context.Context, request *api.MetricsRequest) (
 	points, calls := stats.Summaries[int64]{}, stats.Summaries[int64]{}
 	operations := stats.Summaries[string]{}
 	for _, share := range shares {
-		if err := cmp.Or(points.MergeEncoded(share.response.Points), calls.MergeEncoded(share.response.Calls)); err != nil {
+		if err := points.MergeEncoded(share.response.Points); err != nil {
+			return nil, err
+		}
+		if err := calls.MergeEncoded(share.response.Calls); err != nil {
 			return nil, err
 		}
 		if err := operations.MergeEncoded(share.response.Operations); err != nil {

@@ -28,7 +28,8 @@ func TestEndOfACrashLoop(t *testing.T) {
 			recent = recent.with(now)
 		}
 
-		if end := recent.loopEnd(); c.want == 0 {
+		end := recent.loopEnd()
+		if c.want == 0 {
 			require.Zero(t, end, name)
 		} else {
 			require.Equal(t, c.want, end.Sub(now), name)

@@ -76,7 +76,7 @@ func useServices(c *harness.Cluster, name string) {
 
 	run("kv put NAME größe")
 	require.Contains(c.T, run("kv get NAME"), "größe")
-	run("lock NAME -- true")
+	run("lock NAME -- /bin/true")
 	run("config publish default/NAME/rate 0.1")
 	run("id create NAME")
 	run("id next NAME")

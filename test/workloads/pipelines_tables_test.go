@@ -82,6 +82,18 @@ func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
 	})
 }
 
+func TestCompressionNeedsARuntimeThatKnowsIt(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startPipelines(t)
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
+		s.apply("p", `"source":{"file":{"path":"in"}},"sink":{"kafka":{"brokers":["one.invalid:9092"],"topic":"t","compression":"none"}}`)
+		s.await("p", api.Pending, "a version that supports sink.kafka.compression")
+
+		r.Protocol = api.ProtocolWithExcludedTables
+		r.task("p")
+	})
+}
+
 func TestExcludedTablesNeedARuntimeThatKnowsThem(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)

@@ -190,7 +190,7 @@ func (s *Service) deliveryNotices(ctx context.Context) (notices []console.Notice
 	const remedy = "Read the alert's delivery error, and fix the recipients, the endpoint, the topic or the SMTP settings"
 	sum := s.summarize(ctx)
 	for rule := range sum.losing {
-		add(rule, "has lost its last notification", remedy+"; then run nekoq alert test "+rule)
+		add(rule, "has lost its last notification", remedy+"; then test the rule")
 	}
 	for rule := range sum.failing {
 		if !sum.losing[rule] {

@@ -216,6 +216,8 @@ var writesTwice = map[string]string{
 	"scheduling.resultBatcher.commit":                      background,
 	"services/access.Service.begin":                        background,
 	"services/alerts.Service.adoptRules":                   background,
+	"services/alerts/engine.Engine.sendEmail":              background,
+	"services/alerts.Service.TestRule":                     "the second write only clears an old error, and its failure does not fail the test",
 	"services/alerts.Service.evaluate":                     background,
 	"services/audit.Service.maintain":                      background,
 	"internal/idempotency.Store.Expire":                    background,

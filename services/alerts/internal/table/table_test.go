@@ -243,6 +243,32 @@ func TestExpiredSilencesMakeRoom(t *testing.T) {
 	require.Equal(t, api.MaxSilences, statetable.Count(s.view(), Silences, nil, nil))
 }
 
+func TestADeferredRecipientKeepsTheNewestNotifications(t *testing.T) {
+	s := newStore(t)
+	rule := s.set("a", "topic", 1)
+
+	var last Sequence
+	for range 2 {
+		s.fire(rule, targets(api.MaxFiring))
+		s.resolve(rule, targets(api.MaxFiring))
+		for _, n := range s.pending(rule) {
+			s.do(KindDefer, &Defer{Receiver: rule.Receiver, Sequence: n.Sequence, Recipient: "full@example.com", Error: "full"})
+			s.do(KindDelivery, &Delivery{Receiver: rule.Receiver, Sequence: n.Sequence})
+			last = n.Sequence
+		}
+	}
+
+	deferred, err := ListDeferred(s.view(), rule.Receiver)
+	require.NoError(t, err)
+	require.Len(t, deferred, 1)
+	require.Equal(t, api.MaxPending, CountPending(s.view(), deferred[0].ID))
+	require.True(t, IsPending(s.view(), deferred[0].ID, last))
+
+	resolved := s.alerts(Resolved)
+	require.Equal(t, "full", resolved[0].Undelivered)
+	require.Empty(t, resolved[len(resolved)-1].Undelivered)
+}
+
 func TestFormats(t *testing.T) {
 	definition := Definition{Name: "a", On: api.P99, Target: "shop", Operation: "GET /", Above: 0.5, Window: time.Minute, For: time.Second}
 	const ruleRevision = 2

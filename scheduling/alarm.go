@@ -46,12 +46,14 @@ type alerter struct {
 
 	inFlight    share.Counter // notices, by top area
 	undelivered undelivered   // also has the email of jobs
+	deferred    deferredAlerts
 }
 
 // run evaluates alarms and delivers notices, for one term of leadership.
 func (al *alerter) run(ctx context.Context, _ uint64) {
 	notices := al.newNoticeSource()
 	defer notices.outbox.close()
+	defer al.deferred.retrying.Wait()
 
 	al.engine.Run(ctx, engine.Source{
 		Evaluate:     al.evaluate,
@@ -183,16 +185,20 @@ func (al *alerter) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Del
 		Notification: notificationOf(notice),
 		Receiver:     func(context.Context) (*engine.Receiver, error) { return al.receiverOf(a), nil },
 		OnSuccess:    func() { al.undelivered.forget(to) },
-		OnFailure: func(f engine.Failure) (retry bool) {
-			retry = f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden)
-			al.undelivered.failed(to, deliveryFailure{at: al.clock.Now(), cause: f.Err, isLost: !retry})
-			if retry {
-				return true
-			}
-			al.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
-			return false
+		OnFailure:    func(f engine.Failure) (retry bool) { return al.onFailure(to, notice, f) },
+		Defer: func(ctx context.Context, recipient string, _ error) error {
+			return al.deferRecipient(ctx, destination{subject: to.subject, source: to.source, recipient: recipient}, notice)
 		},
 	}
+}
+
+func (al *alerter) onFailure(to destination, notice *api.Notice, f engine.Failure) (retry bool) {
+	retry = f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden)
+	al.undelivered.failed(to, deliveryFailure{at: al.clock.Now(), cause: f.Err, isLost: !retry})
+	if !retry {
+		al.log.Error("jobs: failed to send an alert", "alarm", notice.Alarm, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
+	}
+	return retry
 }
 
 // describeNotice returns the body of a notification, with its times in the job's time zone.

@@ -329,3 +329,20 @@ func TestLostNotificationsNeedAttention(t *testing.T) {
 		require.NotContains(t, s.attention(), "alert_delivery_failing")
 	})
 }
+
+func TestAFullMailboxDelaysNoBurstOfJobAlerts(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		box := newInbox(t)
+		box.full.Store(true)
+		s := startAlertSite(t, box.configure)
+		run := s.startJob(nil)
+		insist(s, &jobs.SetAlarm, &jobs.Alarm{Alarm: "ops", Email: fullAddress + "," + opsAddress})
+
+		for range 15 { // more alerts than the leader sends at once
+			run("", "no space")
+			box.expectFor(opsAddress, 1, "[failed]")
+			run("", "")
+			box.expectFor(opsAddress, 1, "[recovered]")
+		}
+	})
+}

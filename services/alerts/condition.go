@@ -39,4 +39,6 @@ type Measurement struct {
 	Unknown bool
 	// Text is a human-readable sentence. It is set whether the condition holds or not.
 	Text string
+	// CannotResolve, if set, reports whether an alert with this text was raised on data that the measurement lacks.
+	CannotResolve func(text string) bool
 }

@@ -174,14 +174,14 @@ func (s *Service) measure(ctx context.Context, t *tracker) error {
 // decide returns the alerts that a reading fires and resolves.
 func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) table.Transition {
 	next := table.Transition{Rule: t.Name, Revision: t.Revision}
-	unmeasured := map[string]bool{} // firing targets that have not appeared in the reading yet
+	unmeasured := map[string]*table.Alert{} // of the firing targets that have not appeared in the reading yet
 	for i := range firing {
-		unmeasured[firing[i].Target] = true
+		unmeasured[firing[i].Target] = &firing[i]
 	}
 
 	holdsSince := map[string]time.Time{}
 	for _, m := range reading.Targets {
-		isFiring := unmeasured[m.Target]
+		alert, isFiring := unmeasured[m.Target]
 		delete(unmeasured, m.Target)
 		since, held := t.holdsSince[m.Target]
 
@@ -198,14 +198,14 @@ func (t *tracker) decide(reading Reading, firing []table.Alert, now time.Time) t
 			if now.Sub(since) >= t.For {
 				next.Fire = append(next.Fire, table.Observation{Target: m.Target, Value: m.Value, Text: truncate(m.Text)})
 			}
-		case !m.Holds && isFiring:
+		case !m.Holds && isFiring && (m.CannotResolve == nil || !m.CannotResolve(alert.Text)):
 			next.Resolve = append(next.Resolve, table.Observation{Target: m.Target, Value: m.Value, Text: truncate(m.Text)})
 		}
 	}
 	t.holdsSince = holdsSince
 
 	for i := range firing {
-		if target := firing[i].Target; reading.Complete && unmeasured[target] {
+		if target := firing[i].Target; reading.Complete && unmeasured[target] != nil {
 			next.Resolve = append(next.Resolve, table.Observation{Target: target, Text: truncate(target + " no longer exists")})
 		}
 	}

@@ -24,6 +24,7 @@ func TestDecide(t *testing.T) {
 	absent, gone := Reading{}, Reading{Complete: true}
 
 	// Readings are a minute apart. F is an alert that fires, R one that is resolved.
+	otherData := of(Measurement{CannotResolve: func(string) bool { return true }})
 	for name, c := range map[string]struct {
 		minutes  time.Duration
 		readings []Reading
@@ -36,6 +37,7 @@ func TestDecide(t *testing.T) {
 		"unknown keeps for":         {2, []Reading{holds, unknown, unknown, holds}, "...F"},
 		"missing data keeps firing": {0, []Reading{holds, unknown, absent, notANumber, fine}, "F...R"},
 		"a deleted target resolves": {0, []Reading{holds, gone, gone}, "FR."},
+		"other data keeps firing":   {0, []Reading{holds, otherData, fine}, "F.R"},
 	} {
 		tracker := &tracker{Rule: table.Rule{Definition: table.Definition{For: c.minutes * time.Minute}}}
 		var firing []table.Alert

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/services/alerts"
@@ -18,8 +19,8 @@ import (
 // minErrorRateSpans is the number of received spans below which an error rate says too little.
 const minErrorRateSpans = 20
 
-// watched is a service that a rule watches.
-type watched struct{ rule, service string }
+// withoutCalls ends the text of an alert that is about the requests of a service which also makes calls of its own.
+const withoutCalls = " Its background calls are not counted."
 
 // Conditions returns the alert conditions on span metrics.
 func (s *Service) Conditions() []alerts.Condition {
@@ -53,8 +54,7 @@ func (s *Service) condition(
 
 			for _, service := range slices.Sorted(maps.Keys(services.Requests)) {
 				summary, areCalls := requestsOrCalls(services, service)
-				_, hadBadRequests := s.badRequests.Load(watched{rule.Name, service})
-				if summary.Spans < minSpans || (areCalls && hadBadRequests) {
+				if summary.Spans < minSpans {
 					continue
 				}
 				subject := "Service " + service
@@ -64,16 +64,18 @@ func (s *Service) condition(
 
 				value, text := measure(summary, rule.Above)
 				holds := value > rule.Above
-				if holds && !areCalls {
-					s.badRequests.Store(watched{rule.Name, service}, true)
-				} else {
-					s.badRequests.Delete(watched{rule.Name, service})
-				}
-
-				reading.Targets = append(reading.Targets, alerts.Measurement{
+				m := alerts.Measurement{
 					Target: service, Value: value, Holds: holds, Unknown: !holds && len(coverage.MissingNodes) > 0,
 					Text: fmt.Sprintf("%s has %s over the last %s.", subject, text, time.Duration(rule.Window)),
-				})
+				}
+
+				// A service whose requests fail often gets no more of them. Its polls succeed all the same.
+				if areCalls {
+					m.CannotResolve = func(text string) bool { return strings.HasSuffix(text, withoutCalls) }
+				} else if services.Calls[service] != nil {
+					m.Text += withoutCalls
+				}
+				reading.Targets = append(reading.Targets, m)
 			}
 			return reading, nil
 		},

@@ -58,10 +58,6 @@ type Service struct {
 
 	serving context.Context // ends with Drain
 	drain   context.CancelFunc
-
-	// badRequests has each watched service whose requests were last above the threshold. Such a service often gets no
-	// more requests, and the calls that it goes on making must not resolve its alert.
-	badRequests sync.Map
 }
 
 // New returns a service.

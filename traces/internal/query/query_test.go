@@ -343,20 +343,24 @@ func TestBackgroundCallsCountOnlyWithoutRequestsOnAnyNode(t *testing.T) {
 		b.spansOfKind(ptrace.SpanKindClient, 1, 180, time.Millisecond, false)
 		b.spansOfKind(ptrace.SpanKindClient, 1, 20, time.Millisecond, true)
 		require.EqualValues(t, 200, count())
-		require.InDelta(t, 0.1, measure()[0].Value, 1e-9)
+		ofCalls := measure()[0]
+		require.InDelta(t, 0.1, ofCalls.Value, 1e-9)
 
 		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, false)
 		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, true)
 		require.EqualValues(t, 40, count())
-		require.InDelta(t, 0.5, measure()[0].Value, 1e-9)
+		ofRequests := measure()[0]
+		require.InDelta(t, 0.5, ofRequests.Value, 1e-9)
 
 		time.Sleep(10 * time.Minute)
 		b.spansOfKind(ptrace.SpanKindClient, 1, 200, time.Millisecond, false)
 		require.EqualValues(t, 200, count())
-		require.Empty(t, measure(), "successful calls say nothing about the requests that have failed")
+		require.True(t, measure()[0].CannotResolve(ofRequests.Text), "successful calls say nothing about the requests that have failed")
+		require.False(t, measure()[0].CannotResolve(ofCalls.Text))
 
 		c.spansOfKind(ptrace.SpanKindServer, 1, 20, time.Millisecond, false)
 		require.False(t, measure()[0].Holds)
+		require.Nil(t, measure()[0].CannotResolve)
 	})
 }
 

@@ -26,12 +26,14 @@ const (
 	maxBacklogBytes = maxSegments * maxSegmentBytes // rotation would delete what exceeds it
 	maxCatchUps     = 16
 
-	spoolName     = "spool"
 	segmentFormat = "%016d.log" // the position of its first byte in the app's whole output
 
 	batchDelay   = 20 * time.Millisecond // between two moves, so that a busy app is read in large parts
 	pollInterval = time.Second           // where the spool cannot be watched
 )
+
+// SpoolName is the file in a log's directory to which the app writes.
+const SpoolName = "spool"
 
 var buffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
 
@@ -266,7 +268,7 @@ func (l *Log) create(path string, flags int) (*os.File, error) {
 	return os.OpenFile(path, flags|os.O_CREATE, 0o600)
 }
 
-func (l *Log) spoolPath() string { return filepath.Join(l.dir, spoolName) }
+func (l *Log) spoolPath() string { return filepath.Join(l.dir, SpoolName) }
 
 func (l *Log) segmentPath(start int64) string {
 	return filepath.Join(l.dir, fmt.Sprintf(segmentFormat, start))

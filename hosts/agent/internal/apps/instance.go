@@ -116,8 +116,17 @@ func (a *app) adopt() {
 		a.restart(err.Error())
 		return
 	}
+	if a.writesToDeletedSpool(r.Process.PID) {
+		a.message = "its output is lost, because its log files were deleted; restart the app"
+	}
 	a.telemetry.Serve(a.Active.Env)
 	a.monitor()
+}
+
+// writesToDeletedSpool reports whether a process has a spool that only the last agent could still read.
+func (a *app) writesToDeletedSpool(pid int) bool {
+	output, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/1", pid)) // empty if it is unknown
+	return strings.HasSuffix(output, filepath.Join(filepath.Base(a.dir), logsDir, applog.SpoolName)+" (deleted)")
 }
 
 func (a *app) openLog() error {

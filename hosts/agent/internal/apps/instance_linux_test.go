@@ -114,6 +114,16 @@ func TestRecentCrashesMakeARunningAppCrashing(t *testing.T) {
 	r.deploy(2, r.script(2, idle)) // a new release starts with a clean record
 }
 
+func TestNextAgentReportsThatOutputIsLostWithTheDeletedLogs(t *testing.T) {
+	r := newRig(t)
+	r.deploy(1, r.script(1, idle))
+	require.NoError(t, os.RemoveAll(r.path(logsDir)))
+
+	r.restartAgent()
+	require.Contains(t, r.await(healthy).Message, "its output is lost")
+	require.Empty(t, r.deploy(2, r.script(1, idle)).Message)
+}
+
 func TestFailedStartsCountAsRestarts(t *testing.T) {
 	r := newRig(t)
 	release := r.script(1, idle)

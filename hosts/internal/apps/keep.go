@@ -68,7 +68,8 @@ func (a *appView) abandoned(p *table.ApplyApp) (*table.Release, error) {
 	if a.Target() != 0 && defining.Digest == p.Digest { // applying it starts nothing
 		return nil, nil
 	}
-	if !a.Stopped && bytes.Equal(defining.Spec, p.Spec) && a.isNewConfig(p.Hashes) { // the leader would start a release anyway
+	hasNewConfig := !a.Stopped && a.isNewConfig(p.Hashes)
+	if hasNewConfig && bytes.Equal(defining.Spec, p.Spec) { // the leader would start a release anyway
 		return nil, nil
 	}
 
@@ -76,7 +77,9 @@ func (a *appView) abandoned(p *table.ApplyApp) (*table.Release, error) {
 		if !bytes.Equal(release.Spec, p.Spec) {
 			continue
 		}
-		if release.Number == a.Target() && !a.Stopped {
+		isTarget := release.Number == a.Target() && !a.Stopped
+		mayBeFixed := release.State == api.ReleaseFailed && hasNewConfig && release.Digest != p.Digest
+		if isTarget || mayBeFixed {
 			break
 		}
 		return &release, nil

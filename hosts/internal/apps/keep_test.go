@@ -76,6 +76,18 @@ func TestFailedReleaseIsNotRepeated(t *testing.T) {
 	require.EqualValues(t, 2, f.app().Current)
 }
 
+func TestNewConfigurationRetriesAFailedDefinition(t *testing.T) {
+	f := newFixture(t, "a")
+	f.merge(version("1"), 1)
+	f.publish("shop/v", "bad", false)
+	f.merge(version("${shop/v}"), 2)
+	require.Equal(t, "release 2 has failed", f.merge(version("${shop/v}"), 2))
+
+	f.publish("shop/v", "fixed", false)
+	require.Empty(t, f.merge(version("${shop/v}"), 3))
+	f.expect(api.AppRunning, "1 bad 1 fixed")
+}
+
 func TestStopOutlastsNewConfiguration(t *testing.T) {
 	f := newFixture(t, "a")
 	f.publish("shop/v", "one", false)

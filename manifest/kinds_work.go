@@ -246,7 +246,7 @@ func putApp(p *plan, a *api.AppItem, _ *object) error {
 		return err
 	}
 	if applied.Kept != "" {
-		p.report.notef(`apps/%s stays as it is, because %s and its item is unchanged; to start a release anyway, pass the item to "nekoq app apply"`,
+		p.report.notef(`apps/%s is not deployed again, because %s and its item is unchanged; to deploy it anyway, use "nekoq app apply", or add --redeploy`,
 			applied.AppRef, applied.Kept)
 	}
 	p.report.addRelease(api.ItemRelease{Area: applied.Area, Name: applied.Name, Number: applied.Release, IsNew: applied.Changed})

@@ -57,7 +57,11 @@ func ParseDocumentWith(name string, doc *format.Node, filter bind.Filter) (*File
 		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/apps.md for the fields of an app")
 	}
 
-	var r api.ApplyAppRequest
+	var r struct {
+		api.AppRef
+		api.AppSpec
+		New bool `json:"new"` // has no effect, but released files may have it
+	}
 	doc = normalize(doc)
 	lines, err := bind.Options{Scalar: bind.PositiveDuration, Filter: filter}.Decode(name, doc, &r)
 	if err != nil {

@@ -97,7 +97,8 @@ func TestManifestFollowsReleasesAndKeepsRollbacks(t *testing.T) {
 	mustMerge("exec sleep 3601", "release 1 is healthy on 1 of 1 host")
 	mustMerge("exec sleep 3602", "release 2 is healthy")
 	c.MustNekoq("app", "rollback", "shop", "--follow")
-	mustMerge("exec sleep 3602", `because release 2 was rolled back and its item is unchanged; to start a release anyway, pass the item to "nekoq app apply"`)
+	mustMerge("exec sleep 3602", `because release 2 was rolled back and its item is unchanged; to deploy it anyway, use "nekoq app apply"`)
+	assert.Contains(t, c.MustNekoq("apply", "-f", file, "--dry-run", "--redeploy"), "release: 2 -> 3")
 	assert.Contains(t, c.MustNekoq("app", "apply", "-f", file, "--dry-run"), "release: 2 -> 3")
 
 	// The file is reverted, and later has the release again.

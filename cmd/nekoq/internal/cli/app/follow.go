@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
@@ -39,31 +38,43 @@ func FollowReleases(ctx context.Context, state *invocation.State, apps client.Ap
 	return exit.Status(exit.Error)
 }
 
-// followItem returns why the release of an app's item was no success, or "". A user's rollback or stop before the apply is none.
+// followItem returns why the release of an app's item was no success, or "".
 func (a *app) followItem(ctx context.Context, apps client.Apps, ref api.AppRef, item manifestapi.ItemRelease) (failure string, err error) {
+	start, err := apps.Get(ctx, ref)
+	if err != nil {
+		return "", err
+	}
+
+	number := item.Number
 	if !item.IsNew {
 		history, err := apps.Releases(ctx, ref)
 		if err != nil {
 			return "", err
 		}
-		if slices.ContainsFunc(history, func(r api.Release) bool {
-			return r.Number == item.Number && (r.State == api.ReleaseCompleted || r.State == api.ReleaseSuperseded)
-		}) {
+		for _, release := range history {
+			if release.Number == number && release.State == api.ReleaseFailed {
+				return fmt.Sprintf("release %d failed: %s", number, release.Error), nil
+			}
+		}
+
+		// A user's rollback or stop is no failure. But new configuration starts a release even after a rollback.
+		if start.Latest.State != api.ReleaseRollingOut {
 			return "", nil
 		}
+		number = start.Latest.Number
 	}
 
-	start, err := apps.Get(ctx, ref)
-	if err != nil {
-		return "", err
-	}
-	if start.Blocked != "" && start.Latest.State == api.ReleaseRollingOut { // its rollout is paused
-		return fmt.Sprintf("release %d cannot start: %s", item.Number, start.Blocked), nil
+	// These rollouts would wait for ever.
+	switch {
+	case start.Latest.State == api.ReleaseRollingOut && start.Blocked != "":
+		return fmt.Sprintf("release %d cannot start: %s", number, start.Blocked), nil
+	case start.Hosts == 0:
+		return fmt.Sprintf("release %d runs nowhere until a host matches", number), nil
 	}
 
-	a.Notef("%s: following release %d", shortName(ref), item.Number)
+	a.Notef("%s: following release %d", shortName(ref), number)
 	p := a.newProgress(&start)
-	failure, err = p.awaitRelease(ctx, apps, item.Number)
+	failure, err = p.awaitRelease(ctx, apps, number)
 	if failure == "" && err == nil && p.last.Rollout == nil {
 		a.Notef("%s: %s", shortName(ref), describeCurrent(&p.last))
 	}

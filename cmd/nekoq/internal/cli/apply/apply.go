@@ -48,6 +48,7 @@ While the item of an app is unchanged, an apply neither undoes its rollback nor 
 	f.BoolVar(&req.Prune, "prune", false, "delete the items that the set applied earlier and no longer lists")
 	f.BoolVarP(&req.Force, "yes", "y", false, "do not ask before a change that destroys something")
 	f.StringArrayVar(&req.Confirmed, "confirm", nil, "do not ask before the change of this `ITEM`, such as queues/mail (repeatable)")
+	f.BoolVar(&req.Redeploy, "redeploy", false, "also deploy unchanged apps whose release has failed or was rolled back")
 	unattended := f.Bool("unattended", false, "fail instead of asking; with --check or --dry-run, fail if the apply would ask")
 	follow := f.Bool("follow", false, "wait for the releases of the apps, and exit with 1 if one has failed, also in an earlier apply")
 	cmd.MarkFlagsMutuallyExclusive("follow", "dry-run")

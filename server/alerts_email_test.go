@@ -14,6 +14,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
+	mq "nekoq/mq/api"
 	pipelines "nekoq/pipelines/api"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/alerts/api"
@@ -344,5 +345,20 @@ func TestAFullMailboxDelaysNoBurstOfJobAlerts(t *testing.T) {
 			run("", "")
 			box.expectFor(opsAddress, 1, "[recovered]")
 		}
+	})
+}
+
+func TestATopicWithoutAQueueNeedsAttention(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startAlertSite(t)
+		insist(s, &mq.SetTopic, &mq.SetTopicRequest{Topic: "alerts", TopicSpec: mq.TopicSpec{DedupeWindow: -1}})
+		s.set("a", api.Rule{On: api.Backlog, Topic: "alerts"})
+		require.NotContains(t, s.attention(), "alert_delivery_failing")
+
+		require.NoError(t, s.c.Alerts().TestRule(t.Context(), "a"))
+		require.Contains(t, s.attention(), "no queue is bound to the topic alerts")
+
+		s.declare("alerts")
+		require.NotContains(t, s.attention(), "alert_delivery_failing")
 	})
 }

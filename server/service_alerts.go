@@ -18,7 +18,7 @@ var alertsService = service{
 	start: func(_ context.Context, n *node) (running, error) {
 		s := alerts.New(alerts.Deps{
 			Replica: n.replica, Events: n.hub, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
-			Email: n.email, Topics: topicsForAlerts{n}, Conditions: n.catalog.alertConditions,
+			Email: n.email, Topics: topicsForAlerts{n}, DropsMessages: topicsForAlerts{n}.dropsMessages, Conditions: n.catalog.alertConditions,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
 		}, n.cfg.Alerts)
 		return running{
@@ -44,4 +44,19 @@ func (t topicsForAlerts) Check(ctx context.Context, topic string) error {
 
 func (t topicsForAlerts) Publish(ctx context.Context, topic string, n notify.Notification) error {
 	return schedulingWiring(t).publish(ctx, &scheduling.Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
+}
+
+func (t topicsForAlerts) dropsMessages(ctx context.Context, name string) bool {
+	s, err := requireMQ(t.node)
+	if err != nil {
+		return false
+	}
+	topic, err := s.GetTopic(ctx, &mqapi.GetTopicRequest{Topic: name, Stale: true})
+	if err != nil || topic.Unrouted == nil || topic.Kept != nil {
+		return false
+	}
+
+	// A binding may drop some messages on purpose, such as those of resolved alerts.
+	list, err := s.ListBindings(ctx, &mqapi.ListBindingsRequest{Topic: name, Stale: true})
+	return err == nil && len(list.Bindings) == 0
 }

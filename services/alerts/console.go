@@ -100,6 +100,7 @@ func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		{Code: codeFiring, Judge: s.firingNotices},
 		{Code: codeDeliveryFailing, Judge: s.deliveryNotices},
+		{Code: codeDeliveryFailing, Judge: s.unboundTopicNotices},
 		{Code: codeRuleFailing, Judge: s.evaluationNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
 		s.limitRule("alert rules", "Delete rules, or watch all targets with one rule", table.CountRules),
@@ -195,6 +196,27 @@ func (s *Service) deliveryNotices(ctx context.Context) (notices []console.Notice
 	for rule := range sum.failing {
 		if !sum.losing[rule] {
 			add(rule, "cannot deliver its notifications", remedy)
+		}
+	}
+	return notices
+}
+
+// unboundTopicNotices reports the rules whose topic accepts their notifications, and passes them to no queue.
+func (s *Service) unboundTopicNotices(ctx context.Context) (notices []console.Notice) {
+	if s.deps.DropsMessages == nil {
+		return nil
+	}
+
+	var receivers []table.Receiver
+	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) { // it fails only while the node stops
+		receivers, err = table.ListReceivers(view)
+		return err
+	})
+
+	for _, r := range receivers {
+		if r.Topic != "" && s.deps.DropsMessages(ctx, r.Topic) {
+			predicate := "loses its notifications, because no queue is bound to the topic " + r.Topic
+			notices = append(notices, notice(codeDeliveryFailing, r.Rule, predicate, "Bind a queue to the topic, or change the rule's destination"))
 		}
 	}
 	return notices

@@ -43,7 +43,7 @@ type Topics interface {
 	Publish(ctx context.Context, topic string, n notify.Notification) error
 }
 
-// Deps are the dependencies of the service. Every field is required.
+// Deps are the dependencies of the service. Every field is required, unless it says otherwise.
 type Deps struct {
 	Replica  replica.Replica
 	Events   watch.Source
@@ -53,6 +53,8 @@ type Deps struct {
 	Outgoing *outgoing.Guard
 	Email    *email.Client
 	Topics   Topics
+	// DropsMessages, which is optional, reports whether a topic has dropped a message, and still has no queue for any.
+	DropsMessages func(ctx context.Context, topic string) bool
 	// Conditions returns the conditions of the services that are enabled on this node.
 	Conditions func() []Condition
 

@@ -158,6 +158,7 @@ var unsharedLimits = []struct {
 		"cluster.log_cache_bytes", "naming.answer_cache_bytes", "naming.dns.kept_bytes", "naming.changes_kept",
 		"config.max_reported", "mq.metrics_series",
 	}},
+	{"beyond it, the work takes a place under a limit that has shares", []string{"scheduling.deferRecipient"}},
 	{"the oldest records are dropped, and no request fails", []string{
 		"audit.max_bytes", "naming.history", "scheduling.log_bytes", "hosts.output_bytes",
 	}},

@@ -91,7 +91,7 @@ func testMissingJobs(t *testing.T) {
 	}
 
 	require.Empty(t, attemptsAfter(80*time.Second))
-	require.Len(t, attemptsAfter(time.Minute), 16, "notices in flight")
+	require.Len(t, attemptsAfter(time.Minute), 16*len(results), "16 notices are in flight, and no rule waits for another")
 	require.Equal(t, want, attemptsAfter(5*time.Minute))
 
 	view, _, err := r.View(t.Context(), replica.Stale)

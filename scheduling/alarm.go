@@ -16,7 +16,6 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
-	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -180,7 +179,7 @@ func notificationOf(notice *api.Notice) notify.Notification {
 }
 
 func (al *alerter) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
-	to := destination{subject: "job alert " + a.Name, source: auth.Resource{Service: "scheduling", Kind: "alarm", Name: a.Name}}
+	to := alarmDestination(a)
 	return engine.Delivery{
 		Notification: notificationOf(notice),
 		Receiver:     func(context.Context) (*engine.Receiver, error) { return al.receiverOf(a), nil },
@@ -232,11 +231,11 @@ func (al *alerter) receiverOf(a *table.Alarm) *engine.Receiver {
 	return &engine.Receiver{
 		Owner:   a.EffectiveOwner(),
 		Needs:   api.SetAlarm.Needs(&api.Alarm{Alarm: a.Name, Area: a.Area, Topic: a.Topic}),
-		Decrypt: func() (notify.Destination, error) { return al.destinationOf(a) },
+		Decrypt: func() (notify.Destination, error) { return al.alarmDestination(a) },
 	}
 }
 
-func (al *alerter) destinationOf(a *table.Alarm) (notify.Destination, error) {
+func (al *alerter) alarmDestination(a *table.Alarm) (notify.Destination, error) {
 	if a.URL == "" {
 		return notify.Destination{Topic: a.Topic, Email: a.Email}, nil
 	}

@@ -83,6 +83,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "jobs_failing", Judge: s.failingJobNotices},
 		{Code: "no_worker", Judge: s.noWorkerNotices},
 		{Code: codeDeliveryFailing, Judge: s.undeliveredNotices},
+		{Code: codeDeliveryFailing, Judge: s.unboundTopicNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
 		console.SharedLimit{
 			Name: "scheduling.slots", Items: "running jobs", Node: s.replica.NodeID(), Usage: s.slotUsage, Link: "/portal/jobs",

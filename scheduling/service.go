@@ -69,6 +69,8 @@ type Message struct {
 type Outside struct {
 	// Publish stores a message.
 	Publish func(ctx context.Context, m *Message) error
+	// DropsMessages reports whether a topic has dropped a message, and still has no queue for any.
+	DropsMessages func(ctx context.Context, topic string) bool
 	// Resolve returns the addresses, as host:port, of the healthy instances of a service.
 	Resolve func(ctx context.Context, area, service string) ([]string, error)
 	// Hosts runs commands on enrolled hosts.

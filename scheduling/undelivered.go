@@ -9,8 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/statetable"
+	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/console"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 const (
@@ -34,6 +38,10 @@ type destination struct {
 	subject   string // such as "job alert ops"
 	recipient string // set for email that is retried apart from that of the other recipients
 	source    auth.Resource
+}
+
+func alarmDestination(a *table.Alarm) destination {
+	return destination{subject: "job alert " + a.Name, source: auth.Resource{Service: "scheduling", Kind: "alarm", Name: a.Name}}
 }
 
 type deliveryFailure struct {
@@ -83,4 +91,26 @@ func (s *Service) undeliveredNotices(context.Context) (notices []console.Notice)
 
 	slices.SortFunc(notices, func(a, b console.Notice) int { return strings.Compare(a.Text, b.Text) })
 	return notices[:min(len(notices), maxUndelivered)]
+}
+
+// unboundTopicNotices reports the job alerts whose topic accepts their notifications, and passes them to no queue.
+func (s *Service) unboundTopicNotices(ctx context.Context) (notices []console.Notice) {
+	if s.outside.DropsMessages == nil {
+		return nil
+	}
+
+	_ = replica.WithView(ctx, s.replica, replica.Stale, func(view *state.View) error { // it fails only while the node stops
+		return statetable.Each(view, table.Alarms, nil, nil, func(a *table.Alarm) {
+			if a.Topic == "" || !s.outside.DropsMessages(ctx, a.Topic) {
+				return
+			}
+			to := alarmDestination(a)
+			notices = append(notices, console.Notice{
+				Code: codeDeliveryFailing, Severity: console.Warn, Subject: to.subject, Source: to.source, Link: "/portal/jobs",
+				Text:   "The " + to.subject + " loses its notifications, because no queue is bound to the topic " + a.Topic,
+				Remedy: "Bind a queue to the topic, or change the alert's destination",
+			})
+		})
+	})
+	return notices
 }

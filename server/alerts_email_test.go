@@ -358,6 +358,9 @@ func TestATopicWithoutAQueueNeedsAttention(t *testing.T) {
 		require.NoError(t, s.c.Alerts().TestRule(t.Context(), "a"))
 		require.Contains(t, s.attention(), "no queue is bound to the topic alerts")
 
+		insist(s, &jobs.SetAlarm, &jobs.Alarm{Alarm: "ops", Topic: "alerts"})
+		require.Contains(t, s.attention(), "The job alert ops loses its notifications")
+
 		s.declare("alerts")
 		require.NotContains(t, s.attention(), "alert_delivery_failing")
 	})

@@ -38,7 +38,7 @@ var schedulingService = service{
 		s, err := scheduling.New(scheduling.Deps{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Folder: n.dir.Path, Disk: n.disk, Nodes: n.cluster, Members: n.cluster.memberIDs,
 			IsUnreachable: func(node string) bool { return n.raft != nil && n.raft.IsUnreachable(node) },
-			Outside:       scheduling.Outside{Publish: w.publish, Resolve: w.resolve, Hosts: hostRunner},
+			Outside:       scheduling.Outside{Publish: w.publish, DropsMessages: topicsForAlerts{n}.dropsMessages, Resolve: w.resolve, Hosts: hostRunner},
 			AreaExists:    areas.Exists, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing, Clock: n.clock,
 			Levels: func(area string) []string { return areas.Present(n.replica).Levels(area) },
 			Email:  n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics, Paused: w.takesNoRuns(),

@@ -179,6 +179,25 @@ func TestCopyOfATableDoesNotRevealAnExcludedColumn(t *testing.T) {
 	}
 }
 
+func TestMisspelledTableDoesNotRevealAnExcludedColumn(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, db databaseKind) {
+		from := db.create(t)
+		db.exec(t, from, "CREATE TABLE customers (id int PRIMARY KEY, password text); INSERT INTO customers VALUES (1, 'hunter2')")
+		c := startLocalSwitch(t)
+		c.startRuntime()
+		c.declareAll("changes")
+		const definition = `{name: p, source: {%s: {url: %q, tables: ["*"], exclude_columns: [%s.password]}}, sink: {topic: changes}}`
+
+		c.apply(definition, db.kind, from, "custmers")
+		c.awaitFailure("which matches no table")
+		require.Zero(t, c.published("changes"))
+
+		c.apply(definition, db.kind, from, "customers")
+		c.awaitRead("p", 1)
+		require.NotContains(t, fmt.Sprint(bodies(c.take("changes", 1))), "hunter2")
+	})
+}
+
 func TestColumnThatACopyGetsLaterIsNotRevealed(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, db databaseKind) {
 		from := db.create(t)

@@ -9,37 +9,55 @@ import (
 // A lookalike is a table that appears under a pattern after the pipeline's start, and whose name contains that of a
 // table with an excluded column. An online schema change copies customers to _customers_new, for example, and
 // renames the original to _customers_old. The exclusion of customers.password covers neither.
+//
+// If customers is renamed, or misspelled in the exclusion, the real table can have any name. So while an exclusion
+// is an orphan, every table that the pipeline has not read before is its lookalike.
 
 // CheckLookalike rejects a lookalike that would publish such a column. Call it before any row of a table is returned.
 func (p Plan) CheckLookalike(s *Selection, n Name, columns []string) error {
-	for _, e := range p.resembled(s, n) {
+	for _, e := range p.resembled(s, n, p.Orphans) {
 		for _, column := range columns {
-			if e.column.matches(column, s.dialect.ignoreColumnCase) && !s.Excludes(n, column) {
-				return fmt.Errorf("the new table %s has the column %s, and may be a copy that gets around the entry %q of exclude_columns, "+
-					"as in an online schema change. Apply the pipeline with one of these changes: "+
-					"to leave the table out, add its name or a pattern to exclude_tables; "+
-					"to read it without the column, add %q to exclude_columns; to publish the column, add the table's name to tables",
-					n, column, e.text, s.dialect.quote(n.Table)+"."+s.dialect.quote(column))
+			if !e.column.matches(column, s.dialect.ignoreColumnCase) || s.Excludes(n, column) {
+				continue
 			}
+
+			doubt := fmt.Sprintf("may be a copy that gets around the entry %q of exclude_columns, as in an online schema change", e.text)
+			if slices.Contains(p.Orphans, e.text) {
+				doubt = fmt.Sprintf("may be meant by the entry %q of exclude_columns, which matches no table", e.text)
+			}
+			return fmt.Errorf("the new table %s has the column %s, and %s. Do not reset the pipeline, but apply it with one of these changes: "+
+				"to leave the table out, add its name or a pattern to exclude_tables; "+
+				"to read it without the column, add %q to exclude_columns; to publish the column, add the table's name to tables",
+				n, column, doubt, s.dialect.quote(n.Table)+"."+s.dialect.quote(column))
 		}
 	}
 	return nil
 }
 
 // resembled returns the exclusions of whose tables a table is a lookalike.
-func (p Plan) resembled(s *Selection, n Name) (found []exclusion) {
+func (p Plan) resembled(s *Selection, n Name, orphans []string) (found []exclusion) {
+	hasStarted := p.Following || p.Copying()
 	for _, e := range s.excluded {
 		containing := slices.Concat(word{""}, e.table, word{""})
-		if !e.matches(n) && containing.matches(n.Table, true /* ignoreCase */) {
+		if slices.Contains(orphans, e.text) || (hasStarted && !e.matches(n) && containing.matches(n.Table, true /* ignoreCase */)) {
 			found = append(found, e)
 		}
 	}
 
-	hasStarted := p.Following || p.Copying()
-	if len(found) == 0 || !hasStarted || s.Names(n) || (p.Knows(s, n) && !slices.Contains(p.Lookalikes, s.digest(n))) {
+	if len(found) == 0 || s.Names(n) || (p.Knows(s, n) && !slices.Contains(p.Lookalikes, s.digest(n))) {
 		return nil
 	}
 	return found
+}
+
+// orphans returns the exclusions of one table that is not among tables, and that exclude_tables does not explain.
+func (s *Selection) orphans(tables []Name) (texts []string) {
+	for _, e := range s.excluded {
+		if e.table.isLiteral() && !slices.ContainsFunc(tables, e.matches) && !slices.ContainsFunc(s.leftOut, e.mayOverlap) {
+			texts = append(texts, e.text)
+		}
+	}
+	return texts
 }
 
 // quote returns a name as a definition spells it.

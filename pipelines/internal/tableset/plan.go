@@ -48,6 +48,8 @@ type Plan struct {
 
 	// Lookalikes are the known tables that CheckLookalike has to watch, because they may get a column later.
 	Lookalikes []digest `json:"lookalikes,omitempty"`
+	// Orphans are the entries of exclude_columns that name a table which the source does not have.
+	Orphans []string `json:"orphans,omitempty"`
 }
 
 // Upgrade returns the plan of a position that has none. copying is the index of the table that it is
@@ -83,6 +85,7 @@ func (p Plan) Update(env *connector.Env, s *Selection, tables []Name) (next Plan
 	next.Pending = nil
 	next.Patterns = nil
 	next.Lookalikes = nil
+	next.Orphans = s.orphans(tables)
 	for i, d := range p.Pending {
 		if slices.Contains(next.Known, d) {
 			next.Pending = append(next.Pending, d)
@@ -101,7 +104,7 @@ func (p Plan) Update(env *connector.Env, s *Selection, tables []Name) (next Plan
 		if !slices.Contains(p.Known, next.Known[i]) && (env.Task.Spec.Copies() || s.matchesAny(n, p.Patterns...)) {
 			next = next.Recopy(s, n)
 		}
-		if len(p.resembled(s, n)) > 0 {
+		if len(p.resembled(s, n, next.Orphans)) > 0 {
 			next.Lookalikes = append(next.Lookalikes, next.Known[i])
 		}
 	}

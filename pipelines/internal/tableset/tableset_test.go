@@ -151,9 +151,11 @@ func TestLookalikes(t *testing.T) {
 	columns := []string{"id", "password"}
 
 	require.NoError(t, Plan{}.CheckLookalike(s, initial, columns))
-	started, _ := Plan{}.Update(&connector.Env{}, s, []Name{initial})
-	known, _ := started.Update(&connector.Env{}, s, []Name{initial, later})
-	known, _ = known.Update(&connector.Env{}, s, []Name{initial, later})
+	tables := []Name{{"public", "customers"}, {"public", "customers_safe"}, initial}
+	started, _ := Plan{}.Update(&connector.Env{}, s, tables)
+	tables = append(tables, later)
+	known, _ := started.Update(&connector.Env{}, s, tables)
+	known, _ = known.Update(&connector.Env{}, s, tables)
 
 	for _, plan := range []Plan{started, known} {
 		require.ErrorContains(t, plan.CheckLookalike(s, later, columns), `add "\"_Customers_new\".password" to exclude_columns`)
@@ -164,4 +166,22 @@ func TestLookalikes(t *testing.T) {
 			require.NoError(t, plan.CheckLookalike(s, Name{"public", table}, columns), table)
 		}
 	}
+}
+
+func TestExclusionWithoutItsTableStopsNewTablesWithTheColumn(t *testing.T) {
+	source := &api.DatabaseSource{Tables: []string{"*"}, ExcludeTables: []string{"old_*"}, ExcludeColumns: []string{"customers.password", "old_users.pin"}}
+	s, err := Parse(source, Postgres())
+	require.NoError(t, err)
+	customers, clients, staff := Name{"public", "customers"}, Name{"public", "clients"}, Name{"public", "staff"}
+	columns := []string{"id", "password"}
+
+	misspelled, _ := Plan{}.Update(&connector.Env{}, s, []Name{clients})
+	started, _ := Plan{}.Update(&connector.Env{}, s, []Name{customers, staff})
+	renamed, _ := started.Update(&connector.Env{}, s, []Name{clients, staff})
+	later, _ := renamed.Update(&connector.Env{}, s, []Name{clients, staff})
+	for _, plan := range []Plan{misspelled, renamed, later} {
+		require.ErrorContains(t, plan.CheckLookalike(s, clients, columns), `"customers.password" of exclude_columns, which matches no table`)
+		require.NoError(t, plan.CheckLookalike(s, clients, []string{"id", "pin"}))
+	}
+	require.NoError(t, later.CheckLookalike(s, staff, columns), "it has published that column all along")
 }

@@ -187,7 +187,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if err := keepDatabaseTLS(ctx, c.spec, c.old); err != nil {
 		return err
 	}
-	keepExcludedTables(ctx, c.spec, c.old)
+	keepNewerOptions(ctx, c.spec, c.old)
 	restored, err := restoreHidden(c.spec, c.old)
 	if err != nil {
 		return err

@@ -31,12 +31,16 @@ func keepDatabaseTLS(ctx context.Context, spec, old *api.Spec) error {
 	return nil
 }
 
-// keepExcludedTables does the same for exclude_tables, without which the pipeline would publish those tables.
-func keepExcludedTables(ctx context.Context, spec, old *api.Spec) {
+// keepNewerOptions does the same for exclude_tables and compression. Without them, the pipeline would publish those
+// tables, or its broker would reject every batch.
+func keepNewerOptions(ctx context.Context, spec, old *api.Spec) {
 	if old == nil || !wire.ClientPredates(ctx, wire.MessagesWithExcludeTables) {
 		return
 	}
 	if now, was := spec.Source.Database(), old.Source.Database(); now != nil && was != nil {
 		now.ExcludeTables = was.ExcludeTables
+	}
+	if now, was := spec.Sink.Kafka, old.Sink.Kafka; now != nil && was != nil {
+		now.Compression = was.Compression
 	}
 }

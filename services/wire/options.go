@@ -196,7 +196,7 @@ const (
 	MessagesWithMainFirst   = 3 // of an app
 
 	MessagesWithQueueDedupeWindow = 3
-	MessagesWithExcludeTables     = 3 // of a pipeline
+	MessagesWithExcludeTables     = 3 // of a pipeline, and the compression of its Kafka sink
 )
 
 type serverHello struct {

@@ -77,19 +77,24 @@ func (s *Service) undeliveredNotices(context.Context) (notices []console.Notice)
 	defer u.mu.Unlock()
 	u.expire(s.clock.Now())
 
+	// Losses come first, because only one notice of a subject is shown.
+	var lost, delayed []console.Notice
 	for to, f := range u.failures {
-		predicate := "cannot deliver its notifications"
+		list, predicate := &delayed, "cannot deliver its notifications"
 		if f.isLost {
-			predicate = "has lost a notification"
+			list, predicate = &lost, "has lost a notification"
 		}
-		notices = append(notices, console.Notice{
+		*list = append(*list, console.Notice{
 			Code: codeDeliveryFailing, Severity: console.Warn, Subject: to.subject, Source: to.source, Link: "/portal/jobs",
 			Text:   fmt.Sprintf("The %s %s: %.300s", to.subject, predicate, f.cause),
 			Remedy: "Fix the recipients, the endpoint, the topic or the SMTP settings",
 		})
 	}
 
-	slices.SortFunc(notices, func(a, b console.Notice) int { return strings.Compare(a.Text, b.Text) })
+	byText := func(a, b console.Notice) int { return strings.Compare(a.Text, b.Text) }
+	slices.SortFunc(lost, byText)
+	slices.SortFunc(delayed, byText)
+	notices = slices.Concat(lost, delayed)
 	return notices[:min(len(notices), maxUndelivered)]
 }
 

@@ -87,7 +87,7 @@ func (id *identity) name(userClaim string) (string, error) {
 			"the provider has not verified the email address %s (claim email_verified), so anyone could claim it; "+
 				"verify it there, or use another auth.oidc.user_claim, such as sub", name)
 	}
-	return strings.ToLower(name), nil
+	return foldAddress(name), nil
 }
 
 // isVerified reports whether the provider has verified an email address.

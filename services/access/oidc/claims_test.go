@@ -111,3 +111,10 @@ func TestOnlyAddressesMatchInAnyCase(t *testing.T) {
 		require.Equal(t, c.user, person.User, "%s %s", c.claim, c.name)
 	}
 }
+
+func TestNoOtherLetterFoldsIntoASCII(t *testing.T) {
+	require.Equal(t, "kate@mäil.example", foldAddress("Kate@MÄil.example"))
+	for _, lookalike := range []string{"\u212aate@mail.example", "kate@ma\u0130l.example"} {
+		require.NotEqual(t, "kate@mail.example", foldAddress(lookalike))
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 
 	"nekoq/services/errs"
 )
@@ -120,6 +121,13 @@ func (c *Config) mappedUser(name string) (user string, found bool) {
 	return user, found
 }
 
-// foldAddress returns the form in which email addresses are compared. strings.EqualFold would also take
-// the letter ſ for s.
-func foldAddress(address string) string { return strings.ToLower(address) }
+// foldAddress returns an email address in lower case. It leaves the Kelvin sign and İ alone, which would turn into
+// k and i, and so into somebody else's address.
+func foldAddress(address string) string {
+	return strings.Map(func(r rune) rune {
+		if lower := unicode.ToLower(r); r <= unicode.MaxASCII || lower > unicode.MaxASCII {
+			return lower
+		}
+		return r
+	}, address)
+}

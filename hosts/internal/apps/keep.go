@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
@@ -79,7 +80,8 @@ func (a *appView) abandoned(p *table.ApplyApp) (*table.Release, error) {
 		}
 		isTarget := release.Number == a.Target() && !a.Stopped
 		mayBeFixed := release.State == api.ReleaseFailed && hasNewConfig && release.Digest != p.Digest
-		if isTarget || mayBeFixed {
+		wasNeverTried := strings.HasPrefix(release.Reason, reasonIncomplete)
+		if isTarget || mayBeFixed || wasNeverTried {
 			break
 		}
 		return &release, nil

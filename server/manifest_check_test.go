@@ -41,7 +41,8 @@ func TestAReaderCanCheckEveryList(t *testing.T) {
 		checked, err := reader.try(text, check)
 		require.NoError(t, err)
 		assert.Empty(t, checked.Changes)
-		assert.Empty(t, checked.Notes)
+		require.Len(t, checked.Notes, 1)
+		assert.Contains(t, checked.Notes[0], `pipelines/large has a warning: the pipeline's queue takes every message of topic "orders"`)
 
 		for _, other := range []string{strings.NewReplacer("[1s, 1m]", "[1s, 2m]", "example.com", "example.org", "0 3 *", "0 4 *").Replace(text), "set: shop"} {
 			assert.Equal(t, root.apply(other, check), reader.apply(other, check))

@@ -185,6 +185,7 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		unlisted:   make(chan login, maxUnlisted),
 	}
 	s.sso = &singleSignOn{
+		auditor:    s.auditor,
 		store:      s.store,
 		sessionKey: s.sessionKey,
 		sessions:   s.sessions,

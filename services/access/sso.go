@@ -73,6 +73,7 @@ type singleSignOn struct {
 	store      *store
 	sessionKey *sessionKey
 	sessions   *sessionIssuer
+	auditor    *auditor
 	clock      clock.Clock
 	log        *slog.Logger
 	provider   People // nil if none is configured
@@ -121,7 +122,16 @@ func isLocalPath(path string) bool {
 	return strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && !strings.Contains(path, `\`)
 }
 
-func (sso *singleSignOn) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
+// auditRefusal records a login that the provider or NekoQ has refused, as for a wrong password.
+func (sso *singleSignOn) auditRefusal(ctx context.Context, err error) {
+	if errs.Has(err, errs.Unauthenticated) {
+		sso.auditor.recordFailedLogin(ctx, "" /* user */, auth.FromContext(ctx).Addr, err)
+	}
+}
+
+func (sso *singleSignOn) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (_ *api.Session, err error) {
+	defer func() { sso.auditRefusal(ctx, err) }()
+
 	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
@@ -167,7 +177,9 @@ const slowDownStep = 5 * time.Second
 
 // finishDevice polls the provider at least once, and for as long as another poll fits into api.DeviceWait. It
 // never interrupts a poll, because the provider hands out the tokens only once.
-func (sso *singleSignOn) finishDevice(ctx context.Context, req *api.DeviceRequest) (*api.DeviceSession, error) {
+func (sso *singleSignOn) finishDevice(ctx context.Context, req *api.DeviceRequest) (_ *api.DeviceSession, err error) {
+	defer func() { sso.auditRefusal(ctx, err) }()
+
 	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err

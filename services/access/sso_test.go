@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
 )
@@ -27,7 +28,10 @@ func (fixedProvider) Finish(context.Context, []byte, string, string) (Person, er
 
 func TestSingleSignOnAcceptsOnlyItsOwnRecentFlows(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		sso := newRevokeFixture(t).service.sso
+		service := newRevokeFixture(t).service
+		var audited []string
+		service.OnNoted(func(_ auth.Principal, _, _, action string, _ error) { audited = append(audited, action) })
+		sso := service.sso
 		sso.provider = fixedProvider{}
 		begun, err := sso.beginOIDC(t.Context(), &api.OIDCRequest{Return: "/portal/jobs"})
 		require.NoError(t, err)
@@ -45,6 +49,7 @@ func TestSingleSignOnAcceptsOnlyItsOwnRecentFlows(t *testing.T) {
 		time.Sleep(loginFlowTTL)
 		_, err = sso.finishOIDC(t.Context(), answer)
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+		require.Equal(t, []string{"log-in", "log-in"}, audited, "the two refusals")
 	})
 }
 

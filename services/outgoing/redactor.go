@@ -101,6 +101,11 @@ func (r *Redactor) AddURL(text string) {
 	}
 }
 
+// Allow stops hiding a name that is public anyway. It has no effect on a password.
+func (r *Redactor) Allow(name string) {
+	r.names = slices.DeleteFunc(r.names, func(hidden string) bool { return hidden == name })
+}
+
 // AddNamed adds the values of a header or environment variable, if its name says that they are secret.
 func (r *Redactor) AddNamed(name string, values ...string) {
 	if isSecretHeader(name) {

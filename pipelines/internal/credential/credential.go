@@ -79,6 +79,7 @@ func Redactor(t *api.Task) *outgoing.Redactor {
 			}
 		}
 	}
+	r.Allow(t.Pipeline) // it is often named after its database, and advice has it in commands
 	return r
 }
 

@@ -2,6 +2,7 @@ package pipelines_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,9 +44,12 @@ func (c *cluster) awaitFailure(reason string) api.Pipeline {
 	return c.await("p", "fails with "+reason, func(p *api.Pipeline) bool { return p.State == api.Failed && strings.Contains(p.Reason, reason) })
 }
 
-func (c *cluster) skip(reason string) {
+// skip skips a bad record that has one of the reasons.
+func (c *cluster) skip(reasons ...string) {
 	c.T.Helper()
-	c.await("p", "has a bad record", func(p *api.Pipeline) bool { return p.Blocking > 0 && strings.Contains(p.Reason, reason) })
+	c.await("p", "has a bad record", func(p *api.Pipeline) bool {
+		return p.Blocking > 0 && slices.ContainsFunc(reasons, func(reason string) bool { return strings.Contains(p.Reason, reason) })
+	})
 	bad, err := client.Call(c.T.Context(), c.Client, &api.GetBadRecord, &api.Ref{Name: "p"})
 	require.NoError(c.T, err)
 	c.MustNekoq("pipeline", "skip", "p", bad.Fingerprint)
@@ -103,7 +107,7 @@ func TestScratchTableThatTheTargetLacks(t *testing.T) {
 		require.Zero(t, c.awaitFailure("scratch does not exist").Blocking, "creating the table must be enough")
 		db.exec(t, from, "INSERT INTO scratch VALUES (2), (3), (4); DELETE FROM scratch; DROP TABLE scratch; INSERT INTO orders VALUES (2)")
 		c.skip("the source no longer has it")
-		c.skip("recopy")
+		c.skip("without logging them", "was dropped or renamed")
 		c.awaitRows(db, to, "orders", 2)
 
 		db.exec(t, from, "CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)")
@@ -177,6 +181,23 @@ func TestCopyOfATableDoesNotRevealAnExcludedColumn(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTableThatAnotherReplacesDoesNotRevealAnExcludedColumn(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, db databaseKind) {
+		from := db.create(t)
+		db.exec(t, from, "CREATE TABLE users (id int PRIMARY KEY, password text); INSERT INTO users VALUES (1, 'hunter2')")
+		c := startLocalSwitch(t)
+		c.startRuntime()
+		c.declareAll("changes", "bad")
+		c.apply(`{name: p, source: {%s: {url: %q, tables: ["*"], exclude_columns: [users.password]}}, sink: {topic: changes}, on_error: {topic: bad}}`, db.kind, from)
+		c.awaitRead("p", 1)
+
+		db.exec(t, from, `ALTER TABLE users RENAME TO legacy; CREATE TABLE users (id int PRIMARY KEY, password text, email text);
+			INSERT INTO legacy VALUES (2, 'hunter2')`)
+		c.awaitFailure("legacy has the column password")
+		require.NotContains(t, fmt.Sprint(bodies(c.take("changes", c.published("changes")))), "hunter2")
+	})
 }
 
 func TestMisspelledTableDoesNotRevealAnExcludedColumn(t *testing.T) {

@@ -108,12 +108,15 @@ func (s *source) databases() (names []string) {
 // updatePlan fits the plan to the source's tables.
 func (s *source) updatePlan() {
 	var names []tableName
+	columns := map[tableName][]string{}
 	for _, t := range s.tables {
 		names = append(names, t.tableName)
+		columns[t.tableName] = columnNames(t.columns)
 	}
-	plan, changed := s.position.Plan.Update(&s.env, s.selection.Selection, names)
+	plan, hasNewLayouts := s.position.Plan.FindTwins(s.selection.Selection, columns)
+	plan, changed := plan.Update(&s.env, s.selection.Selection, names)
 	s.position.setPlan(plan)
-	s.unannounced = s.unannounced || changed
+	s.unannounced = s.unannounced || changed || hasNewLayouts
 }
 
 // review looks at the server again after DDL. redefined has its tables, and whether each needs a copy.

@@ -164,10 +164,16 @@ func (t *tracker) use(tables []*sourceTable) {
 	})
 
 	names := make([]tableset.Name, len(tables))
+	columns := map[tableName][]string{}
 	for i, table := range tables {
 		names[i] = table.name
+		for _, c := range table.logged() {
+			columns[table.name] = append(columns[table.name], c.Name)
+		}
 	}
-	plan, changed := t.plan.Update(&t.db.env, t.selection, names)
+	plan, hasNewLayouts := t.plan.FindTwins(t.selection, columns)
+	plan, changed := plan.Update(&t.db.env, t.selection, names)
+	changed = changed || hasNewLayouts
 	if !slices.EqualFunc(tables, t.tables, func(a, b *sourceTable) bool { return a.OID == b.OID && a.name == b.name }) {
 		t.version++
 	}
@@ -217,7 +223,10 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	env, name := &t.db.env, s.name()
 	table := t.table(name)
 	if table == nil {
-		t.gaps = append(t.gaps, t.gap(s, "it was dropped or renamed, or can no longer be published"))
+		gap := t.gap(s, "it was dropped or renamed, or can no longer be published")
+		gap.Err = fmt.Errorf("table %s was dropped or renamed, or can no longer be published, which makes no records: "+
+			"if the target has that table, drop or rename it there too; then skip this record", name)
+		t.gaps = append(t.gaps, gap)
 		t.storage, t.changed = slices.DeleteFunc(t.storage, func(other *storage) bool { return other == s }), true
 		return nil
 	}

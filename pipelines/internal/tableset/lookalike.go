@@ -13,9 +13,9 @@ import (
 // If customers is renamed, or misspelled in the exclusion, the real table can have any name. So while an exclusion
 // is an orphan, every table that the pipeline has not read before is its lookalike.
 
-// CheckLookalike rejects a lookalike that would publish such a column. Call it before any row of a table is returned.
+// CheckLookalike rejects a lookalike or a twin that would publish such a column. Call it before any row of a table is returned.
 func (p Plan) CheckLookalike(s *Selection, n Name, columns []string) error {
-	for _, e := range p.resembled(s, n, p.Orphans) {
+	for _, e := range slices.Concat(p.resembled(s, n, p.Orphans), p.twinned(s, n, columns)) {
 		for _, column := range columns {
 			if !e.column.matches(column, s.dialect.ignoreColumnCase) || s.Excludes(n, column) {
 				continue
@@ -36,10 +36,9 @@ func (p Plan) CheckLookalike(s *Selection, n Name, columns []string) error {
 
 // resembled returns the exclusions of whose tables a table is a lookalike.
 func (p Plan) resembled(s *Selection, n Name, orphans []string) (found []exclusion) {
-	hasStarted := p.Following || p.Copying()
 	for _, e := range s.excluded {
 		containing := slices.Concat(word{""}, e.table, word{""})
-		if slices.Contains(orphans, e.text) || (hasStarted && !e.matches(n) && containing.matches(n.Table, true /* ignoreCase */)) {
+		if slices.Contains(orphans, e.text) || (p.hasStarted() && !e.matches(n) && containing.matches(n.Table, true /* ignoreCase */)) {
 			found = append(found, e)
 		}
 	}
@@ -49,6 +48,8 @@ func (p Plan) resembled(s *Selection, n Name, orphans []string) (found []exclusi
 	}
 	return found
 }
+
+func (p Plan) hasStarted() bool { return p.Following || p.Copying() }
 
 // orphans returns the exclusions of one table that is not among tables, and that exclude_tables does not explain.
 func (s *Selection) orphans(tables []Name) (texts []string) {

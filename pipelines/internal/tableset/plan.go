@@ -50,6 +50,9 @@ type Plan struct {
 	Lookalikes []digest `json:"lookalikes,omitempty"`
 	// Orphans are the entries of exclude_columns that name a table which the source does not have.
 	Orphans []string `json:"orphans,omitempty"`
+	// Layouts and Twins are kept by FindTwins.
+	Layouts []digest `json:"layouts,omitempty"`
+	Twins   []digest `json:"twins,omitempty"`
 }
 
 // Upgrade returns the plan of a position that has none. copying is the index of the table that it is

@@ -3,6 +3,7 @@ package tableset
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 
@@ -184,4 +185,27 @@ func TestExclusionWithoutItsTableStopsNewTablesWithTheColumn(t *testing.T) {
 		require.NoError(t, plan.CheckLookalike(s, clients, []string{"id", "pin"}))
 	}
 	require.NoError(t, later.CheckLookalike(s, staff, columns), "it has published that column all along")
+}
+
+func TestTwins(t *testing.T) {
+	s, err := Parse(&api.DatabaseSource{Tables: []string{"*"}, ExcludeColumns: []string{"users.password"}}, Postgres())
+	require.NoError(t, err)
+	users, initial, legacy, staff := Name{"public", "users"}, Name{"public", "initial"}, Name{"public", "legacy"}, Name{"public", "staff"}
+	same, other := []string{"id", "password"}, []string{"id", "password", "badge"}
+	update := func(p Plan, tables map[Name][]string) Plan {
+		p, _ = p.FindTwins(s, tables)
+		p, _ = p.Update(&connector.Env{}, s, slices.Collect(maps.Keys(tables)))
+		return p
+	}
+
+	started := update(Plan{}, map[Name][]string{users: same, initial: same})
+	swapped := map[Name][]string{users: {"id", "password", "added"}, initial: same, legacy: same, staff: other}
+	for _, plan := range []Plan{started, update(started, swapped), update(update(started, swapped), swapped)} {
+		require.ErrorContains(t, plan.CheckLookalike(s, legacy, same), "public.legacy has the column password")
+		require.NoError(t, plan.CheckLookalike(s, initial, same))
+		require.NoError(t, plan.CheckLookalike(s, staff, other))
+	}
+
+	_, changed := update(started, swapped).FindTwins(s, swapped)
+	require.False(t, changed)
 }

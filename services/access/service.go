@@ -241,7 +241,13 @@ func (s *Service) HasUser(name string) bool {
 func (s *Service) UseHosts(h Hosts) { s.authorizer.hosts = h }
 
 // UsePeople sets the identity provider for single sign-on.
-func (s *Service) UsePeople(p People) { s.sso.provider = p }
+func (s *Service) UsePeople(p People) {
+	provider, ok := p.(IdentityProvider)
+	if !ok && p != nil {
+		provider = plainPeople{p}
+	}
+	s.sso.provider = provider
+}
 
 // OnEnabled registers f to be called, possibly several times, after authentication is enabled.
 // Connections opened earlier were never authenticated and must reconnect. Call it before Attach.

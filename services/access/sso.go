@@ -23,40 +23,6 @@ import (
 	"nekoq/services/replica"
 )
 
-// People is an external identity provider for single sign-on. oidc.Provider implements it.
-type People interface {
-	// Name returns the provider's display name for the portal.
-	Name() string
-	// Begin starts a browser login. It returns the URL to redirect to, and the state that Finish needs
-	// when the browser returns to callback.
-	Begin(ctx context.Context, callback string) (authURL string, flow []byte, err error)
-	// Finish exchanges the callback's code and state for the user's identity.
-	Finish(ctx context.Context, flow []byte, code, state string) (Person, error)
-	// BeginDevice starts a login for a client without a browser.
-	BeginDevice(ctx context.Context) (*api.Device, error)
-	// PollDevice asks once for the result of that login. Until the user has entered the code, it returns
-	// ErrPending or ErrSlowDown.
-	PollDevice(ctx context.Context, code string) (Person, error)
-
-	// Roles returns the roles that auth.oidc.roles names.
-	Roles() []string
-	// MapsTo reports whether auth.oidc.users lets someone log in as a local user.
-	MapsTo(user string) bool
-}
-
-// The results of People.PollDevice for a login that is not complete.
-var (
-	ErrPending  = errors.New("the code has not been entered")
-	ErrSlowDown = errors.New("the code has not been entered, and the provider is polled too often")
-)
-
-// Person is a user that the identity provider has authenticated.
-type Person struct {
-	// User is the local user name: the one mapped in auth.oidc.users, or else oidc/NAME.
-	User  string
-	Roles []string // mapped from the provider's claims
-}
-
 // loginFlowTTL is how long a user may take to log in at the provider.
 const loginFlowTTL = 15 * time.Minute
 
@@ -76,10 +42,10 @@ type singleSignOn struct {
 	auditor    *auditor
 	clock      clock.Clock
 	log        *slog.Logger
-	provider   People // nil if none is configured
+	provider   IdentityProvider // nil if none is configured
 }
 
-func (sso *singleSignOn) requireProvider() (People, error) {
+func (sso *singleSignOn) requireProvider() (IdentityProvider, error) {
 	switch {
 	case sso.provider == nil:
 		return nil, errs.New(errs.FailedPrecond, "no OpenID Connect provider is configured; set auth.oidc.issuer")

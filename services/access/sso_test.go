@@ -18,7 +18,7 @@ import (
 )
 
 // fixedProvider authenticates every browser as oidc/bob.
-type fixedProvider struct{ People }
+type fixedProvider struct{ IdentityProvider }
 
 func (fixedProvider) Begin(context.Context, string) (string, []byte, error) { return "", nil, nil }
 
@@ -94,7 +94,7 @@ func TestTokenOfASingleSignOnUserComesWithAWarning(t *testing.T) {
 
 // polledProvider gives its responses in order, and then authenticates oidc/bob.
 type polledProvider struct {
-	People
+	IdentityProvider
 	responses []error
 	start     time.Time
 	polledAt  []int // seconds since start
@@ -140,6 +140,35 @@ func TestDeviceLoginPollsAtTheProvidersPace(t *testing.T) {
 			})
 		})
 	}
+}
+
+// releasedProvider has only the methods of People. Its user enters the code during the second call.
+type releasedProvider struct {
+	People
+	calls int
+}
+
+func (p *releasedProvider) FinishDevice(ctx context.Context, _ string, _ time.Duration) (Person, error) {
+	p.calls++
+	if p.calls == 1 {
+		<-ctx.Done()
+	}
+	return Person{User: "oidc/bob"}, ctx.Err()
+}
+
+func TestDeviceLoginAtAProviderWithOnlyTheReleasedMethods(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		service := newRevokeFixture(t).service
+		service.UsePeople(&releasedProvider{})
+
+		first, err := service.sso.finishDevice(t.Context(), &api.DeviceRequest{Code: "code"})
+		require.NoError(t, err)
+		require.True(t, first.Pending)
+
+		second, err := service.sso.finishDevice(t.Context(), &api.DeviceRequest{Code: "code"})
+		require.NoError(t, err)
+		require.Equal(t, "oidc/bob", second.User)
+	})
 }
 
 func TestIsLocalPath(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/zitadel/oidc/v3/example/server/exampleop"
@@ -129,7 +130,7 @@ func TestDeviceFlow(t *testing.T) {
 	b := newBrowser(t)
 	b.submit(cfg.Issuer+"device/login", url.Values{"user_code": {d.UserCode}, "username": {"alice"}, "password": {password}})
 	b.submit(cfg.Issuer+"device/confirm", url.Values{"action": {"allowed"}})
-	who, err := p.PollDevice(wait.Context(t), d.Code)
+	who, err := p.FinishDevice(wait.Context(t), d.Code, time.Second)
 	require.NoError(t, err)
 	require.Equal(t, "oidc/alice@example.com", who.User)
 }

@@ -12,6 +12,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"os"
@@ -21,13 +22,14 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/access"
 	"nekoq/services/access/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
-// Provider is the client of one OpenID Connect provider. It implements access.People.
+// Provider is the client of one OpenID Connect provider. It implements access.IdentityProvider.
 type Provider struct {
 	cfg    Config
 	client *client
@@ -63,7 +65,7 @@ func New(cfg Config) (*Provider, error) {
 // Name implements access.People.
 func (p *Provider) Name() string { return p.cfg.Name }
 
-// Roles implements access.People.
+// Roles implements access.IdentityProvider.
 func (p *Provider) Roles() (roles []string) {
 	for _, role := range mappings(p.cfg.Roles) {
 		roles = append(roles, role)
@@ -71,7 +73,7 @@ func (p *Provider) Roles() (roles []string) {
 	return roles
 }
 
-// MapsTo implements access.People.
+// MapsTo implements access.IdentityProvider.
 func (p *Provider) MapsTo(user string) bool {
 	for _, mapped := range mappings(p.cfg.Users) {
 		if mapped == user {
@@ -167,7 +169,7 @@ func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
 	}, nil
 }
 
-// PollDevice implements access.People.
+// PollDevice implements access.IdentityProvider.
 func (p *Provider) PollDevice(ctx context.Context, code string) (access.Person, error) {
 	grant := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "client_id": {p.cfg.ClientID}, "device_code": {code}}
 	if verifier, deviceCode, ok := strings.Cut(code, verifierMark); ok { // not if a node of an older release began the login
@@ -183,6 +185,20 @@ func (p *Provider) PollDevice(ctx context.Context, code string) (access.Person, 
 		return person, access.ErrSlowDown
 	}
 	return person, err
+}
+
+// FinishDevice implements access.People. A node calls PollDevice instead, so that no deadline interrupts a poll.
+func (p *Provider) FinishDevice(ctx context.Context, code string, interval time.Duration) (access.Person, error) {
+	interval = api.PollInterval(int64(interval / time.Second))
+	for sleep.For(ctx, interval) {
+		person, err := p.PollDevice(ctx, code)
+		if errors.Is(err, access.ErrSlowDown) {
+			interval += 5 * time.Second // RFC 8628, section 3.5
+		} else if !errors.Is(err, access.ErrPending) {
+			return person, err
+		}
+	}
+	return access.Person{}, errs.From(ctx.Err())
 }
 
 // tokens is a response of the token endpoint.

@@ -63,10 +63,14 @@ func TestBinaryKafkaHeadersReachEveryConsumer(t *testing.T) {
 	require.Equal(t, "application/json", delivery.ContentType)
 	require.Equal(t, amqp.Persistent, delivery.DeliveryMode)
 
-	for range 2 {
-		records := kafka.PollRecords(wait.Context(t), 1).Records()
-		require.Len(t, records, 1)
-		require.Subset(t, records[0].Headers, headers, records[0].Topic)
-		require.Equal(t, id, records[0].Key, records[0].Topic)
+	ctx := wait.Context(t)
+	for arrived := map[string]bool{}; len(arrived) < 2; {
+		fetches := kafka.PollFetches(ctx) // may return none
+		require.Empty(t, fetches.Errors())
+		for _, record := range fetches.Records() {
+			require.Subset(t, record.Headers, headers, record.Topic)
+			require.Equal(t, id, record.Key, record.Topic)
+			arrived[record.Topic] = true
+		}
 	}
 }

@@ -106,8 +106,9 @@ func TestScratchTableThatTheTargetLacks(t *testing.T) {
 		db.exec(t, from, "CREATE TABLE scratch (id int PRIMARY KEY); INSERT INTO scratch VALUES (1)")
 		require.Zero(t, c.awaitFailure("scratch does not exist").Blocking, "creating the table must be enough")
 		db.exec(t, from, "INSERT INTO scratch VALUES (2), (3), (4); DELETE FROM scratch; DROP TABLE scratch; INSERT INTO orders VALUES (2)")
-		c.skip("the source no longer has it")
-		c.skip("without logging them", "was dropped or renamed")
+		for range 2 { // the changes and the drop, in an order that depends on the batches
+			c.skip("the source no longer has it", "without logging them", "was dropped or renamed")
+		}
 		c.awaitRows(db, to, "orders", 2)
 
 		db.exec(t, from, "CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)")

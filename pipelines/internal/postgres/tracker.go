@@ -223,9 +223,10 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	env, name := &t.db.env, s.name()
 	table := t.table(name)
 	if table == nil {
-		gap := t.gap(s, "it was dropped or renamed, or can no longer be published")
-		gap.Err = fmt.Errorf("table %s was dropped or renamed, or can no longer be published, which makes no records: "+
-			"if the target has that table, drop or rename it there too; then skip this record", name)
+		const what = "it was dropped or renamed, or can no longer be published"
+		gap := t.gap(s, what)
+		gap.Err = fmt.Errorf("the rows of table %s have vanished without a record, because %s; "+
+			"if the target has that table, drop or rename it there too, and then skip this record", name, what)
 		t.gaps = append(t.gaps, gap)
 		t.storage, t.changed = slices.DeleteFunc(t.storage, func(other *storage) bool { return other == s }), true
 		return nil

@@ -42,6 +42,8 @@ type attempt struct {
 
 // attempt returns nil when the source has ended and all of it is committed.
 func (t *task) attempt() (err error) {
+	t.status.clearWaits()
+
 	a := &attempt{task: t, env: t.runtime.envOf(*t.spec.Load())}
 	a.env.BatchRecords, a.env.OnWaiting, a.env.OnWarning = t.batchRecords, a.showWaiting, a.warn
 	a.env.Dial = t.runtime.guard.Dialer(a.warn)
@@ -202,6 +204,7 @@ func (a *attempt) pump(ctx context.Context) error {
 		if err := a.deliverInTime(ctx, b); err != nil {
 			return err
 		}
+		a.status.endRetries()
 		a.source.Committed(b.position)
 		a.status.addBatch(b, time.Since(began))
 		a.noteCommit(b.counts)

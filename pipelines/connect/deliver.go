@@ -25,7 +25,6 @@ const (
 
 // deliver writes a batch to the sink and commits it.
 func (a *attempt) deliver(ctx context.Context, b *batch) (err error) {
-	defer a.status.endRetries()
 	if a.sinks != nil {
 		defer a.handOver()
 		return a.ship(ctx, b, a.commitInstallments)

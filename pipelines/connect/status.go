@@ -128,7 +128,8 @@ func (s *status) setStarved(starved bool) {
 func (s *status) setSource(source connector.Source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.source, s.shown.Progress = source, api.Progress{RetainedBytes: s.shown.RetainedBytes, UnreadBytes: s.shown.UnreadBytes}
+	s.source = source
+	s.shown.Progress = api.Progress{RetainedBytes: s.shown.RetainedBytes, UnreadBytes: s.shown.UnreadBytes, Waiting: s.shown.Waiting}
 }
 
 func (s *status) isRetainedDue(now time.Time) bool {
@@ -172,11 +173,19 @@ func (s *status) endWrite(succeeded bool) {
 	}
 }
 
-// endRetries notes that no failed write will be repeated.
+// endRetries notes that a batch is delivered, even if its last write returned an error.
 func (s *status) endRetries() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unwrittenSince = time.Time{}
+}
+
+// clearWaits forgets what the previous attempt waited for. If an attempt did so as it ends, a heartbeat before
+// the state failed would report a task that runs and waits for nothing, and its alerts would resolve.
+func (s *status) clearWaits() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unwrittenSince, s.shown.Waiting = time.Time{}, ""
 }
 
 func (s *status) addRead(records uint64) {

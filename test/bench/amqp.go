@@ -59,7 +59,6 @@ func (s *settings) amqpConsumeWorkload(ctx context.Context, row clientRow, d *de
 		return nil, err
 	}
 
-	q.ackEvery = 1
 	return &workload{close: q.close, measure: func(ctx context.Context, observe observer) (measurement, error) {
 		m, err := fillAndDrain(ctx, q, s.backlogSize/100, observe)
 		m.ops = s.backlogSize

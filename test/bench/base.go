@@ -21,7 +21,7 @@ var (
 	baseParts = slices.Concat(baseServerParts, basePipelineParts)
 	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows", "messages"}
 
-	baseServerParts = []string{"clients", "kv", "etcd", "ids", "mq"}
+	baseServerParts = []string{"clients", "delivery", "kv", "etcd", "ids", "mq"}
 	// basePipelineParts always run their peers, so they need a separate run without -only.
 	basePipelineParts = []string{"pipeline-file", "pipeline-queue", "pipeline-changes", "pipeline-replica", "pipeline-copy"}
 )
@@ -60,6 +60,11 @@ func (s *settings) compareWithBase(ctx context.Context) error {
 			fmt.Fprintf(os.Stderr, "%s has no pipelines: leaving out the part %s\n", s.base, part)
 			delete(s.parts, part)
 		}
+	}
+
+	if _, err := os.Stat(filepath.Join(tree, "test/bench/delivery.go")); err != nil && s.parts["delivery"] {
+		fmt.Fprintf(os.Stderr, "%s has no part delivery: leaving it out; give its binary to -nekoq instead\n", s.base)
+		delete(s.parts, "delivery")
 	}
 
 	old, err := buildTree(ctx, "base", tree, s.dir)

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"html"
 	"os"
+	"slices"
 )
 
 // The chart's layout, in pixels.
@@ -14,9 +16,9 @@ const (
 	chartBottom = 26
 	rowHeight   = 26
 	barHeight   = 16
-	peerLeft    = 290
-	barLeft     = 375
-	longestBar  = 300
+	peerLeft    = 305
+	barLeft     = 385
+	longestBar  = 290
 )
 
 // The chart has no background, so its colours have enough contrast with both white and black.
@@ -31,8 +33,14 @@ func (r clientResult) ratio() float64 {
 	return ratio
 }
 
-// writeChart writes an SVG chart with one bar per row, which shows NekoQ's rate divided by the peer's.
+// writeChart writes an SVG chart with a bar for each row that has a peer. It shows NekoQ's rate divided by the
+// peer's, or the peer's latency divided by NekoQ's.
 func writeChart(path string, results []clientResult) error {
+	results = slices.DeleteFunc(slices.Clone(results), func(r clientResult) bool { return !r.compared() })
+	if len(results) == 0 {
+		return errors.New("no row with a peer was measured")
+	}
+
 	largest := 1.0
 	for _, r := range results {
 		largest = max(largest, r.ratio())
@@ -40,13 +48,13 @@ func writeChart(path string, results []clientResult) error {
 	scale := longestBar / largest
 	bottom := chartTop + rowHeight*len(results)
 
-	const title = "NekoQ's throughput as a multiple of its peer's"
+	const title = "NekoQ's speed as a multiple of its peer's"
 	var svg bytes.Buffer
 	line := func(format string, args ...any) { fmt.Fprintf(&svg, format+"\n", args...) }
 	line(`<svg xmlns="http://www.w3.org/2000/svg" role="img" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" font-family="system-ui, sans-serif" font-size="13" fill="%s">`,
 		chartWidth, bottom+chartBottom, textColour)
 	line(`<title>%s</title>`, title)
-	line(`<g font-weight="600"><text x="4" y="22">Work</text><text x="%d" y="22">Peer</text><text x="%d" y="22">NekoQ's rate / the peer's rate</text></g>`,
+	line(`<g font-weight="600"><text x="4" y="22">Work</text><text x="%d" y="22">Peer</text><text x="%d" y="22">NekoQ's speed / the peer's speed</text></g>`,
 		peerLeft, barLeft)
 
 	parity := barLeft + scale

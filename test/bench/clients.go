@@ -13,7 +13,7 @@ import (
 	"nekoq/client"
 )
 
-// clientRow is one row of the parts "clients", "secure" and "zones": a typical workload, run through a standard client library.
+// clientRow is one row of the parts "clients", "secure", "zones" and "delivery": a typical workload, run through a standard client library.
 type clientRow struct {
 	work           string
 	clients, nodes int
@@ -28,6 +28,17 @@ type connector func(context.Context, clientRow, *deployment) (*workload, error)
 type clientPeer struct {
 	side, title string
 	method      string // how the clients connect, and what each side syncs
+}
+
+// noPeer is the peer of a row that measures only NekoQ, through its Go client.
+var noPeer clientPeer
+
+// sides returns the names of the row's sides.
+func (r clientRow) sides() []string {
+	if r.peer == noPeer {
+		return []string{"nekoq"}
+	}
+	return []string{"nekoq", r.peer.side}
 }
 
 // name returns the row's label, which -match is applied to.
@@ -63,6 +74,9 @@ func (r *clientResult) add(side string, m measurement) {
 	}
 }
 
+// compared reports whether both sides ran, so that the row has a ratio.
+func (r clientResult) compared() bool { return len(r.ours) > 0 && len(r.theirs) > 0 }
+
 func (s *settings) clientRows() []clientRow {
 	return []clientRow{
 		{"nats.go publish", 1, 1, s.natsPublishWorkload, jetStreamPeer},
@@ -70,7 +84,7 @@ func (s *settings) clientRows() []clientRow {
 		{"nats.go publish", 64, 3, s.natsPublishWorkload, jetStreamPeer},
 		{"nats.go publish", 256, 3, s.natsPublishWorkload, jetStreamPeer},
 		{"nats.go consume", batchClients, 3, s.natsConsumeWorkload, jetStreamPeer},
-		{takeHundred, batchClients, 3, s.drainWorkload, rabbitMQPeer},
+		{takeHundred, batchClients, 3, s.drainWorkload, noPeer},
 		{"amqp publish", 1, 3, s.amqpPublishWorkload, amqpPeer},
 		{"amqp publish", 64, 3, s.amqpPublishWorkload, amqpPeer},
 		{"amqp consume", batchClients, 3, s.amqpConsumeWorkload, amqpPeer},
@@ -116,11 +130,10 @@ func (s *settings) measureStandardClients(ctx context.Context) error {
 		"p99", "server µs", "client µs", "ratio", "ceiling/s", "ceiling ratio")
 	fmt.Println(strings.Repeat("|---", 11) + "|")
 
-	var plain []clientResult
 	var all [][]clientResult
 	err := s.measureRows(ctx, rows, shapes, func(results []clientResult) {
 		results[0].print()
-		plain, all = append(plain, results[0]), append(all, results)
+		s.charted, all = append(s.charted, results[0]), append(all, results)
 	})
 	if ctx.Err() != nil {
 		return err
@@ -134,9 +147,6 @@ func (s *settings) measureStandardClients(ctx context.Context) error {
 			printShapes(results)
 		}
 		fmt.Printf("\n- %s\n", secureMethod)
-	}
-	if s.chart != "" && len(plain) > 0 {
-		err = errors.Join(err, writeChart(s.chart, plain))
 	}
 	return err
 }
@@ -171,7 +181,10 @@ func (s *settings) printClientNotes(ctx context.Context, rows []clientRow) error
 	fmt.Printf("\n- Ceiling: the rate if the servers cost nothing, %s / client CPU per operation; and that rate over the peer's.\n",
 		plural(runtime.NumCPU(), "core"))
 	for i, row := range rows {
-		if i == 0 || row.peer != rows[i-1].peer {
+		switch {
+		case row.peer == noPeer:
+			fmt.Printf("- %s\n", takeMethod)
+		case i == 0 || row.peer != rows[i-1].peer:
 			fmt.Printf("- Beside %s: %s\n", row.peer.side, row.peer.method)
 		}
 	}
@@ -194,27 +207,11 @@ func (s *settings) printClientNotes(ctx context.Context, rows []clientRow) error
 	return nil
 }
 
-var rabbitMQPeer = clientPeer{
-	"rabbitmq", "RabbitMQ",
-	"an operation is 100 messages, and each product has its own Go client. NekoQ syncs takes and acks on a majority before it responds. " +
-		"RabbitMQ pushes from a quorum queue, with a prefetch of 200, and does not confirm acks.",
-}
+const takeMethod = "Take 100: an operation is 100 messages through NekoQ's Go client, whose takes and acks are synced on a majority before the response. " +
+	"The row has no peer, because RabbitMQ does not confirm acks."
 
 // drainWorkload sets up a workload that drains a queue in batches of 100 messages.
 func (s *settings) drainWorkload(ctx context.Context, _ clientRow, d *deployment) (*workload, error) {
-	drain := func(q drainable, disconnect func()) *workload {
-		return &workload{close: disconnect, measure: func(ctx context.Context, observe observer) (measurement, error) {
-			return fillAndDrain(ctx, q, s.backlogSize/100, observe)
-		}}
-	}
-	if d.nekoq == nil {
-		q, err := d.openAMQPQueue(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return drain(q, q.close), nil
-	}
-
 	if err := d.nekoq.createTopicAndQueue(ctx, "orders", client.QueueSpec{MaxBytes: 32 << 30}); err != nil {
 		return nil, err
 	}
@@ -222,8 +219,9 @@ func (s *settings) drainWorkload(ctx context.Context, _ clientRow, d *deployment
 	if err != nil {
 		return nil, err
 	}
-	return drain(nekoqQueue{&nekoqSide{nodes: d.nekoq.nodes, c: user}}, func() {
-		_ = user.Close()
-		_ = d.nekoq.c.MQ().DeleteQueue(ctx, "orders") // the AMQP rows declare their own
-	}), nil
+
+	q := nekoqQueue{&nekoqSide{nodes: d.nekoq.nodes, c: user}}
+	return &workload{close: func() { _ = user.Close() }, measure: func(ctx context.Context, observe observer) (measurement, error) {
+		return fillAndDrain(ctx, q, s.backlogSize/100, observe)
+	}}, nil
 }

@@ -40,13 +40,9 @@ type workQueue struct {
 // openWorkQueue connects clients, which are spread over the nodes. Those of the two sides differ only in the
 // addresses and the JetStream domain.
 func (d *deployment) openWorkQueue(ctx context.Context, connections int) (*workQueue, error) {
-	q, prefix := workQueue{deployment: d}, jetstream.DefaultAPIPrefix
-	if d.side == "nekoq" {
-		prefix = "$JS.mq.API."
-	}
-
+	q := workQueue{deployment: d}
 	for i := range connections {
-		if err := q.connect(ctx, d.addrs[i%len(d.addrs)], prefix); err != nil {
+		if err := q.connect(ctx, d.addrs[i%len(d.addrs)]); err != nil {
 			q.close()
 			return nil, err
 		}
@@ -54,8 +50,15 @@ func (d *deployment) openWorkQueue(ctx context.Context, connections int) (*workQ
 	return &q, nil
 }
 
+func (q *workQueue) apiPrefix() string {
+	if q.side == "nekoq" {
+		return "$JS.mq.API."
+	}
+	return jetstream.DefaultAPIPrefix
+}
+
 // connect adds a connection. The first one creates the stream and the consumer.
-func (q *workQueue) connect(ctx context.Context, url, apiPrefix string) error {
+func (q *workQueue) connect(ctx context.Context, url string) error {
 	var options []nats.Option
 	if q.login.tls != nil {
 		options = []nats.Option{nats.Secure(q.login.tls), nats.UserInfo(q.login.user, q.login.password)}
@@ -71,7 +74,7 @@ func (q *workQueue) connect(ctx context.Context, url, apiPrefix string) error {
 	}
 	q.publishers = append(q.publishers, publisher)
 
-	js, err := jetstream.NewWithAPIPrefix(conn, apiPrefix)
+	js, err := jetstream.NewWithAPIPrefix(conn, q.apiPrefix())
 	if err != nil {
 		return err
 	}

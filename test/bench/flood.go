@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"nekoq/client"
@@ -40,9 +41,9 @@ func floods() []flood {
 		{"amqp, 256 synchronous producers", amqpPeer, dialAMQPSenders, 256, 1, 1, small},
 		{"amqp, 8 producers with 2000 in flight", amqpPeer, dialAMQPSenders, 8, 2000, 1, small},
 		{"amqp, 16 producers of 256 KiB", amqpPeer, dialAMQPSenders, 16, 1, 1, large},
-		{"native, 256 synchronous producers", rabbitMQPeer, dialNativeSenders, 256, 1, 1, small},
-		{"native, 16 producers of batches of 1000", rabbitMQPeer, dialNativeSenders, 16, 1, 1000, small},
-		{"native, 16 producers of 256 KiB", rabbitMQPeer, dialNativeSenders, 16, 1, 1, large},
+		{"native, 256 synchronous producers", noPeer, dialNativeSenders, 256, 1, 1, small},
+		{"native, 16 producers of batches of 1000", noPeer, dialNativeSenders, 16, 1, 1000, small},
+		{"native, 16 producers of 256 KiB", noPeer, dialNativeSenders, 16, 1, 1, large},
 	}
 }
 
@@ -89,12 +90,16 @@ func dialNATSSenders(ctx context.Context, d *deployment, f flood) (senders []sen
 
 	for _, js := range q.publishers {
 		js.Conn().SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // the default prints that the servers were killed
-		senders = append(senders, func(ctx context.Context, body []byte) (func() error, error) {
-			ack, err := js.PublishAsync(jetStreamSubject, body)
-			return func() error { return awaitPubAck(ctx, ack) }, err
-		})
+		senders = append(senders, natsSender(js))
 	}
 	return senders, q.close, nil
+}
+
+func natsSender(js jetstream.JetStream) sender {
+	return func(ctx context.Context, body []byte) (func() error, error) {
+		ack, err := js.PublishAsync(jetStreamSubject, body)
+		return func() error { return awaitPubAck(ctx, ack) }, err
+	}
 }
 
 func dialAMQPSenders(ctx context.Context, d *deployment, f flood) (senders []sender, disconnect func(), err error) {
@@ -109,12 +114,16 @@ func dialAMQPSenders(ctx context.Context, d *deployment, f flood) (senders []sen
 			q.close()
 			return nil, nil, err
 		}
-		senders = append(senders, func(ctx context.Context, body []byte) (func() error, error) {
-			confirm, err := channel.PublishWithDeferredConfirm("", "orders", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body})
-			return func() error { return awaitConfirm(ctx, confirm) }, err
-		})
+		senders = append(senders, amqpSender(channel))
 	}
 	return senders, q.close, nil
+}
+
+func amqpSender(channel *amqp.Channel) sender {
+	return func(ctx context.Context, body []byte) (func() error, error) {
+		confirm, err := channel.PublishWithDeferredConfirm("", "orders", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body})
+		return func() error { return awaitConfirm(ctx, confirm) }, err
+	}
 }
 
 func dialNativeSenders(ctx context.Context, d *deployment, f flood) (senders []sender, disconnect func(), err error) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,23 @@ type measurement struct {
 	p50, p99 time.Duration
 	// CPU time of the servers, and of this process, which runs all clients.
 	server, client time.Duration
+
+	// Only the part "delivery" sets these.
+	paced  bool    // the load fixed the rate, so the latency is the result
+	stored int     // confirmed publishes
+	syncs  int     // of all servers, or uncounted
+	idle   float64 // share of the machine's CPU time
 }
 
 func (m measurement) rate() float64 { return float64(m.ops) / m.took.Seconds() }
+
+// speed is the figure by which runs are compared: the rate, or the inverse of the latency of a paced load.
+func (m measurement) speed() float64 {
+	if m.paced {
+		return 1 / m.p50.Seconds()
+	}
+	return m.rate()
+}
 
 // microsPerOp returns d divided by the number of operations, in microseconds.
 func (m measurement) microsPerOp(d time.Duration) float64 {
@@ -131,10 +146,10 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// medianByRate returns the measurement with the median rate.
+// medianByRate returns the measurement with the median rate, or with the median latency if the load was paced.
 func medianByRate(rs []measurement) measurement {
 	s := slices.Clone(rs)
-	slices.SortFunc(s, func(a, b measurement) int { return int(a.rate() - b.rate()) })
+	slices.SortFunc(s, func(a, b measurement) int { return cmp.Compare(a.speed(), b.speed()) })
 	return s[len(s)/2]
 }
 
@@ -147,18 +162,18 @@ func formatRatio(a, b []measurement) string {
 	return fmt.Sprintf("%.3f ± %.3f", ratio, margin)
 }
 
-// compareRates returns the ratio of the rates of two sides that ran alternately. With fewer than ten
+// compareRates returns the ratio of the speeds of two sides that ran alternately. With fewer than ten
 // rounds it is the ratio of the medians. Otherwise it is the geometric mean of the per-round ratios, and
 // margin is two standard errors. Pairing by round cancels drift in the machine's speed, which affects
 // both sides of a short round alike.
 func compareRates(a, b []measurement) (ratio, margin float64) {
 	if len(a) < 10 || len(a) != len(b) {
-		return medianByRate(a).rate() / medianByRate(b).rate(), 0
+		return medianByRate(a).speed() / medianByRate(b).speed(), 0
 	}
 
 	var sum, squares float64
 	for i := range a {
-		x := math.Log(a[i].rate() / b[i].rate())
+		x := math.Log(a[i].speed() / b[i].speed())
 		sum += x
 		squares += x * x
 	}

@@ -67,7 +67,8 @@ type settings struct {
 	dir             string
 	inZones         bool // this is the child process of measureZones
 
-	peers []string // products and versions of the peers that have run
+	peers   []string       // products and versions of the peers that have run
+	charted []clientResult // the rows that have run, for -chart
 
 	profile, serverProfile, chart string
 }
@@ -113,10 +114,10 @@ func exitOnError(err error) {
 
 func parseFlags() (*settings, error) {
 	var s settings
-	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure and zones have their own")
+	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure, delivery and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -169,8 +170,8 @@ func parseFlags() (*settings, error) {
 	})
 	flag.StringVar(&s.profile, "profile", "", "write a CPU profile of this process, the load generator, to this file; the part zones adds .zones to the name")
 	flag.StringVar(&s.serverProfile, "server-profile", "",
-		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, zones, isolation and capacity, and of the event logs of recovery")
-	flag.StringVar(&s.chart, "chart", "", "write the ratios of the part clients to this file, as an SVG bar chart; not with -only")
+		"write a CPU profile of each NekoQ node into this directory, for the counted time of the last round of each row of the parts clients, secure, delivery, zones, isolation and capacity, and of the event logs of recovery")
+	flag.StringVar(&s.chart, "chart", "", "write the ratios of the parts clients and delivery to this file, as an SVG bar chart; not with -only")
 
 	flag.Parse()
 	if flag.NArg() > 0 {
@@ -294,6 +295,12 @@ func (s *settings) runSelected(ctx context.Context) error {
 		}
 	}
 
+	if s.chart != "" && !s.inZones && ctx.Err() == nil {
+		if err := writeChart(s.chart, s.charted); err != nil {
+			fmt.Fprintf(os.Stderr, "bench: -chart: %v\n", err)
+			failed = append(failed, "chart")
+		}
+	}
 	if len(s.peers) > 0 {
 		fmt.Printf("\nPeers: %s.\n", strings.Join(s.peers, "; "))
 	}

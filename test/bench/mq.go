@@ -165,6 +165,9 @@ func (s *settings) compareTakes(ctx context.Context, sides []queueSide) error {
 	var runs [2][]measurement
 	for range s.rounds {
 		for i, q := range sides {
+			if q.name == amqpPeer.side {
+				continue // RabbitMQ does not confirm acks, so it would do less work
+			}
 			r, err := fillAndDrain(ctx, q, s.messageCount/100, unobserved)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", takeHundred, q.name, err)

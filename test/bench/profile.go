@@ -29,7 +29,7 @@ func (s *settings) serverProfiler(ctx context.Context, neko *nekoqSide, row stri
 		return unobserved
 	}
 
-	prefix := filepath.Join(s.serverProfile, strings.NewReplacer(", ", "-", " ", "-").Replace(row))
+	prefix := filepath.Join(s.serverProfile, strings.NewReplacer(", ", "-", " ", "-", "/", "-per-").Replace(row))
 	return func() func() error {
 		profileCtx, cancel := context.WithCancel(ctx)
 		results := make(chan error, len(neko.nodes))

@@ -27,7 +27,6 @@ type amqpQueue struct {
 	procs []*process.Process
 	stop  func() // ends the cluster, if the queue owns it
 
-	ackEvery int // deliveries for each acknowledgement
 	conns    []*amqp.Connection
 	channels []*amqp.Channel
 }
@@ -61,7 +60,7 @@ func (d *deployment) intoAMQPQueue(ctx context.Context) (*amqpQueue, error) {
 }
 
 func (d *deployment) openAMQPQueue(ctx context.Context) (*amqpQueue, error) {
-	q := &amqpQueue{addrs: d.addrs, login: d.login, vhost: d.vhost, procs: d.procs, ackEvery: 100, stop: func() {}}
+	q := &amqpQueue{addrs: d.addrs, login: d.login, vhost: d.vhost, procs: d.procs, stop: func() {}}
 	if err := q.connect(ctx); err != nil {
 		q.close()
 		return nil, err
@@ -185,8 +184,6 @@ func (q *amqpQueue) drainQueue(ctx context.Context, count int) (err error) {
 		}
 	}
 
-	var last [batchClients]uint64
-	var unacked [batchClients]int
 	err = takeUntilEmpty(ctx, count, func(ctx context.Context, worker int) (int, error) {
 		select {
 		case <-ctx.Done():
@@ -195,22 +192,15 @@ func (q *amqpQueue) drainQueue(ctx context.Context, count int) (err error) {
 			if !open {
 				return 0, amqp.ErrClosed
 			}
-			last[worker], unacked[worker] = delivery.DeliveryTag, (unacked[worker]+1)%q.ackEvery
-			if unacked[worker] > 0 {
-				return 1, nil
-			}
-			return 1, delivery.Ack(q.ackEvery > 1 /* multiple */)
+			return 1, delivery.Ack(false /* multiple */)
 		}
 	})
 	if err != nil {
 		return err
 	}
 
-	return parallelFor(ctx, 0, batchClients, func(_ context.Context, worker int) (err error) {
-		if unacked[worker] > 0 {
-			err = q.channels[worker].Ack(last[worker], true /* multiple */)
-		}
-		return errors.Join(err, q.channels[worker].Cancel(consumer, false /* noWait */))
+	return parallelFor(ctx, 0, batchClients, func(_ context.Context, worker int) error {
+		return q.channels[worker].Cancel(consumer, false /* noWait */)
 	})
 }
 

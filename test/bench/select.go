@@ -23,6 +23,7 @@ func (s *settings) allParts() []part {
 	return []part{
 		{"clients", s.measureStandardClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"secure", s.measureSecureClients, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
+		{"delivery", s.measureDelivery, []string{"nekoq", "jetstream", "rabbitmq"}},
 		{"zones", s.measureZones, []string{"nekoq", "jetstream", "rabbitmq", "etcd"}},
 		{"isolation", s.measureIsolation, []string{"nekoq", "etcd"}},
 		{"kv", s.measureKV, []string{"nekoq", "etcd"}},
@@ -139,12 +140,12 @@ func (s *settings) checkBase() (err error) {
 
 // checkClients validates the flags of the parts that have rows, so that a mistake is reported before any measurement.
 func (s *settings) checkClients() error {
-	standard := s.parts["clients"] || s.parts["secure"]
+	standard, delivery := s.parts["clients"] || s.parts["secure"], s.parts["delivery"]
 	switch {
-	case s.chart != "" && !standard:
-		return errors.New("-chart needs the part clients: add it to -parts")
-	case s.serverProfile != "" && !standard && !s.parts["zones"] && !s.parts["isolation"] && !s.parts["capacity"] && !s.parts["recovery"]:
-		return errors.New("-server-profile needs the part clients, secure, zones, isolation, capacity or recovery: add one to -parts")
+	case s.chart != "" && !standard && !delivery:
+		return errors.New("-chart needs the part clients or delivery: add one to -parts")
+	case s.serverProfile != "" && !standard && !delivery && !s.parts["zones"] && !s.parts["isolation"] && !s.parts["capacity"] && !s.parts["recovery"]:
+		return errors.New("-server-profile needs the part clients, secure, delivery, zones, isolation, capacity or recovery: add one to -parts")
 	case s.chart != "" && s.only != "":
 		return fmt.Errorf("-chart needs both sides: leave out -only %s", s.only)
 	case s.serverProfile != "" && !s.sideSelected("nekoq"):
@@ -152,10 +153,20 @@ func (s *settings) checkClients() error {
 	}
 
 	needsRows := (s.serverProfile != "" && !s.parts["capacity"]) || len(s.parts) == 1
-	if standard && (needsRows || s.chart != "") && len(s.selectedRows()) == 0 {
-		return fmt.Errorf("no row of the part clients passes -match, -nodes and -only; the rows are:%s", listRows(s.clientRows()))
+	var all, selected []clientRow
+	if standard {
+		all, selected = s.clientRows(), s.selectedRows()
 	}
-	if s.parts["zones"] && !standard && needsRows && len(s.filterRows(s.zoneRows())) == 0 {
+	if delivery {
+		all, selected = append(all, s.deliveryRows()...), append(selected, s.filterRows(s.deliveryRows())...)
+	}
+	if len(all) > 0 && needsRows && len(selected) == 0 {
+		return fmt.Errorf("no row passes -match, -nodes and -only; the rows are:%s", listRows(all))
+	}
+	if s.chart != "" && !slices.ContainsFunc(selected, func(r clientRow) bool { return r.peer != noPeer }) {
+		return fmt.Errorf("-chart: no row with a peer passes -match and -nodes; the rows are:%s", listRows(all))
+	}
+	if s.parts["zones"] && len(all) == 0 && needsRows && len(s.filterRows(s.zoneRows())) == 0 {
 		return fmt.Errorf("no row of the part zones passes -match and -only; the rows are:%s", listRows(s.zoneRows()))
 	}
 	if s.parts["isolation"] && len(s.parts) == 1 && !s.hasFloods() {
@@ -178,7 +189,7 @@ func (s *settings) checkClients() error {
 func listRows(rows []clientRow) string {
 	var list strings.Builder
 	for _, row := range rows {
-		fmt.Fprintf(&list, "\n  %s (sides nekoq and %s)", row.name(), row.peer.side)
+		fmt.Fprintf(&list, "\n  %s (%s)", row.name(), strings.Join(row.sides(), " and "))
 	}
 	return list.String()
 }

@@ -18,6 +18,13 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		"-base HEAD -rounds 1":                                     "",
 		"-parts clients -chart chart.svg":                          "",
 
+		"-parts delivery -chart chart.svg":                                "",
+		"-parts clients,delivery -match flood -chart chart.svg":           "",
+		"-parts delivery -match amqp.flood -only nekoq -server-profile p": "",
+		"-parts delivery -match nothing":                                  "amqp flood, 9 clients, 3 nodes",
+		"-parts delivery -match native -only rabbitmq":                    "no row",
+		"-parts delivery -match native -chart chart.svg":                  "no row with a peer",
+
 		"-parts capacity -match keys -capacity-scale 0.1 -server-profile p": "",
 
 		"-parts capacity -match nothing": "the kinds are [keys watchers",

@@ -48,9 +48,9 @@ func (all deployments) stop() {
 }
 
 // sharesClusters reports whether r can reuse the clusters of the row before it. Rows beside JetStream cannot,
-// because they leave messages behind.
+// because they leave messages behind, nor can rows without a peer, which each create their queue.
 func (r clientRow) sharesClusters(previous clientRow) bool {
-	return r.peer.side == previous.peer.side && r.nodes == previous.nodes && r.peer != jetStreamPeer
+	return r.peer.side == previous.peer.side && r.nodes == previous.nodes && r.peer != jetStreamPeer && r.peer != noPeer
 }
 
 // measureRows calls report for each row, with a result for each shape. It continues after a row has failed.
@@ -123,7 +123,7 @@ func (s *settings) measureRow(ctx context.Context, row clientRow, shapes []shape
 
 // sidesOf returns the sides of a row that -only allows.
 func (s *settings) sidesOf(row clientRow) []string {
-	return slices.DeleteFunc([]string{"nekoq", row.peer.side}, func(side string) bool { return !s.sideSelected(side) })
+	return slices.DeleteFunc(row.sides(), func(side string) bool { return !s.sideSelected(side) })
 }
 
 // deployMissing starts the clusters that the row lacks, all at once.
@@ -195,7 +195,7 @@ func printShapes(results []clientResult) {
 		}
 
 		var ratio, ratioChange string
-		if len(r.ours) > 0 && len(r.theirs) > 0 {
+		if r.compared() {
 			ratio, ratioChange = formatRatio(r.ours, r.theirs), fmt.Sprintf("%.2f", r.ratio()/first.ratio())
 		}
 		line("nekoq", r.ours, first.ours, ratio, ratioChange)

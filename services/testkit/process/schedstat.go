@@ -3,7 +3,7 @@ package process
 import (
 	"fmt"
 	"os"
-	"path/filepath"
+	"strconv"
 	"time"
 )
 
@@ -13,18 +13,33 @@ type SchedStat struct {
 	ContextSwitches int64
 }
 
+// Threads returns the IDs of the process's current threads.
+func (p *Process) Threads() ([]int, error) {
+	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.cmd.Process.Pid))
+	if err != nil {
+		return nil, fmt.Errorf("threads of %s: %w", p.name, err)
+	}
+
+	ids := make([]int, len(entries))
+	for i, entry := range entries {
+		if ids[i], err = strconv.Atoi(entry.Name()); err != nil {
+			return nil, fmt.Errorf("threads of %s: %w", p.name, err)
+		}
+	}
+	return ids, nil
+}
+
 // SchedStat returns the sums over the process's current threads. That is the whole process for a Go program,
 // which keeps its threads. It fails if the process has exited.
 func (p *Process) SchedStat() (SchedStat, error) {
-	tasks := fmt.Sprintf("/proc/%d/task", p.cmd.Process.Pid)
-	threads, err := os.ReadDir(tasks)
+	threads, err := p.Threads()
 	if err != nil {
-		return SchedStat{}, fmt.Errorf("threads of %s: %w", p.name, err)
+		return SchedStat{}, err
 	}
 
 	var sum SchedStat
 	for _, thread := range threads {
-		path := filepath.Join(tasks, thread.Name(), "schedstat")
+		path := fmt.Sprintf("/proc/%d/task/%d/schedstat", p.cmd.Process.Pid, thread)
 		line, err := os.ReadFile(path)
 		if err != nil {
 			return SchedStat{}, fmt.Errorf("threads of %s: %w", p.name, err)

@@ -162,7 +162,10 @@ func (s *settings) deployRabbitMQ(ctx context.Context, d *deployment) (*process.
 	if err != nil {
 		return nil, err
 	}
-	options := process.RabbitMQOptions{Script: s.rabbitmq, Dir: dir, Nodes: d.nodes, Hosts: d.shape.hosts()}
+	options := process.RabbitMQOptions{Dir: dir, Nodes: d.nodes, Hosts: d.shape.hosts()}
+	if options.Script, options.ErlangDir, err = s.findRabbitMQ(); err != nil {
+		return nil, err
+	}
 	if d.shape.security != nil {
 		if err := d.shape.security.configureRabbitMQ(&options); err != nil {
 			return nil, err

@@ -152,8 +152,8 @@ func parseFlags() (*settings, error) {
 	flag.StringVar(&s.etcd, "etcd", "",
 		"the etcd server to compare with; if empty, "+etcdVersion+" is built once into the user's cache directory")
 	flag.StringVar(&s.nats, "nats", "", "the nats-server to compare with; if empty, the version that NekoQ embeds is built")
-	flag.StringVar(&s.rabbitmq, "rabbitmq", process.RabbitMQScript,
-		"RabbitMQ's own start script; the one that Debian puts on the PATH changes the user")
+	flag.StringVar(&s.rabbitmq, "rabbitmq", "",
+		"RabbitMQ's own start script, not Debian's wrapper that changes the user; if empty, the one that .ci/deps installs into the user's cache directory")
 	flag.StringVar(&s.only, "only", "",
 		"run one side only, by its name in the tables, such as nekoq, etcd or jetstream; every selected part must have it")
 	flag.Func("match",

@@ -58,6 +58,20 @@ func (s *settings) findNATS(ctx context.Context) (err error) {
 	return s.recordPeerProgram(ctx, s.nats)
 }
 
+// findRabbitMQ returns RabbitMQ's start script and the directory of its Erlang. With -rabbitmq, Erlang comes from the PATH.
+func (s *settings) findRabbitMQ() (script, erlangDir string, err error) {
+	if s.rabbitmq != "" {
+		return s.rabbitmq, "", nil
+	}
+
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", "", fmt.Errorf("%w: give -rabbitmq", err)
+	}
+	prefix := filepath.Join(cache, "nekoq", "rabbitmq-server")
+	return filepath.Join(prefix, "lib/rabbitmq/sbin/rabbitmq-server"), filepath.Join(prefix, "bin"), nil
+}
+
 func (s *settings) recordPeerProgram(ctx context.Context, program string) error {
 	out, err := exec.CommandContext(ctx, program, "--version").Output()
 	if err != nil {

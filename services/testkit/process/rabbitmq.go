@@ -35,6 +35,7 @@ type RabbitMQ struct {
 // RabbitMQOptions configures a RabbitMQ cluster.
 type RabbitMQOptions struct {
 	Script, Dir string
+	ErlangDir   string // holds erl and epmd; if empty, they come from the PATH
 	Nodes       int
 	Hosts       Hosts
 	TLS         bool     // clients must use TLS; Config names the certificate
@@ -97,7 +98,8 @@ func (r *RabbitMQ) startNodes(ctx context.Context) error {
 		if r.epmds[host] != nil {
 			continue
 		}
-		epmd, err := host.Start(r.options.Dir, fmt.Sprintf("epmd%d", i+1), nil, "epmd", "-address", host.ip(), "-port", portOf(r.epmdAddr))
+		epmd, err := host.Start(r.options.Dir, fmt.Sprintf("epmd%d", i+1), nil,
+			filepath.Join(r.options.ErlangDir, "epmd"), "-address", host.ip(), "-port", portOf(r.epmdAddr))
 		if err != nil {
 			return err
 		}
@@ -154,8 +156,12 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 	if o.realTime && exec.Command("chrt", "--rr", "1", "true").Run() == nil {
 		command = []string{"chrt", "--rr", "1", o.Script} // it does not fork
 	}
+	path := os.Getenv("PATH")
+	if o.ErlangDir != "" {
+		path = o.ErlangDir + ":" + path
+	}
 	r.Nodes[i], err = host.Start(o.Dir, name, append([]string{
-		"HOME=" + o.Dir, "ERL_EPMD_ADDRESS=" + host.ip(), "ERL_EPMD_PORT=" + portOf(r.epmdAddr), "ERL_CRASH_DUMP_SECONDS=0",
+		"PATH=" + path, "HOME=" + o.Dir, "ERL_EPMD_ADDRESS=" + host.ip(), "ERL_EPMD_PORT=" + portOf(r.epmdAddr), "ERL_CRASH_DUMP_SECONDS=0",
 		"RABBITMQ_NODENAME=" + r.nodeName(i), "RABBITMQ_USE_LONGNAME=" + strconv.FormatBool(host.IP != ""), "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
 		"RABBITMQ_CONFIG_FILE=" + base + ".conf", "RABBITMQ_CONF_ENV_FILE=" + base + ".env", "RABBITMQ_ENABLED_PLUGINS_FILE=" + base + ".plugins",
 		"RABBITMQ_MNESIA_BASE=" + base, "RABBITMQ_LOG_BASE=" + base, "RABBITMQ_LOGS=-",

@@ -78,6 +78,8 @@ type kind struct {
 
 	// classify is set by Classify.
 	classify Classifier
+	// feeds is set by Feeds.
+	feeds Feeder
 
 	periodic, afterHandover, essential bool // set by the Registry's methods of these names
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/piggyback"
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
@@ -98,7 +99,8 @@ func New(opts Options) (*Replica, error) {
 	r := &Replica{
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
 		queue: group.New(group.Options{
-			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1, Service: opts.Machine.ServiceOf,
+			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1,
+			Service: opts.Machine.ServiceOf, Feeds: opts.Machine.Feeds,
 		}),
 		metrics: m, keepsVersion: opts.ManualUpgrade && applied > 0,
 		stopped: make(chan struct{}), failed: make(chan struct{}),
@@ -286,6 +288,11 @@ func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Res
 	defer release()
 	if err != nil && !replica.IsEssential(ctx) {
 		return replica.Result{}, err
+	}
+
+	if ticket := piggyback.Claim(ctx); ticket != nil {
+		applied, _ := r.machine.Applied()
+		return r.queue.Piggyback(ctx, &cmd, ticket, applied)
 	}
 	return r.queue.Do(ctx, &cmd)
 }

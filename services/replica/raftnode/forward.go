@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"nekoq/internal/piggyback"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -118,13 +119,7 @@ func (n *Node) forwardEssential(ctx context.Context, cmd *command.Command) (repl
 	if resp, err = n.fetchFullResponse(id, resp); err != nil {
 		return replica.Result{}, err
 	}
-
-	r := outcomeReader{record.NewReader(resp)}
-	res, err := r.next()
-	if r.Failed() || r.Len() > 0 {
-		return replica.Result{}, group.Unknown(errors.New("the leader's response to an essential command cannot be decoded"))
-	}
-	return res, err
+	return onlyOutcome(resp)
 }
 
 // serveForward handles MethodForward on the leader. It never forwards commands again.
@@ -155,11 +150,7 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, admit func(*c
 		return nil, err
 	}
 
-	var cmds []command.Command
-	err := command.ParseBatch(bytes.Clone(req), func(c *command.Command) error {
-		cmds = append(cmds, *c)
-		return nil
-	})
+	cmds, err := parseCommands(bytes.Clone(req))
 	if err != nil {
 		return nil, errs.New(errs.ProtocolViolation, "a forwarded batch cannot be decoded").Wrap(err)
 	}
@@ -174,11 +165,7 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, admit func(*c
 		return dst, nil
 	}
 
-	// The follower must learn of the commit before it can respond.
-	if p := n.pipelines.get(callingNode(ctx)); p != nil {
-		p.forwarded.Add(1)
-		defer p.forwarded.Add(-1)
-	}
+	defer n.pipelines.expectCommit(callingNode(ctx))()
 
 	check := func(cmd *command.Command) error {
 		if err := n.checkVersion(ctx, cmd); err != nil {
@@ -199,6 +186,15 @@ func (n *Node) serveCommands(ctx context.Context, req, dst []byte, admit func(*c
 		return nil, group.Unknown(fmt.Errorf("the responses are too large: %d bytes in total", size))
 	}
 	return n.responses.put(bytes.Clone(dst[start:]), dst[:start]), nil
+}
+
+// parseCommands decodes a batch. The commands refer to its memory.
+func parseCommands(batch []byte) (cmds []command.Command, err error) {
+	err = command.ParseBatch(batch, func(c *command.Command) error {
+		cmds = append(cmds, *c)
+		return nil
+	})
+	return cmds, err
 }
 
 // proposeForwarded proposes the commands that pass check, and reports the outcomes of all in order.
@@ -224,7 +220,7 @@ func appendOutcome(dst []byte, res replica.Result, err error) []byte {
 		dst = binary.AppendUvarint(dst, res.Revision)
 		dst = record.AppendBool(dst, res.Changed)
 		return record.AppendBytes(dst, res.Data)
-	case errors.Is(err, errNotAccepted):
+	case errors.Is(err, errNotAccepted), errors.Is(err, piggyback.ErrWithdrawn):
 		return append(dst, outcomeNotAccepted)
 	}
 

@@ -139,6 +139,7 @@ func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 		case isLeader := <-notify:
 			n.m.transitions.Inc()
 			n.leader.setServing(0)
+			n.queue.EndHolds()
 			end()
 			n.loops.Cancel()
 			if !isLeader {

@@ -95,6 +95,7 @@ type Node struct {
 	queue     *group.Queue // commands for the next entry, on the leader
 	forward   *group.Queue // commands to forward, on a follower
 	responses responseStore
+	tickets   sync.Map // ID → the ticket of a command that this node holds for a follower
 	pipelines *pipelines
 	leader    *leaderView
 	lag       *lagMeter
@@ -189,7 +190,8 @@ func New(opts Options) (*Node, error) {
 // newQueues returns the queues of the commands for the log and of those for the leader.
 func newQueues(cfg Config, machine *state.Machine) (log, forward *group.Queue) {
 	opts := group.Options{
-		MaxCount: cfg.MaxPending, MaxBytes: cfg.MaxPendingBytes, MaxDelay: cfg.EntryWait, Slots: cfg.MaxInflight, Service: machine.ServiceOf,
+		MaxCount: cfg.MaxPending, MaxBytes: cfg.MaxPendingBytes, MaxDelay: cfg.EntryWait, Slots: cfg.MaxInflight,
+		Service: machine.ServiceOf, Feeds: machine.Feeds,
 	}
 	log = group.New(opts)
 
@@ -202,6 +204,8 @@ func (n *Node) Register(mux *wire.Mux) {
 	mux.Unary(MethodForward, "raft.forward", n.serveForward)
 	mux.Unary(MethodForwardEssential, "raft.forward_essential", n.serveForwardEssential)
 	mux.Unary(MethodForwardRest, "raft.forward_rest", n.serveForwardRest)
+	mux.Unary(MethodPiggyback, "raft.piggyback", n.servePiggyback)
+	mux.Unary(MethodEndWait, "raft.end_wait", n.serveEndWait)
 	mux.Unary(MethodReadIndex, "raft.read_index", n.serveReadIndex)
 	mux.Unary(MethodConfirmTerm, "raft.confirm_term", n.serveConfirmTerm)
 	mux.Unary(MethodProgress, "raft.progress", n.serveProgress)

@@ -35,6 +35,8 @@ const (
 	MethodForwardRest      wire.Method = 0x0f04 // fetches a chunk of a large response to forwarded commands
 	MethodForwardEssential wire.Method = 0x0f05 // like MethodForward, but may use the disk reserve
 	MethodDiskAlarm        wire.Method = 0x0f06 // tells the leader that a follower's disk is nearly full
+	MethodPiggyback        wire.Method = 0x0f07 // forwards a command that waits for an entry of others
+	MethodEndWait          wire.Method = 0x0f08 // ends that wait
 )
 
 // Server is one member of the Raft configuration.

@@ -125,6 +125,17 @@ func (s *pipelines) respond(to raft.Server, req *raft.AppendEntriesRequest, resp
 	return ok
 }
 
+// expectCommit has commits sent to a follower at once, until done is called. It must learn of one before it can
+// respond to the command that it has forwarded.
+func (s *pipelines) expectCommit(id raft.ServerID) (done func()) {
+	p := s.get(id)
+	if p == nil {
+		return func() {}
+	}
+	p.forwarded.Add(1)
+	return func() { p.forwarded.Add(-1) }
+}
+
 // noteContact records that a follower has accepted a heartbeat of term.
 func (s *pipelines) noteContact(id raft.ServerID, term uint64) {
 	if p := s.get(id); p != nil && p.term == term {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/piggyback"
 	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -190,6 +191,12 @@ func (n *Node) checkRunning() error {
 func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.Result, error) {
 	if err := n.checkRunning(); err != nil {
 		return replica.Result{}, err
+	}
+
+	if ticket := piggyback.Claim(ctx); ticket != nil {
+		if res, err := n.piggyback(ctx, cmd, ticket); !errors.Is(err, errNotAccepted) {
+			return res, err
+		}
 	}
 
 	leader := n.leader.current()

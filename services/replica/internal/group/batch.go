@@ -25,6 +25,7 @@ type Batch struct {
 	queue     *Queue
 	proposals []*proposal
 	bytes     int64
+	feed      *feed // nil if its commands feed no key
 	began     time.Time
 	encoding  sync.WaitGroup
 	finished  atomic.Bool
@@ -67,6 +68,22 @@ func (q *Queue) waitAndFill(b *Batch) bool {
 
 	q.inflight++
 	q.wakeLocked(b.began) // another goroutine takes the commands that did not fit
+	return true
+}
+
+// fits reports whether b has room for p. A single command always fits.
+func (b *Batch) fits(p *proposal) bool {
+	return b.Len() == 0 || (b.Len() < command.MaxBatchCommands && b.bytes+p.size <= command.MaxBatchBytes)
+}
+
+// add appends p, and returns false if its caller has withdrawn it.
+func (b *Batch) add(p *proposal) bool {
+	p.batch = b
+	if !p.state.CompareAndSwap(waiting, taken) {
+		return false
+	}
+	b.proposals = append(b.proposals, p)
+	b.bytes += p.size
 	return true
 }
 

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/piggyback"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -36,9 +37,11 @@ type proposal struct {
 	cmd     command.Command
 	size    int64
 	service command.Kind
-	lane    *lane
-	next    *proposal // in its lane
-	cost    int64     // estimated when it is taken
+	feeds   []string          // see Options.Feeds
+	ticket  *piggyback.Ticket // set by Piggyback
+	lane    *lane             // nil if it was held until a batch took it
+	next    *proposal         // in its lane
+	cost    int64             // estimated when it is taken
 	state   atomic.Int32
 	batch   *Batch
 	done    chan struct{}
@@ -61,6 +64,8 @@ type Options struct {
 	Slots int
 	// Service returns the same value for all commands of one service.
 	Service func(*command.Command) command.Kind
+	// Feeds returns the keys of piggyback tickets that a command feeds. Only Piggyback needs it.
+	Feeds func(*command.Command) []string
 	// Forwards means that batches go to the leader's queue. The leader responds to a batch as a whole, so
 	// each service gets its own.
 	Forwards bool
@@ -74,11 +79,14 @@ type Queue struct {
 	opts Options
 	pool sync.Pool // of *proposal; not global, because a channel cannot leave its synctest bubble
 
+	keysWantedUntil atomic.Pointer[time.Time]
+
 	mu       sync.Mutex
 	cond     sync.Cond
 	lanes    []*lane // the lane that was served least recently comes first
 	count    int
 	bytes    int64
+	held     holding
 	closeErr error
 	inflight int // unfinished batches
 	latency  latency
@@ -88,7 +96,7 @@ type Queue struct {
 
 // New returns an empty queue.
 func New(opts Options) *Queue {
-	q := &Queue{opts: opts}
+	q := &Queue{opts: opts, held: holding{byKey: map[string][]*proposal{}}}
 	q.cond.L = &q.mu
 	q.pool.New = func() any { return &proposal{done: make(chan struct{}, 1)} }
 	q.timer = time.AfterFunc(time.Hour, q.onTimer)
@@ -163,6 +171,7 @@ func (q *Queue) newProposal(cmd *command.Command) *proposal {
 	p := q.pool.Get().(*proposal)
 	p.cmd, p.size = *cmd, int64(command.Size(cmd))
 	p.service = q.opts.Service(&p.cmd)
+	p.feeds = q.keysOf(&p.cmd)
 	return p
 }
 
@@ -170,7 +179,10 @@ func (q *Queue) newProposal(cmd *command.Command) *proposal {
 func (q *Queue) push(proposals ...*proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.pushLocked(proposals...)
+}
 
+func (q *Queue) pushLocked(proposals ...*proposal) {
 	now := time.Now()
 	for _, p := range proposals {
 		if err := q.addLocked(p, now); err != nil {
@@ -224,7 +236,11 @@ func (q *Queue) await(ctx context.Context, p *proposal) (replica.Result, error) 
 			return replica.Result{}, Unknown(ctx.Err())
 		}
 	}
+	return q.recycle(p)
+}
 
+// recycle returns the outcome of a finished proposal, which must not be used afterwards.
+func (q *Queue) recycle(p *proposal) (replica.Result, error) {
 	o := p.outcome
 	*p = proposal{done: p.done}
 	q.pool.Put(p)
@@ -235,6 +251,7 @@ func (q *Queue) await(ctx context.Context, p *proposal) (replica.Result, error) 
 func (q *Queue) Close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.endHoldsLocked()
 	q.closeErr = cmp.Or(q.closeErr, err)
 	for _, l := range q.lanes {
 		l.pausedUntil = time.Time{}

@@ -3,8 +3,6 @@ package group
 import (
 	"slices"
 	"time"
-
-	"nekoq/services/command"
 )
 
 // A batch costs far more than a command, so commands may wait for a fuller one.
@@ -141,6 +139,7 @@ func (q *Queue) fillLocked(b *Batch, due *lane) {
 		others = nil
 	}
 
+	q.prependHeldLocked(b)
 	for more := true; more; {
 		more = q.moveLocked(b, due)
 		for _, l := range others {
@@ -150,6 +149,7 @@ func (q *Queue) fillLocked(b *Batch, due *lane) {
 
 	q.timer.Stop()
 	q.timerDue = time.Time{}
+	q.appendHeldLocked(b)
 }
 
 // moveLocked moves the oldest command of l to b, or drops it if it was withdrawn. It returns false if
@@ -158,16 +158,14 @@ func (q *Queue) moveLocked(b *Batch, l *lane) bool {
 	if !q.mayTakeLocked(l, b.began) || l.pausedUntil.After(b.began) {
 		return false
 	}
-	if b.Len() == command.MaxBatchCommands || (b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes) {
+	if !b.fits(l.head) {
 		return false
 	}
 
 	cost := l.nextCost()
 	p := q.popLocked(l)
-	p.batch, p.cost = b, cost
-	if p.state.CompareAndSwap(waiting, taken) {
-		b.proposals = append(b.proposals, p)
-		b.bytes += p.size
+	p.cost = cost
+	if b.add(p) {
 		l.inflight++
 		l.inflightCost += cost
 		l.lastTaken = b.began
@@ -188,6 +186,10 @@ func (q *Queue) noteFinished(b *Batch, outcomes []Outcome) {
 		pause = min(pauseFactor*(took-2*q.latency.base), maxPause)
 	}
 
+	if b.feed != nil {
+		b.feed.index = outcomes[0].Result.Index
+	}
+
 	for _, l := range q.lanes {
 		if !slices.ContainsFunc(b.proposals, func(p *proposal) bool { return p.lane == l }) {
 			continue
@@ -200,6 +202,9 @@ func (q *Queue) noteFinished(b *Batch, outcomes []Outcome) {
 
 	for i, p := range b.proposals {
 		l := p.lane
+		if l == nil {
+			continue
+		}
 		l.inflight--
 		l.inflightCost -= p.cost
 		l.extraWork += (max(outcomes[i].Work-p.size, 0) - l.extraWork) / 8

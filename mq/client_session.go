@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/piggyback"
 	"nekoq/internal/sleep"
 	"nekoq/mq/internal/requests"
 	"nekoq/services/command"
@@ -31,7 +32,7 @@ type clientSession struct {
 }
 
 // begin numbers a command, which the caller must finish in the returned window.
-func (c *clientSession) begin() (*requests.Window, command.RequestID, error) {
+func (c *clientSession) begin(ticket *piggyback.Ticket) (*requests.Window, command.RequestID, error) {
 	ctx, cancel := context.WithTimeout(c.stopCtx, submitTimeout)
 	defer cancel()
 
@@ -39,7 +40,7 @@ func (c *clientSession) begin() (*requests.Window, command.RequestID, error) {
 	if err != nil {
 		return nil, command.RequestID{}, err
 	}
-	id, ok := window.Begin(ctx)
+	id, ok := window.Begin(piggyback.NewContext(ctx, ticket))
 	if !ok {
 		return nil, id, errNotSubmitted
 	}
@@ -70,22 +71,23 @@ func (c *clientSession) open(ctx context.Context) (*requests.Window, error) {
 }
 
 // submitOnce applies a command of the node once, and learns its result even if the leader changes meanwhile.
-// If an attempt ends with the outcome still unknown, keepTrying decides whether another follows.
-func (c *clientSession) submitOnce(kind command.Kind, payload []byte, keepTrying func(error) bool) ([]byte, error) {
+// If an attempt ends with the outcome still unknown, keepTrying decides whether another follows. ticket may be nil.
+func (c *clientSession) submitOnce(kind command.Kind, payload []byte, ticket *piggyback.Ticket, keepTrying func(error) bool) ([]byte, error) {
+	ctx := piggyback.NewContext(c.stopCtx, ticket)
 	if c.window.Load() == nil && c.isAlone() {
-		return c.submitNumbered(command.RequestID{}, kind, payload)
+		return c.submitNumbered(ctx, command.RequestID{}, kind, payload)
 	}
 
 	for {
-		window, id, err := c.begin()
+		window, id, err := c.begin(ticket)
 		if err != nil {
 			return nil, err
 		}
 
-		result, err := c.submitNumbered(id, kind, payload)
+		result, err := c.submitNumbered(ctx, id, kind, payload)
 		unknown := errs.Has(err, errs.OutcomeUnknown)
 		for unknown && sleep.For(c.stopCtx, resubmitDelay) && keepTrying(err) {
-			result, err = c.submitNumbered(id, kind, payload)
+			result, err = c.submitNumbered(ctx, id, kind, payload)
 			unknown = errs.Has(err, errs.OutcomeUnknown) || (err != nil && errs.From(err).Retryable())
 		}
 		window.Finish(id)
@@ -97,8 +99,8 @@ func (c *clientSession) submitOnce(kind command.Kind, payload []byte, keepTrying
 	}
 }
 
-func (c *clientSession) submitNumbered(id command.RequestID, kind command.Kind, payload []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(c.stopCtx, submitTimeout)
+func (c *clientSession) submitNumbered(ctx context.Context, id command.RequestID, kind command.Kind, payload []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 
 	result, err := replica.Submit(command.NewContext(replica.AsNode(ctx, "mq"), id), c.replica, kind, payload)

@@ -3,6 +3,7 @@ package mq
 import (
 	"container/list"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/piggyback"
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -74,6 +76,7 @@ func (p *pool) add(w *waiter) (leave func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer wake.Notify(p.wake)
+	w.wakePool = p.wake
 	if len(p.waiters) < maxActiveWaiters && p.overflow.Len() == 0 {
 		p.waiters = append(p.waiters, w)
 		return func() {}
@@ -111,7 +114,7 @@ func (ps *poolSet) returnMessages(queue string, d delivery) {
 func (ps *poolSet) returnReceipts(queue string, receipts []queuetable.Receipt) {
 	for batch := range slices.Chunk(receipts, queuetable.MaxSettle) {
 		settle := queuetable.Settle{Action: queuetable.Return, Receipts: batch}
-		if _, err := ps.client.submitOnce(queuetable.KindSettle, record.Encode(&settle), func(error) bool { return false }); err != nil {
+		if _, err := ps.client.submitOnce(queuetable.KindSettle, record.Encode(&settle), nil /* ticket */, func(error) bool { return false }); err != nil {
 			ps.log.Warn("mq: failed to return messages that did not reach their consumer; they will be redelivered when they time out",
 				"queue", queue, "messages", len(batch), "error", err)
 		}
@@ -124,13 +127,14 @@ func (ps *poolSet) returnReceipts(queue string, receipts []queuetable.Receipt) {
 type pool struct {
 	set   *poolSet
 	key   groupKey
-	wake  chan struct{} // signalled when a waiter joins
+	wake  chan struct{} // signalled when a waiter joins or leaves
 	ready chan struct{} // signalled by events
 
 	// Only the pool's goroutine uses these.
-	group  uint64
-	events *watch.Follower
-	turns  turns
+	group       uint64
+	events      *watch.Follower
+	turns       turns
+	takenAtHold *uint64 // the group's deliveries at the last held take, or else at the first plan
 
 	mu       sync.Mutex
 	waiters  []*waiter
@@ -146,6 +150,7 @@ type waiter struct {
 	worker   queuetable.Worker
 	deadline time.Time // zero for a non-blocking call
 	result   chan delivery
+	wakePool chan<- struct{} // nil until it has joined
 
 	// Only the pool uses these; see turns.anyPassedOver.
 	seen           bool
@@ -167,6 +172,7 @@ type delivery struct {
 func (w *waiter) claim() bool { return !w.claimed.Swap(true) }
 
 func (w *waiter) isWaiting() bool { return !w.claimed.Load() }
+func (w *waiter) hasLeft() bool   { return w.claimed.Load() }
 
 // poolIdleTimeout is how long a pool without waiters keeps running, because the next request usually follows soon.
 const poolIdleTimeout = 5 * time.Second
@@ -200,6 +206,7 @@ func (p *pool) subscribe() (found bool) {
 	if found && (p.events == nil || g.Number != p.group) {
 		p.unsubscribe()
 		p.group, p.turns = g.Number, turns{node: p.set.replica.NodeID()}
+		p.takenAtHold = nil
 		p.events = watch.FollowNotify(p.set.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { wake.Notify(p.ready) })
 	}
 	if p.events != nil {
@@ -218,7 +225,7 @@ func (p *pool) unsubscribe() {
 func (p *pool) activeWaiters(limit int) []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool { return !w.isWaiting() })
+	p.waiters = slices.DeleteFunc(p.waiters, (*waiter).hasLeft)
 	for len(p.waiters) < limit && p.overflow.Len() > 0 {
 		p.waiters = append(p.waiters, p.overflow.Remove(p.overflow.Front()).(*waiter))
 	}
@@ -262,7 +269,7 @@ func (p *pool) yieldTurn() {
 	p.subscribe()
 	g, err := p.readGroup()
 	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.set.clock.Now()) == 0 && g.ready {
-		_, _ = p.take(nil, nil, queuetable.TurnChange{Turn: queuetable.Turn{Node: p.turns.node}})
+		_, _ = p.take(nil, nil, queuetable.TurnChange{Turn: queuetable.Turn{Node: p.turns.node}}, nil /* ticket */)
 	}
 }
 
@@ -286,8 +293,9 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 	expires := record.Duration(queue.Expires())
 	mayDeliver := next.ready && next.quota > 0
 	needsCommand := next.turn.Join || !found || expires > 0
-	if mayDeliver || needsCommand || p.anyNonBlocking(waiting) {
-		if more, err := p.take(waiting, next.workers(waiting), next.turn); err != nil || more {
+	takesNow := mayDeliver || needsCommand || p.anyNonBlocking(waiting)
+	if takesNow {
+		if more, err := p.take(waiting, next.workers(waiting), next.turn, nil /* ticket */); err != nil || more {
 			return 0, err
 		}
 		if !slices.ContainsFunc(waiting, (*waiter).isWaiting) {
@@ -319,13 +327,21 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 			recheckIn = min(recheckIn, left)
 		}
 	}
-	return recheckIn, nil
+
+	switch {
+	case expires > 0 || !p.mayHoldTake(&next):
+		return recheckIn, nil
+	case takesNow || slices.ContainsFunc(waiting, (*waiter).hasLeft): // plan again for those that remain
+		return 0, nil
+	}
+	return 0, p.holdTake(waiting, &next, recheckIn)
 }
 
 // groupState is what this node's state, which may be stale, says about a group.
 type groupState struct {
 	queuetable.Supply
 	ready     bool          // there may be deliverable messages
+	caughtUp  bool          // see queuetable.Outlook.IsCaughtUp
 	rotates   bool          // takes can change the rotation
 	isolates  bool          // takes can name their holders
 	numbers   bool          // takes can have IDs
@@ -342,7 +358,7 @@ func (p *pool) readGroup() (groupState, error) {
 
 	outlook := queuetable.ReadOutlook(view, p.group, uint64(p.set.clock.Now().UnixMilli()))
 	ready, recheckMillis := outlook.Deliverable()
-	g := groupState{ready: ready, recheckIn: time.Minute, deadline: p.readDeadline(view)}
+	g := groupState{ready: ready, caughtUp: outlook.IsCaughtUp(), recheckIn: time.Minute, deadline: p.readDeadline(view)}
 	if !outlook.IsActive() {
 		return g, nil
 	}
@@ -426,8 +442,8 @@ func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 }
 
 // take submits one KindTake command with the requests of the first waiters, and distributes the messages.
-// more reports that messages may remain, so that no waiter may get an empty result yet.
-func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queuetable.TurnChange) (more bool, err error) {
+// more reports that messages may remain, so that no waiter may get an empty result yet. ticket may be nil.
+func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queuetable.TurnChange, ticket *piggyback.Ticket) (more bool, err error) {
 	done := make(chan struct{})
 	defer close(done)
 	var returns sync.WaitGroup
@@ -446,10 +462,11 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 		return true, nil
 	}
 
-	taken, err := p.submit(guard, &queuetable.Take{
+	taken, err := p.submit(guard, ticket, &queuetable.Take{
 		Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn, Pollers: p.pollers(waiting[:len(workers)]),
 	})
-	if err != nil && slices.ContainsFunc(waiting, func(w *waiter) bool { return w.permit.Outdated(err) }) {
+	isOutdated := err != nil && slices.ContainsFunc(waiting, func(w *waiter) bool { return w.permit.Outdated(err) })
+	if isOutdated || errors.Is(err, piggyback.ErrWithdrawn) {
 		return true, nil
 	}
 	if err != nil {
@@ -519,9 +536,9 @@ func (p *pool) authorize(waiting []*waiter) (guard *command.Guard, permitted boo
 
 // submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
 // for the result, because it must return the messages.
-func (p *pool) submit(guard *command.Guard, take *queuetable.Take) (queuetable.Taken, error) {
+func (p *pool) submit(guard *command.Guard, ticket *piggyback.Ticket, take *queuetable.Take) (queuetable.Taken, error) {
 	cmd := guard.Over(command.Command{Kind: queuetable.KindTake, Payload: record.Encode(take)})
-	result, err := p.set.client.submitOnce(cmd.Kind, cmd.Payload, func(err error) bool {
+	result, err := p.set.client.submitOnce(cmd.Kind, cmd.Payload, ticket, func(err error) bool {
 		p.fail(p.activeWaiters(math.MaxInt), err)
 		return true
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/auth"
@@ -148,6 +149,7 @@ func (ps *poolSet) abandon(queue string, w *waiter, cause error) error {
 	if !w.claim() {
 		ps.returnMessages(queue, <-w.result)
 	} else if done := w.lastTake.Load(); done != nil {
+		wake.Notify(w.wakePool) // it withdraws a take that the leader holds
 		sleep.Unless(*done, abandonTimeout)
 	}
 	return cause

@@ -60,7 +60,7 @@ func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uin
 
 	passedOver := t.anyPassedOver(waiting, g.Taken)
 	change.Join = passedOver && position < 0 && !now.Before(t.rejoinAt)
-	change.Rejoin = passedOver
+	change.Rejoin = passedOver || len(g.Rotation) > 1 // it would be passed over next, and need a command to join
 	if position >= 0 || change.Join || change.Skip != 0 {
 		change.Node, change.Consumers = t.node, uint64(len(waiting))
 		for _, w := range waiting {
@@ -68,6 +68,11 @@ func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uin
 		}
 	}
 	return quota, change, overdueIn
+}
+
+// isFirst reports whether no other node is ahead of this one.
+func (t *turns) isFirst(rotation queuetable.Rotation) bool {
+	return len(rotation) == 0 || rotation[0].Node == t.node
 }
 
 // surplus returns how many messages the nodes ahead have no credit for. A backlog thus waits for no turn.

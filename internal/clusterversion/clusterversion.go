@@ -158,6 +158,7 @@ const (
 	HolderDeadlines    = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
 	MessageStates      = 6 // a hold records when its state began, and a message can be retried or rejected by its ID
 	MQTTCandidates     = 6 // a publish skips the subscribers that have no allow rule for its topic
+	Piggybacking       = 6 // the leader can hold takes and acknowledgements for the entry of the next publish
 	QueueAgeAlerts     = 6 // an alert rule can watch the age of a queue's oldest message
 	QueueDeduplication = 6 // a queue has a dedupe_window, and a publish straight to it can have IDs and a delay
 

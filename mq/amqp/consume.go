@@ -33,7 +33,7 @@ const maxConsumersPerConnection = 10_000
 type channelConsuming struct {
 	// Only the worker uses these fields.
 	settling   []settlement
-	handedOver []<-chan struct{} // see handOverAcks
+	handedOver []*ackBatch // see handOverAcks
 
 	mu             sync.Mutex
 	consumers      map[string]*consumer // by tag; only the worker changes it

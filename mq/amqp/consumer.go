@@ -51,6 +51,13 @@ func (c *consumer) wake() {
 	c.dispatcher.wake()
 }
 
+// wakeToResume is wake for a consumer that may have unsent messages, which must not wait for a held take. It blocks.
+func (c *consumer) wakeToResume() {
+	c.wake()
+	c.dispatcher.interrupt()
+	c.dispatcher.unlock()
+}
+
 // canReceive reports whether a take may include the consumer. Whatever makes it true calls wake.
 func (c *consumer) canReceive() bool {
 	return c.ctx.Err() == nil && len(c.unsent.Slots) == 0 && c.credit() > 0 && c.room() > 0
@@ -63,7 +70,7 @@ func (c *consumer) room() int {
 		go func() {
 			wake.Wait(c.ctx, drained)
 			c.blocked.Store(false)
-			c.wake()
+			c.wakeToResume()
 		}()
 	}
 	return n
@@ -75,7 +82,7 @@ func (c *consumer) affords(n int) bool {
 	if !ok && c.starved.CompareAndSwap(false, true) {
 		time.AfterFunc(starvedRetryDelay, func() {
 			c.starved.Store(false)
-			c.wake()
+			c.wakeToResume()
 		})
 	}
 	return ok

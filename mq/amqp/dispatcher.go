@@ -2,11 +2,14 @@ package amqp
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/wake"
+	"nekoq/mq/internal/heldacks"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -26,6 +29,7 @@ const turnTimeout = 100 * time.Millisecond
 type listenerConsuming struct {
 	mu          sync.Mutex
 	dispatchers map[dispatcherKey]*dispatcher
+	heldAcks    heldacks.Set
 }
 
 type dispatcherKey struct {
@@ -43,6 +47,8 @@ type dispatcher struct {
 	closed   chan struct{}
 	acks     ackBuffer
 
+	contenders atomic.Int32 // the calls of interrupt that wait for the lock
+
 	// busy is a lock for the remaining fields. It is held during a take, and is granted in order.
 	busy      chan struct{}
 	events    *watch.Follower
@@ -51,6 +57,8 @@ type dispatcher struct {
 	drained   bool      // the ready messages wait for their ordering keys, or for the queue's limits
 	recheckAt time.Time // when a hold with a deadline may end, or a limit may allow a delivery
 	turn      awaitedTurn
+
+	takenAtHold *uint64 // the queue's deliveries at the last held take, or else at the first plan
 }
 
 // awaitedTurn measures how long ready messages have waited for another node.
@@ -94,6 +102,14 @@ func (d *dispatcher) release() {
 func (d *dispatcher) lock()   { d.busy <- struct{}{} }
 func (d *dispatcher) unlock() { <-d.busy }
 
+// interrupt is lock for other goroutines than run. It ends a held take.
+func (d *dispatcher) interrupt() {
+	d.contenders.Add(1)
+	defer d.contenders.Add(-1)
+	d.wake()
+	d.lock()
+}
+
 func (d *dispatcher) wake() { wake.Notify(d.woken) }
 
 func (d *dispatcher) run() {
@@ -109,25 +125,25 @@ func (d *dispatcher) run() {
 		}
 
 		d.lock()
-		d.dispatch()
+		d.dispatch(true /* mayHold */)
 		d.unlock()
 	}
 }
 
 // add starts to serve a consumer. It gets the waiting messages before its channel's next method runs.
 func (d *dispatcher) add(c *consumer) {
-	d.lock()
+	d.interrupt()
 	defer d.unlock()
 
 	d.consumers.add(c)
 	d.drained = false
-	d.dispatch()
+	d.dispatch(false /* mayHold */)
 }
 
 // remove waits for a take that may include the stopped consumer, and returns what it has not received to the queue.
 func (d *dispatcher) remove(c *consumer) {
 	defer d.release()
-	d.lock()
+	d.interrupt()
 	defer d.unlock()
 
 	d.consumers.remove(c)
@@ -138,6 +154,7 @@ func (d *dispatcher) remove(c *consumer) {
 	d.listener.endHolds(d.session, queuetable.Return, receipts)
 	c.unreserve(c.reserved)
 	d.acks.drain(d.ack)
+	d.listener.consuming.heldAcks.Flush(d.group)
 }
 
 func (d *dispatcher) ack(receipts []queuetable.Receipt) {
@@ -145,8 +162,8 @@ func (d *dispatcher) ack(receipts []queuetable.Receipt) {
 }
 
 // dispatch submits at most one take. If that fails for good, the consumers' channels get the error.
-func (d *dispatcher) dispatch() {
-	err := protect(d.takeAndSend)
+func (d *dispatcher) dispatch(mayHold bool) {
+	err := protect(func() error { return d.takeAndSend(mayHold) })
 	if err == nil {
 		return
 	}
@@ -163,7 +180,7 @@ func (d *dispatcher) dispatch() {
 	}
 }
 
-func (d *dispatcher) takeAndSend() (err error) {
+func (d *dispatcher) takeAndSend(mayHold bool) (err error) {
 	hasAcks := !d.acks.isEmpty() // later ones may bring credit that the plan misses
 	for _, c := range d.consumers.admitMarked() {
 		resumeErr := d.resume(c) // also after an error, since the consumer is no longer marked
@@ -173,42 +190,61 @@ func (d *dispatcher) takeAndSend() (err error) {
 		return err
 	}
 
-	take, receivers, err := d.plan()
-	if take == nil {
-		if hasAcks {
+	next, err := d.plan(mayHold)
+	if next.take == nil {
+		areHeld := hasAcks && next.caughtUp && d.holdAcks()
+		if hasAcks && !areHeld {
 			d.acks.drain(d.ack)
 		}
 		return err
 	}
 	defer func() {
-		for _, c := range receivers {
+		for _, c := range next.receivers {
 			c.trimReservation()
 		}
 	}()
+	if next.isHeld {
+		return d.holdTake(next.take, next.receivers)
+	}
 
-	result, err := d.submit(take, receivers)
+	result, err := d.submit(next.take, next.receivers)
 	if err != nil {
 		return err
 	}
 	d.drained = result.Drained
 	defer d.wake()
+	return d.distribute(&result.Taken, next.receivers)
+}
 
-	for _, slot := range result.Slots {
+// distribute sends the messages of a take to its receivers.
+func (d *dispatcher) distribute(taken *queuetable.Taken, receivers []*consumer) error {
+	for _, slot := range taken.Slots {
 		d.consumers.moveToBack(receivers[slot.Worker])
 	}
-	return d.send(&result.Taken, func(slot queuetable.Delivery) *consumer { return receivers[slot.Worker] })
+	return d.send(taken, func(slot queuetable.Delivery) *consumer { return receivers[slot.Worker] })
+}
+
+// authorize fails a receiver that has lost its access. If there is none, it returns the context for their take.
+func (d *dispatcher) authorize(receivers []*consumer) (ctx context.Context, permitted bool) {
+	ctx = d.listener.asNode()
+	if policy := d.listener.policy; policy != nil {
+		node := auth.FromContext(ctx)
+		node.Guard = policy.Guard() // before the checks, which hold as long as it does
+		ctx = auth.NewContext(ctx, node)
+	}
+	return ctx, !slices.ContainsFunc(receivers, (*consumer).failIfDenied)
+}
+
+// isOutdated reports whether a take has failed because the rules have changed since authorize.
+func (d *dispatcher) isOutdated(err error) bool {
+	return d.listener.policy != nil && d.listener.policy.Outdated(err)
 }
 
 // submit applies a take and the buffered acknowledgements, in one command if they fit. It takes nothing
 // if a receiver has lost its access, or the rules change meanwhile.
 func (d *dispatcher) submit(take *amqptable.Deliver, receivers []*consumer) (result queuetable.Delivered, err error) {
-	ctx, policy := d.listener.asNode(), d.listener.policy
-	if policy != nil {
-		node := auth.FromContext(ctx)
-		node.Guard = policy.Guard() // before the checks, which hold as long as it does
-		ctx = auth.NewContext(ctx, node)
-	}
-	if slices.ContainsFunc(receivers, (*consumer).failIfDenied) {
+	ctx, permitted := d.authorize(receivers)
+	if !permitted {
 		return result, nil
 	}
 
@@ -219,20 +255,27 @@ func (d *dispatcher) submit(take *amqptable.Deliver, receivers []*consumer) (res
 		}
 		d.ack(receipts)
 	})
-	if policy != nil && policy.Outdated(err) {
+	if d.isOutdated(err) {
 		return result, nil
 	}
 	return result, err
 }
 
-// plan returns the next take, with credit reserved for it, or nil if there is nothing to do now.
-func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
+// takePlan is the next step of a dispatcher.
+type takePlan struct {
+	take      *amqptable.Deliver // nil if there is nothing to do now
+	receivers []*consumer        // their credit is reserved
+	isHeld    bool               // the take waits for the next publish
+	caughtUp  bool               // see queuetable.Outlook.IsCaughtUp
+}
+
+func (d *dispatcher) plan(mayHold bool) (takePlan, error) {
 	events, missed, _ := d.events.Poll() // before the view, so that no change is missed; fails only when the node stops
 	d.drained = d.drained && len(events) == 0 && !missed
 
 	view, _, err := d.listener.deps.Replica.View(d.listener.ctx, replica.Stale)
 	if err != nil {
-		return nil, nil, err
+		return takePlan{}, err
 	}
 	defer view.Release()
 
@@ -241,15 +284,15 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 		for _, c := range d.consumers.all {
 			c.cancelFromServer()
 		}
-		return nil, nil, nil
+		return takePlan{}, nil
 	}
 	outlook := queuetable.ReadOutlook(view, d.group, uint64(d.listener.deps.Clock.Now().UnixMilli()))
 	if !outlook.IsActive() {
-		return nil, nil, nil
+		return takePlan{}, nil
 	}
 	list, err := amqptable.ReadWaitlist(view, d.group)
 	if err != nil {
-		return nil, nil, err
+		return takePlan{}, err
 	}
 
 	use := queuetable.ReadUse(view, d.group)
@@ -278,10 +321,17 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 	if len(receivers) == 0 && len(candidates) > 0 && ready > 0 {
 		d.wake() // another queue has just used their channel's credit
 	}
-	if len(receivers) == 0 && (take.Waiter == nil || list.IsCurrent(*take.Waiter)) {
-		return nil, nil, nil
+	if len(receivers) > 0 || (take.Waiter != nil && !list.IsCurrent(*take.Waiter)) {
+		return takePlan{take: take, receivers: receivers}, nil
 	}
-	return take, receivers, nil
+
+	caughtUp := outlook.IsCaughtUp()
+	if mayHold && caughtUp && position <= 0 {
+		if receivers = d.planHeld(view, take, use.Active); len(receivers) > 0 {
+			return takePlan{take: take, receivers: receivers, isHeld: true}, nil
+		}
+	}
+	return takePlan{caughtUp: caughtUp}, nil
 }
 
 // waiterFor returns the entry in the waitlist for consumers that compete with those of other nodes.

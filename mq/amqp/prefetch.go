@@ -56,6 +56,13 @@ func (c *consumer) credit() int {
 	return c.creditLocked()
 }
 
+// sharesCredit reports whether the consumer's channel has a limit for all its consumers together.
+func (c *consumer) sharesCredit() bool {
+	c.ch.consuming.mu.Lock()
+	defer c.ch.consuming.mu.Unlock()
+	return c.ch.consuming.window.limit != 0
+}
+
 func (c *consumer) creditLocked() int {
 	if c.noAck {
 		return maxUnacked

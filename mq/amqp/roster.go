@@ -16,6 +16,8 @@ type roster struct {
 	runQueue *btree.BTreeG[*consumer] // by descending priority, and then least recently served first
 	sequence uint64                   // the source of consumer.lastServed
 
+	prioritized int // consumers with a priority
+
 	mu     sync.Mutex
 	marked []*consumer
 }
@@ -29,10 +31,16 @@ func newRoster() *roster {
 
 func (r *roster) add(c *consumer) {
 	r.all[c.id] = c
+	if c.priority != 0 {
+		r.prioritized++
+	}
 	r.moveToBack(c)
 }
 
 func (r *roster) remove(c *consumer) {
+	if r.all[c.id] == c && c.priority != 0 {
+		r.prioritized--
+	}
 	delete(r.all, c.id)
 	r.runQueue.Delete(c)
 }

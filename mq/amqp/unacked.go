@@ -158,11 +158,11 @@ func (ch *channel) requeueUnacked(start int, reason string) {
 	s.beginSettling(0, true /* multiple */, queuetable.Retry)
 
 	for _, settle := range groupByAction(s.settling[start:buffered]) {
-		ch.conn.listener.submitSettle(ch.conn.session, settle)
+		ch.conn.listener.submitSettle(ch.conn.listener.asNode(), ch.conn.session, settle)
 	}
 	for _, settle := range groupByAction(s.settling[buffered:]) {
 		settle.Reason = reason
-		ch.conn.listener.submitSettle(ch.conn.session, settle)
+		ch.conn.listener.submitSettle(ch.conn.listener.asNode(), ch.conn.session, settle)
 	}
 
 	s.restore(s.settling[start:])
@@ -172,15 +172,15 @@ func (ch *channel) requeueUnacked(start int, reason string) {
 // endHolds settles messages on the node's behalf. Only the end of the lease would release them otherwise,
 // so it retries until then.
 func (l *Listener) endHolds(s *session.Session, action queuetable.Action, receipts []queuetable.Receipt) {
-	l.submitSettle(s, queuetable.Settle{Action: action, Receipts: receipts})
+	l.submitSettle(l.asNode(), s, queuetable.Settle{Action: action, Receipts: receipts})
 }
 
 // submitSettle is endHolds for a settlement of any size that may have a reason.
-func (l *Listener) submitSettle(s *session.Session, settle queuetable.Settle) {
+func (l *Listener) submitSettle(ctx context.Context, s *session.Session, settle queuetable.Settle) {
 	receipts := settle.Receipts
 	for batch := queuetable.MaxSettle; len(receipts) > 0; {
 		settle.Receipts = receipts[:min(batch, len(receipts))]
-		_, err := s.Submit(l.asNode(), queuetable.KindSettle, record.Encode(&settle))
+		_, err := s.Submit(ctx, queuetable.KindSettle, record.Encode(&settle))
 		if err == nil {
 			receipts = receipts[len(settle.Receipts):]
 			continue

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"sync"
 
+	"nekoq/internal/piggyback"
 	"nekoq/services/command"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -26,6 +27,7 @@ type Window struct {
 	mu           sync.Mutex
 	oldest, next uint64
 	finished     [WindowSize]bool
+	tickets      [WindowSize]*piggyback.Ticket // of the unfinished commands that have one
 }
 
 // Open opens a client session. It expires when it has been idle for native.session_ttl.
@@ -57,6 +59,13 @@ func (w *Window) Begin(ctx context.Context) (command.RequestID, bool) {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
+	// A command that waits on the leader would soon keep the window from moving, and stall all others.
+	w.tickets[w.next%WindowSize] = piggyback.FromContext(ctx)
+	if old := w.tickets[(w.next+WindowSize/2)%WindowSize]; old != nil {
+		old.End()
+	}
+
 	w.next++
 	return command.RequestID{Session: w.session, Seq: w.next - 1, Acked: w.oldest}, true
 }
@@ -67,6 +76,7 @@ func (w *Window) Finish(id command.RequestID) {
 	defer w.mu.Unlock()
 
 	w.finished[id.Seq%WindowSize] = true
+	w.tickets[id.Seq%WindowSize] = nil
 	for w.finished[w.oldest%WindowSize] {
 		w.finished[w.oldest%WindowSize] = false
 		w.oldest++

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/piggyback"
 	"nekoq/internal/sleep"
 	"nekoq/mq/internal/requests"
 	"nekoq/mq/internal/table/amqptable"
@@ -189,13 +190,14 @@ const retryTimeout = 30 * time.Second
 var ErrStorageFull = &errs.Error{Code: errs.StorageFull}
 
 func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte) ([]byte, error) {
-	id, ok := l.requests.Begin(l.ctx)
+	ctx := piggyback.NewContext(l.ctx, piggyback.FromContext(caller))
+	id, ok := l.requests.Begin(ctx)
 	if !ok {
 		return nil, context.Cause(l.ctx)
 	}
 	defer l.requests.Finish(id)
 
-	ctx := command.NewContext(auth.NewContext(l.ctx, auth.FromContext(caller)), id)
+	ctx = command.NewContext(auth.NewContext(ctx, auth.FromContext(caller)), id)
 	if replica.IsEssential(caller) {
 		ctx = replica.Essential(ctx)
 	}

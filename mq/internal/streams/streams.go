@@ -61,6 +61,15 @@ func (s *Store) Acknowledge(ctx context.Context, settles []queuetable.Settle) (s
 	return stale, nil
 }
 
+// IsCaughtUp is queuetable.Outlook.IsCaughtUp by this node's state.
+func (s *Store) IsCaughtUp(ctx context.Context, group uint64) bool {
+	caughtUp, _ := replica.Read(ctx, s, replica.Stale, func(view *state.View) bool {
+		outlook := queuetable.ReadOutlook(view, group, 0 /* wall */)
+		return outlook.IsCaughtUp()
+	})
+	return caughtUp
+}
+
 // Topology returns this node's current topology, which may be stale.
 func (s *Store) Topology() *topology.Topology {
 	topo, _ := s.Current(topology.Index).(*topology.Topology)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,9 +13,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/piggyback"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
+	"nekoq/mq/internal/heldacks"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
@@ -87,6 +90,7 @@ type settler struct {
 	streams *streams.Store
 	pulls   *pullServer // for +NXT
 	out     *responder
+	held    heldacks.Set
 }
 
 // settle applies acknowledgements, those of different consumers concurrently.
@@ -133,6 +137,11 @@ func (s *settler) settleConsumer(id consumerID, msgs []inbound) {
 		receipts[i] = receipt
 	}
 
+	if len(settles) == 0 || s.hold(c.Number, settles, msgs) {
+		return
+	}
+
+	s.held.Flush(c.Number) // they came first
 	stale, err := acknowledge(s.ctx, s.streams, settles)
 	for i, m := range msgs {
 		switch {
@@ -143,6 +152,20 @@ func (s *settler) settleConsumer(id consumerID, msgs []inbound) {
 			s.confirmAck(id, m)
 		}
 	}
+}
+
+// hold lets plain acknowledgements wait on the leader for the next publish, and reports whether it has. They must not
+// delay a client or a message.
+func (s *settler) hold(group uint64, settles []queuetable.Settle, msgs []inbound) bool {
+	isAwaited := slices.ContainsFunc(msgs, func(m inbound) bool { return m.Reply != "" })
+	if isAwaited || len(settles) > 1 || settles[0].Action != queuetable.Ack || !s.streams.IsCaughtUp(s.ctx, group) {
+		return false
+	}
+
+	ticket := heldacks.NewTicket()
+	return s.held.Go(group, ticket, func() {
+		_, _ = acknowledge(piggyback.NewContext(s.ctx, ticket), s.streams, settles) // after a failure, the messages time out
+	})
 }
 
 // acknowledge submits settlements, if there are any, and again after a change of the leader.

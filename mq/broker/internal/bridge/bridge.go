@@ -148,6 +148,7 @@ func (b *Bridge) flushBatchers() {
 	for _, q := range append(b.intake.allBatchers(), b.acks) {
 		q.flush()
 	}
+	b.settler.held.FlushAll()
 }
 
 // DrainTimeout is how long a bridge that stops may go on storing messages.

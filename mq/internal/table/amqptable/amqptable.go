@@ -6,6 +6,7 @@ package amqptable
 import (
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/command"
 	"nekoq/services/state"
 )
@@ -58,6 +59,7 @@ func Register(reg *state.Registry) {
 	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 
 	reg.Handle(KindAddConsumer, "mq_add_consumer", clusterversion.AMQP, statetable.Decoded(applyAddConsumer))
+	queuetable.OutdatesTakes(reg, KindAddConsumer, func(p *AddConsumer) string { return p.Queue }) // it may have a higher priority
 	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", clusterversion.AMQP, statetable.Decoded(applyRemoveConsumers))
 	reg.Handle(KindCloseClient, "mq_close_client", clusterversion.AMQP, statetable.Decoded(applyCloseClient))
 	reg.Handle(KindDeliver, "mq_deliver", clusterversion.AMQP, statetable.WithCommand(applyDeliver))

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
 )
@@ -56,6 +57,23 @@ func (o *Outlook) Deliverable() (ready bool, recheckIn uint64) {
 		return true, recheckAfter
 	}
 	return true, recheckIn
+}
+
+// IsCaughtUp reports whether no message of the group waits, and the next one could be delivered at once. Its takes and
+// acknowledgements may then wait on the leader for the next publish, which older leaders cannot do.
+func (o *Outlook) IsCaughtUp() bool {
+	if !o.IsActive() || o.view.ClusterVersion() < clusterversion.Piggybacking {
+		return false
+	}
+	if ready, _ := o.hasFreeMessages(); ready {
+		return false
+	}
+	if k := o.group.Consumer; k != nil && atMaxAckPending(k, &o.count) {
+		return false
+	}
+
+	allowance, _ := o.Allowance()
+	return allowance > 0
 }
 
 // hasFreeMessages is Deliverable without pauses and delivery limits.

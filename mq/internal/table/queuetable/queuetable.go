@@ -219,4 +219,5 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)
 
 	declareSpaceUse(reg)
+	declareFeeds(reg)
 }

@@ -14,6 +14,7 @@ type metrics struct {
 	perEntry      prometheus.Histogram
 	entries       prometheus.Counter
 	forwarded     prometheus.Counter
+	piggybacked   *prometheus.CounterVec
 	rounds        prometheus.Counter
 	roundReads    prometheus.Histogram
 	roundTime     prometheus.Histogram
@@ -36,7 +37,13 @@ func newMetrics() *metrics {
 	long := prometheus.ExponentialBuckets(1e-3, 4, 10)   // 1 ms to 4 min
 	sizes := prometheus.ExponentialBuckets(1, 2, 11)     // 1 to 1,024
 
+	piggybacked := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "nekoq_raftnode_commands_piggybacked_total",
+		Help: "Commands of this node that were sent to wait for another's log entry, and were applied. Optional ones are takes.",
+	}, []string{"optional"})
+
 	return &metrics{
+		piggybacked:   piggybacked,
 		logSync:       hist("log_sync_seconds", "Time to write and sync entries to the Raft log.", short),
 		commit:        hist("commit_seconds", "Time on the leader from creating a log entry until it is committed and applied.", short),
 		perEntry:      hist("commands_per_entry", "Commands per log entry.", sizes),
@@ -55,7 +62,7 @@ func newMetrics() *metrics {
 
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.logSync, m.commit, m.perEntry, m.entries, m.forwarded, m.rounds, m.roundReads, m.roundTime,
+		m.logSync, m.commit, m.perEntry, m.entries, m.forwarded, m.piggybacked, m.rounds, m.roundReads, m.roundTime,
 		m.snapshots, m.snapshotSends, m.installs, m.trimmed, m.transitions,
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strconv"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -46,6 +47,9 @@ func (n *Node) piggyback(ctx context.Context, cmd *command.Command, ticket *pigg
 		res, err = n.forwardPiggyback(ctx, cmd, ticket, applied)
 	}
 
+	if err == nil {
+		n.m.piggybacked.WithLabelValues(strconv.FormatBool(ticket.IsOptional())).Inc()
+	}
 	if errors.Is(err, errNotAccepted) && ticket.IsOptional() {
 		return res, piggyback.ErrWithdrawn
 	}

@@ -54,6 +54,10 @@ func Run(t *testing.T, newGroup Make) {
 		{"TimeNeverGoesBack", timeIsMonotonic},
 		{"CallersMayReuseTheirMemory", memoryReuse},
 		{"StoppedReplicasRejectWrites", stopping},
+		{"HeldCommandsShareTheNextEntry", heldCommandsShareTheNextEntry},
+		{"WaitsEndOnTime", waitsEndOnTime},
+		{"RetriesAreNotWithdrawn", retriesAreNotWithdrawn},
+		{"StoppingWithdrawsOptionalCommands", stoppingWithdrawsOptionalCommands},
 	} {
 		virtual.Run(t, c.name, func(t *testing.T) { c.test(t, newGroup(t, func(replica.Replica) {})) })
 	}

@@ -35,6 +35,10 @@ func Register(reg *state.Registry) {
 		tx.Put(Table, key, value)
 		return out, nil
 	})
+	reg.Feeds(KindPut, func(_ func(string) any, payload []byte) []string {
+		key, _ := split(payload)
+		return []string{string(key)}
+	})
 
 	reg.Handle(KindAppend, "testkit.append", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		key, value := split(cmd.Payload)
@@ -73,7 +77,7 @@ func join(head string, rest []byte) []byte {
 	return append(append([]byte{byte(len(head))}, head...), rest...)
 }
 
-// Put returns a command that sets key to value. Its result is the previous value.
+// Put returns a command that sets key to value. Its result is the previous value. It feeds key.
 func Put(key, value string) command.Command {
 	return command.Command{Kind: KindPut, Payload: join(key, []byte(value))}
 }

@@ -77,6 +77,11 @@ func (f *messageFlow) consume(a *actor, queue string) {
 }
 
 func (f *messageFlow) check() {
+	f.checkAllHandled()
+	assert.Positive(f.w, f.redelivered.Load(), "no message was redelivered")
+}
+
+func (f *messageFlow) checkAllHandled() {
 	for _, name := range f.queues {
 		wait.For(f.w, "queue "+name+" is empty", func() bool {
 			queue, err := f.w.admin.MQ().GetQueue(f.w.Context(), name)
@@ -92,5 +97,4 @@ func (f *messageFlow) check() {
 		delete(handled, body)
 	}
 	assert.Empty(f.w, handled, "messages that nobody sent")
-	assert.Positive(f.w, f.redelivered.Load(), "no message was redelivered")
 }

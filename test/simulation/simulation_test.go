@@ -45,6 +45,7 @@ var workloads = map[string]func(*workload) (check func()){
 	"leases":    startLeases,
 	"locks":     startLocks,
 	"mqtt":      startMQTT,
+	"paced":     startPaced,
 	"pipelines": startPipelines,
 	"queues":    startQueues,
 	"rollouts":  startRollouts,
@@ -114,6 +115,8 @@ type simulation struct {
 	clientHosts []string
 	// withoutQuorum has the checks that run while no node reaches another.
 	withoutQuorum []func()
+	// betweenFaults has the checks that run before the first fault, and after each repair.
+	betweenFaults []func()
 	// steppedFrom and steppedTo enclose the times that a step of all clocks can make the cluster pass twice.
 	steppedFrom, steppedTo time.Time
 
@@ -157,10 +160,16 @@ func (s *simulation) run(t *testing.T) {
 	}
 
 	// Every workload must get further between any two faults, so that no check passes for lack of operations.
-	awaitProgress(running)
+	awaitRecovery := func() {
+		awaitProgress(running)
+		for _, check := range s.betweenFaults {
+			check()
+		}
+	}
+	awaitRecovery()
 	for _, f := range s.scenario.schedule(s.random("schedule")) {
 		s.inject(f)
-		awaitProgress(running)
+		awaitRecovery()
 	}
 	s.stopLoad()
 

@@ -59,9 +59,13 @@ func (c *cluster) publishWithConfirms() (requireConfirmed func()) {
 	}
 }
 
-func publishUntilFailure(ctx context.Context, n *process.Nekoq, confirmed *acked) {
+func dialAMQP(n *process.Nekoq) (*amqp.Connection, error) {
 	login := &amqp.PlainAuth{Password: n.Token}
-	conn, err := amqp.DialConfig("amqps://"+n.AMQP, amqp.Config{TLSClientConfig: n.TLS.Clone(), SASL: []amqp.Authentication{login}})
+	return amqp.DialConfig("amqps://"+n.AMQP, amqp.Config{TLSClientConfig: n.TLS.Clone(), SASL: []amqp.Authentication{login}})
+}
+
+func publishUntilFailure(ctx context.Context, n *process.Nekoq, confirmed *acked) {
+	conn, err := dialAMQP(n)
 	if err != nil {
 		return
 	}

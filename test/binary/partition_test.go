@@ -31,10 +31,11 @@ func TestSoakNetworkPartition(t *testing.T) {
 		return
 	}
 	runIP(t, "link set lo up")
-	c := prepareCluster(t, 3)
+	c := prepareCluster(t, 3, process.WithAMQP)
 	c.spreadOverHosts()
 	c.Start()
 	stopWriters, history, checkMessages := c.writers(4), c.record("cut", 3), c.publishNumbers()
+	paced := c.startPacedLedger()
 
 	for round, bothWays := range []bool{true, false} {
 		service, alone := fmt.Sprint("shop", round), c.Leader()
@@ -42,6 +43,7 @@ func TestSoakNetworkPartition(t *testing.T) {
 		c.register(other, service, "ended")
 		c.awaitInstances(alone, service, "ended")
 
+		paced.awaitHolds()
 		heal := c.cutOff(alone, bothWays)
 		c.write(other, "PUT", "/v1/warehouse/kv/"+service, "x")
 		_, err := client.Call(t.Context(), c.ConnectTo(other.Native), &naming.Deregister, &naming.DeregisterRequest{Service: service, ID: "ended"})
@@ -63,6 +65,7 @@ func TestSoakNetworkPartition(t *testing.T) {
 	written := stopWriters()
 	history.requireLinearizable(t)
 	checkMessages()
+	paced.check()
 	written.requireOnAllNodes(c)
 	c.RequireEqualHashes()
 }

@@ -23,10 +23,11 @@ func (ch *channel) flush() error {
 		return nil
 	}
 
+	l := ch.conn.listener
 	ch.restoreCredit()
 	defer ch.discardPending()
 	for rest := ch.publishing.pending; len(rest) > 0; {
-		n, err := ch.publishPrefix(rest)
+		n, err := ch.publishPrefix(rest[:l.floods.Share(l.deps.Replica, len(rest))])
 		ch.sendAcks()
 		if err != nil {
 			// The client may have acknowledged a delivery because it had published the result.

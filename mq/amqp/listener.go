@@ -22,6 +22,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
+	"nekoq/mq/internal/flood"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/services/auth"
@@ -97,6 +98,7 @@ type Listener struct {
 	replies   *replyto.Router
 	heap      heapCheck
 	consuming listenerConsuming
+	floods    flood.Limiter
 }
 
 // Start opens the port and serves it.

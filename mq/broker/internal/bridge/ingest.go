@@ -19,6 +19,7 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/cloudevents"
+	"nekoq/mq/internal/flood"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -35,13 +36,14 @@ type publisher struct {
 	out        *responder
 	metrics    *Metrics
 	log        *slog.Logger
+	floods     flood.Limiter
 }
 
-// publish stores messages in a topic, in as few commands as maxCommandBytes allows.
+// publish stores messages in a topic, in as few commands as maxCommandBytes and the consumers allow.
 func (p *publisher) publish(topic string, msgs []inbound) {
 	req := &api.PublishRequest{Topic: topic, Messages: make([]api.NewMessage, 0, len(msgs))}
 	sources := make([]inbound, 0, len(msgs))
-	size := 0
+	size, share := 0, p.floods.Share(p.streams, len(msgs))
 	for i, m := range msgs {
 		message, err := p.newMessage(topic, m.Msg)
 		if err != nil {
@@ -49,7 +51,7 @@ func (p *publisher) publish(topic string, msgs []inbound) {
 			continue
 		}
 
-		if size += m.size(); size > maxCommandBytes && len(sources) > 0 {
+		if size += m.size(); (size > maxCommandBytes && len(sources) > 0) || len(sources) == share {
 			p.publishBatch(req, sources)
 			p.publish(topic, msgs[i:])
 			return

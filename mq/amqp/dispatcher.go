@@ -316,6 +316,9 @@ func (d *dispatcher) plan(mayHold bool) (takePlan, error) {
 	if ready > 0 && queuetable.MayHaveSuspects(view, d.group) { // only the applier knows who can take them
 		ready = max(ready, uint64(len(d.consumers.all)))
 	}
+	if ready > 0 && d.mayAskAhead(use.Active) {
+		ready += spareMessages
+	}
 	candidates := d.consumers.next(use.Active, int(min(ready, queuetable.MaxTake)))
 	receivers := assign(view, take, candidates, ready)
 	if len(receivers) == 0 && len(candidates) > 0 && ready > 0 {
@@ -332,6 +335,15 @@ func (d *dispatcher) plan(mayHold bool) (takePlan, error) {
 		}
 	}
 	return takePlan{caughtUp: caughtUp}, nil
+}
+
+// spareMessages is how many messages a take asks for beyond the ready ones. They may be in the log before it already.
+const spareMessages = 16
+
+// mayAskAhead reports whether a take may reserve credit for messages that do not exist yet. A channel's shared credit
+// would be missed by its other queues, and a consumer of higher priority may get credit meanwhile.
+func (d *dispatcher) mayAskAhead(active queuetable.ConsumerID) bool {
+	return d.consumers.prioritized == 0 && !slices.ContainsFunc(d.consumers.next(active, spareMessages), (*consumer).sharesCredit)
 }
 
 // waiterFor returns the entry in the waitlist for consumers that compete with those of other nodes.

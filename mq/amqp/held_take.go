@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"errors"
-	"slices"
 	"sync"
 
 	"nekoq/internal/piggyback"
@@ -16,12 +15,6 @@ import (
 // While a queue keeps up with its messages, the dispatcher sends its take before the next message exists. The leader
 // holds the take, and logs it behind the next publish, so one entry stores and delivers the message.
 
-// A held take asks for this many messages, for up to this many consumers. An ordinary take gets the rest of a burst.
-const (
-	heldTakeMessages  = 64
-	heldTakeConsumers = 16
-)
-
 // planHeld completes a take that waits for the next publish, or returns no receivers. A dispatcher sends one after each
 // delivery of the queue, so an idle one costs nothing.
 func (d *dispatcher) planHeld(view *state.View, take *amqptable.Deliver, active queuetable.ConsumerID) (receivers []*consumer) {
@@ -29,14 +22,11 @@ func (d *dispatcher) planHeld(view *state.View, take *amqptable.Deliver, active 
 	if d.takenAtHold == nil {
 		d.takenAtHold = new(taken)
 	}
-
-	// A consumer of higher priority may get credit meanwhile. A channel's shared credit would be missed by its other queues.
-	candidates := d.consumers.next(active, heldTakeConsumers)
-	if taken == *d.takenAtHold || d.consumers.prioritized > 0 || slices.ContainsFunc(candidates, (*consumer).sharesCredit) {
+	if taken == *d.takenAtHold || !d.mayAskAhead(active) {
 		return nil
 	}
 
-	receivers = assign(view, take, candidates, heldTakeMessages)
+	receivers = assign(view, take, d.consumers.next(active, spareMessages), spareMessages)
 	if len(receivers) > 0 {
 		d.takenAtHold = new(taken)
 	}

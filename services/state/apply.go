@@ -68,6 +68,7 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 
 	// Wake the committer. It waits for Config.FlushInterval unless the overlay is already large.
 	m.activeBytes.Store(m.active.bytes)
+	m.meanEntryBytes.Add((int64(len(entry)) - m.meanEntryBytes.Load()) / 8)
 	wake.Notify(m.dirty)
 	if m.active.bytes >= m.flushThreshold.Load() {
 		wake.Notify(m.flushNow)

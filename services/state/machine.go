@@ -158,6 +158,7 @@ type Machine struct {
 	waiterCount    atomic.Int64 // len(waiters), to skip the lock
 	durable        atomic.Uint64
 	activeBytes    atomic.Int64
+	meanEntryBytes atomic.Int64 // a moving average of the applied entries
 	flushThreshold atomic.Int64 // overlay bytes that trigger a commit, at most cfg.FlushBytes
 	flushingBytes  atomic.Int64
 	flushWaiters   atomic.Int64 // calls of Flush

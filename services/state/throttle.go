@@ -22,7 +22,10 @@ const (
 	maxPauseFactor = 8
 	maxCommitPause = 10 * time.Millisecond
 
-	bytesPerSync = 512 << 10
+	// A commit syncs after minBytesPerSync, or after as many bytes as entriesPerSync log entries have. While the
+	// log's own syncs are large, smaller steps would only add to them.
+	minBytesPerSync = 512 << 10
+	entriesPerSync  = 16
 )
 
 // slack returns 1 while the commit has plenty of time, and falls to 0 well before applying would wait for it.
@@ -49,7 +52,11 @@ func (t *commitThrottle) yield() {
 	t.resumed = time.Now()
 }
 
-// syncInSteps makes db sync and yield after every bytesPerSync, until stop is called. That is safe at any
+func (t *commitThrottle) bytesPerSync() int {
+	return max(minBytesPerSync, entriesPerSync*int(t.m.meanEntryBytes.Load()))
+}
+
+// syncInSteps makes db sync and yield at every step, until stop is called. That is safe at any
 // point, because the new pages are unreachable until the meta page is written.
 func (t *commitThrottle) syncInSteps(db *bolt.DB) (stop func()) {
 	hook := writeHookOf(db)
@@ -59,7 +66,7 @@ func (t *commitThrottle) syncInSteps(db *bolt.DB) (stop func()) {
 
 	write := *hook
 	*hook = func(page []byte, offset int64) (int, error) {
-		if isMeta := offset < 2*t.m.base.h.pageSize; !isMeta && t.unsynced >= bytesPerSync && t.slack() > 0 {
+		if isMeta := offset < 2*t.m.base.h.pageSize; !isMeta && t.unsynced >= t.bytesPerSync() && t.slack() > 0 {
 			if err := db.Sync(); err != nil {
 				return 0, err
 			}

@@ -131,7 +131,9 @@ func (q *batcher) run() {
 const (
 	maxLinger        = 3 * time.Millisecond
 	minLingerSenders = 8
-	fullBatchBytes   = 64 << 10
+	// A batch of this size is not worth waiting for more.
+	fullBatchMessages = 150
+	fullBatchBytes    = 512 << 10
 )
 
 // linger waits until most senders that have just got a response have sent their next message. Otherwise
@@ -149,7 +151,7 @@ func (q *batcher) linger(handled []inbound, timeout time.Duration) {
 
 	deadline := time.Now().Add(timeout)
 	defer time.AfterFunc(timeout, q.wake).Stop()
-	for q.awaited = min(senders*4/5, maxBatchMessages); q.needsMore() && time.Now().Before(deadline); {
+	for q.awaited = min(senders*4/5, fullBatchMessages); q.needsMore() && time.Now().Before(deadline); {
 		q.changed.Wait()
 	}
 	q.awaited = 0

@@ -6,6 +6,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/watch"
+	"strings"
 )
 
 const (
@@ -98,6 +99,13 @@ func (m *Machine) IsPeriodic(entry []byte) bool {
 		return nil
 	})
 	return all && err == nil
+}
+
+// IsHousekeeping reports whether cmd opens a session, or is a periodic command that a node proposes on its own behalf.
+func (m *Machine) IsHousekeeping(cmd *command.Command) bool {
+	h := m.reg.kinds[cmd.Kind]
+	byNode := cmd.Actor == "" || strings.HasPrefix(cmd.Actor, "internal:")
+	return cmd.Kind == KindOpenSession || (h != nil && h.periodic && byNode)
 }
 
 func registerSite(r *Registry) {

@@ -100,7 +100,7 @@ func New(opts Options) (*Replica, error) {
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
 		queue: group.New(group.Options{
 			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1,
-			Service: opts.Machine.ServiceOf, Feeds: opts.Machine.Feeds,
+			Service: opts.Machine.ServiceOf, IsHousekeeping: opts.Machine.IsHousekeeping, Feeds: opts.Machine.Feeds,
 		}),
 		metrics: m, keepsVersion: opts.ManualUpgrade && applied > 0,
 		stopped: make(chan struct{}), failed: make(chan struct{}),

@@ -191,7 +191,7 @@ func New(opts Options) (*Node, error) {
 func newQueues(cfg Config, machine *state.Machine) (log, forward *group.Queue) {
 	opts := group.Options{
 		MaxCount: cfg.MaxPending, MaxBytes: cfg.MaxPendingBytes, MaxDelay: cfg.EntryWait, Slots: cfg.MaxInflight,
-		Service: machine.ServiceOf, Feeds: machine.Feeds,
+		Service: machine.ServiceOf, IsHousekeeping: machine.IsHousekeeping, Feeds: machine.Feeds,
 	}
 	log = group.New(opts)
 

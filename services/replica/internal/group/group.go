@@ -34,18 +34,19 @@ const (
 
 // proposal is a command that is queued or in flight.
 type proposal struct {
-	cmd     command.Command
-	size    int64
-	service command.Kind
-	feeds   []string          // see Options.Feeds
-	ticket  *piggyback.Ticket // set by Piggyback
-	lane    *lane             // nil if it was held until a batch took it
-	next    *proposal         // in its lane
-	cost    int64             // estimated when it is taken
-	state   atomic.Int32
-	batch   *Batch
-	done    chan struct{}
-	outcome Outcome
+	cmd            command.Command
+	size           int64
+	service        command.Kind
+	isHousekeeping bool
+	feeds          []string          // see Options.Feeds
+	ticket         *piggyback.Ticket // set by Piggyback
+	lane           *lane             // nil if it was held until a batch took it
+	next           *proposal         // in its lane
+	cost           int64             // estimated when it is taken
+	state          atomic.Int32
+	batch          *Batch
+	done           chan struct{}
+	outcome        Outcome
 }
 
 func (p *proposal) finish(o Outcome) {
@@ -64,6 +65,8 @@ type Options struct {
 	Slots int
 	// Service returns the same value for all commands of one service.
 	Service func(*command.Command) command.Kind
+	// IsHousekeeping selects the commands for which other services need not make room. It may be nil.
+	IsHousekeeping func(*command.Command) bool
 	// Feeds returns the keys of piggyback tickets that a command feeds. Only Piggyback needs it.
 	Feeds func(*command.Command) []string
 	// Forwards means that batches go to the leader's queue. The leader responds to a batch as a whole, so
@@ -171,6 +174,7 @@ func (q *Queue) newProposal(cmd *command.Command) *proposal {
 	p := q.pool.Get().(*proposal)
 	p.cmd, p.size = *cmd, int64(command.Size(cmd))
 	p.service = q.opts.Service(&p.cmd)
+	p.isHousekeeping = q.opts.IsHousekeeping != nil && q.opts.IsHousekeeping(&p.cmd)
 	p.feeds = q.keysOf(&p.cmd)
 	return p
 }

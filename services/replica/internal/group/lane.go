@@ -12,6 +12,7 @@ type lane struct {
 	head, tail *proposal
 	count      int
 	bytes      int64
+	followers  int // see proposal.isFollower
 
 	inflight     int   // commands in unfinished batches
 	inflightCost int64 // their total cost
@@ -21,6 +22,7 @@ type lane struct {
 	bulk         bool  // see bulkCost
 
 	waitingSince time.Time // when it last ceased to be empty
+	lastWrite    time.Time // the arrival of its last command that was no housekeeping
 	lastTaken    time.Time
 	lastFinished time.Time
 	pausedUntil  time.Time
@@ -48,7 +50,15 @@ func (l *lane) push(p *proposal, now time.Time) {
 	l.tail, p.lane = p, l
 	l.count++
 	l.bytes += p.size
+	if !p.isHousekeeping {
+		l.lastWrite = now
+	}
+	if p.isFollower() {
+		l.followers++
+	}
 }
+
+func (l *lane) isActive(now time.Time) bool { return now.Sub(l.lastWrite) < activeFor }
 
 func (l *lane) pop() *proposal {
 	p := l.head
@@ -58,6 +68,9 @@ func (l *lane) pop() *proposal {
 	}
 	l.count--
 	l.bytes -= p.size
+	if p.isFollower() {
+		l.followers--
+	}
 	return p
 }
 

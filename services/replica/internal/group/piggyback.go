@@ -30,7 +30,12 @@ type holding struct {
 	count int
 	bytes int64
 	feeds []*feed // the latest batches that had keys
+
+	followed []string // the keys of the latest batch that had followers
 }
+
+// isFollower reports whether p was proposed to follow a command that feeds its key.
+func (p *proposal) isFollower() bool { return p.ticket != nil && p.ticket.IsOptional() }
 
 // feed describes a batch whose commands feed keys.
 type feed struct {
@@ -79,6 +84,7 @@ func (q *Queue) hold(p *proposal, applied uint64) {
 		q.pushLocked(p)
 	default:
 		q.held.add(p)
+		q.wakeLocked(now) // a command may wait for it; see expectsFollower
 	}
 }
 
@@ -137,12 +143,12 @@ func (q *Queue) appendHeldLocked(b *Batch) {
 	for _, p := range b.proposals {
 		keys = append(keys, p.feeds...)
 	}
-	if len(keys) == 0 {
-		return
+	keys = slices.Compact(keys)
+	if len(keys) > 0 {
+		b.feed = q.held.noteFeed(keys)
 	}
-	b.feed = q.held.noteFeed(slices.Compact(keys))
 
-	for _, key := range b.feed.keys {
+	for _, key := range keys {
 		for _, p := range q.held.removeAll(key) {
 			if b.fits(p) {
 				b.add(p)
@@ -189,6 +195,27 @@ func (h *holding) noteFeed(keys []string) *feed {
 	f := &feed{keys: keys, index: inFlight}
 	h.feeds = append(h.feeds, f)
 	return f
+}
+
+// noteFollowers records the followers of b. A batch that feeds keys without any ends the expectation of others.
+func (h *holding) noteFollowers(b *Batch) {
+	var keys []string
+	for _, p := range b.proposals {
+		if p.isFollower() {
+			keys = append(keys, p.ticket.Key)
+		}
+	}
+	if len(keys) > 0 || b.feed != nil {
+		h.followed = keys
+	}
+}
+
+// expectsFollower reports whether the first command of l feeds a key whose follower is about to return. Both were
+// finished by the same batch, and on a busy machine the follower would miss the command by a moment, time after time.
+func (h *holding) expectsFollower(l *lane) bool {
+	return l.followers == 0 && slices.ContainsFunc(h.followed, func(key string) bool {
+		return len(h.byKey[key]) == 0 && slices.Contains(l.head.feeds, key)
+	})
 }
 
 // wasFed reports whether a recent batch after the entry at index has fed key.

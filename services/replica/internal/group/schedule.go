@@ -9,7 +9,7 @@ import (
 const (
 	// A service with this many commands or bytes waiting has a full batch.
 	fullCommands = 64
-	fullBytes    = 64 << 10
+	fullBytes    = 512 << 10
 	// Fewer than minWriters concurrent writers would only wait for each other.
 	minWriters = 3
 	// A batch waits for all of up to fewWriters, such as the listeners of the nodes. Of more, half are
@@ -24,7 +24,8 @@ const (
 const (
 	// budgetPerMillisecond is the budget in bytes for each millisecond of the base latency.
 	budgetPerMillisecond = 128 << 10
-	// activeFor is how long a service counts as writing after its last command.
+	// activeFor is how long a service counts as writing after its last command. Housekeeping does not count, or the
+	// renewals of a listener's own lease would always keep its producers to a budget.
 	activeFor = 10 * time.Second
 )
 
@@ -78,7 +79,10 @@ func (q *Queue) onTimer() {
 func (q *Queue) dueTimeLocked(l *lane) time.Time {
 	writers := max(l.writers, l.count+l.inflight)
 	enough := min(max(writers/2, fewWriters), writers, fullCommands)
-	if writers < minWriters || l.count >= enough || l.bytes >= fullBytes || q.closeErr != nil {
+	awaitsWriters := writers >= minWriters && l.count < enough
+	isFull := l.count >= fullCommands || l.bytes >= fullBytes
+	awaitsOthers := awaitsWriters || q.held.expectsFollower(l)
+	if isFull || !awaitsOthers || q.closeErr != nil {
 		return time.Time{}
 	}
 
@@ -106,14 +110,14 @@ func later(a, b time.Time) time.Time {
 // yieldsLocked reports whether l is bulk while a light service writes steadily. Only the log's own queue yields.
 func (q *Queue) yieldsLocked(l *lane, now time.Time) bool {
 	return l.bulk && !q.opts.Forwards && q.closeErr == nil && slices.ContainsFunc(q.lanes, func(other *lane) bool {
-		return !other.bulk && now.Sub(other.lastFinished) < steadyFor
+		return !other.bulk && now.Sub(other.lastFinished) < steadyFor && other.isActive(now)
 	})
 }
 
 // contendedLocked reports whether l must leave room for another service. A closed queue drains freely.
 func (q *Queue) contendedLocked(l *lane, now time.Time) bool {
 	return q.closeErr == nil && slices.ContainsFunc(q.lanes, func(other *lane) bool {
-		return other != l && (other.count > 0 || now.Sub(other.lastTaken) < activeFor)
+		return other != l && (other.count > 0 || other.isActive(now))
 	})
 }
 
@@ -150,6 +154,7 @@ func (q *Queue) fillLocked(b *Batch, due *lane) {
 	q.timer.Stop()
 	q.timerDue = time.Time{}
 	q.appendHeldLocked(b)
+	q.held.noteFollowers(b)
 }
 
 // moveLocked moves the oldest command of l to b, or drops it if it was withdrawn. It returns false if

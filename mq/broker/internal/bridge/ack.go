@@ -90,7 +90,7 @@ type settler struct {
 	streams *streams.Store
 	pulls   *pullServer // for +NXT
 	out     *responder
-	held    heldacks.Set
+	held    *heldacks.Set
 }
 
 // settle applies acknowledgements, those of different consumers concurrently.

@@ -18,6 +18,7 @@ import (
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/protocol"
+	"nekoq/mq/internal/heldacks"
 	"nekoq/mq/internal/streams"
 )
 
@@ -37,6 +38,7 @@ type Bridge struct {
 	backlogs     *backlogTracker
 	batchers     *batcherGroup
 	acks         *batcher // nil if the broker has no ports
+	heldAcks     heldacks.Set
 	publisher    *publisher
 	settler      *settler
 	pulls        *pullServer
@@ -148,7 +150,7 @@ func (b *Bridge) flushBatchers() {
 	for _, q := range append(b.intake.allBatchers(), b.acks) {
 		q.flush()
 	}
-	b.settler.held.FlushAll()
+	b.heldAcks.FlushAll()
 }
 
 // DrainTimeout is how long a bridge that stops may go on storing messages.

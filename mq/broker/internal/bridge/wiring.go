@@ -115,5 +115,5 @@ func (b *Bridge) wireAPI() {
 		pulls:      map[consumerID]pullQueues{},
 	}
 	b.pulls.ctx, b.pulls.cancel = context.WithCancel(b.ctx)
-	b.settler = &settler{ctx: b.ctx, api: api, streams: b.streams, pulls: b.pulls, out: b.out}
+	b.settler = &settler{ctx: b.ctx, api: api, streams: b.streams, pulls: b.pulls, out: b.out, held: &b.heldAcks}
 }

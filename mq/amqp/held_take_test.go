@@ -17,8 +17,8 @@ import (
 
 const (
 	hop     = 50 * time.Microsecond // the latency of the network
-	atOnce  = 5 * time.Millisecond   // enough for a few commands, and less than any hold
-	ackHold = 20 * time.Millisecond  // the limit that the manual states
+	atOnce  = 5 * time.Millisecond  // enough for a few commands, and less than any hold
+	ackHold = 20 * time.Millisecond // the limit that the manual states
 )
 
 // steadyQueue is the queue "q". In a cluster, its producer and its consumers use different followers.

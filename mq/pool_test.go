@@ -170,6 +170,20 @@ func TestNodesShareATrickleByTheirConsumers(t *testing.T) {
 	})
 }
 
+func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
+	withSharedQueue(t, queueOptions{version: clusterversion.Piggybacking}, func(t *testing.T, q *sharedQueue) {
+		q.consume(500, q.Members...)
+		q.trickle(8, prompt)
+
+		before, _ := q.leader.Machine.Applied()
+		receivers, late := q.trickle(30, prompt)
+		after, _ := q.leader.Machine.Applied()
+		require.Equal(t, []int{10, 10, 10}, []int{shareOf(q.leader, receivers), shareOf(q.near, receivers), shareOf(q.far, receivers)})
+		require.Zero(t, late)
+		require.InDelta(t, 2*30, after-before, 4, "a publish with its take, and an acknowledgement")
+	})
+}
+
 func TestNodesRaceBeforeTheUpgrade(t *testing.T) {
 	withSharedQueue(t, queueOptions{version: 2}, func(t *testing.T, q *sharedQueue) {
 		q.consume(500, q.Members...)

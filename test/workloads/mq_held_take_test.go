@@ -1,4 +1,4 @@
-package mq_test
+package workloads_test
 
 import (
 	"context"
@@ -16,6 +16,11 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
+)
+
+const (
+	promptDelay = 20 * time.Millisecond // a response that takes longer has waited for a timeout
+	longPoll    = operation.Duration(20 * time.Second)
 )
 
 // steadyQueue is the queue "work" on whole nodes. In a cluster, its producer and its consumer use different followers.
@@ -78,7 +83,7 @@ func (q *steadyQueue) poll(ctx context.Context, c *client.Client, wait operation
 		messages, err := c.MQ().Take(ctx, client.TakeMessages{Queue: "work", Wait: wait})
 		result <- poll{messages, err}
 	}()
-	time.Sleep(prompt / 2)
+	time.Sleep(promptDelay / 2)
 	return result
 }
 
@@ -86,7 +91,7 @@ func (q *steadyQueue) promptly(result <-chan poll) (p poll) {
 	q.t.Helper()
 	select {
 	case p = <-result:
-	case <-time.After(prompt):
+	case <-time.After(promptDelay):
 		require.FailNow(q.t, "the call of Take still waits")
 	}
 	return p
@@ -103,7 +108,7 @@ func (q *steadyQueue) promptMessage(result <-chan poll) client.Message {
 // deliver passes a message to the consumer. The next take of its node is held.
 func (q *steadyQueue) deliver() client.Message {
 	q.t.Helper()
-	result := q.poll(q.t.Context(), q.consumer, longWait)
+	result := q.poll(q.t.Context(), q.consumer, longPoll)
 	q.publish(0)
 	return q.promptMessage(result)
 }
@@ -131,7 +136,7 @@ func (q *steadyQueue) requireNothingWasTaken() {
 	before := delivered()
 	q.publish(0)
 	require.Equal(q.t, before, delivered(), "a take has followed the publish")
-	require.EqualValues(q.t, 1, q.promptMessage(q.poll(q.t.Context(), q.producer, longWait)).Attempt)
+	require.EqualValues(q.t, 1, q.promptMessage(q.poll(q.t.Context(), q.producer, longPoll)).Attempt)
 }
 
 // The second entry is the acknowledgement, whose caller waits.
@@ -151,10 +156,10 @@ func TestHeldTakeIsWithdrawnWhenItsConsumerLeaves(t *testing.T) {
 	inBothModes(t, func(t *testing.T, q *steadyQueue) {
 		q.deliver()
 		ctx, cancel := context.WithCancel(t.Context())
-		q.poll(ctx, q.consumer, longWait)
+		q.poll(ctx, q.consumer, longPoll)
 
 		cancel()
-		time.Sleep(prompt)
+		time.Sleep(promptDelay)
 		q.requireNothingWasTaken()
 	})
 }
@@ -163,11 +168,11 @@ func TestHeldTakeIsWithdrawnWhenItsNodeStops(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		q := steadyQueueInCluster(t, 0)
 		q.deliver()
-		q.poll(t.Context(), q.consumer, longWait)
+		q.poll(t.Context(), q.consumer, longPoll)
 
 		start := time.Now()
 		q.node.Stop()
-		time.Sleep(prompt)
+		time.Sleep(promptDelay)
 		require.Less(t, time.Since(start), time.Second/2, "the hold may have ended by itself")
 		q.requireNothingWasTaken()
 	})
@@ -176,29 +181,29 @@ func TestHeldTakeIsWithdrawnWhenItsNodeStops(t *testing.T) {
 func TestHeldTakeGetsNothingAfterItsConsumerHasLostAccess(t *testing.T) {
 	inBothModes(t, func(t *testing.T, q *steadyQueue) {
 		setRules := func(rules ...string) {
-			call(q, &access.SetRole, &access.SetRoleRequest{Role: "worker", Rules: rules})
+			callAsProducer(q, &access.SetRole, &access.SetRoleRequest{Role: "worker", Rules: rules})
 		}
 		connectAs := func(user string, n *nodes.Node) *client.Client {
-			call(q, &access.SetUser, &access.SetUserRequest{User: user, Roles: &[]string{user}})
-			token := call(q, &access.CreateToken, &access.CreateTokenRequest{User: user}).Text
+			callAsProducer(q, &access.SetUser, &access.SetUserRequest{User: user, Roles: &[]string{user}})
+			token := callAsProducer(q, &access.CreateToken, &access.CreateTokenRequest{User: user}).Text
 			return nodes.Connect(t, client.Config{Endpoints: []string{n.Config.Native.Listen}, NoDiscovery: true, Token: token})
 		}
 		setRules("allow * queue/work")
 		q.consumer = connectAs("worker", q.node)
 		root := connectAs("root", q.producerNode)
-		call(q, &access.Enable, &access.EnableRequest{})
+		callAsProducer(q, &access.Enable, &access.EnableRequest{})
 		q.producer = root
 		time.Sleep(time.Second) // the clients connect again
 
 		q.deliver()
-		result := q.poll(t.Context(), q.consumer, longWait)
+		result := q.poll(t.Context(), q.consumer, longPoll)
 		setRules("allow * queue/other")
 		q.requireNothingWasTaken()
 		require.Equal(t, errs.Forbidden, errs.CodeOf(q.promptly(result).err))
 	})
 }
 
-func call[Q, A any](q *steadyQueue, op *operation.Call[Q, A], req *Q) *A {
+func callAsProducer[Q, A any](q *steadyQueue, op *operation.Call[Q, A], req *Q) *A {
 	q.t.Helper()
 	resp, err := client.Call(q.t.Context(), q.producer, op, req)
 	require.NoError(q.t, err)
@@ -221,7 +226,7 @@ func TestHeldTakeDelaysNoEmptyResult(t *testing.T) {
 
 		for _, wait := range []time.Duration{0, shortWait} {
 			q.deliver()
-			held := q.poll(t.Context(), q.consumer, longWait)
+			held := q.poll(t.Context(), q.consumer, longPoll)
 			requireEmptyAfter(wait)
 
 			q.publish(0)
@@ -234,7 +239,7 @@ func TestHeldTakeDelaysNoEmptyResult(t *testing.T) {
 func TestHeldTakeDelaysNoMessage(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	retry := func(q *steadyQueue, m client.Message, delay time.Duration) {
-		call(q, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Retry, Receipts: []string{m.Receipt}, Delay: operation.Duration(delay)})
+		callAsProducer(q, &api.Settle, &api.SettleRequest{Queue: "work", Action: api.Retry, Receipts: []string{m.Receipt}, Delay: operation.Duration(delay)})
 	}
 
 	for name, makeReady := range map[string]func(*steadyQueue, client.Message){
@@ -245,13 +250,13 @@ func TestHeldTakeDelaysNoMessage(t *testing.T) {
 		"retried": func(q *steadyQueue, m client.Message) { retry(q, m, 0) },
 		"retried after a delay": func(q *steadyQueue, m client.Message) {
 			retry(q, m, delay)
-			time.Sleep(delay + prompt) // the first check may come too early by the leader's clock
+			time.Sleep(delay + promptDelay) // the first check may come too early by the leader's clock
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBothModes(t, func(t *testing.T, q *steadyQueue) {
 				earlier := q.deliver()
-				held := q.poll(t.Context(), q.consumer, longWait)
+				held := q.poll(t.Context(), q.consumer, longPoll)
 				makeReady(q, earlier)
 				q.promptMessage(held)
 			})
@@ -271,21 +276,7 @@ func TestIdleConsumerCausesNoCalls(t *testing.T) {
 
 		require.NoError(t, q.consumer.MQ().Ack(t.Context(), "work", q.deliver()))
 		baseline := calls()
-		q.poll(t.Context(), q.consumer, longWait)
+		q.poll(t.Context(), q.consumer, longPoll)
 		require.InDelta(t, baseline, calls(), 3)
-	})
-}
-
-func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
-	withSharedQueue(t, queueOptions{version: clusterversion.Piggybacking}, func(t *testing.T, q *sharedQueue) {
-		q.consume(500, q.Members...)
-		q.trickle(8, prompt)
-
-		before, _ := q.leader.Machine.Applied()
-		receivers, late := q.trickle(30, prompt)
-		after, _ := q.leader.Machine.Applied()
-		require.Equal(t, []int{10, 10, 10}, []int{shareOf(q.leader, receivers), shareOf(q.near, receivers), shareOf(q.far, receivers)})
-		require.Zero(t, late)
-		require.InDelta(t, 2*30, after-before, 4, "a publish with its take, and an acknowledgement")
 	})
 }

@@ -184,6 +184,8 @@ var writesTwice = map[string]string{
 	"hosts/uplink.session.sendHeartbeats":                  conversation,
 	"hosts/uplink.session.serve":                           conversation,
 	"mq.subscription.Next":                                 conversation,
+	"mq.pool.serve":                                        conversation,
+	"mq/amqp.channel.basicConsume":                         conversation,
 	"mq/amqp.channel.basicCancel":                          conversation,
 	"mq/amqp/management.checkAliveness":                    conversation,
 	"mq/amqp.channel.basicGet":                             conversation,

@@ -162,7 +162,8 @@ func (l *pacedLedger) consumeNative(ctx context.Context, n *process.Nekoq, queue
 
 		var first []pacedMessage
 		for _, m := range batch {
-			if noted := l.noteDelivery(queue, m.Bytes()); m.Attempt == 1 {
+			noted := l.noteDelivery(queue, m.Bytes())
+			if m.Attempt == 1 {
 				first = append(first, noted)
 			}
 		}
@@ -190,7 +191,8 @@ func (l *pacedLedger) consumeAMQP(ctx context.Context, n *process.Nekoq, queue s
 
 	var first []pacedMessage
 	for d := range deliveries {
-		if noted := l.noteDelivery(queue, d.Body); !d.Redelivered {
+		noted := l.noteDelivery(queue, d.Body)
+		if !d.Redelivered {
 			first = append(first, noted)
 		}
 		if d.Ack(false) != nil {

@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/internal/heldacks"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -69,6 +70,7 @@ type callServer struct {
 	maxPayload int
 	link       *link
 	tasks      *taskGroup
+	heldAcks   *heldacks.Set
 	api        *jsapi.API
 	access     Access
 	auth       auth.Authorizer
@@ -106,6 +108,8 @@ func (s *callServer) serveCall(m inbound) {
 		s.respondToCall(m, call, natsserver.Delivery{Data: m.Data})
 		return
 	}
+
+	s.heldAcks.FlushAll() // a client that asks for a consumer's figures expects them to include its acknowledgements
 
 	ctx, cancel := context.WithTimeout(auth.NewContext(s.ctx, principal), apiTimeout)
 	defer cancel()

@@ -91,6 +91,7 @@ func (b *Bridge) wireAPI() {
 		maxPayload: b.deps.MaxPayload,
 		link:       &b.link,
 		tasks:      &b.tasks,
+		heldAcks:   &b.heldAcks,
 		api:        api,
 		access:     b.deps.Access,
 		auth:       b.deps.Auth,

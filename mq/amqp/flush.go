@@ -23,11 +23,10 @@ func (ch *channel) flush() error {
 		return nil
 	}
 
-	l := ch.conn.listener
 	ch.restoreCredit()
 	defer ch.discardPending()
 	for rest := ch.publishing.pending; len(rest) > 0; {
-		n, err := ch.publishPrefix(rest[:l.floods.Share(l.deps.Replica, len(rest))])
+		n, err := ch.publishPrefix(ch.shareOf(rest))
 		ch.sendAcks()
 		if err != nil {
 			// The client may have acknowledged a delivery because it had published the result.
@@ -37,6 +36,16 @@ func (ch *channel) flush() error {
 		rest = rest[n:]
 	}
 	return ch.flushSettles()
+}
+
+// shareOf returns the messages that the next command may have beside consumers. One with settlements has all, because
+// an acknowledgement must not be stored before the results that the client has published for it.
+func (ch *channel) shareOf(pubs []publication) []publication {
+	if len(ch.consuming.settling) > 0 {
+		return pubs
+	}
+	l := ch.conn.listener
+	return pubs[:l.floods.Share(l.deps.Replica, len(pubs))]
 }
 
 // publishPrefix publishes as many messages as one command takes, and returns their number.

@@ -184,6 +184,17 @@ func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
 	})
 }
 
+func TestHeldTakesShareATrickleByConsumers(t *testing.T) {
+	withSharedQueue(t, queueOptions{version: clusterversion.Piggybacking}, func(t *testing.T, q *sharedQueue) {
+		q.consume(500, q.leader, q.near, q.near, q.far, q.far, q.far)
+		q.trickle(18, prompt)
+
+		receivers, late := q.trickle(60, prompt)
+		require.Equal(t, []int{10, 20, 30}, []int{shareOf(q.leader, receivers), shareOf(q.near, receivers), shareOf(q.far, receivers)})
+		require.Zero(t, late)
+	})
+}
+
 func TestNodesRaceBeforeTheUpgrade(t *testing.T) {
 	withSharedQueue(t, queueOptions{version: 2}, func(t *testing.T, q *sharedQueue) {
 		q.consume(500, q.Members...)

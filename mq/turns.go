@@ -32,6 +32,9 @@ type turns struct {
 	misses   int
 	rejoinAt time.Time
 
+	// At the last plan: this node's consumers, and the deliveries to other nodes.
+	lastConsumers, lastElsewhere uint64
+
 	awaited      awaitedTurn
 	awaitedSince time.Time
 }
@@ -63,6 +66,12 @@ func (t *turns) plan(g *groupState, waiting []*waiter, now time.Time) (quota uin
 	change.Rejoin = passedOver || len(g.Rotation) > 1 // it would be passed over next, and need a command to join
 	if position >= 0 || change.Join || change.Skip != 0 {
 		change.Node, change.Consumers = t.node, uint64(len(waiting))
+		if g.caughtUp && len(g.Rotation) > 1 && t.lastElsewhere == g.Taken-t.received {
+			// Within a turn, a held take leaves before the consumer that was just served has asked again.
+			change.Consumers = max(change.Consumers, t.lastConsumers)
+		}
+		t.lastConsumers, t.lastElsewhere = change.Consumers, g.Taken-t.received
+
 		for _, w := range waiting {
 			change.Credit = min(change.Credit+w.worker.MaxMessages, queuetable.MaxTake)
 		}

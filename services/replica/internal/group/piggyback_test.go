@@ -217,3 +217,36 @@ func TestHeldCommandsDoNotOverfillABatch(t *testing.T) {
 		}
 	})
 }
+
+func TestCommandWaitsForItsFollowerOnlyUnderLoad(t *testing.T) {
+	for name, tc := range map[string]struct {
+		commitTime time.Duration // the first commit takes 1 ms
+		want       []string
+	}{
+		"idle":      {time.Millisecond, []string{"publish a"}},
+		"saturated": {20 * time.Millisecond, []string{"publish a", "take"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withManualLog(t, func(t *testing.T, l *manualLog) {
+				for _, commitTime := range []time.Duration{time.Millisecond, tc.commitTime} {
+					l.hold("take", 0, piggyback.After("a", holdFor))
+					l.propose("publish a", 0)
+					b := l.take()
+					time.Sleep(commitTime)
+					l.finish(b)
+				}
+
+				next := make(chan *Batch, 1)
+				l.propose("publish a", 0)
+				go func() { next <- l.take() }()
+				time.Sleep(100 * time.Microsecond)
+				l.hold("take", 0, piggyback.After("a", holdFor))
+
+				require.Equal(t, tc.want, l.finish(<-next))
+				if l.Len() > 0 {
+					l.commit()
+				}
+			})
+		})
+	}
+}

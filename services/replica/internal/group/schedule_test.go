@@ -149,6 +149,18 @@ func TestBudgetEndsWhenOtherServicesAreIdle(t *testing.T) {
 	})
 }
 
+func TestHousekeepingSetsNoBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := options(4)
+		opts.IsHousekeeping = func(c *command.Command) bool { return c.Kind == keys }
+		l := newTestLog(t, opts, takes(time.Millisecond))
+		l.write(t, keys)
+
+		l.queue(commands(messages, 100, 16<<10))
+		require.Zero(t, l.Len())
+	})
+}
+
 func TestServicesShareABatchUnlessForwarded(t *testing.T) {
 	for forwards, want := range map[bool]int{false: 6, true: 1} {
 		synctest.Test(t, func(t *testing.T) {

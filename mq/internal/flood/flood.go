@@ -16,8 +16,12 @@ import (
 // maxBesideConsumers is the usual prefetch of one consumer.
 const maxBesideConsumers = 200
 
-// consumingFor is how long consumers count as active after a delivery or an acknowledgement.
-const consumingFor = 100 * time.Millisecond
+const (
+	// consumingFor is how long consumers count as active after a delivery or an acknowledgement.
+	consumingFor = 100 * time.Millisecond
+	// maxPause separates two floods. A delivery between them says nothing about the second.
+	maxPause = time.Second
+)
 
 // Limiter sizes the commands that batch the messages of producers. The zero value is ready to use, and safe for
 // concurrent use.
@@ -25,6 +29,7 @@ type Limiter struct {
 	mu        sync.Mutex
 	stamp     uint64 // of the last change to a hold
 	changedAt time.Time
+	checkedAt time.Time
 }
 
 // Share returns how many of the waiting messages the next command may have.
@@ -35,10 +40,15 @@ func (l *Limiter) Share(r replica.Viewer, waiting int) int {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if stamp, _ := r.Written(queuetable.Held); stamp != l.stamp {
-		l.stamp, l.changedAt = stamp, time.Now()
+
+	now := time.Now()
+	stamp, _ := r.Written(queuetable.Held)
+	if stamp != l.stamp && now.Sub(l.checkedAt) < maxPause {
+		l.changedAt = now
 	}
-	if time.Since(l.changedAt) > consumingFor {
+	l.stamp, l.checkedAt = stamp, now
+
+	if now.Sub(l.changedAt) > consumingFor {
 		return waiting
 	}
 	return maxBesideConsumers

@@ -22,8 +22,8 @@ func (h *holds) Written(...state.TableID) (stamp, revision uint64) { return h.st
 func TestCommandsAreSmallOnlyWhileConsumersAreAtWork(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var limiter Limiter
-		h := &holds{}
-		require.Equal(t, 1000, limiter.Share(h, 1000), "without consumers")
+		h := &holds{stamp: 7}
+		require.Equal(t, 1000, limiter.Share(h, 1000), "long after a delivery")
 
 		h.stamp++
 		require.Equal(t, maxBesideConsumers, limiter.Share(h, 1000), "after a delivery")

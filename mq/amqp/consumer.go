@@ -51,8 +51,8 @@ func (c *consumer) wake() {
 	c.dispatcher.wake()
 }
 
-// wakeToResume is wake for a consumer that may have unsent messages, which must not wait for a held take. It blocks.
-func (c *consumer) wakeToResume() {
+// wakeAndInterrupt is wake for a change that must not wait for a held take. It returns when that has ended.
+func (c *consumer) wakeAndInterrupt() {
 	c.wake()
 	c.dispatcher.interrupt()
 	c.dispatcher.unlock()
@@ -70,7 +70,7 @@ func (c *consumer) room() int {
 		go func() {
 			wake.Wait(c.ctx, drained)
 			c.blocked.Store(false)
-			c.wakeToResume()
+			c.wakeAndInterrupt()
 		}()
 	}
 	return n
@@ -82,7 +82,7 @@ func (c *consumer) affords(n int) bool {
 	if !ok && c.starved.CompareAndSwap(false, true) {
 		time.AfterFunc(starvedRetryDelay, func() {
 			c.starved.Store(false)
-			c.wakeToResume()
+			c.wakeAndInterrupt()
 		})
 	}
 	return ok

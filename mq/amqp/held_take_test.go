@@ -211,6 +211,17 @@ func TestHeldTakeYieldsWhenAConsumerOfHigherPriorityHasCreditAgain(t *testing.T)
 	})
 }
 
+func TestLowerPrefetchEndsAHeldTake(t *testing.T) {
+	inBothModes(t, func(t *testing.T, q *steadyQueue) {
+		s := q.subscribeWithPrefetch(0, nil)
+		q.deliver(s)
+		require.NoError(t, s.Qos(1, 0, true /* global */))
+
+		q.publish()
+		require.Zero(t, s.countWaiting(), "the first message still uses the only credit")
+	})
+}
+
 func TestHeldAckIsStoredInTime(t *testing.T) {
 	inBothModes(t, func(t *testing.T, q *steadyQueue) {
 		q.ack(q.deliver(q.subscribeWithPrefetch(10, nil)))

@@ -17,6 +17,13 @@ type window struct {
 
 func (w *window) credit() int { return max(0, cmp.Or(int(w.limit), maxUnacked)-w.used) }
 
+// setLimit reports whether the new limit is lower than the old one.
+func (w *window) setLimit(limit uint16) (isLower bool) {
+	isLower = limit != 0 && (w.limit == 0 || limit < w.limit)
+	w.limit = limit
+	return isLower
+}
+
 // basicQos applies a limit per consumer to later consumers, as RabbitMQ does. For py-amqp it also changes the
 // running ones: Celery raises the limit for each countdown, and sets global only if the product is RabbitMQ.
 func (ch *channel) basicQos(m *frame.BasicQos) error {
@@ -24,23 +31,41 @@ func (ch *channel) basicQos(m *frame.BasicQos) error {
 		return frame.NotImplemented.Errorf("prefetch_size!=0 (%d)", m.PrefetchSize)
 	}
 
+	for _, c := range ch.setPrefetch(m) {
+		c.wakeAndInterrupt() // a held take would still use the old credit
+	}
+	ch.send(&frame.BasicQosOk{})
+
+	ch.consuming.mu.Lock()
+	defer ch.consuming.mu.Unlock()
+	ch.consuming.wakeAllLocked()
+	return nil
+}
+
+// setPrefetch applies basic.qos, and returns the consumers that it leaves with less credit.
+func (ch *channel) setPrefetch(m *frame.BasicQos) (restricted []*consumer) {
 	s := &ch.consuming
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	sharedLimit := uint16(0)
 	if m.Global {
-		s.window.limit = m.PrefetchCount
+		sharedLimit = m.PrefetchCount
 	} else {
-		s.window.limit, s.prefetch = 0, m.PrefetchCount
-		if ch.conn.capabilities.pyAMQP {
-			for _, c := range s.consumers {
-				c.window.limit = m.PrefetchCount
-			}
+		s.prefetch = m.PrefetchCount
+	}
+	isSharedLower := s.window.setLimit(sharedLimit)
+
+	for _, c := range s.consumers {
+		isOwnLower := false
+		if !m.Global && ch.conn.capabilities.pyAMQP {
+			isOwnLower = c.window.setLimit(m.PrefetchCount)
+		}
+		if isSharedLower || isOwnLower {
+			restricted = append(restricted, c)
 		}
 	}
-	ch.send(&frame.BasicQosOk{})
-	s.wakeAllLocked()
-	return nil
+	return restricted
 }
 
 func (s *channelConsuming) wakeAllLocked() {

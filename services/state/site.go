@@ -1,12 +1,13 @@
 package state
 
 import (
+	"strings"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/watch"
-	"strings"
 )
 
 const (

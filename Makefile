@@ -34,7 +34,7 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
-	@echo 'Each part of .ci/run and release-check is also a target test-PART; see docs/testing.md.'
+	@echo 'Each part of .ci/run and release-check is also a target test-PART; see docs/contribute/testing.md.'
 
 .PHONY: install dist module
 build run install: SHELL := /bin/sh
@@ -62,7 +62,7 @@ module: ## write a copy of the source with the module path MODULE into OUT (defa
 deps: ## install the programs that release-check and lint need (Debian, as root or with sudo)
 	@./.ci/deps $(or $(DEPS),full lint)
 
-# Each name is a target test-NAME. test/suite/suites.go selects their tests, and docs/testing.md describes them.
+# Each name is a target test-NAME. test/suite/suites.go selects their tests, and docs/contribute/testing.md describes them.
 CI_PARTS := slow smoke race-core upgrade
 RACE_PARTS := race-server race-messaging race-rest
 EXTERNAL_PARTS := binary faults releases older-releases services differential migrate sdk browser manual install oidc postfix alertmanager
@@ -87,7 +87,7 @@ else
 	$(call run_suite,unit)
 endif
 
-release-check: ## run all that .ci/run leaves out, part by part, or only PARTS (docs/testing.md)
+release-check: ## run all that .ci/run leaves out, part by part, or only PARTS (docs/contribute/testing.md)
 	$(if $(UNKNOWN_PARTS),$(error unknown part "$(UNKNOWN_PARTS)"; set PARTS to some of: $(RELEASE_PARTS)))
 	@./.ci/release-check $(or $(PARTS),$(RELEASE_PARTS))
 

@@ -285,7 +285,7 @@ func TestPrintIsTOMLThatLoads(t *testing.T) {
 func TestReferenceAndPrintAgree(t *testing.T) {
 	var ref, printed bytes.Buffer
 	require.NoError(t, WriteReference(&ref))
-	golden(t, filepath.Join("..", "docs", "settings.md"), ref.String())
+	golden(t, filepath.Join("..", "docs", "reference", "settings.md"), ref.String())
 	require.NoError(t, (&Loaded{Config: Default()}).Print(&printed, false))
 	golden(t, filepath.Join("testdata", "print.toml"), printed.String())
 	for _, key := range Keys() {

@@ -104,7 +104,7 @@ func TestManualListsEveryPort(t *testing.T) {
 		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", l.key, port, protocol, l.usedBy)
 	}
 
-	const path = "../docs/operations.md"
+	const path = "../docs/run/operations.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	old := regexp.MustCompile(`(?m)^\| Setting \| Default port .*\n(\|.*\n)+`).Find(page)

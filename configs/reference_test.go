@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// WriteReference writes docs/settings.md.
+// WriteReference writes docs/reference/settings.md.
 func WriteReference(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	fmt.Fprint(out, strings.ReplaceAll(referenceHead, "~", "`"))

@@ -51,7 +51,7 @@ build_package() {
   install -D -m 755 -t "$root/usr/bin" "$files/nekoq"
   install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/nekoq.service
   install -D -m 640 -t "$root/etc/nekoq" deploy/systemd/nekoq.env
-  install -D -m 644 -t "$doc" docs/install.md "$files/THIRD_PARTY_NOTICES"
+  install -D -m 644 -t "$doc" docs/start/install.md "$files/THIRD_PARTY_NOTICES"
 
   # Debian sorts a pre-release before its release only if it follows a tilde.
   version=${version/-/\~}

@@ -95,7 +95,7 @@ func (n *denyNode) as(token string) *client.Client {
 	return connect(n, client.Config{Endpoints: []string{n.NativeAddr().String()}, Token: token, FailFast: true})
 }
 
-// Every operation on every listener rejects the same denied names. docs/permissions.md has the results as a table.
+// Every operation on every listener rejects the same denied names. docs/reference/permissions.md has the results as a table.
 func TestDenyRulesApplyOnEveryListener(t *testing.T) {
 	n := newDenyNode(t)
 	type row struct{ refused, partly int }

@@ -21,7 +21,7 @@ import (
 	"nekoq/warehouse/etcd/lockpb"
 )
 
-// openPaths are the HTTP routes beside operations that need no login, as docs/permissions.md lists them.
+// openPaths are the HTTP routes beside operations that need no login, as docs/reference/permissions.md lists them.
 var openPaths = []string{"/sampling", "/v1/metrics", "/", "/healthz", "/readyz", "/openapi.json", "/docs", "/portal", "/.well-known/nekoq-ca.pem"}
 
 // Without credentials, no route of a listener responds but those that the manual lists. The user anonymous

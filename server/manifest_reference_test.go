@@ -25,15 +25,15 @@ const referenceIntroduction = `# Manifest reference
 
 <!-- Generated from manifest/api by "make fix-golden". Do not edit. -->
 
-This page lists the fields of each list of a [manifest](manifests.md). The [JSON Schema](manifest.schema.json) has the same fields, with their limits.
+This page lists the fields of each list of a [manifest](../build/manifests.md). The [JSON Schema](../manifest.schema.json) has the same fields, with their limits.
 A dot leads into a nested block, and ~[]~ into each entry of a list. A nested field is required only if its block is there.
 Unless its description gives another default, a field that you leave out is empty or false.
 
 | Type | Written as |
 |---|---|
-| duration | ~500ms~, ~30s~, ~1h30m~ or ~7d~. A [bare number](manifest-files.md#durations) counts seconds. |
+| duration | ~500ms~, ~30s~, ~1h30m~ or ~7d~. A [bare number](../build/manifest-files.md#durations) counts seconds. |
 | time | RFC 3339, such as ~2027-12-01T18:00:00+01:00~. Without an offset, it is in the job's time zone. |
-| secret | Text, ~{env: NAME}~ or ~{file: PATH}~; see [secrets](manifest-files.md#secrets). |
+| secret | Text, ~{env: NAME}~ or ~{file: PATH}~; see [secrets](../build/manifest-files.md#secrets). |
 | credential | A secret, or ~{secret: AREA/GROUP/KEY}~ for the content of a configuration item. |
 | JSON | Any value. It is data, so nothing in it is replaced. |
 | policy keys | A map with the [keys below](#policy-keys). |
@@ -54,7 +54,7 @@ var policyKeys = map[string]struct{ typ, doc string }{
 	"alternate-exchange":      {"text", "Exchange that receives the messages that match no binding. Only a policy for exchanges takes it."},
 }
 
-// manifestReference returns the text of docs/manifest-reference.md.
+// manifestReference returns the text of docs/reference/manifest-reference.md.
 func manifestReference(t *testing.T) string {
 	schema := newManifestSchema(t)
 	var page strings.Builder
@@ -83,7 +83,7 @@ func manifestReference(t *testing.T) string {
 		}
 	}
 
-	page.WriteString("\n## Policy keys\n\nThese are the keys of a [policy](policies.md) and of a queue's `settings`. " +
+	page.WriteString("\n## Policy keys\n\nThese are the keys of a [policy](../migrate/policies.md) and of a queue's `settings`. " +
 		"As in RabbitMQ, a duration that is a bare number counts **milliseconds** here.\n\n" + tableHead)
 	for _, key := range append(slices.Clone(rabbitpolicy.QueueKeys), rabbitpolicy.AlternateKey) {
 		described, ok := policyKeys[key]
@@ -148,7 +148,7 @@ func textTypeInReference(field itemField) string {
 }
 
 func TestManifestReference(t *testing.T) {
-	const file = "../docs/manifest-reference.md"
+	const file = "../docs/reference/manifest-reference.md"
 	want := manifestReference(t)
 	if *update {
 		require.NoError(t, os.WriteFile(file, []byte(want), 0o644))

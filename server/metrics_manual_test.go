@@ -67,7 +67,7 @@ func registeredMetrics(t *testing.T) map[string][]string {
 func TestManualNamesOnlyExistingMetrics(t *testing.T) {
 	t.Parallel()
 	registered := registeredMetrics(t)
-	pages, _ := filepath.Glob("../docs/*.md")
+	pages, _ := filepath.Glob("../docs/*/*.md")
 	require.NotEmpty(t, pages)
 
 	for _, page := range pages {

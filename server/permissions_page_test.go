@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	permissionsPage = "../docs/permissions.md"
+	permissionsPage = "../docs/reference/permissions.md"
 	// denialsBegin starts the end of the page, which TestDenyRulesApplyOnEveryListener writes.
 	denialsBegin = "<!-- denials: written by TestDenyRulesApplyOnEveryListener -->\n"
 )
@@ -37,7 +37,7 @@ const permissionsHead = `# Permissions
 
 <!-- Generated from the operations by "make fix-golden" (server/permissions_page_test.go). Do not edit. -->
 
-This page lists the permission that each operation requires. Put ~allow~ before a permission to get a [rule](security.md). Operations have the same names in transaction steps and, with hyphens, in the OpenAPI document (~/docs~). A test checks that each row is sufficient and that less is not.
+This page lists the permission that each operation requires. Put ~allow~ before a permission to get a [rule](../run/security.md). Operations have the same names in transaction steps and, with hyphens, in the OpenAPI document (~/docs~). A test checks that each row is sufficient and that less is not.
 
 - ~read~ includes ~watch~, and ~write~ includes ~delete~. ~admin~ includes neither.
 - Upper-case words stand for names in the request. A row "with" a field applies when the request sets that field.
@@ -55,18 +55,18 @@ var permissionSections = []permissionSection{
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
 	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item, and so does publishing, promoting, validating or rolling back to a stored content that has one. Reading a key that begins with ~_~ requires ~admin~.`},
 	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them. Another user's client or ephemeral instance requires ~admin~ on the service.`},
-	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](nats-mqtt.md) and [MQTT](mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~. An MQTT client can have ~read mqtt/FILTER~ or ~write mqtt/FILTER~ [instead](mqtt-permissions.md).
+	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](../migrate/nats-mqtt.md) and [MQTT](../migrate/mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~. An MQTT client can have ~read mqtt/FILTER~ or ~write mqtt/FILTER~ [instead](../migrate/mqtt-permissions.md).
 
-Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](amqp.md#queues-with-generated-names) whose names a client makes up.
+Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](../migrate/amqp.md#queues-with-generated-names) whose names a client makes up.
 
-In another [virtual host](rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
+In another [virtual host](../migrate/rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](../migrate/rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
 
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/nats/*~, and changing them ~admin system/mq/nats/*~. A rule on ~system/mq/*~ includes that resource. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.
 - A command and its results require ~read~ or ~write~ on ~command/COMMAND~, and each result the same on ~host/AREA/HOST~. Retrying and cancelling require what dispatching does. ~COMMAND~ is the command, or a processor's message type.
 - Enrolment tokens are listed and revoked with ~admin host/AREA/*~. Moving a host requires ~admin~ in both areas. Maintenance mode requires ~admin~ or ~write~ on the host.`},
-	{"Apps and packages", []string{"apps", "packages"}, `~write~ on an app is the right to run code on its hosts, as the users that their ~agent.toml~ allows. A release and a rollback also require ~read~ on the configuration items and secrets that the app names. They, a promotion and the start of a stopped app require [what the app does](apps.md#permissions): ~write~ on its telemetry and its service, and ~read~ on the services that it uses.`},
+	{"Apps and packages", []string{"apps", "packages"}, `~write~ on an app is the right to run code on its hosts, as the users that their ~agent.toml~ allows. A release and a rollback also require ~read~ on the configuration items and secrets that the app names. They, a promotion and the start of a stopped app require [what the app does](../build/apps.md#permissions): ~write~ on its telemetry and its service, and ~read~ on the services that it uses.`},
 	{"Pipelines", []string{"pipelines"}, `Applying a pipeline also requires ~write~ on the topics or the queue that it publishes to, ~read~ and ~write~ on its source queue, ~read~ on its source topic, and ~read~ on the configuration items and secrets that it names. Missing topics are created if the user may create them. ~write~ on a runtime gives it the credentials of the pipelines that are assigned to it; the role ~system:runtime~ has all that a runtime needs.`},
 	{"Traces and logs", []string{"traces", "logs"}, `OTLP over HTTP (~POST /v1/traces~, ~POST /v1/logs~) and gRPC requires ~write telemetry/SERVICE~. The records of other services in a request are rejected, and the rest is accepted. The default sampling rate requires ~admin telemetry/*~.`},
 	{"Alerts", []string{"alerts"}, `Setting a rule also requires ~read~ on what it watches (on all of that kind, if it has no target). Setting and testing it require ~write~ on its topic. Setting a silence also requires ~write~ on the rules and jobs that it matches. ~read~ on a rule shows its alerts.`},
@@ -148,7 +148,7 @@ var permissionsInNotes = []string{
 	"hosts.invite_list", "hosts.invite_delete", "hosts.host_maintenance",
 }
 
-// docs/permissions.md matches the declarations of the operations.
+// docs/reference/permissions.md matches the declarations of the operations.
 func TestPermissionsPageIsGenerated(t *testing.T) {
 	have, err := os.ReadFile(permissionsPage)
 	require.NoError(t, err)
@@ -162,7 +162,7 @@ func TestPermissionsPageIsGenerated(t *testing.T) {
 		require.NoError(t, os.WriteFile(permissionsPage, []byte(want), 0o644))
 		return
 	}
-	require.Equal(t, want, string(have), "docs/permissions.md is out of date: run make fix-golden")
+	require.Equal(t, want, string(have), "docs/reference/permissions.md is out of date: run make fix-golden")
 }
 
 func (n *permissionNode) page(t *testing.T) string {

@@ -28,7 +28,7 @@ import (
 	config "nekoq/warehouse/config/api"
 )
 
-// documented is one operation of a table row in docs/permissions.md.
+// documented is one operation of a table row in docs/reference/permissions.md.
 type documented struct {
 	operation   string
 	fields      []string // of the request that are set beside the required ones, as JSON paths

@@ -1,5 +1,5 @@
 # A secure NekoQ cluster of three nodes that you initialise by hand. The Helm chart needs no such step; see
-# docs/kubernetes.md. Set the image, apply this file, and then run once:
+# docs/run/kubernetes.md. Set the image, apply this file, and then run once:
 #
 #   kubectl exec nekoq-0 -c setup -- nekoq cluster init   # prints the join tokens and the root token
 #   kubectl exec nekoq-1 -c setup -- nekoq cluster join FIRST_JOIN_TOKEN
@@ -110,7 +110,7 @@ spec:
               trap 'exit 1' TERM
               [ -e /var/lib/nekoq/node.json ] && exit
               echo "Waiting for 'nekoq cluster init' or 'nekoq cluster join' in this container."
-              echo "If the other nodes have lost their quorum, see docs/kubernetes.md#lost-quorum."
+              echo "If the other nodes have lost their quorum, see docs/run/kubernetes.md#lost-quorum."
               until [ -e /var/lib/nekoq/node.json ] && ! pidof nekoq >/dev/null; do sleep 1; done
           env: &env
             - name: POD_NAME

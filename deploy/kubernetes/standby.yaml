@@ -1,5 +1,5 @@
 # A standby, which follows the continuous backup of a cluster at another site. Its volume becomes that of the
-# first pod after a promotion. Set the image and the volume's size; docs/kubernetes.md has the steps.
+# first pod after a promotion. Set the image and the volume's size; docs/run/kubernetes.md has the steps.
 #
 # The names suit a cluster named nekoq. For another name, change the claim, NEKOQ_NODE__ADVERTISE and --node-id.
 apiVersion: v1

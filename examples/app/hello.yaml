@@ -1,5 +1,5 @@
 # Deploy with: nekoq app apply -f examples/app/hello.yaml --follow
-# Without a "hosts" selector, the app runs on every host. See docs/apps.md.
+# Without a "hosts" selector, the app runs on every host. See docs/build/apps.md.
 name: hello
 package: hello # a directory or an archive, relative to this file
 command: [/usr/bin/env, python3, server.py]

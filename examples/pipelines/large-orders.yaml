@@ -1,4 +1,4 @@
-# Turns each change of an order of 100 or more into a short message. See docs/pipelines.md.
+# Turns each change of an order of 100 or more into a short message. See docs/build/pipelines.md.
 name: large-orders
 source: {topic: shop-orders}
 steps:

@@ -1,4 +1,4 @@
-# Publishes the rows of a PostgreSQL table, and then their changes. See docs/pipelines.md.
+# Publishes the rows of a PostgreSQL table, and then their changes. See docs/build/pipelines.md.
 name: shop-orders
 source:
   postgres:

@@ -11,7 +11,7 @@
 
 As a source it turns each entry into an event whose data holds the entry's fields.
 As a sink it adds an entry for each event, with the fields id, type, and data or
-data_base64. The protocol is described in docs/pipelines-plugins.md.
+data_base64. The protocol is described in docs/build/pipelines-plugins.md.
 """
 
 import base64

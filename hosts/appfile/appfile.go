@@ -54,7 +54,7 @@ func ParseDocument(name string, doc *format.Node) (*File, error) {
 // ParseDocumentWith is ParseDocument with a filter for the values.
 func ParseDocumentWith(name string, doc *format.Node, filter bind.Filter) (*File, error) {
 	if bind.Lookup(doc, "apiVersion") != nil {
-		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/apps.md for the fields of an app")
+		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/build/apps.md for the fields of an app")
 	}
 
 	var r struct {

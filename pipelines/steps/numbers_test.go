@@ -10,7 +10,7 @@ import (
 )
 
 func TestManualsRecipeKeepsTheDigitsOfCSVNumbers(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/pipelines-files.md")
+	manual, err := os.ReadFile("../../docs/build/pipelines-files.md")
 	require.NoError(t, err)
 	recipe := regexp.MustCompile(`- jq: '(\.data \| \.amount .*)'`).FindSubmatch(manual)
 	require.NotNil(t, recipe, "the manual has no recipe")

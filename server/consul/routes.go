@@ -83,7 +83,7 @@ var routes = []route{
 
 // unsupportedPaths explains, by path prefix, why parts of Consul's API are not served.
 var unsupportedPaths = []struct{ path, reason string }{
-	{"event/fire", "instead of a user event, publish a message (docs/messaging.md)"},
+	{"event/fire", "instead of a user event, publish a message (docs/build/messaging.md)"},
 	{"agent/connect", "NekoQ has no service mesh"},
 	{"connect", "NekoQ has no service mesh"},
 	{"health/connect", "NekoQ has no service mesh"},
@@ -92,9 +92,9 @@ var unsupportedPaths = []struct{ path, reason string }{
 	{"config", "configuration entries belong to the service mesh, which NekoQ does not have"},
 	{"discovery-chain", "NekoQ has no service mesh"},
 	{"query", "instead of prepared queries, use tags, filter and areas"},
-	{"acl", "use NekoQ's users, roles and tokens (docs/security.md)"},
-	{"snapshot", "use nekoq backup (docs/backup.md)"},
-	{"operator", "manage the cluster with nekoq cluster (docs/operations.md)"},
+	{"acl", "use NekoQ's users, roles and tokens (docs/run/security.md)"},
+	{"snapshot", "use nekoq backup (docs/run/backup.md)"},
+	{"operator", "manage the cluster with nekoq cluster (docs/run/operations.md)"},
 	{"agent", "this part of the agent API is not implemented"},
 	{"coordinate", "NekoQ has no network coordinates"},
 }
@@ -140,8 +140,8 @@ func findRoute(method, path string) (*route, string, error) {
 func unknownRoute(path string) error {
 	for _, r := range unsupportedPaths {
 		if path == r.path || strings.HasPrefix(path, r.path+"/") {
-			return unsupportedError("/v1/" + path + " is not supported: " + r.reason + ". See docs/consul-dns.md")
+			return unsupportedError("/v1/" + path + " is not supported: " + r.reason + ". See docs/migrate/consul-dns.md")
 		}
 	}
-	return unsupportedError("Invalid URL path: /v1/" + path + " is not supported. See docs/consul-dns.md for the supported endpoints")
+	return unsupportedError("Invalid URL path: /v1/" + path + " is not supported. See docs/migrate/consul-dns.md for the supported endpoints")
 }

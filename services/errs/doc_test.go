@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/errors.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/errors.md")
 
-// docs/errors.md matches Table.
+// docs/reference/errors.md matches Table.
 func TestDocumentIsTheTable(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Errors\n\n<!-- Generated from services/errs by \"make fix-golden\". Do not edit. -->\n\n" +
@@ -24,7 +24,7 @@ func TestDocumentIsTheTable(t *testing.T) {
 		}
 		fmt.Fprintf(&b, "| `%s` | %d | %s | %s |\n", r.Code, r.Status, retry, r.Doc)
 	}
-	const path = "../../docs/errors.md"
+	const path = "../../docs/reference/errors.md"
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -35,6 +35,6 @@ func TestDocumentIsTheTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(have) != b.String() {
-		t.Fatal("docs/errors.md is out of date: run make fix-golden")
+		t.Fatal("docs/reference/errors.md is out of date: run make fix-golden")
 	}
 }

@@ -170,7 +170,7 @@ var unsharedLimits = []struct {
 		"warehouse.etcd.bcrypt_cost", "pipelines.retained_alert_bytes",
 	}},
 
-	// Limits of what stays common to all teams (docs/sharing.md).
+	// Limits of what stays common to all teams (docs/run/sharing.md).
 	{"it bounds the use of processors or of a disk: work takes turns in order, and holds its place only briefly", []string{
 		"tls.handshakes", "services/doors/tlsdoor.New", "manifest.New", "services/console.NewSearch",
 		"warehouse/config/internal/schema.Validate", "mq/broker/internal/bridge.wirePublishing",

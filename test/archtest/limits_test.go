@@ -57,7 +57,7 @@ func TestEveryLimitHasAShareOrAReason(t *testing.T) {
 
 // findLimits returns the traces of all limits, with where each is.
 func findLimits(t *testing.T) map[string]string {
-	const settingsPage = "docs/settings.md"
+	const settingsPage = "docs/reference/settings.md"
 	page, err := os.ReadFile(filepath.Join(root, settingsPage))
 	require.NoError(t, err)
 

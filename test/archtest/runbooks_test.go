@@ -27,7 +27,7 @@ func TestEveryPrometheusAlertNamesItsRunbook(t *testing.T) {
 	require.NoError(t, yaml.Unmarshal(text, &file))
 	require.NotEmpty(t, file.Groups)
 
-	const page = "docs/runbooks.md"
+	const page = "docs/run/runbooks.md"
 	text, err = os.ReadFile(filepath.Join(root, page))
 	require.NoError(t, err)
 	var runbooks []string

@@ -44,7 +44,7 @@ func TestTestsDoNotDependOnTheMachinesSpeed(t *testing.T) {
 			checked++
 		}
 		for _, at := range realDeadlines(decls) {
-			t.Errorf("%s: a busy machine can fail this. Wait with wait.For, or move the test into virtual.Test (docs/testing.md)", fset.Position(at))
+			t.Errorf("%s: a busy machine can fail this. Wait with wait.For, or move the test into virtual.Test (docs/contribute/testing.md)", fset.Position(at))
 		}
 	}
 	require.Greater(t, checked, 100)

@@ -32,7 +32,7 @@ func newOfflineCA(t *testing.T, company *tlstest.Authority) *offlineCA {
 	return &offlineCA{t, tlstest.File(t, cert), tlstest.File(t, key), parsed[0]}
 }
 
-// The two signing procedures of docs/tls.md.
+// The two signing procedures of docs/run/tls.md.
 const (
 	signWithNekoq   = `$NEKOQ cluster csr | $NEKOQ cluster sign - --ca-cert $CERT --ca-key $KEY --ttl 72h | $NEKOQ cluster install -`
 	signWithOpenSSL = `for part in node doors; do

@@ -98,7 +98,7 @@ func TestUnitsRestartAfterACrashButNotForInvalidSettings(t *testing.T) {
 	}{
 		"server":  {readUnit(t, "deploy/systemd/nekoq.service"), server, []string{"--set", "telemetry.log_level=loud"}},
 		"agent":   {unit(c.MustNekoq("agent", "unit", "--dir", agentDir)), agent, []string{"--config", filepath.Join(c.Dir, "none")}},
-		"connect": {readUnit(t, "docs/pipelines.md"), connect, []string{"--dir", filepath.Join(c.Dir, "none")}},
+		"connect": {readUnit(t, "docs/build/pipelines.md"), connect, []string{"--dir", filepath.Join(c.Dir, "none")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, []string{"notify"}, u.values("Type"))
@@ -133,7 +133,7 @@ func TestStartEndsOnceTheNodeListensWithoutAQuorum(t *testing.T) {
 func TestRuntimeStartsWhileItsClusterIsDown(t *testing.T) {
 	t.Parallel()
 	stopped := prepareCluster(t, 0).Nodes[0]
-	readUnit(t, "docs/pipelines.md").start(t, "connect", "--endpoints", stopped.Native).awaitReady()
+	readUnit(t, "docs/build/pipelines.md").start(t, "connect", "--endpoints", stopped.Native).awaitReady()
 }
 
 func TestChildrenDoNotInheritTheVariablesOfTheUnit(t *testing.T) {

@@ -25,7 +25,7 @@ func parseTokens(t *testing.T, text string) (out tokens) {
 	return out
 }
 
-// login sets up an operator's command line on a host, as docs/install.md describes.
+// login sets up an operator's command line on a host, as docs/start/install.md describes.
 func (h *host) login(endpoint, ca, token string) {
 	h.t.Helper()
 	h.run("sh", "-c", `printf '%s\n' "$1" >/run/ca.pem`, "sh", ca)

@@ -60,7 +60,7 @@ func (o *operator) whileServing(do func()) {
 
 // commandsWithADataDir returns the commands of the reference that write or read a data directory without a server.
 func commandsWithADataDir(t *testing.T) (commands []string) {
-	reference, err := os.ReadFile("../../docs/cli.md")
+	reference, err := os.ReadFile("../../docs/reference/cli.md")
 	require.NoError(t, err)
 	for _, section := range strings.Split(string(reference), "\n### nekoq ")[1:] {
 		command := strings.TrimSpace(regexp.MustCompile(`^[a-z -]+`).FindString(section))

@@ -61,7 +61,7 @@ func TestExamples(t *testing.T) {
 		run("backward", reversed...)
 	}
 	for _, p := range pages {
-		run(p.name(), p)
+		run(p.id(), p)
 	}
 }
 
@@ -88,7 +88,7 @@ func runPages(t *testing.T, binDir string, pages []page) {
 
 	u := newUser(t, binDir)
 	for _, p := range pages {
-		t.Run(p.name(), func(t *testing.T) {
+		t.Run(p.id(), func(t *testing.T) {
 			if p.name() == "apps" && procErr != nil {
 				t.Skipf("the agent needs /proc, which this container does not let the test mount: %v", procErr)
 			}

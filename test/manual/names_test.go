@@ -59,7 +59,7 @@ var (
 	subcommandName = regexp.MustCompile(`^[a-z][a-z-]*$`)
 )
 
-// cli has the commands of docs/cli.md by their path. The root has the flags that all share.
+// cli has the commands of docs/reference/cli.md by their path. The root has the flags that all share.
 type cli map[string]*cliCommand
 
 type cliCommand struct {
@@ -72,7 +72,7 @@ func readCLI(t *testing.T) cli {
 	current := &cliCommand{path: "nekoq", flags: []string{"--help", "--version"}}
 	commands := cli{"nekoq": current, "nekoq completion": {hasArgs: true}, "nekoq help": {hasArgs: true}}
 
-	for _, l := range readPage(t, "docs/cli.md").prose {
+	for _, l := range readPage(t, "docs/reference/cli.md").prose {
 		if match := commandHeading.FindStringSubmatch(l.text); match != nil {
 			current = &cliCommand{path: match[1], hasArgs: match[2] != ""}
 			commands[match[1]] = current
@@ -158,7 +158,7 @@ var (
 var notSettings = []string{"auth.enabled", "state.trim_bytes"}
 
 func TestNamedSettingsExist(t *testing.T) {
-	settings, operations := firstCells(readPage(t, "docs/settings.md")), firstCells(readPage(t, "docs/permissions.md"))
+	settings, operations := firstCells(readPage(t, "docs/reference/settings.md")), firstCells(readPage(t, "docs/reference/permissions.md"))
 	begins := func(prefix string) bool {
 		return slices.ContainsFunc(settings, func(key string) bool { return strings.HasPrefix(key+".", prefix) })
 	}
@@ -198,7 +198,7 @@ func TestNamedPermissionsAreRequiredSomewhere(t *testing.T) {
 	}
 
 	required := map[[2]string]bool{}
-	for _, l := range readPage(t, "docs/permissions.md").code() {
+	for _, l := range readPage(t, "docs/reference/permissions.md").code() {
 		if match := permission.FindStringSubmatch(l.text); match != nil {
 			required[[2]string{match[1], match[2]}], required[[2]string{match[1], resource(match)}] = true, true
 		}
@@ -224,7 +224,7 @@ func TestOnlyCompatibilityNamesVersions(t *testing.T) {
 		}
 		for _, l := range p.prose {
 			if text := history.FindString(l.text); text != "" {
-				t.Errorf("%s:%d: %q belongs in docs/compatibility.md", p.path, l.number, text)
+				t.Errorf("%s:%d: %q belongs in docs/reference/compatibility.md", p.path, l.number, text)
 			}
 		}
 	}

@@ -83,7 +83,7 @@ func TestAlertmanagerGetsTheShippedRulesFromPrometheus(t *testing.T) {
 	binDir := installBinary(t)
 	c := harness.StartCluster(t, filepath.Join(binDir, "nekoq"), process.StableLeader()...)
 	r := newRecipe(t, binDir, c)
-	r.page = "docs/monitoring.md"
+	r.page = "docs/run/monitoring.md"
 
 	rules, err := filepath.Abs(filepath.Join(root, "deploy/monitoring/alerts.yaml"))
 	require.NoError(t, err)

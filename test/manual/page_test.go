@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,16 +45,25 @@ func (b block) runs() bool {
 
 func (p page) name() string { return strings.TrimSuffix(filepath.Base(p.path), ".md") }
 
+// id tells a guide from its reference page, which has the same name.
+func (p page) id() string {
+	if strings.HasPrefix(p.path, "docs/reference/") {
+		return p.name() + "-reference"
+	}
+	return p.name()
+}
+
 func (p page) generated() bool { return slices.Contains(generatedPages, p.name()) }
 
 // readManual returns the README and all pages of docs/.
 func readManual(t *testing.T) []page {
-	paths, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
+	paths, err := fs.Glob(os.DirFS(root), "docs/*/*.md")
 	require.NoError(t, err)
+	require.NotEmpty(t, paths)
 
-	pages := []page{readPage(t, "README.md")}
-	for _, path := range paths {
-		pages = append(pages, readPage(t, "docs/"+filepath.Base(path)))
+	var pages []page
+	for _, path := range append([]string{"README.md"}, paths...) {
+		pages = append(pages, readPage(t, path))
 	}
 	return pages
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestPipelinesGuideShowsItsExample(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs/pipelines.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/build/pipelines.md"))
 	require.NoError(t, err)
 	example, err := os.ReadFile(filepath.Join(root, "examples/pipelines/orders.yaml"))
 	require.NoError(t, err)

@@ -27,7 +27,7 @@ type program struct {
 }
 
 func (p page) program(b block) (program, bool) {
-	name := fmt.Sprintf("%s_%d", strings.ReplaceAll(p.name(), "-", "_"), b.lines[0].number)
+	name := fmt.Sprintf("%s_%d", strings.ReplaceAll(p.id(), "-", "_"), b.lines[0].number)
 	return program{b, name}, slices.Contains(languages, b.language)
 }
 

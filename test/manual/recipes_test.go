@@ -21,7 +21,7 @@ import (
 	"nekoq/test/harness"
 )
 
-// TestRecipes runs the blocks of docs/recipes.md that TestExamples leaves out, with authentication enabled.
+// TestRecipes runs the blocks of docs/start/recipes.md that TestExamples leaves out, with authentication enabled.
 func TestRecipes(t *testing.T) {
 	slow.Test(t, "needs the built binary, gunicorn, FastAPI, Celery, kube-apiserver and PostgreSQL")
 	t.Parallel()
@@ -62,7 +62,7 @@ func newRecipe(t *testing.T, binDir string, c *harness.Cluster) recipe {
 
 	u := newUser(t, binDir)
 	u.env = slices.Concat(u.env, c.Env(c.Nodes[0].Token), []string{"PYTHONPATH=" + sdk, "PYTHONUNBUFFERED=1", "PYTHONDONTWRITEBYTECODE=1"})
-	return recipe{startShell(t, u), c, "docs/recipes.md"}
+	return recipe{startShell(t, u), c, "docs/start/recipes.md"}
 }
 
 // block returns the first block that contains a text, after replacing pairs of strings that it must contain too.

@@ -21,7 +21,7 @@ var (
 	codeSpan     = regexp.MustCompile("`[^`]*`")
 	literal      = regexp.MustCompile(codeSpan.String() + `|"\w+"|--\w+`) // help texts quote values, and name flags
 	markdownLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	pageInSource = regexp.MustCompile(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
+	pageInSource = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 	heading      = regexp.MustCompile(`^#+ +(.*)`)
 	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
 )

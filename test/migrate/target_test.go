@@ -124,7 +124,7 @@ var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
 // guide reads a page. replace has pairs of a text in the page, such as an address, and its value in the test.
 func (n target) guide(page string, replace ...string) *guide {
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
+	text, err := os.ReadFile(filepath.Join("../../docs/migrate", page))
 	require.NoError(n.T, err)
 	programs := n.T.TempDir()
 	require.NoError(n.T, os.Symlink(bin, filepath.Join(programs, "nekoq")))

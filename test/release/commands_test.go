@@ -9,7 +9,7 @@ import (
 )
 
 // A test of the command line proves that this file holds the help of its commands.
-const commandsFile = "docs/cli.md"
+const commandsFile = "docs/reference/cli.md"
 
 func TestCommandsAndFlagsOfTheReleaseRemain(t *testing.T) {
 	old, now := readBoth(t, commandsFile)

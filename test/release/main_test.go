@@ -51,7 +51,8 @@ func readFile(t *testing.T, tree, name string) string {
 // readBoth returns a file of the release and of this tree.
 func readBoth(t *testing.T, name string) (old, now string) {
 	t.Helper()
-	return readFile(t, oldTree, name), readFile(t, thisTree, name)
+	oldName := strings.Replace(name, "docs/reference/", "docs/", 1) // 0.6.0 has all pages in one directory
+	return readFile(t, oldTree, oldName), readFile(t, thisTree, name)
 }
 
 // missing returns the items of old that now lacks.
@@ -63,7 +64,7 @@ func requireNone(t *testing.T, broken []string) {
 	t.Helper()
 	if len(broken) > 0 {
 		slices.Sort(broken)
-		t.Fatalf("not compatible with release %.7s (docs/compatibility.md):\n%s", release.Commit, strings.Join(broken, "\n"))
+		t.Fatalf("not compatible with release %.7s (docs/reference/compatibility.md):\n%s", release.Commit, strings.Join(broken, "\n"))
 	}
 }
 

@@ -28,7 +28,7 @@ func isInternal(pkg string) bool { return strings.Contains(pkg+"/", "/internal/"
 
 func TestManualListsTheStablePackages(t *testing.T) {
 	var listed []string
-	for _, match := range regexp.MustCompile("`(nekoq/[\\w/]+)`").FindAllStringSubmatch(readFile(t, thisTree, "docs/compatibility.md"), -1) {
+	for _, match := range regexp.MustCompile("`(nekoq/[\\w/]+)`").FindAllStringSubmatch(readFile(t, thisTree, "docs/reference/compatibility.md"), -1) {
 		listed = append(listed, match[1])
 	}
 	require.ElementsMatch(t, loadModule(t, thisTree).stable, listed)

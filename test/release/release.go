@@ -1,5 +1,5 @@
 // Package release extracts and builds earlier commits for tests, in particular the last release, which
-// this tree must stay compatible with (docs/compatibility.md). Test code only.
+// this tree must stay compatible with (docs/reference/compatibility.md). Test code only.
 package release
 
 import (

@@ -8,7 +8,7 @@ import (
 )
 
 // A test of package configs proves that this file lists the settings of the code.
-const settingsFile = "docs/settings.md"
+const settingsFile = "docs/reference/settings.md"
 
 func TestSettingsOfTheReleaseRemain(t *testing.T) {
 	old, now := readBoth(t, settingsFile)

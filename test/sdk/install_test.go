@@ -77,10 +77,10 @@ func gitURL(t *testing.T) string {
 
 // writeExample writes the clients page's example in a language into a file, and returns its path.
 func writeExample(t *testing.T, language, dir, name string) string {
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/build/clients.md")
 	require.NoError(t, err)
 	_, rest, found := strings.Cut(string(page), "```"+language)
-	require.True(t, found, "docs/clients.md has no example in %s", language)
+	require.True(t, found, "docs/build/clients.md has no example in %s", language)
 	_, rest, _ = strings.Cut(rest, "\n") // the options of the fence
 	source, _, _ := strings.Cut(rest, "```")
 

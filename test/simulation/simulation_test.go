@@ -1,4 +1,4 @@
-// Package simulation checks the guarantees of docs/concepts.md. It runs all workloads at once on a secure
+// Package simulation checks the guarantees of docs/start/concepts.md. It runs all workloads at once on a secure
 // cluster of whole nodes, in virtual time and under a seeded schedule of faults.
 //
 // A seed fixes the schedule and each client's random numbers. It does not fix the order of goroutines or

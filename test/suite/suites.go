@@ -87,7 +87,7 @@ var inapplicableSubtests = []string{
 	"TestRulesAndPoliciesSkipNoDeleteInSilence/(?i:mariadb|mysql|pgbouncer).*",
 }
 
-// suites has what `make test-NAME` runs. docs/testing.md describes them.
+// suites has what `make test-NAME` runs. docs/contribute/testing.md describes them.
 var suites = map[string]suite{
 	// .ci/run has these.
 	"unit": {

@@ -93,13 +93,13 @@ func TestEverySuiteIsInATier(t *testing.T) {
 	t.Chdir("../..")
 	gate, err := os.ReadFile(".ci/run")
 	require.NoError(t, err)
-	manual, err := os.ReadFile("docs/testing.md")
+	manual, err := os.ReadFile("docs/contribute/testing.md")
 	require.NoError(t, err)
 
 	targets := captures(`(?m)^[^#\n]*\bstep ([a-z-]+)`, string(gate))
 	for _, part := range strings.Fields(commandsOf(t, "release-check"))[1:] {
 		targets = append(targets, "test-"+part)
-		assert.True(t, strings.Contains(string(manual), "`"+part+"`"), "docs/testing.md lacks the part %s", part)
+		assert.True(t, strings.Contains(string(manual), "`"+part+"`"), "docs/contribute/testing.md lacks the part %s", part)
 	}
 
 	started := captures(`run \./test/suite (\S+)`, commandsOf(t, targets...))

@@ -3,7 +3,7 @@
 //
 // The package translates requests, responses and errors, runs watch streams, and exposes NekoQ's users
 // and roles through etcd's Auth service. It stores the members' client URLs and the IDs of members that
-// were added with MemberAdd. Package warehouse implements keys and leases. docs/etcd.md lists what
+// were added with MemberAdd. Package warehouse implements keys and leases. docs/migrate/etcd.md lists what
 // differs from etcd.
 //
 // A Door is safe for concurrent use. The number of goroutines of a watch stream does not depend on the

@@ -8,7 +8,7 @@ from support import PATIENCE
 
 from nekoq.testing import LocalSwitch
 
-MANUAL = Path(__file__).parents[3] / "docs" / "python.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "build" / "python.md"
 
 
 def test_examples_run_in_order(nekoq_server: LocalSwitch, tmp_path: Path) -> None:

@@ -47,7 +47,7 @@ it("lets a script exit without close after requests and lookups", async ({ name 
 });
 
 it("type-checks and runs the manual's examples, and exits cleanly at SIGTERM", async ({ client, makeDirectory, defer }) => {
-  const manual = await readFile(join(root, "../../docs/typescript.md"), "utf8");
+  const manual = await readFile(join(root, "../../docs/build/typescript.md"), "utf8");
   const program = [...manual.matchAll(/^```ts.*\n([^]*?)^```/gm)].map(([, code]) => code).join("\n");
   const printed = [...program.matchAll(/\/\/ Output: (.*)/g)].map(([, line]) => `${line}\n`);
   const announce = 'process.on("newListener", (name) => name === "SIGTERM" && setImmediate(console.log, "listening"));';

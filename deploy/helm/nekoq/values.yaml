@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes how to install, scale and restore the cluster.
+# docs/run/kubernetes.md describes how to install, scale and restore the cluster.
 
 # Objects are named after the release, or RELEASE-nameOverride, or fullnameOverride. Set one of these
 # in a dependency, so that the names differ from the parent's. An existing cluster cannot be renamed.
@@ -63,7 +63,7 @@ backup:
   every: 24h
   keepFor: 168h
 
-# A hook applies this manifest as root after each installation, upgrade and rollback; see docs/manifests.md.
+# A hook applies this manifest as root after each installation, upgrade and rollback; see docs/build/manifests.md.
 manifest:
   # The manifest, as text in YAML. It is stored in a ConfigMap, so take passwords from Secrets.
   # A map works too, but Helm rounds its numbers above 2^53, and needs quotes around the key "on".
@@ -88,7 +88,7 @@ serviceMonitor:
   interval: 30s
   labels: {}
 
-# Other settings of docs/settings.md, such as "telemetry.log_format: json". Pass secret ones in extraEnv.
+# Other settings of docs/reference/settings.md, such as "telemetry.log_format: json". Pass secret ones in extraEnv.
 settings: {}
 extraEnv: []
 extraVolumes: []

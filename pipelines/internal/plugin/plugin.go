@@ -1,6 +1,6 @@
 // Package plugin runs sources, sinks and steps as programs that exchange JSON lines on standard input and
 // output. The runtime sends one request at a time, and the program writes one response to each.
-// docs/pipelines-plugins.md specifies the protocol.
+// docs/build/pipelines-plugins.md specifies the protocol.
 package plugin
 
 import (

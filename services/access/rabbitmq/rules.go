@@ -40,7 +40,7 @@ func (g *Grant) Role(about rulewriter.Report) (accesstable.RabbitRole, error) {
 	return role, nil
 }
 
-// rulesFor maps RabbitMQ's three permissions to those of docs/amqp.md. They apply only to the AMQP
+// rulesFor maps RabbitMQ's three permissions to those of docs/migrate/amqp.md. They apply only to the AMQP
 // listener, because the same rules would allow more elsewhere, such as webhooks.
 func rulesFor(about rulewriter.Report, p Permission, topics []TopicPermission) *rulewriter.List {
 	translate := func(permission, expression string) rulewriter.Names {

@@ -51,7 +51,7 @@ func TestRabbitPatternsAreExactOrNarrower(t *testing.T) {
 	})
 }
 
-// Each case compares a row of the permissions in docs/amqp.md with RabbitMQ's check.
+// Each case compares a row of the permissions in docs/migrate/amqp.md with RabbitMQ's check.
 func TestRabbitPermissionsAreNeverWidened(t *testing.T) {
 	checkNeverWidened(t, "/")
 	checkNeverWidened(t, "shop/eu")

@@ -1,6 +1,6 @@
 // Package virtual runs a test in virtual time: in a testing/synctest bubble, with an in-memory network.
 // The clock advances only when every goroutine of the test waits, so nothing is late on a busy machine.
-// docs/testing.md has the rules. Test code only.
+// docs/contribute/testing.md has the rules. Test code only.
 package virtual
 
 import (

@@ -18,7 +18,7 @@ import (
 )
 
 func TestReference(t *testing.T) {
-	golden(t, filepath.Join("..", "..", "..", "..", "docs", "cli.md"), reference())
+	golden(t, filepath.Join("..", "..", "..", "..", "docs", "reference", "cli.md"), reference())
 }
 
 func TestEveryCommandAndFlagIsDescribed(t *testing.T) {
@@ -53,7 +53,7 @@ const referenceHead = `# Command line
 	"`nekoq COMMAND --help` also shows examples, and `nekoq completion bash|zsh|fish|powershell` prints a completion script.\n\n" +
 	"Output is a table by default. With `-o json` it uses the field names of the REST API, and errors are JSON on standard error.\n\n"
 
-// reference returns docs/cli.md. test/release reads it to find the flags of each command.
+// reference returns docs/reference/cli.md. test/release reads it to find the flags of each command.
 func reference() string {
 	a := newApp(invocation.Env{})
 	root := a.root()

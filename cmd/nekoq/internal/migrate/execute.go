@@ -118,7 +118,7 @@ func (r *Run) checkPhase() error {
 	case phase == api.Opening:
 		return errs.New(errs.FailedPrecond, "the cut-over is opening NekoQ, and cannot be undone; finish it with --cut-over")
 	case phase == api.Open:
-		return errs.New(errs.FailedPrecond, "the cut-over from %s is done, and the source is stale; docs/migrate-%s.md describes the way back. "+
+		return errs.New(errs.FailedPrecond, "the cut-over from %s is done, and the source is stale; docs/migrate/migrate-%s.md describes the way back. "+
 			"To migrate it again, first run `nekoq migrate forget %s`", r.Record.Address, r.System, r.System)
 	}
 	return nil

@@ -52,7 +52,7 @@ func (r *Run) inspectCertificates(ctx context.Context) error {
 		return nil
 	}
 	r.Report.Change("client certificates", "", "NekoQ never requires one, so only authentication keeps others out; "+
-		"docs/tls.md says how a certificate identifies a user")
+		"docs/run/tls.md says how a certificate identifies a user")
 
 	self, err := client.Call(ctx, r.Client, &accessapi.GetSelf, &operation.Empty{})
 	if err != nil || self.Enabled || r.AllowOpen {

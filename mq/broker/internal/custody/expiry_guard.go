@@ -271,7 +271,7 @@ func (g *ExpiryGuard) Rule() console.Rule {
 			Subject:  node,
 			Link:     console.Link("cluster", node+"/log"),
 			Text:     "The clock of node " + node + " was ahead, so messages of JetStream streams and buckets may have expired early",
-			Remedy:   "Copies from before are in " + dir + ". Put back those that still lack messages, reset the consumers that have skipped messages (docs/clocks.md), and delete that directory",
+			Remedy:   "Copies from before are in " + dir + ". Put back those that still lack messages, reset the consumers that have skipped messages (docs/reference/clocks.md), and delete that directory",
 		}}
 	}}
 }

@@ -190,7 +190,7 @@ func (w *ClockWatch) noticeOf(config *server.StreamConfig, run futureRun) consol
 		Source:   streamsSource,
 		Text: fmt.Sprintf("Messages %d to %d of stream %s were stored by a clock that was ahead, with times up to %s. %s",
 			run.first, run.last, config.Name, run.until.UTC().Format(time.RFC3339), effect),
-		Remedy: remedy + " (docs/clocks.md)",
+		Remedy: remedy + " (docs/reference/clocks.md)",
 	}
 }
 

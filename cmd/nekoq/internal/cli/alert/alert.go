@@ -28,7 +28,7 @@ func Command(state *invocation.State) *cobra.Command {
 		Use: "alert", Aliases: []string{"alerts"}, Short: "Get notified of errors, backlogs, offline hosts and failed releases",
 		Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `A rule watches one condition, and notifies a webhook, a topic or mailboxes when an alert fires and
-when it is resolved. See docs/alerts.md.`,
+when it is resolved. See docs/run/alerts.md.`,
 		Example: `  nekoq alert set errors --service shop --error-rate 5% --url https://shop.example/alerts
   nekoq alert test errors
   nekoq alert list`,

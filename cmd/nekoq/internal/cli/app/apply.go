@@ -22,7 +22,7 @@ func (a *app) apply() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply -f FILE", Short: "Create or update an app from a file", Args: cobra.NoArgs,
 		Long: `Upload the packages of an app file and roll out its definition. The same file and packages again change
-nothing. A package is an archive or a directory; its path is relative to the file. See docs/apps.md.
+nothing. A package is an archive or a directory; its path is relative to the file. See docs/build/apps.md.
 
 With --follow, the exit code is 1 unless the release completes or awaits promotion, on at least one host.`,
 		Example: "  nekoq app apply -f shop.yaml --follow",

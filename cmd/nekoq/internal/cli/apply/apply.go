@@ -27,7 +27,7 @@ func Command(s *invocation.State, followReleases FollowFunc) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply -f FILE [FILE...]", Short: "Create or update the definitions of all services from files", Args: cobra.ArbitraryArgs,
 		Long: `Apply manifests: files in YAML, JSON or TOML with lists such as topics, queues, roles and jobs. Job,
-pipeline and app files work too. All changes take effect, or none. See docs/manifests.md.
+pipeline and app files work too. All changes take effect, or none. See docs/build/manifests.md.
 
 The cluster remembers which set has applied an item. The set is named by --set, or by the field "set" of
 a file, or else after the only file or directory. --prune deletes what that set no longer lists.

@@ -93,7 +93,7 @@ func (a *app) printRevocation(id string, revoked *api.Revocation) error {
 	}
 	if len(revoked.Created) == 0 && revoked.Cascade {
 		defer a.Notef("no valid credential is known to come from this token; if it was rotated before the upgrade to 0.6.0, " +
-			"see docs/security.md#take-access-away")
+			"see docs/run/security.md#take-access-away")
 	}
 
 	result := map[string]any{"name": id, "deleted": true, "created": revoked.Created, "cascade": revoked.Cascade}

@@ -12,10 +12,10 @@ import (
 
 // The sections of the manual to which they point.
 const (
-	credentialSteps = "docs/kubernetes.md#replace-the-root-token"
-	quorumSteps     = "docs/kubernetes.md#lost-quorum"
-	restoreSteps    = "docs/kubernetes.md#restore-a-backup"
-	standbySteps    = "docs/kubernetes.md#standby"
+	credentialSteps = "docs/run/kubernetes.md#replace-the-root-token"
+	quorumSteps     = "docs/run/kubernetes.md#lost-quorum"
+	restoreSteps    = "docs/run/kubernetes.md#restore-a-backup"
+	standbySteps    = "docs/run/kubernetes.md#standby"
 )
 
 // causePrefix separates a reason from the error behind it.

@@ -38,7 +38,7 @@ func Command(state *invocation.State) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "connect", Short: "Run a runtime that executes pipelines", Args: cobra.NoArgs,
 		Long: `Run a runtime until interrupted. It executes the pipeline tasks that the cluster assigns to it, opens
-no port and stores nothing. It waits for a cluster that is down. See docs/pipelines.md.
+no port and stores nothing. It waits for a cluster that is down. See docs/build/pipelines.md.
 
 SIGTERM or Ctrl-C commits the current batches and hands the tasks over. A second signal exits at once.
 

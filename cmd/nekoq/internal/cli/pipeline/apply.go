@@ -28,7 +28,7 @@ func (a *app) apply() *cobra.Command {
 all files are valid. Each pipeline is a request of its own, so if the server rejects one, the others are
 still applied. A pipeline that is stored counts as a success, even if it is pending or has failed.
 
-A change of the source or the mode requires --reset. See docs/pipelines.md for the fields.`,
+A change of the source or the mode requires --reset. See docs/build/pipelines.md for the fields.`,
 		Example: "  nekoq pipeline apply -f orders.yaml --dry-run\n  nekoq pipeline apply -f orders.yaml -f payments.yaml",
 	}
 	var opts client.ApplyPipelineOptions

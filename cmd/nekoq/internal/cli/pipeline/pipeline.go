@@ -27,7 +27,7 @@ func Command(state *invocation.State) *cobra.Command {
 		Use: "pipeline", Aliases: []string{"pipelines"},
 		Short: "Move records between databases, queues, files and other systems", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
 		Long: `Move records from a source through steps to a sink. Define a pipeline in a file and load it with
-"nekoq pipeline apply". LocalSwitch runs it; a cluster needs "nekoq connect". See docs/pipelines.md.
+"nekoq pipeline apply". LocalSwitch runs it; a cluster needs "nekoq connect". See docs/build/pipelines.md.
 
 A command with several names goes on after a failure, and exits with the code of the first.`,
 		Example: `  nekoq pipeline try -f orders.yaml < events.jsonl

@@ -8,7 +8,7 @@ import (
 )
 
 // Release is the version number of this source. The SDKs and the Helm chart repeat it, and a release is tagged with it.
-const Release = "0.6.0"
+const Release = "0.7.0"
 
 // unknownVersion shows that the linker has set no version.
 const unknownVersion = "dev"

@@ -10,7 +10,7 @@ from pathlib import Path
 from setuptools import setup  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
 HERE = Path(__file__).parent
-RELEASE = "0.6.0"
+RELEASE = "0.7.0"
 
 
 def git(*arguments: str) -> str:

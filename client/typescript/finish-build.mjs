@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } fro
 
 import ts from "typescript";
 
-const RELEASE = "0.6.0";
+const RELEASE = "0.7.0";
 
 const read = (file) => readFileSync(file, "utf8");
 const git = (...args) => spawnSync("git", args, { encoding: "utf8" }).stdout?.trim() ?? "";

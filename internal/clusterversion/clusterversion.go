@@ -151,7 +151,7 @@ const (
 	WorkerDeadlines      = 5 // a worker reports that it has stopped an attempt at its timeout, or for its lease
 )
 
-// Version 6, which is not released yet.
+// Version 6, of release 0.7.0.
 const (
 	// Messaging.
 	DropReasons        = 6 // a group counts its dropped messages by reason

@@ -1,2 +1,2 @@
 /** The version of this package. The build fills it in. */
-export const version: string = "0.6.0";
+export const version: string = "0.7.0";

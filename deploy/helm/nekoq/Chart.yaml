@@ -2,5 +2,5 @@ apiVersion: v2
 name: nekoq
 description: A NekoQ cluster with TLS and authentication
 type: application
-version: 0.6.0
-appVersion: 0.6.0
+version: 0.7.0
+appVersion: 0.7.0

@@ -5,4 +5,4 @@ from importlib import metadata
 try:
     __version__ = metadata.version("nekoq")
 except metadata.PackageNotFoundError:  # imported from a checkout
-    __version__ = "0.6.0"
+    __version__ = "0.7.0"

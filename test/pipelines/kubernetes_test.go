@@ -101,7 +101,7 @@ func readManifest(t *testing.T, path string) (m manifest) {
 
 // documentedTokens runs the manual's commands that create tokens, and returns those by their keys in the Secret.
 func documentedTokens(c *cluster) map[string]string {
-	page, err := os.ReadFile("../../docs/build/pipelines.md")
+	page, err := os.ReadFile("../../docs/reference/pipelines.md")
 	require.NoError(c.T, err)
 	commands := regexp.MustCompile(`(?m)^(\w+=\$\()?nekoq auth .*\n`).FindAllString(string(page), -1)
 

@@ -17,7 +17,7 @@ import (
 
 const shopDir = "../../examples/shop"
 
-// TestShop runs the example application in each language: first its tests, and then the steps of its README.
+// TestShop runs the example application in each language: first its tests, and then the steps of docs/start/example.md.
 func TestShop(t *testing.T) {
 	t.Parallel()
 	for language, prepare := range map[string]func(t *testing.T, dir string) (program, env []string){

@@ -21,7 +21,7 @@ import (
 	"nekoq/test/harness"
 )
 
-// TestRecipes runs the blocks of docs/start/recipes.md that TestExamples leaves out, with authentication enabled.
+// TestRecipes runs the blocks of the recipes that TestExamples leaves out, with authentication enabled.
 func TestRecipes(t *testing.T) {
 	slow.Test(t, "needs the built binary, gunicorn, FastAPI, Celery, kube-apiserver and PostgreSQL")
 	t.Parallel()
@@ -165,6 +165,7 @@ func (r recipe) outbox() {
 }
 
 func (r recipe) kubernetes() {
+	r.page = "docs/reference/recipes.md"
 	cache, err := os.UserCacheDir()
 	require.NoError(r.t, err)
 	r.do(fmt.Sprintf("PATH=%q:$PATH", filepath.Join(cache, "nekoq/kubernetes-server/bin")))

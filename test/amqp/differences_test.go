@@ -229,7 +229,7 @@ func (b servers) testDifferences(t *testing.T) {
 }
 
 func TestManualListsTheDifferences(t *testing.T) {
-	page, err := os.ReadFile("../../docs/migrate/amqp.md")
+	page, err := os.ReadFile("../../docs/reference/amqp.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Differences from RabbitMQ\n")
 	_, rows, _ := strings.Cut(section, "---|\n")

@@ -96,9 +96,9 @@ func TestTheManualListsTheDifferencesFromJetStream(t *testing.T) {
 		return object{"why": strings.TrimPrefix(status, "400 Bad Request - ")}
 	}) + " |\n"
 
-	manual, err := os.ReadFile("../../docs/migrate/nats-mqtt.md")
+	manual, err := os.ReadFile("../../docs/reference/nats-mqtt.md")
 	require.NoError(t, err)
 	if !strings.Contains(string(manual), want) {
-		t.Fatalf("docs/migrate/nats-mqtt.md must have these tables:\n%s", want)
+		t.Fatalf("docs/reference/nats-mqtt.md must have these tables:\n%s", want)
 	}
 }

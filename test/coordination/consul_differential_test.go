@@ -321,7 +321,7 @@ func statuses(t *testing.T, s *consulServer, service string) map[string]string {
 
 // compareManual sends the request of each row in the manual's table of differences.
 func compareManual(p pair) {
-	manual, err := os.ReadFile("../../docs/migrate/consul-dns.md")
+	manual, err := os.ReadFile("../../docs/reference/consul-dns.md")
 	require.NoError(p, err)
 	rows := regexp.MustCompile("(?m)^\\| `((?:GET|PUT|DELETE) [^`]+)` \\| (\\d{3}) \\| (\\d{3}) \\|").FindAllStringSubmatch(string(manual), -1)
 	require.Greater(p, len(rows), 10)

@@ -13,7 +13,7 @@ import (
 // Every pair of foreground and background colours meets WCAG AA: a contrast of 4.5 for text, and 3 for
 // the border of a control.
 func TestContrast(t *testing.T) {
-	css, err := os.ReadFile("ui/ui.css")
+	css, err := os.ReadFile("ui/theme.css")
 	require.NoError(t, err)
 	colours := map[string][2]float64{} // name: luminance in light and dark
 	for _, m := range regexp.MustCompile(`--([a-z-]+): light-dark\(#(\w{6}), #(\w{6})\)`).FindAllStringSubmatch(string(css), -1) {

@@ -1,0 +1,106 @@
+package portal
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/hex"
+	"io/fs"
+	"mime"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+
+	"github.com/gin-gonic/gin"
+
+	"nekoq/services/errs"
+	"nekoq/services/httpapi"
+)
+
+// file is a file that is ready to be served.
+type file struct {
+	plain, gzipped    []byte
+	contentType, etag string
+}
+
+// fileServer serves the portal's files. It compresses and caches each embedded file on its first request.
+type fileServer struct {
+	fsys  fs.FS
+	mu    sync.Mutex
+	cache map[string]*file // nil disables caching
+}
+
+func (f *fileServer) serve(c *gin.Context, name string) {
+	top, _, _ := strings.Cut(name, "/")
+	if !assetDirs[top] {
+		name = indexFile
+	}
+	asset, err := f.load(name)
+	if err != nil {
+		httpapi.Fail(c, errs.New(errs.NotFound, "portal file %q not found", name))
+		return
+	}
+
+	h := c.Writer.Header()
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Cache-Control", "no-cache") // browsers may cache, but must revalidate
+	h.Set("Vary", "Accept-Encoding")
+	h.Set("ETag", asset.etag)
+	if c.GetHeader("If-None-Match") == asset.etag {
+		c.Status(http.StatusNotModified)
+		return
+	}
+
+	if strings.Contains(c.GetHeader("Accept-Encoding"), "gzip") {
+		h.Set("Content-Encoding", "gzip")
+		c.Data(http.StatusOK, asset.contentType, asset.gzipped)
+		return
+	}
+	c.Data(http.StatusOK, asset.contentType, asset.plain)
+}
+
+func (f *fileServer) load(name string) (*file, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if asset, ok := f.cache[name]; ok {
+		return asset, nil
+	}
+
+	plain, err := fs.ReadFile(f.fsys, name)
+	if err != nil {
+		return nil, err
+	}
+	var gzipped bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&gzipped, gzip.BestCompression)
+	if _, err := w.Write(plain); err != nil {
+		return nil, err
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+
+	sum := sha256.Sum256(plain)
+	loaded := &file{plain: plain, gzipped: gzipped.Bytes(), contentType: contentTypeOf(name), etag: `"` + hex.EncodeToString(sum[:8]) + `"`}
+	if f.cache != nil {
+		f.cache[name] = loaded
+	}
+	return loaded, nil
+}
+
+// contentTypeOf returns the content type of a file. Some types are hard-coded, because the systems' MIME
+// tables differ on .js, and browsers reject modules with the wrong type.
+func contentTypeOf(name string) string {
+	switch ext := path.Ext(name); ext {
+	case ".js":
+		return "text/javascript; charset=utf-8"
+	case ".woff2":
+		return "font/woff2"
+	case ".txt":
+		return "text/plain; charset=utf-8"
+	default:
+		return mime.TypeByExtension(ext)
+	}
+}

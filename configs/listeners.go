@@ -32,7 +32,7 @@ type listener struct {
 // listeners declares every port of a server. The loopback rule, port conflicts, the names in the server's
 // certificate and the table in docs/run/operations.md follow from it.
 var listeners = []listener{
-	{key: "http.listen", transport: tcp, usedBy: "REST, portal, `/docs`, `/metrics`, `/healthz`, `/readyz`"},
+	{key: "http.listen", transport: tcp, usedBy: "REST, portal, manual, `/docs`, `/metrics`, `/healthz`, `/readyz`"},
 	{key: "native.listen", transport: tcp, usedBy: "SDKs, CLI and [agents](../build/hosts.md) (the client port); also serves `/readyz` and the REST paths under `/v1/`"},
 	{key: "warehouse.etcd.listen", transport: tcp, service: "warehouse", usedBy: "etcd clients"},
 	{key: "naming.dns.listen", transport: tcp | udp, service: "naming", usedBy: "DNS"},
@@ -42,7 +42,7 @@ var listeners = []listener{
 	{key: "mq.nats.routes.listen", transport: tcp, service: "mq", needs: "mq.nats.listen", clusterOnly: true, usedBy: "Other nodes only: NATS routes"},
 	{key: "mq.mqtt.listen", transport: tcp, service: "mq", needs: "mq.nats.listen", usedBy: "MQTT clients"},
 	{key: "mq.websocket.listen", transport: tcp, service: "mq", needs: "mq.nats.listen", usedBy: "NATS and MQTT over WebSocket"},
-	{key: "mq.grpc.listen", transport: tcp, service: "mq", usedBy: "[CloudEvents over gRPC](../build/messaging.md#grpc), usually on 9314"},
+	{key: "mq.grpc.listen", transport: tcp, service: "mq", usedBy: "[CloudEvents over gRPC](../reference/messaging.md#grpc), usually on 9314"},
 	{key: "mq.amqp.listen", transport: tcp, service: "mq", usedBy: "RabbitMQ clients; LocalSwitch uses 5672 if it is free"},
 	{key: "mq.amqp.management.listen", transport: tcp, service: "mq", usedBy: "[RabbitMQ management API](../migrate/rabbitmq-management.md), usually on 15672"},
 	{key: "traces.grpc_listen", transport: tcp, service: "traces", usedBy: "OTLP over gRPC, usually on 4317"},

@@ -82,7 +82,7 @@ Besides the operations marked "none", these need no authentication:
 
 | listener | available without credentials |
 |---|---|
-| HTTP | ~/healthz~, ~/readyz~, ~/openapi.json~, ~/docs~, the portal's static files, ~/.well-known/nekoq-ca.pem~, ~/sampling~ |
+| HTTP | ~/healthz~, ~/readyz~, ~/openapi.json~, ~/docs~, the portal's static files, the manual, ~/.well-known/nekoq-ca.pem~, ~/sampling~ |
 | client port | the handshake, which reveals the node ID, the cluster ID and the version; ~/readyz~ |
 | etcd | ~Authenticate~, ~/health~, ~/livez~, ~/readyz~, ~/version~; ~MemberList~ if ~warehouse.etcd.open_member_list~ is set |
 | Consul, DNS, NATS, MQTT | nothing |

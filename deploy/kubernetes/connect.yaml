@@ -1,5 +1,5 @@
 # Runtimes for pipelines, which KEDA scales down to zero. Set the image, create the Secret nekoq-connect as
-# docs/build/pipelines.md describes, and apply this file in the namespace of nekoq.yaml. Without KEDA, apply only
+# docs/reference/pipelines.md describes, and apply this file in the namespace of nekoq.yaml. Without KEDA, apply only
 # the Deployment.
 
 apiVersion: apps/v1

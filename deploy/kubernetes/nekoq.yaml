@@ -110,7 +110,7 @@ spec:
               trap 'exit 1' TERM
               [ -e /var/lib/nekoq/node.json ] && exit
               echo "Waiting for 'nekoq cluster init' or 'nekoq cluster join' in this container."
-              echo "If the other nodes have lost their quorum, see docs/run/kubernetes.md#lost-quorum."
+              echo "If the other nodes have lost their quorum, see docs/reference/kubernetes.md#lost-quorum."
               until [ -e /var/lib/nekoq/node.json ] && ! pidof nekoq >/dev/null; do sleep 1; done
           env: &env
             - name: POD_NAME

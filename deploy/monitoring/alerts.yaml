@@ -48,7 +48,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus finds no node of {{ $labels.job }} any more."
-          runbook: docs/run/runbooks.md#no-metrics
+          runbook: docs/run/runbooks-resources.md#no-metrics
 
       - alert: NekoQNotMonitored
         expr: absent(nekoq_build_info)
@@ -56,7 +56,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No NekoQ node reports metrics, so the rules that need them are silent."
-          runbook: docs/run/runbooks.md#no-metrics
+          runbook: docs/run/runbooks-resources.md#no-metrics
 
       - alert: NekoQCertificateExpires
         expr: nekoq_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -64,14 +64,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than a week left."
-          runbook: docs/run/runbooks.md#expired-certificate
+          runbook: docs/run/runbooks-security.md#expired-certificate
 
       - alert: NekoQLeaderUnstable
         expr: max by (namespace, job) (increase(nekoq_raftnode_leadership_changes_total[1h])) > 5
         labels: {severity: warning}
         annotations:
           summary: "The leader keeps changing. Check the network and the disks."
-          runbook: docs/run/runbooks.md#unstable-leader-or-stalled-node
+          runbook: docs/run/runbooks-resources.md#unstable-leader-or-stalled-node
 
       - alert: NekoQWritesSlow
         expr: histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(nekoq_raftnode_commit_seconds_bucket[5m]))) > 0.25
@@ -79,7 +79,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The slowest 1% of writes on {{ $labels.instance }} take over 250 ms."
-          runbook: docs/run/runbooks.md#slow-disk
+          runbook: docs/run/runbooks-resources.md#slow-disk
 
       - alert: NekoQWritesQueued
         expr: nekoq_raftnode_pending_commands > 8192
@@ -87,7 +87,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} gets more writes than it can commit."
-          runbook: docs/run/runbooks.md#overload-or-memory-pressure
+          runbook: docs/run/runbooks-resources.md#overload-or-memory-pressure
 
       - alert: NekoQStateFileBehind
         expr: nekoq_state_durable_index < nekoq_state_applied_index offset 10m
@@ -95,21 +95,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The state file of {{ $labels.instance }} is over 10 minutes behind the log."
-          runbook: docs/run/runbooks.md#slow-disk
+          runbook: docs/run/runbooks-resources.md#slow-disk
 
       - alert: NekoQNodeStalls
         expr: increase(nekoq_lease_clock_lost_seconds_total[10m]) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} stalls, so leases expire late."
-          runbook: docs/run/runbooks.md#unstable-leader-or-stalled-node
+          runbook: docs/run/runbooks-resources.md#unstable-leader-or-stalled-node
 
       - alert: NekoQSessionsEvicted
         expr: max by (namespace, job) (increase(nekoq_state_sessions_evicted_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Too many clients write, or they exit without closing their sessions."
-          runbook: docs/run/runbooks.md#sessions-evicted
+          runbook: docs/run/runbooks-resources.md#sessions-evicted
 
   - name: nekoq-requests
     rules:
@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "REST requests keep failing on {{ $labels.instance }}."
-          runbook: docs/run/runbooks.md#requests-fail
+          runbook: docs/run/runbooks-resources.md#requests-fail
 
       - alert: NekoQClientPortErrors
         expr: sum by (namespace, job, instance) (increase(nekoq_wire_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
@@ -127,7 +127,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Requests of the Go SDK or the CLI keep failing on {{ $labels.instance }}."
-          runbook: docs/run/runbooks.md#requests-fail
+          runbook: docs/run/runbooks-resources.md#requests-fail
 
       - alert: NekoQEtcdErrors
         expr: sum by (namespace, job, instance) (increase(nekoq_etcd_failed_requests_total{code=~"Unknown|Internal|Unavailable|DataLoss"}[5m])) > 0
@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Requests of etcd clients keep failing on {{ $labels.instance }}."
-          runbook: docs/run/runbooks.md#requests-fail
+          runbook: docs/run/runbooks-resources.md#requests-fail
 
       - alert: NekoQConsulErrors
         expr: sum by (namespace, job, instance) (increase(nekoq_consul_requests_total{code=~"internal|unavailable|no_leader|deadline_exceeded|storage_full|corrupt"}[5m])) > 0
@@ -143,7 +143,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Requests of Consul clients keep failing on {{ $labels.instance }}."
-          runbook: docs/run/runbooks.md#requests-fail
+          runbook: docs/run/runbooks-resources.md#requests-fail
 
   - name: nekoq-work
     rules:
@@ -153,14 +153,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages in {{ $labels.queue }} wait for over 15 minutes."
-          runbook: docs/run/runbooks.md#my-message-was-not-delivered
+          runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
       - alert: NekoQDeadLettersDropped
         expr: max by (namespace, job, queue) (increase(nekoq_mq_dead_dropped_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.queue }} drops dead letters."
-          runbook: docs/run/runbooks.md#my-message-was-not-delivered
+          runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
       - alert: NekoQMessagesUnrouted
         expr: max by (namespace, job, topic) (increase(nekoq_mq_unrouted_total[5m])) > 0
@@ -168,21 +168,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} keep reaching no queue."
-          runbook: docs/run/runbooks.md#my-message-was-not-delivered
+          runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
       - alert: NekoQNATSMessagesLost
         expr: sum by (namespace, job, instance) (increase(nekoq_nats_dropped_total[10m])) > 0 or increase(nekoq_nats_slow_consumers_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops core NATS messages."
-          runbook: docs/run/runbooks.md#core-nats-messages-lost
+          runbook: docs/run/runbooks-services.md#core-nats-messages-lost
 
       - alert: NekoQJobsMissed
         expr: max by (namespace, job) (increase(nekoq_jobs_due_total{as="missed"}[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Scheduled runs were missed."
-          runbook: docs/run/runbooks.md#jobs-late-or-missed
+          runbook: docs/run/runbooks-services.md#jobs-late-or-missed
 
       - alert: NekoQJobsLate
         expr: histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(nekoq_jobs_late_seconds_bucket[5m]))) > 5
@@ -190,4 +190,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} starts runs over 5 s late."
-          runbook: docs/run/runbooks.md#jobs-late-or-missed
+          runbook: docs/run/runbooks-services.md#jobs-late-or-missed

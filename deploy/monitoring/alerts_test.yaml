@@ -103,7 +103,7 @@ tests:
           - exp_labels: {namespace: shop, job: queue, severity: critical}
             exp_annotations:
               summary: "Prometheus finds no node of queue any more."
-              runbook: docs/run/runbooks.md#no-metrics
+              runbook: docs/run/runbooks-resources.md#no-metrics
 
   - interval: 1m
     input_series:
@@ -117,7 +117,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "No NekoQ node reports metrics, so the rules that need them are silent."
-              runbook: docs/run/runbooks.md#no-metrics
+              runbook: docs/run/runbooks-resources.md#no-metrics
 
   - interval: 1m
     input_series:
@@ -131,7 +131,7 @@ tests:
           - exp_labels: {job: nekoq, severity: critical, instance: n1, certificate: ca}
             exp_annotations:
               summary: "The ca certificate of n1 has less than a week left."
-              runbook: docs/run/runbooks.md#expired-certificate
+              runbook: docs/run/runbooks-security.md#expired-certificate
 
   - interval: 1m
     input_series:
@@ -145,7 +145,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning}
             exp_annotations:
               summary: "The leader keeps changing. Check the network and the disks."
-              runbook: docs/run/runbooks.md#unstable-leader-or-stalled-node
+              runbook: docs/run/runbooks-resources.md#unstable-leader-or-stalled-node
 
   - interval: 1m
     input_series:
@@ -163,7 +163,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "The slowest 1% of writes on n1 take over 250 ms."
-              runbook: docs/run/runbooks.md#slow-disk
+              runbook: docs/run/runbooks-resources.md#slow-disk
 
   - interval: 1m
     input_series:
@@ -177,7 +177,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "n1 gets more writes than it can commit."
-              runbook: docs/run/runbooks.md#overload-or-memory-pressure
+              runbook: docs/run/runbooks-resources.md#overload-or-memory-pressure
 
   - interval: 1m
     input_series:
@@ -193,7 +193,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "The state file of n1 is over 10 minutes behind the log."
-              runbook: docs/run/runbooks.md#slow-disk
+              runbook: docs/run/runbooks-resources.md#slow-disk
 
   - interval: 1m
     input_series:
@@ -207,7 +207,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "n1 stalls, so leases expire late."
-              runbook: docs/run/runbooks.md#unstable-leader-or-stalled-node
+              runbook: docs/run/runbooks-resources.md#unstable-leader-or-stalled-node
 
   - interval: 1m
     input_series:
@@ -221,7 +221,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning}
             exp_annotations:
               summary: "Too many clients write, or they exit without closing their sessions."
-              runbook: docs/run/runbooks.md#sessions-evicted
+              runbook: docs/run/runbooks-resources.md#sessions-evicted
 
   - interval: 1m
     input_series:
@@ -235,7 +235,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "REST requests keep failing on n1."
-              runbook: docs/run/runbooks.md#requests-fail
+              runbook: docs/run/runbooks-resources.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -251,7 +251,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "Requests of the Go SDK or the CLI keep failing on n1."
-              runbook: docs/run/runbooks.md#requests-fail
+              runbook: docs/run/runbooks-resources.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -267,7 +267,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "Requests of etcd clients keep failing on n1."
-              runbook: docs/run/runbooks.md#requests-fail
+              runbook: docs/run/runbooks-resources.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -283,7 +283,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "Requests of Consul clients keep failing on n1."
-              runbook: docs/run/runbooks.md#requests-fail
+              runbook: docs/run/runbooks-resources.md#requests-fail
 
   - interval: 1m
     input_series:
@@ -299,7 +299,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, queue: mail}
             exp_annotations:
               summary: "Messages in mail wait for over 15 minutes."
-              runbook: docs/run/runbooks.md#my-message-was-not-delivered
+              runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -313,7 +313,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, queue: mail}
             exp_annotations:
               summary: "mail drops dead letters."
-              runbook: docs/run/runbooks.md#my-message-was-not-delivered
+              runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -327,7 +327,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, topic: orders}
             exp_annotations:
               summary: "Messages of orders keep reaching no queue."
-              runbook: docs/run/runbooks.md#my-message-was-not-delivered
+              runbook: docs/run/runbooks-services.md#my-message-was-not-delivered
 
   - interval: 1m
     input_series:
@@ -343,7 +343,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "n1 drops core NATS messages."
-              runbook: docs/run/runbooks.md#core-nats-messages-lost
+              runbook: docs/run/runbooks-services.md#core-nats-messages-lost
 
   - interval: 1m
     input_series:
@@ -357,7 +357,7 @@ tests:
           - exp_labels: {job: nekoq, severity: warning}
             exp_annotations:
               summary: "Scheduled runs were missed."
-              runbook: docs/run/runbooks.md#jobs-late-or-missed
+              runbook: docs/run/runbooks-services.md#jobs-late-or-missed
 
   - interval: 1m
     input_series:
@@ -375,4 +375,4 @@ tests:
           - exp_labels: {job: nekoq, severity: warning, instance: n1}
             exp_annotations:
               summary: "n1 starts runs over 5 s late."
-              runbook: docs/run/runbooks.md#jobs-late-or-missed
+              runbook: docs/run/runbooks-services.md#jobs-late-or-missed

@@ -48,7 +48,7 @@ var otherCounters = []struct {
 		"hosts/internal/table.Command.Done", "hosts/internal/table.Command.Weight",
 	}},
 
-	// Numbers that others see, and that return to their restored values. docs/run/backup.md names them.
+	// Numbers that others see, and that return to their restored values. docs/reference/backup.md names them.
 	{"etcd defines it as the number of writes of a key; the key's revision identifies a value", []string{
 		"warehouse/internal/table.Record.Version",
 	}},

@@ -12,7 +12,7 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// changedByRestore are the fields that a restore changes on purpose (docs/run/backup.md): revisions and the positions
+// changedByRestore are the fields that a restore changes on purpose (docs/reference/backup.md): revisions and the positions
 // of event logs jump, and runs that have not ended are lost.
 var changedByRestore = []string{
 	"used_bytes", "topics.kept.last", "jobs.state.running", "jobs.state.waiting", "runs.state", "runs.reason", "runs.not_before",

@@ -11,7 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const root = "../.."
+const (
+	root      = "../.."
+	indexPage = "docs/README.md"
+)
 
 var generatedPages = []string{"settings", "cli", "errors", "permissions", "manifest-reference"}
 
@@ -62,7 +65,7 @@ func readManual(t *testing.T) []page {
 	require.NotEmpty(t, paths)
 
 	var pages []page
-	for _, path := range append([]string{"README.md"}, paths...) {
+	for _, path := range append([]string{"README.md", indexPage}, paths...) {
 		pages = append(pages, readPage(t, path))
 	}
 	return pages

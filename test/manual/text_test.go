@@ -2,8 +2,6 @@ package manual
 
 import (
 	"fmt"
-	"go/scanner"
-	"go/token"
 	"os"
 	"path"
 	"path/filepath"
@@ -26,12 +24,32 @@ var (
 	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
-func TestReadmeListsEveryPage(t *testing.T) {
-	pages := readManual(t)
-	for _, p := range pages[1:] {
-		inTable := func(l line) bool { return strings.HasPrefix(l.text, "|") && strings.Contains(l.text, "("+p.path+")") }
-		if !slices.ContainsFunc(pages[0].prose, inTable) {
-			t.Errorf("the table in README.md lacks %s", p.path)
+// The index also gives the web version its sidebar.
+func TestIndexListsEveryPage(t *testing.T) {
+	index := readPage(t, indexPage)
+	for _, p := range readManual(t) {
+		if path.Base(p.path) == "README.md" {
+			continue
+		}
+		item := regexp.MustCompile(`^ *- \[[^]]+\]\(` + regexp.QuoteMeta(strings.TrimPrefix(p.path, "docs/")) + `\)`)
+		if !slices.ContainsFunc(index.prose, func(l line) bool { return item.MatchString(l.text) }) {
+			t.Errorf("no list item of %s begins with a link to %s", indexPage, p.path)
+		}
+	}
+}
+
+// maxGuideWords is what a reader gets through in ten minutes.
+const maxGuideWords = 2000
+
+func TestGuidesAreShort(t *testing.T) {
+	for _, p := range readManual(t) {
+		if strings.HasPrefix(p.path, "docs/reference/") || strings.HasPrefix(p.path, "docs/contribute/") {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(root, p.path))
+		require.NoError(t, err)
+		if words := len(strings.Fields(string(text))); words > maxGuideWords {
+			t.Errorf("%s has %d words, and the maximum is %d: move what few readers need into the reference", p.path, words, maxGuideWords)
 		}
 	}
 }
@@ -52,27 +70,23 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-// Error messages and help texts send users to pages of the manual.
-func TestPagesNamedInGoStringsExist(t *testing.T) {
-	for _, file := range sourcetree.Files(t, ".go") {
-		if strings.HasSuffix(file, "_test.go") {
-			continue
-		}
-		source, err := os.ReadFile(filepath.Join(root, file))
-		require.NoError(t, err)
-		if !strings.Contains(string(source), "docs/") {
-			continue
-		}
-
-		files := token.NewFileSet()
-		var s scanner.Scanner
-		s.Init(files.AddFile(file, -1, len(source)), source, nil, 0) // skips comments
-		for pos, kind, text := s.Scan(); kind != token.EOF; pos, kind, text = s.Scan() {
-			for _, target := range pageInSource.FindAllString(text, -1) {
-				checkTarget(t, files.Position(pos).String(), target)
+// Errors, help texts, the portal, deployment files and design notes send readers to pages of the manual.
+func TestPagesNamedElsewhereExist(t *testing.T) {
+	named := 0
+	for _, suffix := range []string{".go", ".js", ".py", ".ts", ".yaml", ".sh", ".txt", ".md", "Makefile"} {
+		for _, file := range sourcetree.Files(t, suffix) {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
+			source, err := os.ReadFile(filepath.Join(root, file))
+			require.NoError(t, err)
+			for _, target := range pageInSource.FindAllString(string(source), -1) {
+				checkTarget(t, file, target)
+				named++
 			}
 		}
 	}
+	require.Greater(t, named, 100, "the test no longer finds the links")
 }
 
 // checkTarget checks a path relative to the repository, with an optional anchor.

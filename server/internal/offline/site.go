@@ -105,7 +105,7 @@ func (s siteStatus) refusal() string {
 	case s.isReplaced():
 		return fmt.Sprintf("cluster %s was replaced by its standby, so both sites would serve after a recovery; use the new site. "+
 			"For a copy of the old data, run `nekoq restore` or `nekoq backup extract` with --cluster %[1]s. "+
-			`To return to this site, follow "To abandon a promotion" in docs/run/recovery.md`, s.cluster)
+			`To return to this site, see docs/reference/recovery.md#abandon-a-promotion`, s.cluster)
 	case s.mode.CheckWritable() != nil:
 		return fmt.Sprintf("cluster %s has stopped for a handover, so both sites could serve after a recovery; promote its standby. "+
 			"To stay at this site, make sure that nobody does, and run `nekoq restore --keep-ca` with --cluster %[1]s into an empty directory", s.cluster)

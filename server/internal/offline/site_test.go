@@ -15,11 +15,11 @@ func TestOnlyASiteThatServesIsRecovered(t *testing.T) {
 	require.Empty(t, siteStatus{sawPromotion: true, uploads: true}.refusal(), "the marker was deleted")
 
 	for status, want := range map[siteStatus]string{
-		{mode: state.SiteReplaced}:                            "To abandon a promotion",
-		{mode: state.SiteActive, marked: true}:                "To abandon a promotion",
-		{mode: state.SiteHandedOver, marked: true}:            "To abandon a promotion",
-		{sawPromotion: true}:                                  "To abandon a promotion",
-		{sawPromotion: true, uploads: true, storeErr: io.EOF}: "To abandon a promotion",
+		{mode: state.SiteReplaced}:                            "recovery.md#abandon-a-promotion",
+		{mode: state.SiteActive, marked: true}:                "recovery.md#abandon-a-promotion",
+		{mode: state.SiteHandedOver, marked: true}:            "recovery.md#abandon-a-promotion",
+		{sawPromotion: true}:                                  "recovery.md#abandon-a-promotion",
+		{sawPromotion: true, uploads: true, storeErr: io.EOF}: "recovery.md#abandon-a-promotion",
 		{mode: state.SiteHandedOver}:                          "promote its standby",
 		{mode: state.SiteHandingOver}:                         "promote its standby",
 	} {

@@ -13,9 +13,9 @@ import (
 // The sections of the manual to which they point.
 const (
 	credentialSteps = "docs/run/kubernetes.md#replace-the-root-token"
-	quorumSteps     = "docs/run/kubernetes.md#lost-quorum"
+	quorumSteps     = "docs/reference/kubernetes.md#lost-quorum"
 	restoreSteps    = "docs/run/kubernetes.md#restore-a-backup"
-	standbySteps    = "docs/run/kubernetes.md#standby"
+	standbySteps    = "docs/reference/kubernetes.md#standby"
 )
 
 // causePrefix separates a reason from the error behind it.

@@ -183,7 +183,7 @@ func (f *caFlags) loadSigner() (*pki.Authority, error) {
 
 	authority, err := pki.ReadSigner(certificates, key, time.Now())
 	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "cannot use the CA: %v; to replace an expired CA, see docs/run/runbooks.md", err)
+		return nil, errs.New(errs.InvalidArgument, "cannot use the CA: %v; to replace an expired CA, see docs/run/runbooks-security.md#expired-certificate", err)
 	}
 	return authority, nil
 }

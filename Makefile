@@ -36,7 +36,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
 	@echo 'Each part of .ci/run and release-check is also a target test-PART; see docs/contribute/testing.md.'
 
-.PHONY: install dist module
+.PHONY: install dist module site
 build run install: SHELL := /bin/sh
 
 build: ## build bin/nekoq
@@ -58,6 +58,10 @@ dist: ## build archives, Debian packages and checksums for PLATFORMS into dist/
 
 module: ## write a copy of the source with the module path MODULE into OUT (default bin/module)
 	@$(GO) run ./deploy/module '$(MODULE)' '$(or $(OUT),bin/module)'
+
+site: ## write the manual as static web pages into bin/site
+	rm -rf bin/site
+	$(GO) run ./portal/site bin/site
 
 deps: ## install the programs that release-check and lint need (Debian, as root or with sudo)
 	@./.ci/deps $(or $(DEPS),full lint)

@@ -134,7 +134,7 @@ type Services struct {
 	Pipelines  bool `koanf:"pipelines" doc:"Enable pipelines."`
 	Traces     bool `koanf:"traces" doc:"Enable traces, span metrics and logs."`
 	Alerts     bool `koanf:"alerts" doc:"Enable alert rules."`
-	Portal     bool `koanf:"portal" doc:"Serve the web portal at /portal/ on the HTTP listener."`
+	Portal     bool `koanf:"portal" doc:"Serve the web portal at /portal/ and the manual at /manual/ on the HTTP listener."`
 }
 
 // On reports whether the service with this key is enabled. It panics if the key is unknown.

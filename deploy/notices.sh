@@ -53,5 +53,5 @@ for module in $(printf '%s\n' "${!roots[@]}" | sort); do
   done
 done
 
-section "JavaScript libraries of the portal" portal/lib/LICENSES.txt
+section "JavaScript libraries of the portal and the manual" portal/lib/LICENSES.txt
 section "Fonts of the portal" portal/fonts/LICENSE

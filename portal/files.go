@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
-	"io/fs"
 	"mime"
 	"net/http"
 	"path"
@@ -13,9 +12,6 @@ import (
 	"sync"
 
 	"github.com/gin-gonic/gin"
-
-	"nekoq/services/errs"
-	"nekoq/services/httpapi"
 )
 
 // file is a file that is ready to be served.
@@ -24,22 +20,25 @@ type file struct {
 	contentType, etag string
 }
 
-// fileServer serves the portal's files. It compresses and caches each embedded file on its first request.
+// fileServer serves the files of the portal or the manual. It compresses and caches each on its first request.
 type fileServer struct {
-	fsys  fs.FS
+	read  func(name string) ([]byte, error)
 	mu    sync.Mutex
 	cache map[string]*file // nil disables caching
 }
 
-func (f *fileServer) serve(c *gin.Context, name string) {
-	top, _, _ := strings.Cut(name, "/")
-	if !assetDirs[top] {
-		name = indexFile
+func newFileServer(cfg Config, read func(name string) ([]byte, error)) *fileServer {
+	if cfg.Files != "" {
+		return &fileServer{read: read}
 	}
+	return &fileServer{read: read, cache: map[string]*file{}}
+}
+
+// serve responds with a file. If it cannot read the file, it returns the error and writes nothing.
+func (f *fileServer) serve(c *gin.Context, name string) error {
 	asset, err := f.load(name)
 	if err != nil {
-		httpapi.Fail(c, errs.New(errs.NotFound, "portal file %q not found", name))
-		return
+		return err
 	}
 
 	h := c.Writer.Header()
@@ -51,15 +50,16 @@ func (f *fileServer) serve(c *gin.Context, name string) {
 	h.Set("ETag", asset.etag)
 	if c.GetHeader("If-None-Match") == asset.etag {
 		c.Status(http.StatusNotModified)
-		return
+		return nil
 	}
 
 	if strings.Contains(c.GetHeader("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
 		c.Data(http.StatusOK, asset.contentType, asset.gzipped)
-		return
+		return nil
 	}
 	c.Data(http.StatusOK, asset.contentType, asset.plain)
+	return nil
 }
 
 func (f *fileServer) load(name string) (*file, error) {
@@ -69,7 +69,7 @@ func (f *fileServer) load(name string) (*file, error) {
 		return asset, nil
 	}
 
-	plain, err := fs.ReadFile(f.fsys, name)
+	plain, err := f.read(name)
 	if err != nil {
 		return nil, err
 	}

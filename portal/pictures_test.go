@@ -86,7 +86,7 @@ var punctuation = regexp.MustCompile(`\W+`)
 
 // appendLinkedPages adds the targets of the page's navigation and tabs that paths lacks.
 func appendLinkedPages(paths []string, page *portaltest.Page) []string {
-	for _, link := range portaltest.Eval[[]string](page, `[...document.querySelectorAll('nav a, .tabs a')].map((a) => a.pathname + a.search)`) {
+	for _, link := range portaltest.Eval[[]string](page, `[...document.querySelectorAll('nav a:not(.guide), .tabs a')].map((a) => a.pathname + a.search)`) {
 		if path, ok := strings.CutPrefix(link, "/portal/"); ok && path != "" && !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}

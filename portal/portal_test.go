@@ -48,8 +48,10 @@ func TestPortalCanBeDisabled(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, sw.Stop(t.Context())) }()
 
-	res := httptest.NewRecorder()
-	sw.Handler().ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/portal/", nil))
-	require.Equal(t, http.StatusServiceUnavailable, res.Code)
-	require.Contains(t, res.Body.String(), "services.portal = false")
+	for _, path := range []string{"/portal/", "/manual/"} {
+		res := httptest.NewRecorder()
+		sw.Handler().ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+		require.Equal(t, http.StatusServiceUnavailable, res.Code, path)
+		require.Contains(t, res.Body.String(), "services.portal = false")
+	}
 }

@@ -128,7 +128,8 @@ func (b banner) listenerLines() (lines []bannerLine) {
 	hasTLS := func(listener string) bool { return b.certs.TLS.Mode(listener) != tlsdoor.Off }
 
 	if b.cfg.Services.Portal {
-		add("Portal", "portal", b.portalAddress(), false /* tls */)
+		add("Portal", "portal", b.browserAddress()+"/portal/", false /* tls */)
+		add("Manual", "manual", b.browserAddress()+"/manual/", false /* tls */)
 	}
 	add("HTTP API", compHTTP, b.http.Addr().String(), hasTLS(compHTTP))
 	add("Client port", compNative, b.clientPort.Addr().String(), hasTLS(compNative))
@@ -172,14 +173,14 @@ func (b banner) listenerAddress(name, configured string) string {
 	return configured
 }
 
-// portalAddress returns the URL of the portal for a browser on this machine.
-func (b banner) portalAddress() string {
+// browserAddress returns the URL of the HTTP listener for a browser on this machine.
+func (b banner) browserAddress() string {
 	host := b.http.Addr().String()
 	if at, ok := b.http.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() {
 		host = net.JoinHostPort("localhost", strconv.Itoa(at.Port))
 	}
 	if b.certs.TLS.Mode(compHTTP) == tlsdoor.Required {
-		return "https://" + host + "/portal/"
+		return "https://" + host
 	}
-	return "http://" + host + "/portal/"
+	return "http://" + host
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -68,8 +67,15 @@ func addRoutes(n *node) {
 			continue
 		}
 		seen[s.toggle] = true
-		n.http.Off(cmp.Or(s.path, "/v1/"+s.toggle), errs.New(errs.ServiceOff,
-			"service %s is disabled on node %s (services.%s = false); use another node, or enable it", s.toggle, n.cfg.Node.ID, s.toggle))
+
+		paths := s.paths
+		if paths == nil {
+			paths = []string{"/v1/" + s.toggle}
+		}
+		for _, path := range paths {
+			n.http.Off(path, errs.New(errs.ServiceOff,
+				"service %s is disabled on node %s (services.%s = false); use another node, or enable it", s.toggle, n.cfg.Node.ID, s.toggle))
+		}
 	}
 }
 

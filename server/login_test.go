@@ -22,7 +22,7 @@ import (
 )
 
 // openPaths are the HTTP routes beside operations that need no login, as docs/reference/permissions.md lists them.
-var openPaths = []string{"/sampling", "/v1/metrics", "/", "/healthz", "/readyz", "/openapi.json", "/docs", "/portal", "/.well-known/nekoq-ca.pem"}
+var openPaths = []string{"/sampling", "/v1/metrics", "/", "/healthz", "/readyz", "/openapi.json", "/docs", "/portal", "/manual", "/.well-known/nekoq-ca.pem"}
 
 // Without credentials, no route of a listener responds but those that the manual lists. The user anonymous
 // may use DNS here, which must open nothing else. Consul's routes are tested in their package.

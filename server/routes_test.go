@@ -43,5 +43,6 @@ func TestEveryRouteIsAuthorizedFirst(t *testing.T) {
 	httpapitest.CheckAsks(t, func(deny *authtest.Recorder) *httpapi.Server { return inProcess(t, deny).HTTP() },
 		map[string]string{"POST /v1/traces": "{}", "POST /v1/logs": "{}"},
 		"GET /sampling", "POST /v1/metrics",
-		"GET /healthz", "GET /readyz", "GET /openapi.json", "GET /.well-known/nekoq-ca.pem", "GET /docs", "GET /docs/{file}", "GET /", "GET /portal", "GET /portal/{path}")
+		"GET /healthz", "GET /readyz", "GET /openapi.json", "GET /.well-known/nekoq-ca.pem", "GET /docs", "GET /docs/{file}", "GET /", "GET /portal", "GET /portal/{path}",
+		"GET /manual", "GET /manual/{path}")
 }

@@ -52,8 +52,8 @@ type service struct {
 	name string
 	// toggle is the key in the settings section [services] that disables it. Several services can share one.
 	toggle string
-	// path is the HTTP prefix that returns service_off while it is disabled. The default is /v1/<toggle>.
-	path string
+	// paths are the HTTP prefixes that return service_off while it is disabled. The default is /v1/<toggle>.
+	paths []string
 	// needs lists the components that must start before it, besides compReplica.
 	needs []string
 	// drainTimeout replaces the graph's default.

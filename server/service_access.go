@@ -15,7 +15,7 @@ import (
 )
 
 var accessService = service{
-	name: "access", path: "/v1/auth",
+	name: "access", paths: []string{"/v1/auth"},
 	register: func(reg *state.Registry, _ byType) { access.Register(reg) },
 	start:    startAccess,
 }

@@ -44,6 +44,14 @@ var bundles = map[string]string{
 		export {linter, lintGutter} from "@codemirror/lint";
 		export {json, jsonParseLinter} from "@codemirror/lang-json"; export {yaml} from "@codemirror/lang-yaml";
 		export {toml} from "@codemirror/legacy-modes/mode/toml"; export {tags} from "@lezer/highlight";`,
+	"minisearch.js": `export {default as MiniSearch} from "minisearch"; export {stemmer} from "stemmer";`,
+	"highlight.js": `export {default as hljs} from "highlight.js/lib/core";
+		import bash from "highlight.js/lib/languages/bash"; import shell from "highlight.js/lib/languages/shell";
+		import go from "highlight.js/lib/languages/go"; import python from "highlight.js/lib/languages/python";
+		import typescript from "highlight.js/lib/languages/typescript"; import java from "highlight.js/lib/languages/java";
+		import json from "highlight.js/lib/languages/json"; import yaml from "highlight.js/lib/languages/yaml";
+		import ini from "highlight.js/lib/languages/ini"; import sql from "highlight.js/lib/languages/sql";
+		export const languages = {bash, shell, go, python, typescript, java, json, yaml, ini, sql};`,
 }
 
 func main() {
@@ -113,7 +121,7 @@ func bundle(entry, cache string, licences map[string]string) ([]byte, error) {
 			if in.BytesInOutput == 0 || pkg == "" {
 				continue
 			}
-			text, err := os.ReadFile(filepath.Join(cache, "node_modules", pkg, "LICENSE"))
+			text, err := readLicence(filepath.Join(cache, "node_modules", pkg))
 			if err != nil {
 				return nil, fmt.Errorf("no licence, no bundle: %w", err)
 			}
@@ -121,6 +129,15 @@ func bundle(entry, cache string, licences map[string]string) ([]byte, error) {
 		}
 	}
 	return res.OutputFiles[0].Contents, nil
+}
+
+func readLicence(dir string) (text []byte, err error) {
+	for _, name := range []string{"LICENSE.txt", "license", "LICENSE"} {
+		if text, err = os.ReadFile(filepath.Join(dir, name)); err == nil {
+			break
+		}
+	}
+	return text, err
 }
 
 func packageOf(file string) string {

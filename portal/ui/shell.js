@@ -1,6 +1,7 @@
 // The frame: places, keys that work everywhere, and the line at the foot that says how fresh it all is.
 import {html, render, useEffect, useState} from '../lib/preact.js';
 import {go, useAddress} from './address.js';
+import {GuideLink} from './guide.js';
 import {useLiveState} from './live.js';
 import {LogIn, Self, useReading} from './login.js';
 import {Look} from './look.js';
@@ -26,7 +27,7 @@ function Shell() {
 		<nav aria-label=${t`Navigation`}><a class="brand" href="/portal/"><img src="/portal/ui/mark.svg" alt="" />NekoQ</a>
 			<button class="menu" aria-haspopup="dialog" onClick=${() => open('menu')}>${place?.name() ?? t`Menu`} <span aria-hidden="true">▾</span></button>
 			<button class="find" onClick=${() => open('find')}>${t`Search …`} <kbd>/</kbd></button>
-			<${Places} at=${place} /><${Look} /></nav>
+			<${Places} at=${place} /><${GuideLink} /><${Look} /></nav>
 		<main data-reading=${reading || undefined}>${!place ? html`<${Nowhere} />`
 			: Page ? html`<${Guard} key=${place.path}><${Page} url=${url} rest=${rest} /><//>`
 			: problem && html`<${Problem} error=${{detail: t`This page could not be loaded. It loads automatically when the server responds.`}} retry=${() => location.reload()} />`}</main>

@@ -18,7 +18,7 @@ var productServices = []string{"numgen", "naming", "warehouse", "mq", "schedulin
 // upperLayers lists the layers above the platform, from the bottom up. Packages on one line do not import each other.
 var upperLayers = [][]string{
 	productServices,
-	{"manifest/api"},
+	{"manifest/api", "docs"},
 	{"client", "internal/filevalue", "portal", "server/consul", "server/internal/format3"},
 	{"hosts/appfile", "scheduling/jobfile", "scheduling/cronjob", "pipelines/connector", "pipelines/internal/quota", "pipelines/internal/rawjson"},
 	{"hosts/enrol", "pipelines/steps"},

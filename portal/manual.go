@@ -1,0 +1,45 @@
+package portal
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"path"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/gin-gonic/gin"
+
+	"nekoq/docs"
+	"nekoq/portal/internal/manual"
+	"nekoq/services/errs"
+	"nekoq/services/httpapi"
+)
+
+// serveManual adds the routes of the manual to s. Nothing is rendered before somebody requests it.
+func serveManual(s *httpapi.Server, cfg Config) {
+	server := newFileServer(cfg, manual.Site{Docs: docs.Files, Portal: cfg.files()}.ReadFile)
+
+	serve := func(c *gin.Context) {
+		name := httpapi.Param(c, "path")
+		if name == "" {
+			name = manual.IndexFile
+		}
+		// Errors and help texts name a page by its source, as in docs/build/jobs.md.
+		if path.Ext(name) == ".md" {
+			name = manual.NameOf(name)
+		}
+
+		err := server.serve(c, name)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = errs.New(errs.NotFound, "the manual has no file %.200q; its index is at /manual/", name)
+		}
+		if err != nil {
+			httpapi.Fail(c, err)
+		}
+	}
+	httpapi.Raw(s, huma.Operation{OperationID: "manual", Method: http.MethodGet, Path: "/manual/{path...}", Hidden: true},
+		httpapi.Public(), serve, httpapi.AnyQuery())
+
+	redirect := func(c *gin.Context) { c.Redirect(http.StatusFound, "/manual/") }
+	httpapi.Raw(s, huma.Operation{OperationID: "manual-root", Method: http.MethodGet, Path: "/manual", Hidden: true}, httpapi.Public(), redirect)
+}

@@ -1,13 +1,14 @@
 // @ts-check
 // The overview's list of problems, each with a link to the page that fixes it.
 import {html} from '../lib/preact.js';
+import {manualAddress} from '../ui/guide.js';
 import {useMay} from '../ui/login.js';
 import {Dot, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t, translate} from '../ui/text.js';
 import {targetLink} from './alerts-target.js';
 
-/** @typedef {{code: string, severity: string, subject: string, text: string, since: string, remedy: string, link?: string}} Notice */
+/** @typedef {{code: string, severity: string, subject: string, text: string, since: string, remedy: string, link?: string, runbook?: string}} Notice */
 /** @typedef {{rule: string, on: string, target: string, state: string, text: string}} Alert */
 
 const maxAlertsPerRule = 3;
@@ -45,11 +46,12 @@ export function Attention({notices}) {
 // server says: stored_token_unusable, stored_token_ends, oidc_role_missing
 
 /** @param {{notice: Notice, alerts: Alert[]}} props */
-function Item({notice: {code, severity, subject, text, since, remedy, link}, alerts}) {
+function Item({notice: {code, severity, subject, text, since, remedy, link, runbook}, alerts}) {
 	const sentence = text.endsWith('.') ? text : `${subject}: ${text}.`; // older nodes leave out the subject
 
 	return html`<li><div><${Dot} is=${severity} />${sentence}</div>
 		${alerts.slice(0, maxAlertsPerRule).map((alert) => html`<p class="soft">${t`When it fired:`} <a href=${targetLink(alert)}>${alert.text}</a></p>`)}
 		<p class="row"><a href=${link ?? '/portal/cluster'}>${translate(code) === code ? remedy : translate(code)}</a>
+			${runbook && html`<a href=${manualAddress(runbook)} target="_blank">${t`Runbook`}</a>`}
 			<span class="soft">${t`First seen ${html`<${When} at=${since} />`}`}</span></p></li>`;
 }

@@ -26,7 +26,7 @@ func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Att
 	local, filtered := s.readableNotices(ctx, s.localNotices(ctx))
 	s.nameDiskUsers(ctx, local)
 	if req.Node != "" {
-		return &api.Attention{Notices: local, Filtered: filtered}, nil
+		return &api.Attention{Notices: linkRunbooks(local), Filtered: filtered}, nil
 	}
 
 	// Nodes that do not respond are skipped; clusterNotices reports those that are down.
@@ -53,7 +53,7 @@ func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Att
 		return w
 	}
 	slices.SortStableFunc(notices, func(a, b api.Notice) int { return cmp.Compare(rank(a), rank(b)) })
-	return &api.Attention{Notices: notices, Filtered: filtered}, nil
+	return &api.Attention{Notices: linkRunbooks(notices), Filtered: filtered}, nil
 }
 
 // callPeers calls all other nodes concurrently and passes their responses to collect, one at a time. It

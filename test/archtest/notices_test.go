@@ -27,7 +27,7 @@ var (
 	onlyOne = regexp.MustCompile(`^"(The cluster|The key-value store|Authentication|Anyone) `)
 )
 
-// Everything that needs attention has a sentence that names its object, a remedy, a page and a translation.
+// Everything that needs attention has a sentence that names its object, a remedy, a page, a runbook and a translation.
 func TestNoticesLeadToTheirFix(t *testing.T) {
 	read := func(path ...string) string {
 		data, err := os.ReadFile(filepath.Join(path...))
@@ -36,7 +36,7 @@ func TestNoticesLeadToTheirFix(t *testing.T) {
 	}
 	pages, translations := read(root, "portal/ui/places.js"), read(root, "portal/texts/zh/overview.json")
 
-	metrics := read(root, "server/system/attention_metrics.go")
+	runbooks := read(root, "server/system/runbooks.go")
 
 	codes := map[string]bool{}
 	for _, p := range listAll(t) {
@@ -69,7 +69,7 @@ func TestNoticesLeadToTheirFix(t *testing.T) {
 		}
 	}
 	for code := range codes {
-		assert.True(t, strings.Contains(metrics, `"`+code+`"`), "add %s to noticeCodes in server/system", code)
+		assert.True(t, strings.Contains(runbooks, `"`+code+`"`), "add %s to runbooks in server/system", code)
 	}
 }
 

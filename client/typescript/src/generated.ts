@@ -5285,6 +5285,8 @@ export interface Notice {
   link?: string;
   /** How to fix the problem. */
   remedy: string;
+  /** Section of the manual that helps with the problem, such as docs/run/runbooks.md#node-down. The server has the pages of docs/ at /manual/. */
+  runbook?: string;
   /** Severity. bad: something is not working. warn: something may soon stop working. */
   severity: "bad" | "warn";
   /** When the problem started, as far as is known. */

@@ -31,6 +31,7 @@ type Notice struct {
 	Since    time.Time `json:"since" doc:"When the problem started, as far as is known."`
 	Remedy   string    `json:"remedy" doc:"How to fix the problem."`
 	Link     string    `json:"link,omitempty" doc:"Portal page on which the problem can be fixed."`
+	Runbook  string    `json:"runbook,omitempty" doc:"Section of the manual that helps with the problem, such as docs/run/runbooks.md#node-down. The server has the pages of docs/ at /manual/."`
 
 	// Source is the resource that the notice names. If it is set, only its readers get the notice.
 	Source auth.Resource `json:"-"`

@@ -5124,6 +5124,8 @@ class Notice(TypedDict):
     """Portal page on which the problem can be fixed."""
     remedy: str
     """How to fix the problem."""
+    runbook: NotRequired[str]
+    """Section of the manual that helps with the problem, such as docs/run/runbooks.md#node-down. The server has the pages of docs/ at /manual/."""
     severity: Literal["bad", "warn"]
     """Severity. bad: something is not working. warn: something may soon stop working."""
     since: str

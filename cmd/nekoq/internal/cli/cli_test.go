@@ -147,7 +147,10 @@ var threeNodes = cannedResponses{
 		Invitations: []api.Invitation{{ID: "n4", Expires: at}, {ID: "n5", Expires: at, Used: true}},
 	},
 	wire.MethodAttention: api.Attention{Notices: []api.Notice{
-		{Code: "member_down", Severity: api.Bad, Subject: "n3", Text: "Connection refused", Since: at, Remedy: "Start it again", Link: "/portal/cluster"},
+		{
+			Code: "member_down", Severity: api.Bad, Subject: "n3", Text: "Connection refused", Since: at, Remedy: "Start it again", Link: "/portal/cluster",
+			Runbook: "docs/run/runbooks.md#node-down",
+		},
 	}},
 	wire.MethodSettings: api.Settings{Settings: []api.Setting{
 		{Key: "http.listen", Value: `"127.0.0.1:9310"`, Default: `"127.0.0.1:9310"`, Origin: "default", Text: "Address."},

@@ -35,6 +35,9 @@ func (a *app) clusterAttention() *cobra.Command {
 					}
 					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, output.UTC(n.Since)))
 					t.Row("      " + n.Remedy)
+					if n.Runbook != "" {
+						t.Row("      Runbook: " + n.Runbook)
+					}
 				}
 			})
 		}),

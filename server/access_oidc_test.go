@@ -140,6 +140,7 @@ func newBrowser(t *testing.T, sw *localswitch.Switch) browser {
 func (b browser) get(t *testing.T, address string) (*http.Response, string) {
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
 	require.NoError(t, err)
+	req.Header.Set("Accept", "text/html,*/*;q=0.8")
 	res, err := b.Do(req)
 	require.NoError(t, err)
 	defer res.Body.Close()
@@ -205,7 +206,7 @@ func TestOIDCLogin(t *testing.T) {
 		}
 	})
 
-	t.Run("a failure is a page", func(t *testing.T) {
+	t.Run("a failure is a page, except for a program", func(t *testing.T) {
 		b := newBrowser(t, sw)
 		res, body := logIn(b, jwt.MapClaims{"email": "<b>@example.com"})
 		require.Equal(t, "text/html; charset=utf-8", res.Header.Get("Content-Type"))
@@ -213,7 +214,6 @@ func TestOIDCLogin(t *testing.T) {
 
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://nekoq/v1/auth/oidc/callback", nil)
 		require.NoError(t, err)
-		req.Header.Set("Accept", "application/json")
 		res, err = b.Do(req)
 		require.NoError(t, err)
 		defer res.Body.Close()

@@ -25,10 +25,10 @@ const failurePage = `<!doctype html>
 </html>
 `
 
-// writeLoginFailure shows an error of a browser login as a page. A program that asks for JSON gets the problem document.
+// writeLoginFailure shows an error of a browser login as a page. A client that does not ask for HTML gets the problem document.
 func writeLoginFailure(c *gin.Context, p *httpapi.Problem) {
 	c.Header("Cache-Control", "no-store")
-	if accept := c.GetHeader("Accept"); strings.Contains(accept, "json") && !strings.Contains(accept, "text/html") {
+	if !strings.Contains(c.GetHeader("Accept"), "text/html") {
 		c.Header("Content-Type", httpapi.ProblemType)
 		c.JSON(p.Status, p)
 		return

@@ -76,7 +76,7 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 	limits := storeLimits{clustered: clustered, reserve: s.deps.Disk.Reserve(), usedWhenFull: atomic.LoadInt64(used)}
 	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes := atomic.LoadInt64(used)
-		allowed := limits.next(bytes, available, s.space.lacksPurge.Load())
+		allowed := limits.next(bytes, available, s.deps.Disk.Overdraft(), s.space.lacksPurge.Load())
 		atomic.StoreInt64(limit, min(allowed, s.cfg.StreamBytes))
 		s.space.used.Store(bytes)
 	})
@@ -94,14 +94,14 @@ type storeLimits struct {
 const noStorage = -1
 
 // next returns the limit after a measurement. It allows half of the free space, since a replica writes each message twice.
-func (l *storeLimits) next(used int64, available func(disk.Class) int64, lacksPurge bool) int64 {
-	class := disk.Durable
+func (l *storeLimits) next(used int64, available func(disk.Class) int64, overdraft int64, lacksPurge bool) int64 {
+	room := available(disk.Durable) + overdraft
 	if l.clustered {
-		class = disk.Accepted
+		room = available(disk.Accepted)
 	}
-	if free := available(class); free >= custody.MinFreeBytes {
+	if room >= custody.MinFreeBytes {
 		l.usedWhenFull = used
-		return used + free/2
+		return used + room/2
 	}
 	l.usedWhenFull = min(l.usedWhenFull, used)
 
@@ -133,7 +133,7 @@ func (s *supervisor) followDisk() {
 	var changed time.Time
 	for interval := lowSpacePoll; sleep.UntilTick(s.ctx, s.deps.Clock, interval); {
 		s.deps.Disk.Reclaim()
-		available := s.deps.Disk.Room(disk.Durable)
+		available := s.deps.Disk.Room(disk.Durable) + s.deps.Disk.Overdraft()
 		s.setFull(available < custody.MinFreeBytes)
 
 		if current := s.space.used.Load(); current != used {

@@ -13,6 +13,7 @@ import (
 	"math"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -62,6 +63,8 @@ type Account struct {
 	metrics metrics
 
 	reclaimMu clock.Mutex // held while data is deleted; taken before mu
+
+	deletable atomic.Int64 // the expendable bytes that the last reclaim has left; see Overdraft
 
 	mu       sync.Mutex
 	claimed  int64 // bytes claimed by writes in progress
@@ -152,9 +155,21 @@ func (a *Account) Room(c Class) int64 {
 	return a.measure(0) - a.minFree(c)
 }
 
+// Overdraft returns how many bytes of Durable data a writer that cannot claim may write beyond its Room, since
+// Reclaim then deletes expendable data in return. The limit is the room that Accepted data may use.
+//
+// Expendable data fills the disk until little room is left. A batch of logs that is being written, or a commit of
+// the state, takes that room for a moment. Without the overdraft, such a writer would then see a full disk.
+func (a *Account) Overdraft() int64 {
+	if a == nil {
+		return 0
+	}
+	return min(a.deletable.Load(), a.minFree(Durable)-a.minFree(Accepted))
+}
+
 // Follow is for a writer that cannot claim each write, but has an adjustable size limit. Every
 // measurement and claim calls setLimit with a function that returns the current result of Room. setLimit
-// must not block or use the account. It replaces any previous function.
+// must not block, and may call no method of the account but Overdraft. It replaces any previous function.
 func (a *Account) Follow(setLimit func(available func(Class) int64)) {
 	if a == nil {
 		return

@@ -58,6 +58,38 @@ func TestLargestStoreShrinksFirst(t *testing.T) {
 	require.Equal(t, []string{"large"}, d.Dropped(time.Hour))
 }
 
+func TestOverdraftIsCoveredByExpendableData(t *testing.T) {
+	d := smalldisk.New(t, disk.Expendable, 0)
+	d.Reclaim()
+	require.Zero(t, d.Overdraft())
+
+	d.Register("logs", &mebibytes{d, 10})
+	d.Reclaim()
+	require.Equal(t, d.Room(disk.Accepted), d.Room(disk.Durable)+d.Overdraft(), "the overdraft ends where accepted data stops")
+
+	_, err := d.Claim("package", disk.Durable, 10<<20)
+	require.NoError(t, err)
+	require.EqualValues(t, 1<<20, d.ExpendableBytes())
+	require.EqualValues(t, 1<<20, d.Overdraft())
+}
+
+// undeletable is a store that has nothing left to delete.
+type undeletable struct{}
+
+func (undeletable) Bytes() int64          { return 1 << 20 }
+func (undeletable) Shrink() (int64, bool) { return 0, false }
+
+func TestNoOverdraftForWhatCannotBeDeleted(t *testing.T) {
+	d := smalldisk.New(t, disk.Expendable, 0)
+	d.Register("logs", undeletable{})
+	d.Reclaim()
+	require.Positive(t, d.Overdraft())
+
+	d.Grow(-1)
+	d.Reclaim()
+	require.Zero(t, d.Overdraft())
+}
+
 func TestWriterStopsAtMinimumFreeSpace(t *testing.T) {
 	d := smalldisk.New(t, disk.Durable, 1<<20)
 	f, err := os.Create(filepath.Join(d.Dir, "backup"))

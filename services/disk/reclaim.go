@@ -62,7 +62,11 @@ func (a *Account) Run(interval time.Duration, stop <-chan struct{}) {
 // Reclaim deletes expendable data until the free space required by the Expendable class is restored, or
 // nothing is left to delete. It reports whether the disk then has any unclaimed space.
 func (a *Account) Reclaim() bool {
+	if a == nil {
+		return true
+	}
 	if a.Room(Expendable) >= 0 {
+		a.deletable.Store(a.ExpendableBytes())
 		return true
 	}
 
@@ -97,6 +101,7 @@ func (a *Account) shrink(bytes int64) bool {
 			}
 		}
 		if size == 0 {
+			a.deletable.Store(0) // whatever the stores still hold, they cannot delete it
 			return false
 		}
 
@@ -112,6 +117,8 @@ func (a *Account) shrink(bytes int64) bool {
 		a.dropped[largest] = time.Now()
 		a.mu.Unlock()
 	}
+
+	a.deletable.Store(a.ExpendableBytes())
 	return true
 }
 

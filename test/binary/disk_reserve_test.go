@@ -55,18 +55,24 @@ func (c *cluster) requireReserve() {
 	c.write(c.Nodes[0], "PUT", "/v1/warehouse/kv/key", "value")
 }
 
-func (c *cluster) sendLogs(mebibytes int) {
-	c.T.Helper()
+// logBatch returns a request with logs of the given size.
+func logBatch(t *testing.T, mebibytes int) tracesapi.ExportRequest {
+	t.Helper()
 	logs := plog.NewLogs()
 	records := logs.ResourceLogs().AppendEmpty().ScopeLogs().AppendEmpty().LogRecords()
-	for range 32 {
+	for range 32 * mebibytes {
 		records.AppendEmpty().Body().SetStr(randomText(32 << 10))
 	}
 	body, err := new(plog.ProtoMarshaler).MarshalLogs(logs)
-	require.NoError(c.T, err)
+	require.NoError(t, err)
+	return tracesapi.ExportRequest{Service: "flood", Logs: body}
+}
 
+func (c *cluster) sendLogs(mebibytes int) {
+	c.T.Helper()
+	batch := logBatch(c.T, 1)
 	for range mebibytes {
-		_, err := c.Client.Traces().Export(c.T.Context(), tracesapi.ExportRequest{Service: "flood", Logs: body})
+		_, err := c.Client.Traces().Export(c.T.Context(), batch)
 		require.NoError(c.T, err)
 	}
 }
@@ -127,6 +133,20 @@ func TestWritersKeepTheDiskReserve(t *testing.T) {
 		require.Zero(t, c.floodUntilFull("POST", "/v1/system/backups", ""))
 		parts, _ := filepath.Glob(filepath.Join(n.Dir, "*.part"))
 		require.Empty(t, parts)
+	})
+}
+
+// Logs leave 2 MiB of this disk to streams, so each batch takes all of that while it is written.
+func TestLogsOnASmallDiskDoNotStopPublishes(t *testing.T) {
+	inBothModesOnASmallDisk(t, func(t *testing.T, c *cluster, n *process.Nekoq) {
+		c.sendLogs(20)
+		batch := logBatch(t, 2)
+		for range 10 {
+			_, err := c.Client.Traces().Export(t.Context(), batch)
+			require.NoError(t, err)
+			mustCall(t, n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"small"}]}`)
+		}
+		c.requireReserve()
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // outsideServer are the packages that do not write into a node's data directory.
-var outsideServer = under("client", "cmd", "deploy", "portal/build", "hosts/agent", "hosts/appfile")
+var outsideServer = under("client", "cmd", "deploy", "portal/build", "portal/site", "hosts/agent", "hosts/appfile")
 
 // unaccounted are the server packages that create files without claiming space, and why.
 var unaccounted = map[string]string{

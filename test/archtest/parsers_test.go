@@ -27,6 +27,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/pingcap/tidb/pkg/parser", "pipelines/internal/mysql/statement", "maxTokens"},
 	{"github.com/santhosh-tekuri/jsonschema", "warehouse/config/internal/schema", "the sandbox"},
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
+	{"html/template", "portal/internal/manual", "the only template is built in"},
 	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},
 	{"github.com/dlclark/regexp2", "internal/rabbitpolicy", "limits.RegexpSize and matchTimeout"},
 	{"github.com/hashicorp/hcl", "cmd/nekoq/internal/migrate/accounts", "decodePolicy"},

@@ -16,7 +16,7 @@ var belowRequests = under(
 	"services/state", "services/replica/raftnode", "services/replica/local", "server/internal/format3", "services/peer/trust",
 	"traces/internal", "scheduling/internal/runlog", "hosts/internal/samples", "numgen/idgen", "services/sandbox",
 	"services/doors", "services/grpcserver", "services/httpapi", "services/operation", "services/wire",
-	"hosts/agent", "pipelines/connect", "deploy", "examples", "cmd/nekoq/internal/demo", "portal/build",
+	"hosts/agent", "pipelines/connect", "deploy", "examples", "cmd/nekoq/internal/demo", "portal/build", "portal/site",
 	"cmd/nekoq/internal/migrate", // a migration is many fenced batches, and can be resumed or aborted
 	"internal/backup/extract",    // an extraction is many conditional batches, and can be run again
 	"internal/backup/recovery",   // it stages its work in a directory on which no node starts, and can be run again

@@ -8,7 +8,7 @@ var runbooks = map[string]string{
 	"alert_delivery_failing":   "docs/run/alerts.md#receive-notifications",
 	"alert_firing":             "docs/run/alerts.md#see-what-is-firing",
 	"alert_rule_failing":       "docs/run/alerts.md#set-a-rule",
-	"app_config_blocked":       "docs/build/packages.md#render-configuration-files",
+	"app_config_blocked":       "docs/build/apps.md#pass-configuration-and-secrets",
 	"app_crash_loop":           "docs/run/runbooks-services.md#app-failing",
 	"app_host_behind":          "docs/reference/apps.md#hosts-that-were-away",
 	"app_rollback_failing":     "docs/run/runbooks-services.md#app-failing",
@@ -94,7 +94,7 @@ var runbooks = map[string]string{
 	"telemetry_rejected":       "docs/build/traces-intake.md#sample-traces",
 	"upgrade_pending":          "docs/run/upgrade.md#keep-a-way-back",
 	"versions_differ":          "docs/run/upgrade.md",
-	"webhook_failing":          "docs/build/webhooks.md#deliver-messages-to-a-webhook",
+	"webhook_failing":          "docs/build/webhooks.md#handle-failed-requests",
 }
 
 // linkRunbooks sets the runbook of each notice. It overwrites those from other nodes, because the user reads

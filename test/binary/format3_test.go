@@ -99,7 +99,7 @@ func (d *format3Data) checkCompaction(n *process.Nekoq) {
 	assert.EqualValues(d.t, 18, space.Used-space.Latest, "the history is the row of the last put")
 }
 
-// TestFormat3Cluster follows docs/reference/compatibility.md after a crash of all nodes.
+// TestFormat3Cluster follows docs/reference/upgrade-older.md after a crash of all nodes.
 func TestFormat3Cluster(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"wal", "bolt"} {

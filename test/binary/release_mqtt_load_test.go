@@ -147,7 +147,7 @@ func loadMessage(publisher int, number int64) mqtt.Message {
 
 // publish sends one message at a time. After a reconnect, it repeats its last packet.
 //
-// A node of the release may lose a message whose PUBREL it does not answer (docs/migrate/mqtt.md), so that one is published again.
+// A node of the release may lose a message whose PUBREL it does not answer (docs/reference/upgrade-older.md), so that one is published again.
 func (l *mqttLoad) publish(publisher int) {
 	count, isReceived, isDoubtful := &l.acknowledged[publisher], false, false
 	l.reconnect(fmt.Sprint("publisher.", publisher), func(conn *mqtt.Client, isUpgraded bool) error {

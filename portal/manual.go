@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"path"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
@@ -25,8 +27,10 @@ func serveManual(s *httpapi.Server, cfg Config) {
 			name = manual.IndexFile
 		}
 		// Errors and help texts name a page by its source, as in docs/build/jobs.md.
-		if path.Ext(name) == ".md" {
-			name = manual.NameOf(name)
+		if path.Ext(name) == ".md" && fs.ValidPath(name) {
+			page := url.URL{Path: "/manual/" + manual.NameOf(strings.TrimPrefix(name, "docs/"))}
+			c.Redirect(http.StatusFound, page.String())
+			return
 		}
 
 		err := server.serve(c, name)

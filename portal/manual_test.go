@@ -20,9 +20,9 @@ func TestManualRoutes(t *testing.T) {
 	index := server.Do("GET", "/manual/", "")
 	require.Contains(t, index, "<title>NekoQ manual</title>")
 	require.Equal(t, index, server.Do("GET", "/manual", ""))
-	require.Equal(t, server.Do("GET", "/manual/build/jobs.html", ""), server.Do("GET", "/manual/build/jobs.md", ""))
+	require.Equal(t, server.Do("GET", "/manual/build/jobs.html", ""), server.Do("GET", "/manual/docs/build/jobs.md", ""))
 
-	for _, name := range []string{"build/no.html", "docs.go", "assets/portal.go", "assets/manual/..%2Fportal.html", strings.Repeat("x", 2000)} {
+	for _, name := range []string{"build/no.html", "build/no.md", "..%2F..%2FREADME.md", "docs.go", "assets/portal.go", "assets/manual/..%2Fportal.html", strings.Repeat("x", 2000)} {
 		status, body := server.Try("GET", "/manual/"+name, "")
 		assert.Equal(t, http.StatusNotFound, status, name)
 		assert.Contains(t, body, "its index is at /manual/")

@@ -54,7 +54,7 @@ func TestOverviewShowsProblemsFirst(t *testing.T) {
 	page.WaitText("default/shop/greeting") // also from before
 	page.WaitText("The quota for keys with prefix shop/ is exhausted, and new keys are rejected: 1 of 1 keys")
 	page.WaitText("1 issue needs attention")
-	page.WaitFor(`document.querySelector('.todo a[href="/manual/reference/kv.html#one-prefix-cannot-fill-the-store"]').innerText === 'Runbook'`)
+	page.WaitFor(`document.querySelector('.todo a[href="/manual/build/kv.html#limits"]').innerText === 'Runbook'`)
 	page.Click("Delete unused keys, or raise the quota")
 	page.WaitFor(`location.pathname === "/portal/keys"`)
 }

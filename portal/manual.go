@@ -45,5 +45,6 @@ func serveManual(s *httpapi.Server, cfg Config) {
 		httpapi.Public(), serve, httpapi.AnyQuery())
 
 	redirect := func(c *gin.Context) { c.Redirect(http.StatusFound, "/manual/") }
-	httpapi.Raw(s, huma.Operation{OperationID: "manual-root", Method: http.MethodGet, Path: "/manual", Hidden: true}, httpapi.Public(), redirect)
+	httpapi.Raw(s, huma.Operation{OperationID: "manual-root", Method: http.MethodGet, Path: "/manual", Hidden: true},
+		httpapi.Public(), redirect, httpapi.AnyQuery())
 }

@@ -35,7 +35,7 @@ func TestManualPagesOpen(t *testing.T) {
 
 	for name, look := range map[string]portaltest.Look{"light": {}, "dark": {Dark: true}, "phone": {Width: 390, Height: 844}} {
 		page := server.Open("/manual/", look)
-		for _, path := range []string{"index", "build/messaging", "build/traces", "run/checklist", "reference/limits"} {
+		for _, path := range []string{"index", "build/messaging", "build/traces", "run/operations", "reference/limits"} {
 			page.Go("/manual/" + path + ".html")
 			page.CheckAccess()
 			page.Picture("manual-" + pictureOf(path) + "-" + name)

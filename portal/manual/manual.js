@@ -41,10 +41,19 @@ function linkHeadings() {
 	}
 }
 
+/**
+ * A phone shows each row as a block, in which the cells need the names of their columns.
+ * @param {HTMLTableElement} table
+ */
+function prepareTable(table) {
+	const [head, ...rows] = table.rows;
+	for (const cell of rows.flatMap((row) => [...row.cells])) cell.dataset.column = head.cells[cell.cellIndex].textContent;
+	table.tabIndex = 0; // so that the keyboard can scroll it
+}
+
 startThemeChoice();
 startSidebar();
 startSearch();
 linkHeadings();
 decorateCode();
-// The keyboard can scroll a wide table only if it can focus it.
-for (const table of document.querySelectorAll('table')) table.tabIndex = 0;
+document.querySelectorAll('table').forEach(prepareTable);

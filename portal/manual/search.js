@@ -22,6 +22,7 @@ export function startSearch() {
 	field.addEventListener('focus', () => { void (field.value ? showResults() : loadIndex()); });
 	field.addEventListener('input', showResults);
 	field.closest('search')?.addEventListener('keydown', navigateResults);
+	addEventListener('focusin', ({target}) => { if (target instanceof Element && !target.closest('search')) results.hidden = true; });
 
 	addEventListener('keydown', (event) => {
 		if (event.key !== '/' || event.target === field || event.ctrlKey || event.metaKey) return;

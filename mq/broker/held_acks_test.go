@@ -60,7 +60,7 @@ func (n *node) awaitVersion(version uint32) {
 	})
 }
 
-func TestSteadyStreamCostsOneEntryPerMessage(t *testing.T) {
+func TestSteadyNATSStreamCostsOneEntryPerMessage(t *testing.T) {
 	t.Parallel()
 	t.Run("LocalSwitch", func(t *testing.T) {
 		n := startNode(t, server.Deps{}, nil)

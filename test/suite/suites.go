@@ -75,6 +75,7 @@ var (
 	// withoutRaceDetector lists the tests that only run without it.
 	withoutRaceDetector = slices.Concat(longTests, soakTests, []string{
 		"TestApplyOmitsDiffs.*",                // uses one goroutine, and would take minutes
+		"TestSteadyNATSStreamCosts.*",          // each publish must arrive within the 20 ms for which an acknowledgement is held
 		"TestTheLastMessageOutlivesTheFiles.*", // its sync interval is so short that nats-server's timer races with the opening of the store
 	})
 )

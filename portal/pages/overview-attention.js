@@ -52,6 +52,6 @@ function Item({notice: {code, severity, subject, text, since, remedy, link, runb
 	return html`<li><div><${Dot} is=${severity} />${sentence}</div>
 		${alerts.slice(0, maxAlertsPerRule).map((alert) => html`<p class="soft">${t`When it fired:`} <a href=${targetLink(alert)}>${alert.text}</a></p>`)}
 		<p class="row"><a href=${link ?? '/portal/cluster'}>${translate(code) === code ? remedy : translate(code)}</a>
-			${runbook && html`<a href=${manualAddress(runbook)} target="_blank">${t`Runbook`}</a>`}
+			${runbook && html`<a class="push" href=${manualAddress(runbook)} target="_blank">${t`Runbook`}</a>`}
 			<span class="soft">${t`First seen ${html`<${When} at=${since} />`}`}</span></p></li>`;
 }

@@ -86,11 +86,20 @@ var (
 	hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]*)" value="([^"]*)"`)
 )
 
+// acceptingHTML is a transport that asks for pages, as a browser does.
+type acceptingHTML struct{}
+
+func (acceptingHTML) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Accept", "text/html,*/*;q=0.8")
+	return http.DefaultTransport.RoundTrip(r)
+}
+
 // browse opens address in a new browser, and submits each form as ada. It returns the first page without one.
 func (s *site) browse(address string) (*http.Response, string) {
 	jar, err := cookiejar.New(nil)
 	require.NoError(s, err)
-	browser := &http.Client{Jar: jar, Timeout: wait.Timeout}
+	browser := &http.Client{Transport: acceptingHTML{}, Jar: jar, Timeout: wait.Timeout}
 
 	res, err := browser.Get(address)
 	for forms := 0; ; forms++ {

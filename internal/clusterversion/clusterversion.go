@@ -11,7 +11,7 @@
 package clusterversion
 
 // Latest is the newest version that this binary supports.
-const Latest = 6
+const Latest = 7
 
 // Version 2, of release 51e4335d.
 const (
@@ -151,7 +151,7 @@ const (
 	WorkerDeadlines      = 5 // a worker reports that it has stopped an attempt at its timeout, or for its lease
 )
 
-// Version 6, of release 0.7.0.
+// Version 6, of release 431f3cf7a.
 const (
 	// Messaging.
 	DropReasons        = 6 // a group counts its dropped messages by reason
@@ -174,4 +174,29 @@ const (
 	RunResults         = 6 // a run keeps its worker's whole result
 	SetCounters        = 6 // a counter can be set, or wait for that after a restore; one that is new or was set skips nothing
 	StopMainFirst      = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
+)
+
+// Version 7, of release 0.8.0.
+const (
+	// Messaging.
+	KeptDeadLetters = 7 // dead letters stay until somebody acts, and have a budget of their own
+	KeptPrepared    = 7 // an undecided prepared message is never deleted
+	LoggedMQTT      = 7 // an MQTT message is confirmed when its event log has stored it
+	RedriveOnce     = 7 // a redrive leaves out the messages that became dead letters after it began
+	ReplayOnlySeek  = 7 // a seek deletes no unconsumed message, unless it is told to skip
+	StoredIDsOnly   = 7 // only a message that is stored uses up its unique ID
+	UnboundTopics   = 7 // a new topic rejects publishes until its first binding
+
+	// Jobs and IDs.
+	FollowUpRuns   = 7 // a dependent job that is busy runs once more when it ends
+	LateOneTimeRun = 7 // a job whose time has just passed runs, and an older time is recorded as missed
+	LimitsInUse    = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
+	PeriodStart    = 7 // a generator's first number in every period is asked for by name
+	RequestedRuns  = 7 // a requested run that cannot be queued fails
+
+	// Configuration.
+	BrokenReferences  = 7 // a change is rejected if a reference resolves in no area after it
+	ConfigConflicts   = 7 // a draft, a canary or a scheduled release undoes nobody's change
+	EscapedReferences = 7 // a reference in a double-quoted string is escaped
+	InheritedSecrets  = 7 // an override of a secret, and its release after a deletion, are secret
 )

@@ -50,6 +50,7 @@ const (
 	NotLeader         Code = "not_leader"
 	RegisterAgain     Code = "register_again"
 	NotReady          Code = "not_ready"
+	NoBinding         Code = "no_binding"
 
 	IdempotencyKeyReused Code = "idempotency_key_reused"
 )
@@ -114,6 +115,7 @@ var Table = []Info{
 	{RegisterAgain, 404, false, "The node has no registration for this heartbeat. Register the instances again."},
 	{NotReady, 503, true, "The node is still copying the requested data. Retry, or use another node."},
 	{IdempotencyKeyReused, 422, false, "The Idempotency-Key was used for a different request."},
+	{NoBinding, 409, true, "The topic has never had a binding, so no queue could store the message. Bind a queue, and publish again."},
 }
 
 var byCode = func() map[Code]Info {

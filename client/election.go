@@ -14,7 +14,7 @@ func (c *Client) Elections() *Elections { return (*Elections)(c) }
 type Elections Client
 
 // Campaign waits until the candidate is the leader. The returned Lock represents the leadership; release
-// it to resign.
+// it to resign. As with [Locks.Acquire], a second call with the same session waits for that.
 func (e *Elections) Campaign(ctx context.Context, s *Session, name, candidate string) (*Lock, error) {
 	return (*Client)(e).awaitClaim(ctx, &api.Elections, s, name, candidate)
 }

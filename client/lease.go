@@ -100,6 +100,7 @@ type Session struct {
 	alive    context.Context
 	end      context.CancelCauseFunc // ends alive; the first reason counts
 	deadline atomic.Pointer[time.Time]
+	turns    lockTurns
 }
 
 // Session grants a lease and keeps it alive.

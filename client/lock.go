@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
@@ -29,6 +30,7 @@ type Lock struct {
 	ops     *api.Claims
 	session *Session
 	c       *Client
+	endTurn func() // lets the session's next goroutine ask for the lock
 
 	ownsSession bool // Release closes the session
 }
@@ -39,21 +41,22 @@ func (c *Client) Locks() *Locks { return (*Locks)(c) }
 // Locks provides distributed locks with fencing tokens. Waiters acquire a lock in the order of their arrival.
 type Locks Client
 
-// Hold waits until it gets the lock or ctx ends. Each call has its own lease and token, so it also excludes other
-// goroutines. The lease is renewed until Release, and expires ttl after this process has failed.
+// Hold waits until it gets the lock or ctx ends. Each call has its own lease, which is renewed until Release, and
+// expires ttl after this process has failed.
 func (l *Locks) Hold(ctx context.Context, name, holder string, ttl time.Duration) (*Lock, error) {
 	return (*Client)(l).holdClaim(ctx, &api.Locks, name, holder, ttl)
 }
 
 // Acquire waits until it gets the lock or ctx ends. The lock is held until it is released or the session ends.
 //
-// The session is the holder: if it has the lock already, Acquire and Try return the same token at once. Goroutines
-// that must exclude each other need a session each, or [Locks.Hold].
+// Goroutines that share a session exclude each other too. Like a sync.Mutex, the lock is not reentrant: a second
+// Acquire with the same session waits for the Release of the first.
 func (l *Locks) Acquire(ctx context.Context, s *Session, name, holder string) (*Lock, error) {
 	return (*Client)(l).awaitClaim(ctx, &api.Locks, s, name, holder)
 }
 
-// Try acquires a lock if it is free. Otherwise held is nil, and claim identifies the holder.
+// Try acquires a lock if it is free. Otherwise held is nil, and claim identifies the holder. The lock is not free
+// while another call with the same session holds it or waits for it.
 func (l *Locks) Try(ctx context.Context, s *Session, name, holder string) (held *Lock, claim Claim, err error) {
 	return (*Client)(l).tryClaim(ctx, &api.Locks, s, name, holder)
 }
@@ -64,11 +67,21 @@ func (l *Locks) Observe(ctx context.Context, name string) (*Observation, error) 
 }
 
 func (c *Client) tryClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (held *Lock, claim Claim, err error) {
-	claim, err = value(Call(ctx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID()}))
-	if err == nil && claim.Held {
-		held = &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c}
+	endTurn, ok := s.turns.try(lockKey{ops.Kind, name})
+	if !ok && s.Err() != nil {
+		return nil, claim, errSessionEnded(s)
 	}
-	return held, claim, err
+	if !ok {
+		claim, err = value(Call(ctx, c, &ops.Get, &api.GetClaimRequest{Name: name}))
+		return nil, claim, err
+	}
+
+	claim, err = value(Call(ctx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID()}))
+	if err != nil || !claim.Held {
+		endTurn()
+		return nil, claim, err
+	}
+	return &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c, endTurn: endTurn}, claim, nil
 }
 
 // Holder returns the holder and the waiters of a lock.
@@ -104,8 +117,23 @@ func (c *Client) holdClaim(ctx context.Context, ops *api.Claims, name, holder st
 	return lock, nil
 }
 
-// awaitClaim queues the session for a lock or election, and waits until it is the holder.
+// awaitClaim waits for the session's other goroutines, and then for the lock or election.
 func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (*Lock, error) {
+	endTurn, err := s.turns.await(ctx, s, lockKey{ops.Kind, name})
+	if err != nil {
+		return nil, err
+	}
+
+	token, err := c.awaitToken(ctx, ops, s, name, holder)
+	if err != nil {
+		endTurn()
+		return nil, err
+	}
+	return &Lock{Token: token, name: name, ops: ops, session: s, c: c, endTurn: endTurn}, nil
+}
+
+// awaitToken queues the session for a lock or election, and waits until it is the holder.
+func (c *Client) awaitToken(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (uint64, error) {
 	for {
 		attemptCtx, stop := context.WithTimeout(ctx, 2*claimPollWait)
 		claim, err := Call(attemptCtx, c, &ops.Acquire, &api.ClaimRequest{
@@ -118,12 +146,12 @@ func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, na
 		stop()
 		switch {
 		case err == nil && claim.Held:
-			return &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c}, nil
+			return claim.Token, nil
 		case ctx.Err() != nil:
 			c.withdrawClaim(ctx, ops, &api.ReleaseRequest{Name: name, Lease: s.ID()})
-			return nil, errs.From(ctx.Err())
+			return 0, errs.From(ctx.Err())
 		case err != nil && !isTransient(err):
-			return nil, err
+			return 0, err
 		}
 
 		pause := time.Duration(0)
@@ -132,7 +160,7 @@ func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, na
 		}
 		select {
 		case <-s.Done():
-			return nil, s.Err()
+			return 0, s.Err()
 		case <-ctx.Done():
 		case <-time.After(pause):
 		}
@@ -163,11 +191,34 @@ func (l *Lock) Proof() Token { return l.FencingToken() }
 // Done returns a channel that is closed when the session ends, and the lock with it.
 func (l *Lock) Done() <-chan struct{} { return l.session.Done() }
 
-// Release releases the lock. The error code not_leader means that it was already lost.
+// Release releases the lock. The error code not_leader means that it was already lost. If ctx ends or no server
+// responds, the lock must not be used any more either: the client releases it in the background.
 func (l *Lock) Release(ctx context.Context) error {
-	_, err := Call(ctx, l.c, &l.ops.Release, &api.ReleaseRequest{Name: l.name, Lease: l.session.ID(), Token: l.Token})
+	err := l.release(ctx)
 	if l.ownsSession {
 		_ = l.session.Close(ctx) // on failure, the lease expires
+		return err
+	}
+
+	isUndecided := isTransient(err) || errs.Has(err, errs.Canceled)
+	if !isUndecided || !l.c.spawn(l.finishRelease) {
+		l.endTurn()
 	}
 	return err
+}
+
+func (l *Lock) release(ctx context.Context) error {
+	_, err := Call(ctx, l.c, &l.ops.Release, &api.ReleaseRequest{Name: l.name, Lease: l.session.ID(), Token: l.Token})
+	return err
+}
+
+// finishRelease repeats a release until its outcome is known. Until then, the session's next goroutine would get
+// the same token, and a request that arrives late would release the lock while that one works.
+func (l *Lock) finishRelease() {
+	defer l.endTurn()
+	for isTransient(l.release(l.session.alive)) {
+		if !sleep.For(l.session.alive, backoff.Jitter(l.c.cfg.BackoffMin)) {
+			return
+		}
+	}
 }

@@ -24,9 +24,6 @@ func TestLocks(t *testing.T) {
 		one, two := s.session(c, time.Minute), s.session(c, time.Minute)
 		first, err := c.Locks().Acquire(ctx, one, "l", "one")
 		require.NoError(t, err)
-		again, err := c.Locks().Acquire(ctx, one, "l", "one")
-		require.NoError(t, err)
-		require.Equal(t, first.Token, again.Token, "asked again by the same session")
 		held, now, err := c.Locks().Try(ctx, two, "l", "two")
 		require.NoError(t, err)
 		require.Nil(t, held)
@@ -137,6 +134,63 @@ func TestEachHoldHasItsOwnLeaseAndToken(t *testing.T) {
 }
 
 // A lock has one holder at a time, whatever happens to the connections, and its tokens increase.
+func TestGoroutinesOfASessionExcludeEachOther(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := newStore(t, "a")
+		c, ctx := s.client("a"), t.Context()
+		session := s.session(c, time.Minute)
+		acquireInBackground := func() <-chan *client.Lock {
+			acquired := make(chan *client.Lock, 1)
+			go func() {
+				lock, _ := c.Locks().Acquire(ctx, session, "l", "next")
+				acquired <- lock
+			}()
+			return acquired
+		}
+		requireWaits := func(why string) {
+			t.Helper()
+			short, cancel := context.WithTimeout(ctx, 20*time.Second)
+			defer cancel()
+			_, err := c.Locks().Acquire(short, session, "l", "impatient")
+			require.Equal(t, errs.DeadlineExceeded, errs.CodeOf(err), why)
+		}
+
+		first, err := c.Locks().Acquire(ctx, session, "l", "first")
+		require.NoError(t, err)
+		requireWaits("the session's first goroutine holds the lock")
+		held, claim, err := c.Locks().Try(ctx, session, "l", "trying")
+		require.NoError(t, err)
+		require.Nil(t, held)
+		require.False(t, claim.Held)
+		require.Equal(t, "first", claim.Holder, "a goroutine that gives up leaves the lock to its holder")
+
+		_, err = c.Locks().Acquire(ctx, session, "other", "first")
+		require.NoError(t, err, "another lock is free")
+		_, err = c.Elections().Campaign(ctx, session, "l", "first")
+		require.NoError(t, err, "an election of the same name is free")
+		lead, _, err := c.Elections().Try(ctx, session, "l", "trying")
+		require.NoError(t, err)
+		require.Nil(t, lead, "only one goroutine leads")
+
+		waiting := acquireInBackground()
+		require.NoError(t, first.Release(ctx))
+		next := <-waiting
+		require.Greater(t, next.Token, first.Token)
+		require.Equal(t, errs.NotLeader, errs.CodeOf(first.Release(ctx)))
+		requireWaits("a repeated release does not free the next holder's lock")
+
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		require.Error(t, next.Release(ended))
+		last := <-acquireInBackground()
+		require.Greater(t, last.Token, next.Token, "the failed release was finished first")
+
+		waiting = acquireInBackground()
+		require.NoError(t, session.Close(ctx))
+		require.Nil(t, <-waiting, "the wait ends with the session")
+	})
+}
+
 func TestLockIsMutuallyExclusive(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newStore(t, "a", "b")

@@ -37,7 +37,11 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 		return nil, false, err
 	}
 
-	create := &table.Create{Name: req.Name, Kind: req.Kind, Description: req.Description, Options: table.Options(opts)}
+	if err := s.checkStartWithReset(ctx, req.Name, req.Options); err != nil {
+		return nil, false, err
+	}
+
+	create := &table.Create{Name: req.Name, Kind: req.Kind, Description: req.Description, Options: toStoredOptions(opts)}
 	if err := s.limitCreate(ctx, create); err != nil {
 		return nil, false, err
 	}
@@ -69,10 +73,32 @@ func (s *Service) describeIn(v *state.View, g table.Generator) api.Generator {
 
 func toAPIGenerator(g table.Generator) api.Generator {
 	return api.Generator{
-		Name: g.Name, Kind: g.Kind, Element: g.Element, Description: g.Description, Options: api.Options(g.Options),
+		Name: g.Name, Kind: g.Kind, Element: g.Element, Description: g.Description, Options: toAPIOptions(g.Options),
 		CreatedRevision: g.CreatedRevision, UpdatedRevision: g.UpdatedRevision,
 		Created: time.Unix(0, g.Created).UTC().Format(idgen.RFC3339ms),
 	}
+}
+
+// toStoredOptions converts normalized options, in which Start is also the first number of each period.
+func toStoredOptions(o api.Options) table.Options {
+	return table.Options{
+		Epoch: o.Epoch, TimeBits: o.TimeBits, WorkerBits: o.WorkerBits, SequenceBits: o.SequenceBits,
+		Start: o.Start, MinStep: o.MinStep, MaxStep: o.MaxStep, AfterRestore: o.AfterRestore,
+		Template: o.Template, TimeZone: o.TimeZone, Reset: o.Reset, Of: o.Of,
+	}
+}
+
+// toAPIOptions returns options from which the same generator can be created elsewhere.
+func toAPIOptions(o table.Options) api.Options {
+	out := api.Options{
+		Epoch: o.Epoch, TimeBits: o.TimeBits, WorkerBits: o.WorkerBits, SequenceBits: o.SequenceBits,
+		Start: o.Start, MinStep: o.MinStep, MaxStep: o.MaxStep, AfterRestore: o.AfterRestore,
+		Template: o.Template, TimeZone: o.TimeZone, Reset: o.Reset, Of: o.Of,
+	}
+	if o.Reset != "" && o.Start > 1 {
+		out.PeriodStart = o.Start
+	}
+	return out
 }
 
 // limitCreate rejects a new name at max_generators, so that a refused loop costs no log entries. Once the cluster
@@ -139,10 +165,11 @@ func (s *Service) normalizeOptions(ctx context.Context, kindName string, o api.O
 	}
 
 	if underlying == idgen.Segment || underlying == idgen.Sequence {
-		o.Start = cmp.Or(o.Start, 1)
-		if o.Start < 1 {
-			return o, errs.Invalid("options.start", o.Start, "1 or more")
+		start, err := startOf(o)
+		if err != nil {
+			return o, err
 		}
+		o.Start = start
 	}
 
 	if o.AfterRestore != "" {
@@ -221,6 +248,7 @@ func checkOptionsApply(kind, underlying idgen.Kind, o api.Options) error {
 		{"options.template", o.Template != "", o.Template, kind == idgen.Format, "format"},
 		{"options.time_zone", o.TimeZone != "", o.TimeZone, kind == idgen.Format, "format"},
 		{"options.reset", o.Reset != "", o.Reset, kind == idgen.Format, "format"},
+		{"options.period_start", o.PeriodStart != 0, o.PeriodStart, kind == idgen.Format && hasCounter, "format over a sequence"},
 		{"options.of", o.Of != "", o.Of, kind == idgen.Format, "format"},
 	} {
 		if f.set && !f.applies {

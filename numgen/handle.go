@@ -35,6 +35,13 @@ func (h *handle) update(g api.Generator) {
 	}
 }
 
+// skipTo drops the leased numbers below floor, if the generator is a segment.
+func (h *handle) skipTo(floor uint64) {
+	if h.segment != nil {
+		h.segment.SkipTo(floor)
+	}
+}
+
 // discard stops the handle of a deleted generator.
 func (h *handle) discard() {
 	if h.stream != nil {

@@ -45,6 +45,7 @@ type Deps struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
 	Auth    auth.Authorizer // nil gives the leases of clients no owner
+	Peers   Peers           // may be nil for a single node
 
 	// UploadsBackups says that the node has a backup URL, where later restores find its counters.
 	UploadsBackups bool
@@ -59,6 +60,7 @@ type Service struct {
 	replica Replica
 	events  watch.Source
 	auth    auth.Authorizer
+	peers   Peers
 	clock   clock.Clock
 	log     *slog.Logger
 	metrics *metrics
@@ -81,7 +83,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	s := &Service{
-		replica: d.Replica, events: d.Events, auth: d.Auth, clock: d.Clock, log: d.Logger, uploadsBackups: d.UploadsBackups,
+		replica: d.Replica, events: d.Events, auth: d.Auth, peers: d.Peers, clock: d.Clock, log: d.Logger, uploadsBackups: d.UploadsBackups,
 		handles: make(map[string]*handle), workers: make(map[uint]*idgen.Worker),
 	}
 	s.cfg.Store(&cfg)
@@ -202,6 +204,7 @@ func (s *Service) applyEvent(ev table.Event) {
 		return
 	case ev.Generator.Element == h.element:
 		h.update(toAPIGenerator(ev.Generator))
+		h.skipTo(ev.Floor)
 	}
 	s.mu.Unlock()
 }
@@ -216,6 +219,7 @@ func (s *Service) resync(ctx context.Context) error {
 
 	// Discard the handles of generators that were deleted or recreated.
 	var obsolete []*handle
+	var kept []string
 	s.mu.Lock()
 	for name, h := range s.handles {
 		g, ok, err := table.Get(v, name)
@@ -225,6 +229,7 @@ func (s *Service) resync(ctx context.Context) error {
 		}
 		if ok && g.Element == h.element {
 			h.update(toAPIGenerator(g))
+			kept = append(kept, name)
 			continue
 		}
 		delete(s.handles, name)
@@ -233,6 +238,12 @@ func (s *Service) resync(ctx context.Context) error {
 	s.mu.Unlock()
 	for _, h := range obsolete {
 		h.discard()
+	}
+
+	for _, name := range kept {
+		if err := s.dropBlocks(v, name); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ var numgenService = service{
 	start: func(ctx context.Context, n *node) (running, error) {
 		deps := numgen.Deps{
 			Replica: n.replica, Events: n.hub, Clock: n.clock, Logger: n.log, Metrics: n.metrics, Auth: n.auth,
-			UploadsBackups: n.cfg.Backup.URL != "",
+			Peers: n.cluster, UploadsBackups: n.cfg.Backup.URL != "",
 		}
 		s, err := numgen.New(deps, n.cfg.Numgen)
 		if err != nil {
@@ -25,7 +25,7 @@ var numgenService = service{
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Numgen) }, operations: s.Operations(),
 			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.ReloadableForms(s.MaxBatch),
-			stepForms: rest.StepForms(), drain: s.Stop,
+			stepForms: rest.StepForms(), peerCalls: s.ServePeers, drain: s.Stop,
 		}, s.Start(ctx)
 	},
 }

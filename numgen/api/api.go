@@ -63,7 +63,7 @@ type Options struct {
 	WorkerBits   int    `json:"worker_bits,omitempty" doc:"For snowflake: bits for the worker number, 1 to 16. 0 selects the default, which is 10."`
 	SequenceBits int    `json:"sequence_bits,omitempty" doc:"For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."`
 	// For the kinds segment and sequence.
-	Start   int64 `json:"start,omitempty,string" doc:"For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1."`
+	Start   int64 `json:"start,omitempty,string" doc:"For segment and sequence: the first number, 1 or more. With reset, use period_start instead. Default: 1."`
 	MinStep int64 `json:"min_step,omitempty" doc:"For segment: minimum count of numbers per lease. Default: numgen.segment_min_step."`
 	MaxStep int64 `json:"max_step,omitempty" doc:"For segment: maximum count of numbers per lease. Default: numgen.segment_max_step."`
 	// For the kind format.
@@ -71,6 +71,8 @@ type Options struct {
 	TimeZone string `json:"time_zone,omitempty" maxBytes:"128" doc:"For format: IANA time zone of the dates. Default: UTC."`
 	Reset    string `json:"reset,omitempty" maxBytes:"64" doc:"For format over a sequence: how often the numbers restart: day, month or year. By default they never do."`
 	Of       string `json:"of,omitempty" maxBytes:"64" doc:"For format: kind of the underlying numbers, whose options may also be set. Default: sequence."`
+	// For the kind format with a reset.
+	PeriodStart int64 `json:"period_start,omitempty,string" doc:"For format with reset: the first number of every period, 1 or more. To continue at a number in the current period only, set the next number instead. Default: 1."`
 	// For the kinds segment and sequence, also in a format.
 	AfterRestore string `json:"after_restore,omitempty" maxBytes:"64" doc:"For segment and sequence, also in a format: what the counter does after a restore that may have lost numbers. With jump, it skips far ahead. With wait, requests fail until the counter is set or a new reset period begins. Default: jump for a new generator; an existing one keeps its choice."`
 }
@@ -117,7 +119,7 @@ type SetResponse struct {
 	Name     string `json:"name" doc:"Generator name."`
 	Next     int64  `json:"next,string" doc:"The next number."`
 	Previous uint64 `json:"previous,string" doc:"The number that was next before."`
-	Warning  string `json:"warning,omitempty" doc:"Set for a segment, whose leased blocks are used up first."`
+	Warning  string `json:"warning,omitempty" doc:"Names the nodes that did not confirm that they have dropped their blocks of a segment."`
 }
 
 // NameRequest names a generator to read.

@@ -55,6 +55,7 @@ type SegmentSource struct {
 	mu          sync.Mutex
 	blocks      []Block // ascending; the first is in use
 	remaining   uint64  // count of numbers in blocks
+	floor       uint64  // no lower number is issued
 	step        uint64
 	leasedAt    time.Time // when the newest block was leased
 	prefetching bool
@@ -84,6 +85,27 @@ func (s *SegmentSource) SetSteps(minStep, maxStep uint64) {
 	defer s.mu.Unlock()
 	s.cfg.MinStep, s.cfg.MaxStep = minStep, maxStep
 	s.step = min(max(s.step, minStep), maxStep)
+}
+
+// SkipTo drops all numbers below floor, also those of a lease that is in flight.
+func (s *SegmentSource) SkipTo(floor uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.floor = max(s.floor, floor)
+	s.dropBelowFloor()
+}
+
+// dropBelowFloor removes the numbers below s.floor from the blocks. The caller must hold mu.
+func (s *SegmentSource) dropBelowFloor() {
+	for len(s.blocks) > 0 && s.blocks[0].Lo < s.floor {
+		b := &s.blocks[0]
+		dropped := min(s.floor, b.Hi) - b.Lo
+		b.Lo += dropped
+		s.remaining -= dropped
+		if b.Len() == 0 {
+			s.blocks = s.blocks[1:]
+		}
+	}
 }
 
 // Append appends n increasing numbers to dst, 8 bytes each. If it fails, it consumes no numbers.
@@ -195,6 +217,7 @@ func (s *SegmentSource) addBlock(b Block) {
 		s.blocks = append(s.blocks, b)
 	}
 	s.remaining += b.Len()
+	s.dropBelowFloor()
 	s.leasedAt = s.cfg.Clock.Now()
 	if s.cfg.OnRefill != nil {
 		s.cfg.OnRefill(b.Len())

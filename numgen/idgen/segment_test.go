@@ -56,6 +56,35 @@ func newTestSegment(clk *fakeclock.Clock, b *blocks) *SegmentSource {
 	return NewSegment(SegmentConfig{MinStep: 10, MaxStep: 1000, Refill: 10 * time.Second, Timeout: wait.Timeout, Clock: clk}, b, 99)
 }
 
+func TestSegmentSkipsNumbersBelowItsFloor(t *testing.T) {
+	b := &blocks{}
+	s := newTestSegment(fakeclock.New(time.Time{}), b)
+	defer s.Discard()
+	requireNext := func(want uint64) {
+		t.Helper()
+		packed, err := s.Append(t.Context(), nil, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := Unpack(packed).Lo; got != want {
+			t.Fatalf("the next number is %d, want %d", got, want)
+		}
+	}
+
+	// The block from 1 to 10 is leased before the counter is set, but arrives after that.
+	b.lose = 1
+	if _, err := s.Append(t.Context(), nil, 1); err == nil {
+		t.Fatal("the response should have been lost")
+	}
+	b.next = 500
+	s.SkipTo(500)
+	requireNext(500)
+
+	s.SkipTo(503)
+	s.SkipTo(2)
+	requireNext(503)
+}
+
 func TestSegmentHasNoGapsAndReturnsUnusedNumbers(t *testing.T) {
 	clk, b := fakeclock.New(time.Time{}), &blocks{}
 	s := newTestSegment(clk, b)

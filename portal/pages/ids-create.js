@@ -21,7 +21,8 @@ export function CreateGenerator({close}) {
 	const [name, setName] = useState(''), [kind, setKind] = useState('snowflake'), [description, describe] = useState('');
 	const [options, setOptions] = useState({}), change = (name) => (e) => setOptions({...options, [name]: e.target.value});
 	const create = async () => {
-		const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== ''));
+		const hidden = options.reset ? 'start' : 'period_start';
+		const given = Object.fromEntries(Object.entries(options).filter(([name, value]) => value !== '' && name !== hidden));
 		await call('POST', '/v1/numgen/generators', {name, kind, description, options: given});
 		go('/portal/ids/generators/' + encodeURIComponent(name));
 	};
@@ -38,9 +39,12 @@ export function CreateGenerator({close}) {
 			<${Field} name="reset" label=${t`Reset the counter`}><select value=${options.reset ?? ''} onChange=${change('reset')}>
 				${[['', t`never`], ['day', t`daily`], ['month', t`monthly`], ['year', t`yearly`]].map(([value, text]) =>
 					html`<option value=${value}>${text}</option>`)}</select><//>`}
-		${['segment', 'sequence', 'format'].includes(kind) && html`<${Field} name="start" label=${t`First number`}
-			hint=${options.reset && t`Every period begins at this number. To continue at a number once, set the next number after you have created the generator.`}>
-			<input value=${options.start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('start')} /><//>
+		${['segment', 'sequence', 'format'].includes(kind) && html`${options.reset
+			? html`<${Field} name="period_start" label=${t`First number of every period`}
+				hint=${t`To continue at a number once, set the next number after you have created the generator.`}>
+				<input value=${options.period_start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('period_start')} /><//>`
+			: html`<${Field} name="start" label=${t`First number`}>
+				<input value=${options.start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('start')} /><//>`}
 			<${AfterRestoreField} value=${options.after_restore} onChange=${change('after_restore')} />`}
 		<${Field} name="description" label=${t`Description`}><input value=${description} maxlength="256" onInput=${(e) => describe(e.target.value)} /><//><//>`;
 }

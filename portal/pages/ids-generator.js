@@ -68,7 +68,7 @@ function SetCounter({generator, close}) {
 	const isSegment = numbersOf(generator) === 'segment';
 
 	return html`<${Confirm} title=${t`Set the next number of ${generator.name}`} verb=${t`Save`} action=${set} close=${close}>
-		<${Field} name="next" label=${t`Next number`} hint=${isSegment && t`Nodes and clients first use up the numbers that they have.`}>
+		<${Field} name="next" label=${t`Next number`} hint=${isSegment && t`A Go client that generates IDs locally first uses up the numbers that it has.`}>
 			<input value=${next} required autofocus inputmode="numeric" autocomplete="off" onInput=${(e) => setNext(e.target.value)} /><//>
 		${!isSegment && html`<label class="row"><input type="checkbox" checked=${allowLower} onChange=${() => setAllowLower(!allowLower)} />
 			${t`Allow going back, which can issue numbers a second time`}</label>`}<//>`;

@@ -64,7 +64,8 @@ export type ErrorCode =
   | "not_leader"
   | "register_again"
   | "not_ready"
-  | "idempotency_key_reused";
+  | "idempotency_key_reused"
+  | "no_binding";
 
 export interface AMQPBinding {
   /** An object with the arguments of the binding. */
@@ -5378,11 +5379,13 @@ export interface Options {
   min_step?: number;
   /** For format: kind of the underlying numbers, whose options may also be set. Default: sequence. */
   of?: string;
+  /** For format with reset: the first number of every period, 1 or more. To continue at a number in the current period only, set the next number instead. Default: 1. */
+  period_start?: string;
   /** For format over a sequence: how often the numbers restart: day, month or year. By default they never do. */
   reset?: string;
   /** For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12. */
   sequence_bits?: number;
-  /** For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1. */
+  /** For segment and sequence: the first number, 1 or more. With reset, use period_start instead. Default: 1. */
   start?: string;
   /** For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}. */
   template?: string;
@@ -7284,7 +7287,7 @@ export interface SetResponse {
   next: string;
   /** The number that was next before. */
   previous: string;
-  /** Set for a segment, whose leased blocks are used up first. */
+  /** Names the nodes that did not confirm that they have dropped their blocks of a segment. */
   warning?: string;
 }
 
@@ -14916,7 +14919,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "naming-subscribers": { "limit": "", "page_token": "", "service": "", "subscriber": "" },
   "naming-targets": { "service": "", "area": "", "tag": "", "port": "" },
   "naming-unedit": { "service": "", "area": "", "id": "", "if_revision": "" },
-  "Options": { "after_restore": "", "epoch": "", "max_step": "", "min_step": "", "of": "", "reset": "", "sequence_bits": "", "start": "", "template": "", "time_bits": "", "time_zone": "", "worker_bits": "" },
+  "Options": { "after_restore": "", "epoch": "", "max_step": "", "min_step": "", "of": "", "period_start": "", "reset": "", "sequence_bits": "", "start": "", "template": "", "time_bits": "", "time_zone": "", "worker_bits": "" },
   "numgen-create": { "description": "", "kind": "", "name": "", "options": "Options" },
   "numgen-create-put": { "name": "", "description": "", "kind": "", "options": "Options" },
   "numgen-decode": { "id": "", "kind": "", "name": "", "options": "Options" },

@@ -83,7 +83,7 @@ func applySet(tx *state.Tx, p Set) ([]byte, error) {
 	statetable.DeleteRange(tx, FreeBlocks, elementKey(p.Element), elementKey(p.Element+1))
 	statetable.DeleteRange(tx, SegmentHolders, elementKey(p.Element), elementKey(p.Element+1))
 
-	tx.Emit(watch.TopicNumgen, []byte(g.Name), Event{Generator: g})
+	tx.Emit(watch.TopicNumgen, []byte(g.Name), Event{Generator: g, Floor: skipped.floor})
 	tx.Note(state.Note{Kind: "id", Name: []byte(g.Name), Action: state.Changed, Detail: fmt.Sprintf("next number %d, was %d", p.Next, previous)})
 	return record.Encode(&SetResult{Previous: previous}), nil
 }
@@ -94,7 +94,7 @@ func checkDirection(g *Generator, p *Set, previous uint64) error {
 	case p.Next >= previous:
 		return nil
 	case g.underlyingKind() == idgen.Segment:
-		return errs.Invalid("next", p.Next, itoa(previous)+" or more: a segment cannot go back, because nodes and clients use up the blocks that they have")
+		return errs.Invalid("next", p.Next, itoa(previous)+" or more: a segment cannot go back, because nodes and clients may have issued all lower numbers")
 	case p.AllowLower:
 		return nil
 	}

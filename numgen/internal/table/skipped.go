@@ -53,6 +53,12 @@ func readSkipped(r state.Reader, element uint32) (skippedNumbers, error) {
 	return s, err
 }
 
+// Floor returns the number to which a segment was last set, or 0.
+func Floor(r state.Reader, element uint32) (uint64, error) {
+	s, err := readSkipped(r, element)
+	return s.floor, err
+}
+
 // used returns how many numbers c has issued in its period.
 func (s *skippedNumbers) used(c counter) uint64 {
 	if s.period != c.period {

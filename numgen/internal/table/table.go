@@ -97,6 +97,7 @@ func Register(reg *state.Registry) {
 type Event struct {
 	Generator Generator
 	Deleted   bool
+	Floor     uint64 // the number to which a segment was set, or 0
 }
 
 // emit reports a change of g to watchers and to the audit log.

@@ -81,6 +81,7 @@ ErrorCode: TypeAlias = Literal[
     "register_again",
     "not_ready",
     "idempotency_key_reused",
+    "no_binding",
 ]
 
 
@@ -5217,12 +5218,14 @@ class Options(TypedDict):
     """For segment: minimum count of numbers per lease. Default: numgen.segment_min_step."""
     of: NotRequired[str]
     """For format: kind of the underlying numbers, whose options may also be set. Default: sequence."""
+    period_start: NotRequired[str]
+    """For format with reset: the first number of every period, 1 or more. To continue at a number in the current period only, set the next number instead. Default: 1."""
     reset: NotRequired[str]
     """For format over a sequence: how often the numbers restart: day, month or year. By default they never do."""
     sequence_bits: NotRequired[int]
     """For snowflake: bits for the sequence within a millisecond, 1 to 22. Default: 12."""
     start: NotRequired[str]
-    """For segment and sequence: the first number, 1 or more. With reset, every period begins there. Default: 1."""
+    """For segment and sequence: the first number, 1 or more. With reset, use period_start instead. Default: 1."""
     template: NotRequired[str]
     """For format: the ID template, made of literals, {n:8,base=36}, dates such as {yyyyMMdd}, and {check=luhn}."""
     time_bits: NotRequired[int]
@@ -7073,7 +7076,7 @@ class SetResponse(TypedDict):
     previous: str
     """The number that was next before."""
     warning: NotRequired[str]
-    """Set for a segment, whose leased blocks are used up first."""
+    """Names the nodes that did not confirm that they have dropped their blocks of a segment."""
 
 
 class Setting(TypedDict):

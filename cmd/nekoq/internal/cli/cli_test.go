@@ -250,6 +250,7 @@ func TestTranscripts(t *testing.T) {
 		"id set seg --next 5000", "id set seg --next 6 --yes", "id set odrers --next 6",
 		"id update tickets --after-restore wait", "id update tickets --after-restore stop", "id update odrers --after-restore wait",
 		"id create bills --kind format --template {yyyy}-{n} --reset year --start 735 --after-restore wait",
+		"id create bills --kind format --template {yyyy}-{n} --reset year --period-start 1001 --after-restore wait", "id get bills",
 	))
 	golden(t, "testdata/kv.golden", transcript(t, on(startNode(t)),
 		"kv put app/db host=db1", "kv put app/db", "kv put app/db x --ttl 0s", "kv put app/db x -o json", "kv get app/db", "kv get app/db --stale",

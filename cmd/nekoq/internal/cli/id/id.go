@@ -93,12 +93,13 @@ func addOptionFlags(cmd *cobra.Command, o *ids.Options) {
 	f.IntVar(&o.WorkerBits, "worker-bits", 0, "snowflake: worker ID bits (default 10)")
 	f.IntVar(&o.SequenceBits, "sequence-bits", 0, "snowflake: sequence bits (default 12)")
 	cmd.PreRunE = rejectZeroBits
-	f.Int64Var(&o.Start, "start", 0, "segment, sequence: first number, with --reset of every period (default 1)")
+	f.Int64Var(&o.Start, "start", 0, "segment, sequence: first number, if there is no --reset (default 1)")
 	f.Int64Var(&o.MinStep, "min-step", 0, "segment: minimum numbers leased at a time")
 	f.Int64Var(&o.MaxStep, "max-step", 0, "segment: maximum numbers leased at a time")
 	f.StringVar(&o.Template, "template", "", "format: template of literals, {n:8}, dates such as {yyyyMMdd}, and {check=luhn}")
 	f.StringVar(&o.TimeZone, "time-zone", "", "format: IANA time zone of the dates (default UTC)")
 	f.StringVar(&o.Reset, "reset", "", "format: restart the sequence every day, month or year")
+	f.Int64Var(&o.PeriodStart, "period-start", 0, "format with --reset: first number of every period (default 1)")
 	f.StringVar(&o.Of, "of", "", "format: generator kind that supplies the numbers (default sequence)")
 }
 
@@ -133,7 +134,8 @@ func formatOptions(o ids.Options) string {
 	}
 	add("epoch", o.Epoch, o.Epoch != "")
 	add("bits", fmt.Sprintf("%d+%d+%d", o.TimeBits, o.WorkerBits, o.SequenceBits), o.TimeBits != 0)
-	add("start", o.Start, o.Start != 0)
+	add("start", o.Start, o.Start != 0 && o.PeriodStart == 0)
+	add("period_start", o.PeriodStart, o.PeriodStart != 0)
 	add("min_step", o.MinStep, o.MinStep != 0)
 	add("max_step", o.MaxStep, o.MaxStep != 0)
 	add("template", o.Template, o.Template != "")

@@ -21,7 +21,8 @@ func (a *app) idSet() *cobra.Command {
 With a reset, the number applies to the current period.
 
 A sequence goes back only after a confirmation, because it can then issue numbers a second time. A
-segment only goes forward, and nodes and clients first use up the blocks that they have.`,
+segment only goes forward. The nodes drop the blocks of numbers that they have leased, but a Go
+client that generates IDs locally keeps its block until it restarts.`,
 		Example: `  nekoq id set invoices --next 735`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name = args[0]

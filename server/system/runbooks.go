@@ -26,7 +26,7 @@ var runbooks = map[string]string{
 	"cluster_handed_over":      "docs/run/recovery.md#move-and-move-back",
 	"cluster_held":             "docs/run/recovery.md#a-held-copy",
 	"cluster_key_missing":      "docs/run/runbooks-security.md#missing-cluster-key",
-	"config_schedule_conflict": "docs/reference/config-centre.md#changes-under-review",
+	"config_schedule_conflict": "docs/reference/config-centre.md#a-scheduled-release-waits",
 	"dead_letters":             "docs/build/messaging.md#list-and-redrive-dead-letters",
 	"definitions_failed":       "docs/migrate/vhosts.md#import-definitions-at-start",
 	"disk_data_dropped":        "docs/run/runbooks-resources.md#disk-full",

@@ -188,6 +188,7 @@ func (s *Service) Import(ctx context.Context, req api.ImportRequest) (*api.Outco
 		items:    list,
 		ifExists: req.IfExists,
 		draft:    req.Draft,
+		force:    req.Force,
 		dryRun:   req.DryRun,
 		comment:  req.Comment,
 		by:       api.ByImport,

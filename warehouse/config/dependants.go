@@ -170,6 +170,7 @@ func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *c
 	if scheduled, last := newlyScheduled(indexOf(v), after); len(scheduled) > 0 {
 		earlier := after.afterPublishing(dueBy(v, last, scheduled))
 		then := d.newComparison(ctx, v, c, earlier, earlier.afterPublishing(scheduled))
+		then.forced, then.acceptsForce = false, false // nobody could force it when it is due
 		if err := then.check(deadline); err != nil {
 			return nil, nil, err
 		}

@@ -1,19 +1,13 @@
 package config
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
-	"nekoq/warehouse/config/internal/table"
 )
 
 // The errors and warnings of a comparison tell only what the caller may read.
@@ -206,53 +200,4 @@ func (c *comparison) warnOfFilters() {
 			}
 		}
 	}
-}
-
-// forceKey holds the option force of a request that accepts it.
-type forceKey struct{}
-
-func acceptsForce(ctx context.Context) bool { return ctx.Value(forceKey{}) != nil }
-
-func isForced(ctx context.Context) bool {
-	force, _ := ctx.Value(forceKey{}).(bool)
-	return force
-}
-
-// checkForce returns an error if the request for an op does not accept force.
-func checkForce(ctx context.Context, op *table.Op) error {
-	switch {
-	case op.Verb == table.DoSchedule:
-		return errs.Invalid("force", true, "no force with at; a scheduled release is checked again when it is due")
-	case !slices.Contains([]table.Verb{table.DoPublish, table.DoRollback, table.DoDelete}, op.Verb):
-		return errs.Invalid("force", true, "no force here; this operation changes nothing that clients get")
-	case replica.IsStep(ctx):
-		return errs.Invalid("force", true, "no force in a transaction; change the item on its own")
-	}
-	return nil
-}
-
-// override calls write. With force, a broken dependant then causes only a warning, and the audit log records that.
-func (d *dependantsChecker) override(
-	ctx context.Context, op *table.Op, force bool, write func(context.Context) (*api.Item, error),
-) (*api.Item, error) {
-	if err := checkForce(ctx, op); err == nil {
-		ctx = context.WithValue(ctx, forceKey{}, force)
-	} else if force {
-		return nil, err
-	}
-	if !force {
-		return write(ctx)
-	}
-
-	version, err := replica.Read(ctx, d.service.replica, replica.Linearizable, (*state.View).ClusterVersion)
-	if err != nil {
-		return nil, err
-	}
-
-	item, err := write(ctx)
-	if err == nil && version < clusterversion.ConfigDependants { // no guard tells the applier of the force
-		forced := auth.Demand{Action: table.ForceAction, Resource: api.Resource(op.Area, op.Group, op.Key)}
-		auth.Note(d.service.auth, auth.FromContext(ctx), forced, nil)
-	}
-	return item, err
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 
 	"nekoq/services/auth"
 	"nekoq/services/state"
@@ -10,8 +9,8 @@ import (
 	"nekoq/warehouse/config/internal/table"
 )
 
-// An item has one draft, which all users share. A change that replaces another user's draft destroys that user's
-// work, and one that leaves it may be undone when the draft is published. Both succeed, with a warning.
+// An item has one draft, which all users share. The applier rejects a draft that would replace another user's. The changes
+// that may do so, such as a discard, a manifest or one with force, tell their caller whose work they end.
 
 // PendingDraft is the draft of an item, as a manifest sees it.
 type PendingDraft struct {
@@ -54,7 +53,7 @@ func (r staleReporter) draftWarning(v *state.View, op *table.Op) string {
 
 	// The absence of a warning must not confirm a guess to a caller who may not read the draft.
 	differs := func(c *api.Content) bool { return c != nil && (*c != row.Draft.Content || !r.mayRead(row.Address)) }
-	newDraft := draftWrittenBy(op)
+	newDraft := op.NewDraft()
 	isRelease := op.Verb == table.DoPublish || op.Verb == table.DoImport
 
 	switch {
@@ -68,17 +67,6 @@ func (r staleReporter) draftWarning(v *state.View, op *table.Op) string {
 	return ""
 }
 
-// draftWrittenBy returns the content that an op saves as the draft, or nil.
-func draftWrittenBy(op *table.Op) *api.Content {
-	if op.Verb == table.DoDraft {
-		return op.Content
-	}
-	if i := slices.IndexFunc(op.Parts, func(p table.Part) bool { return p.Kind == api.PartDraft }); i >= 0 {
-		return op.Parts[i].Content
-	}
-	return nil
-}
-
 // endsDraftedDeletion reports whether an op removes a drafted deletion without carrying it out, as a draft or a new
 // release does.
 func endsDraftedDeletion(op *table.Op, row *table.Row) bool {
@@ -87,7 +75,7 @@ func endsDraftedDeletion(op *table.Op, row *table.Row) bool {
 		return true
 	case table.DoPublish, table.DoImport:
 		isNewRelease := op.Content != nil && (row.Release == nil || row.Release.Content != *op.Content)
-		return isNewRelease || draftWrittenBy(op) != nil
+		return isNewRelease || op.NewDraft() != nil
 	}
 	return false
 }

@@ -26,6 +26,7 @@ type importBatch struct {
 	ifExists string
 	draft    bool
 	byAdmin  bool // the caller may also change the items' settings
+	force    bool
 	dryRun   bool
 	comment  string
 	by       string
@@ -70,6 +71,10 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 	if err := checkText("comment", batch.comment); err != nil {
 		return nil, err
 	}
+	ctx, err := withForce(ctx, batch.force)
+	if err != nil {
+		return nil, err
+	}
 	if len(batch.items) > api.MaxIntake {
 		return nil, errs.New(errs.TooLarge, "%d items exceeds the limit of %d per request; import them in batches, as nekoq config import does",
 			len(batch.items), api.MaxIntake).
@@ -97,6 +102,7 @@ func (s *Service) importItems(ctx context.Context, batch importBatch) (*api.Outc
 		err = staleReporter{ctx, s}.warnOfImport(v, &batch, ops, out.Steps)
 	}
 	if err == nil && batch.dryRun {
+		markForced(ctx, v, ops)
 		err = newReviewSet(s, v).checkDryRun(ctx, ops)
 	}
 	if err == nil && batch.dryRun {
@@ -440,6 +446,7 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 		items:    list,
 		ifExists: req.IfExists,
 		draft:    req.Draft,
+		force:    req.Force,
 		dryRun:   req.DryRun,
 		comment:  req.Comment,
 		by:       api.ByClone,

@@ -21,6 +21,11 @@ func (s *Service) PublishDrafts(ctx context.Context, req api.PublishDraftsReques
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
+	ctx, err := withForce(ctx, req.Force)
+	if err != nil {
+		return nil, err
+	}
+
 	verb := table.DoPublish
 	if req.At != nil {
 		if err := s.checkScheduleTime(*req.At); err != nil {

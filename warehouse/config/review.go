@@ -103,17 +103,13 @@ func (r *reviewSet) holdsSchedule(row *table.Row) bool {
 	return !row.HasReviewedSchedule() && r.groupOf(row.Address) != ""
 }
 
-// checkDryRun returns the error with which the applier would reject ops for lack of a review.
+// checkDryRun returns the error with which the applier would reject ops for lack of a review, or for a conflict.
 func (r *reviewSet) checkDryRun(ctx context.Context, ops []table.Op) error {
-	if len(r.groups) == 0 {
-		return nil
-	}
-
 	r.mark(ops)
 	preview := table.NewPreview(r.view)
 	preview.Actor = auth.FromContext(ctx).Actor()
 	for _, op := range ops {
-		if err := preview.Apply(op); api.NeedsReview(err) {
+		if err := preview.Apply(op); api.NeedsReview(err) || table.NeedsForce(err) {
 			return err
 		}
 	}

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/url"
 	"time"
 
@@ -86,26 +88,67 @@ func (p *duePublisher) publishDue(ctx context.Context) time.Duration {
 	return retryDelay
 }
 
-// next returns the earliest releases that are not blocked and lack no review. Those of the same time go together,
-// because one may be valid only with another.
+// next returns the earliest releases that are not blocked, lack no review and undo nothing. Those of the same time go
+// together, because one may be valid only with another.
 func (p *duePublisher) next(v *state.View) (ops []table.Op, at time.Time) {
 	size := 0
 	reviews := newReviewSet(p.service, v)
-	for due := range table.AllDue(v) {
-		row, ok := indexOf(v).ItemAt(due.Key)
-		if !ok || row.Scheduled == nil || p.blocked[row.Address] || reviews.holdsSchedule(row) {
+	for row, stale := range scheduledReleases(v) {
+		if stale != nil || p.blocked[row.Address] || reviews.holdsSchedule(row) {
 			continue
 		}
 
 		size += row.Scheduled.Size
 		isFull := len(ops) == api.MaxTogether || size > maxFiredBytes
-		if len(ops) > 0 && (isFull || !due.At.Equal(at)) {
+		if len(ops) > 0 && (isFull || !row.Scheduled.At.Equal(at)) {
 			break
 		}
 		ops = append(ops, fireOp(row))
-		at = due.At
+		at = row.Scheduled.At
 	}
 	return ops, at
+}
+
+// scheduledReleases iterates over the items with a scheduled release, earliest first. The second value is the item
+// whose stale release makes it wait, or nil. That can be another item: releases that one request has scheduled for one
+// time are one change, and clients must not get half of it.
+func scheduledReleases(v *state.View) iter.Seq2[*table.Row, *table.Row] {
+	return func(yield func(row, stale *table.Row) bool) {
+		var sameTime []*table.Row
+		for due := range table.AllDue(v) {
+			row, ok := indexOf(v).ItemAt(due.Key)
+			if !ok || row.Scheduled == nil {
+				continue
+			}
+			if len(sameTime) > 0 && !due.At.Equal(sameTime[0].Scheduled.At) {
+				if !yieldWithStale(v, sameTime, yield) {
+					return
+				}
+				sameTime = nil
+			}
+			sameTime = append(sameTime, row)
+		}
+		yieldWithStale(v, sameTime, yield)
+	}
+}
+
+// yieldWithStale does the work of scheduledReleases for the releases of one time. It returns false if yield does.
+func yieldWithStale(v *state.View, rows []*table.Row, yield func(row, stale *table.Row) bool) bool {
+	own := map[*table.Row]*table.Row{}
+	byRequest := map[uint64]*table.Row{} // by the revision at which they were scheduled
+	for _, row := range rows {
+		if _, isStale := staleWarning(v, row, table.WhichScheduled); isStale {
+			own[row] = row
+			byRequest[row.Scheduled.Revision] = row
+		}
+	}
+
+	for _, row := range rows {
+		if !yield(row, cmp.Or(own[row], byRequest[row.Scheduled.Revision])) {
+			return false
+		}
+	}
+	return true
 }
 
 func (p *duePublisher) block(items []api.Address, revision uint64) {
@@ -138,7 +181,7 @@ const (
 	maxScheduleNotices = 20
 )
 
-// scheduleRule returns the console's warning about scheduled releases that are blocked, or that will undo later ones.
+// scheduleRule returns the console's warning about scheduled releases that wait, or that will when they are due.
 func scheduleRule(s *Service) console.Rule {
 	return console.Rule{Code: "config_schedule_conflict", Judge: func(ctx context.Context) (notices []console.Notice) {
 		v, err := s.view(ctx, true /* stale */)
@@ -148,12 +191,8 @@ func scheduleRule(s *Service) console.Rule {
 		defer v.Release()
 
 		reviews := newReviewSet(s, v)
-		for due := range table.AllDue(v) {
-			row, ok := indexOf(v).ItemAt(due.Key)
-			if !ok || row.Scheduled == nil {
-				continue
-			}
-			if n, ok := scheduleNotice(reviews, row, s.clock.Now()); ok {
+		for row, stale := range scheduledReleases(v) {
+			if n, ok := scheduleNotice(reviews, row, stale, s.clock.Now()); ok {
 				notices = append(notices, n)
 			}
 			if len(notices) == maxScheduleNotices {
@@ -164,7 +203,7 @@ func scheduleRule(s *Service) console.Rule {
 	}}
 }
 
-func scheduleNotice(reviews *reviewSet, row *table.Row, now time.Time) (console.Notice, bool) {
+func scheduleNotice(reviews *reviewSet, row, stale *table.Row, now time.Time) (console.Notice, bool) {
 	n := console.Notice{
 		Code: "config_schedule_conflict", Severity: console.Warn, Subject: row.Path(),
 		Link:   console.Link("config", row.Group) + "?area=" + row.Area + "&key=" + url.QueryEscape(row.Key),
@@ -176,14 +215,19 @@ func scheduleNotice(reviews *reviewSet, row *table.Row, now time.Time) (console.
 		n.Remedy = "To publish it, " + heldScheduleRemedy
 		return n, true
 	}
-	if now.Sub(row.Scheduled.At) > overdueAfter {
-		n.Text = fmt.Sprintf("The scheduled release of %s is overdue; a release waits while it would make an item invalid", row.Path())
-		n.Remedy = "Validate the scheduled content to see which item. Then change that item, or cancel the release"
+	if stale == row {
+		n.Text = fmt.Sprintf("The scheduled release of %s waits, because it would undo release %d", row.Path(), row.Release.Number)
+		n.Remedy = "Compare the two. Then schedule a content with both changes in its place, with force, or cancel the scheduled release"
 		return n, true
 	}
-	if w, isStale := staleWarning(reviews.view, row, table.WhichScheduled); isStale {
-		n.Text = fmt.Sprintf("The scheduled release of %s was prepared before release %d, and will undo it", row.Path(), w.Latest)
-		n.Remedy = "Compare the two, and cancel the scheduled release or schedule it again with those changes"
+	if stale != nil {
+		n.Text = fmt.Sprintf("The scheduled release of %s waits for one that was scheduled with it, and that would undo a later release", row.Path())
+		n.Remedy = "Replace or cancel the stale release. To publish this one without it, schedule it again"
+		return n, true
+	}
+	if now.Sub(row.Scheduled.At) > overdueAfter {
+		n.Text = fmt.Sprintf("The scheduled release of %s is overdue; a release waits while it would make an item invalid or break a reference", row.Path())
+		n.Remedy = "Validate the scheduled content to see which item. Then change that item, or cancel the release"
 		return n, true
 	}
 	return n, false

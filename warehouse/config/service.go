@@ -24,6 +24,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -158,7 +159,7 @@ type written struct {
 }
 
 // write proposes ops as one atomic batch, unless they would break a dependant. Every change of an item goes through it,
-// and it sets their field UsedBy.
+// and it sets their fields UsedBy and Force.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 	if slices.ContainsFunc(ops, func(o table.Op) bool { return o.HasFilters() }) {
 		if err := replica.WithView(ctx, s.replica, replica.Linearizable, checkFiltersAreKnown); err != nil {
@@ -168,7 +169,10 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 
 	var reason *use
 	var draftWarning string
+	var version uint32
 	err := withReviewSet(ctx, s, func(r *reviewSet) error {
+		version = r.view.ClusterVersion()
+		markForced(ctx, r.view, ops)
 		r.mark(ops)
 		reason = r.firstUse(ops)
 		if len(ops) == 1 {
@@ -197,6 +201,10 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 	if err != nil {
 		return written{}, err
 	}
+	if isForced(ctx) && version < clusterversion.ConfigDependants {
+		s.auditForce(ctx, ops)
+	}
+
 	result, err := record.Decode[table.WriteResult](res.Data)
 	return written{result, res.Revision, problems, draftWarning}, err
 }

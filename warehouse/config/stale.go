@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"nekoq/services/auth"
 	"nekoq/services/state"
@@ -13,37 +12,23 @@ import (
 )
 
 // A draft, a scheduled release or a canary release is stale if a release with other content has followed the one
-// that it was prepared from. Publishing it is allowed, since a rollback restores what it undoes, but it causes a warning.
-
-// titleOf returns the words for the content that which names.
-func titleOf(which string) string {
-	if name, isCanary := strings.CutPrefix(which, table.WhichCanary("")); isCanary {
-		return "the canary release " + name
-	}
-	if which == table.WhichScheduled {
-		return "the scheduled release"
-	}
-	return "the draft"
-}
+// that it was prepared from. The applier publishes it only with force. The warnings here show what that undoes.
 
 // staleWarning reports whether the content that which names is stale. The warning has no diff.
 func staleWarning(v state.Reader, row *table.Row, which string) (api.StaleWarning, bool) {
-	latest := row.Release
-	p, ok, err := table.PreparedOf(v, row, which)
-	if err != nil || !ok || latest == nil || latest.Number == p.Base || latest.Hash == p.Hash {
+	base, isStale, err := table.StaleBase(v, row, which)
+	if err != nil || !isStale {
 		return api.StaleWarning{}, false
 	}
-	if base, ok, _ := table.GetRelease(v, row.ID, p.Base); ok && base.Hash == latest.Hash {
-		return api.StaleWarning{}, false // the later releases were rolled back
-	}
 
+	latest := row.Release
 	from := "an older state"
-	if p.Base != 0 {
-		from = "release " + strconv.FormatUint(p.Base, 10)
+	if base != 0 {
+		from = "release " + strconv.FormatUint(base, 10)
 	}
 	message := fmt.Sprintf("%s is stale: it was prepared from %s, so publishing it undoes the changes up to release %d%s",
-		titleOf(which), from, latest.Number, authorOf(latest))
-	return api.StaleWarning{Which: which, Base: p.Base, Latest: latest.Number, Message: message}, true
+		table.TitleOf(which), from, latest.Number, authorOf(latest))
+	return api.StaleWarning{Which: which, Base: base, Latest: latest.Number, Message: message}, true
 }
 
 // authorOf returns the end of a warning: who made a release, and why.

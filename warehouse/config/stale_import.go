@@ -127,7 +127,7 @@ func (r *importReview) replacedSinceExport() (effects []string) {
 	}
 	for i := range r.op.Parts {
 		if p := &r.op.Parts[i]; p.Kind != api.PartHistory {
-			compare(titleOf(p.Which()), r.row.PreparedHash(p.Which()), hasPart(r.row, p))
+			compare(table.TitleOf(p.Which()), r.row.PreparedHash(p.Which()), hasPart(r.row, p))
 		}
 	}
 	return effects
@@ -168,7 +168,7 @@ func (r *importReview) equalStaleContent() (origin, bool) {
 			continue
 		}
 		if w, isStale := staleWarning(r.view, r.row, which); isStale {
-			return origin{base: w.Base, evidence: "the content is that of " + titleOf(which) + ", which is stale"}, true
+			return origin{base: w.Base, evidence: "the content is that of " + table.TitleOf(which) + ", which is stale"}, true
 		}
 	}
 	return origin{}, false

@@ -53,7 +53,7 @@ func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b [
 		warnings := staleReporter{ctx, s}.beforePublishingCopy(&op)
 
 		item, err := s.writeOne(ctx, op)
-		if attempt < 3 && errs.Has(err, errs.Conflict) {
+		if attempt < 3 && errs.Has(err, errs.Conflict) && !table.NeedsForce(err) {
 			ctx = withoutRequestID(ctx)
 			continue
 		}
@@ -146,6 +146,11 @@ func (s *Service) Draft(ctx context.Context, req api.WriteRequest) (*api.Item, e
 		return nil, err
 	}
 
+	ctx, err := withForce(ctx, req.Force)
+	if err != nil {
+		return nil, err
+	}
+
 	// A placeholder takes effect at once: it keeps other services from using an inherited value.
 	draftOnly := !mayPublish(ctx, s.auth, req.Address)
 	if draftOnly && req.Comment == api.PlaceholderComment {
@@ -185,8 +190,14 @@ func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.Chang
 		return nil, err
 	}
 
-	op := table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment}
-	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) { return s.writeOne(ctx, op) })
+	if req.Force && verb != table.DoDelete && verb != table.DoDraftDeletion {
+		return nil, errs.Invalid("force", true, "no force here; this operation changes nothing that clients get")
+	}
+	ctx, err := withForce(ctx, req.Force)
+	if err != nil {
+		return nil, err
+	}
+	return s.writeOne(ctx, table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment})
 }
 
 // maxScheduleAhead limits how far in the future a release can be scheduled.
@@ -221,12 +232,14 @@ func (s *Service) Publish(ctx context.Context, req api.PublishRequest) (*api.Ite
 		return nil, errs.Invalid("secret", *req.Secret, "no secret without content; the draft keeps its secret flag")
 	}
 
-	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) {
-		if req.Bytes == nil {
-			return s.publishStored(ctx, op, reviewedDraft(ctx, s, req.IfRevision))
-		}
-		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
-	})
+	ctx, err := withForce(ctx, req.Force)
+	if err != nil {
+		return nil, err
+	}
+	if req.Bytes == nil {
+		return s.publishStored(ctx, op, reviewedDraft(ctx, s, req.IfRevision))
+	}
+	return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 }
 
 // publishStored proposes an op that publishes or schedules a content that the item already has, which
@@ -351,11 +364,14 @@ func (s *Service) Rollback(ctx context.Context, req api.RollbackRequest) (*api.I
 	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
+	ctx, err := withForce(ctx, req.Force)
+	if err != nil {
+		return nil, err
+	}
+
 	op := table.Op{Verb: table.DoRollback, Address: req.Address, IfRevision: req.IfRevision, Number: req.Number, Comment: req.Comment}
-	return s.dependants.override(ctx, &op, req.Force, func(ctx context.Context) (*api.Item, error) {
-		return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
-			return releaseOf(v, row, "number", req.Number)
-		})
+	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
+		return releaseOf(v, row, "number", req.Number)
 	})
 }
 
@@ -493,6 +509,9 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 	if err != nil {
 		return nil, err
 	}
+	if ctx, err = withForce(ctx, req.Force); err != nil {
+		return nil, err
+	}
 	if req.Rule != nil {
 		if err := req.Rule.Check("rule"); err != nil {
 			return nil, err
@@ -529,6 +548,9 @@ func (s *Service) GrayDrop(ctx context.Context, req api.GrayEndRequest) (*api.It
 	if err != nil {
 		return nil, err
 	}
+	if ctx, err = withForce(ctx, req.Force); err != nil {
+		return nil, err
+	}
 	return s.writeOne(ctx, op)
 }
 
@@ -537,6 +559,9 @@ func (s *Service) GrayDrop(ctx context.Context, req api.GrayEndRequest) (*api.It
 func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api.Item, error) {
 	op, err := newCanaryOp(table.DoGrayPromote, req.Address, req.Name, req.Comment, req.IfRevision)
 	if err != nil {
+		return nil, err
+	}
+	if ctx, err = withForce(ctx, req.Force); err != nil {
 		return nil, err
 	}
 	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {

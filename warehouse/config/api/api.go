@@ -183,7 +183,7 @@ type Item struct {
 	Deletion    *Stamp     `json:"deletion,omitempty" doc:"Drafted deletion, which takes the place of a draft. Clients receive the item until it is deleted."`
 
 	Review   string         `json:"review,omitempty" doc:"Set if only a second user can publish a change of the item: the group that requires review, and has or uses the item."`
-	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."`
+	Warnings []StaleWarning `json:"warnings,omitempty" doc:"Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs."`
 	Problems []string       `json:"problems,omitempty" doc:"In the response to a change: warnings about another user's draft, and about references in this item or in those that refer to it."`
 }
 
@@ -215,7 +215,7 @@ type ChangeRequest struct {
 	Address
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
-	Force      bool    `json:"force,omitempty" in:"query" doc:"Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."`
+	Force      bool    `json:"force,omitempty" in:"query" doc:"Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."`
 }
 
 // ItemContent is an item with one version of its content.
@@ -233,6 +233,7 @@ type WriteRequest struct {
 	Address
 	Type       string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
 	Bytes      Bytes   `json:"content" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content of the draft."`
+	Force      bool    `json:"force,omitempty" doc:"Replace the draft even if it is another user's. This is audited. Not allowed in a transaction."`
 	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
@@ -245,7 +246,7 @@ type PublishRequest struct {
 	Bytes      Bytes      `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content to publish instead of the draft."`
 	Secret     *bool      `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
 	At         *time.Time `json:"at,omitempty" doc:"Schedule the release for this time (RFC 3339) instead of publishing immediately."`
-	Force      bool       `json:"force,omitempty" doc:"Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."`
+	Force      bool       `json:"force,omitempty" doc:"Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction."`
 	Comment    string     `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64    `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -255,6 +256,7 @@ type PublishDraftsRequest struct {
 	Items   []DraftOf  `json:"items" minItems:"1" maxCount:"1000" doc:"Items whose drafts to publish."`
 	At      *time.Time `json:"at,omitempty" doc:"Schedule the release for this time (RFC 3339) instead of publishing immediately."`
 	Comment string     `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes. Defaults to each draft's comment."`
+	Force   bool       `json:"force,omitempty" doc:"Publish even if that undoes later releases or breaks references. With at: schedule even stale drafts, and replace scheduled releases. This is audited."`
 	AsSeen  bool       `json:"as_seen,omitempty" doc:"If the caller has looked at one of the drafts that need review, fail unless it has looked at all of them as they are now. Also fail if a draft that it has seen in their groups is gone."`
 }
 
@@ -268,7 +270,7 @@ type DraftOf struct {
 type RollbackRequest struct {
 	Address
 	Number     uint64  `json:"number" minimum:"1" doc:"Number of the release to restore."`
-	Force      bool    `json:"force,omitempty" doc:"Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."`
+	Force      bool    `json:"force,omitempty" doc:"Publish even if that breaks a reference, or an item that refers to this one. This is audited. Not allowed in a transaction."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -291,6 +293,7 @@ type GrayRequest struct {
 	Type       string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
 	Bytes      Bytes   `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content of the canary release. Required for a new one."`
 	Draft      bool    `json:"draft,omitempty" doc:"Move the item's draft into the canary release, instead of sending content."`
+	Force      bool    `json:"force,omitempty" doc:"Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."`
 	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
@@ -300,6 +303,7 @@ type GrayRequest struct {
 type GrayEndRequest struct {
 	Address
 	Name       string  `json:"name" maxBytes:"128" doc:"Name of the canary (gray) release."`
+	Force      bool    `json:"force,omitempty" in:"query" doc:"End the canary release even if that undoes a later release or breaks a reference. This is audited. Not allowed in a transaction."`
 	Comment    string  `json:"comment,omitempty" in:"query" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -460,18 +464,20 @@ type CloneRequest struct {
 	Keys      []string `json:"keys,omitempty" maxCount:"10000" maxBytes:"256" doc:"Copy only these keys."`
 	IfExists  string   `json:"if_exists,omitempty" enum:"fail,skip,overwrite" doc:"Action for items that already exist: fail (default), skip or overwrite."`
 	Draft     bool     `json:"draft,omitempty" doc:"Save the items as drafts instead of publishing them."`
+	Force     bool     `json:"force,omitempty" doc:"Copy even if that replaces another user's draft or breaks a reference. This is audited."`
 	DryRun    bool     `json:"dry_run,omitempty" doc:"Report the changes without applying them."`
 	Comment   string   `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change."`
 }
 
 // ImportRequest imports an archive. Area and Group, if set, override those parts of the archive's paths.
-// IfExists, Draft, DryRun and Comment work as in [CloneRequest].
+// IfExists, Draft, Force, DryRun and Comment work as in [CloneRequest].
 type ImportRequest struct {
 	Archive  []byte `json:"archive" maxBytes:"16777216" setting:"config.max_import_bytes"` // a zip file
 	Area     string `json:"area,omitempty" maxBytes:"128"`
 	Group    string `json:"group,omitempty" maxBytes:"128"`
 	IfExists string `json:"if_exists,omitempty" maxBytes:"64"`
 	Draft    bool   `json:"draft,omitempty"`
+	Force    bool   `json:"force,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 	Comment  string `json:"comment,omitempty" maxBytes:"256"`
 }

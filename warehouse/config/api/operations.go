@@ -29,7 +29,7 @@ var (
 	}
 	WriteDraft = operation.Call[WriteRequest, Item]{
 		Name: "config.draft", Joins: true, Method: 0x0262, Effect: operation.Write, Route: "PUT " + itemRoute + "/draft", Summary: "Save a draft",
-		Text:  "Clients do not receive a draft until it is published. Creates the item if it does not exist.",
+		Text:  "Clients do not receive a draft until it is published. Creates the item if it does not exist. Replacing another user's draft is a conflict.",
 		Needs: func(r *WriteRequest) []auth.Demand { return onContent(auth.Draft, r.Address, r.Bytes) },
 	}
 	DiscardDraft = operation.Call[ChangeRequest, Item]{
@@ -52,6 +52,7 @@ var (
 	Publish = operation.Call[PublishRequest, Item]{
 		Name: "config.publish", Joins: true, Method: 0x0264, Effect: operation.Write, Route: "POST " + itemRoute + "/publish", Summary: "Publish",
 		Text: "Publishes the draft or the given content, immediately or at a scheduled time. Publishing unchanged content creates no new release. " +
+			"A draft that would undo a later release is a conflict, and so is a second scheduled release. " +
 			"An item that needs review accepts only the content of another user's draft.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onContent(auth.Write, r.Address, r.Bytes) },
 	}
@@ -117,7 +118,7 @@ var (
 	}
 	PromoteGray = operation.Call[GrayEndRequest, Item]{
 		Name: "config.gray_promote", Joins: true, Method: 0x026b, Effect: operation.Write, Route: "POST " + canaryRoute + "/promote",
-		Summary: "Promote a canary (gray) release", Text: "Publishes the canary content to all clients and removes the canary release.",
+		Summary: "Promote a canary (gray) release", Text: "Publishes the canary content to all clients and removes the canary release. Undoing a later release is a conflict.",
 		Needs: func(r *GrayEndRequest) []auth.Demand { return onConfig(auth.Write, r.Area, r.Group, r.Key) },
 	}
 )

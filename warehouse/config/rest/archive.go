@@ -29,6 +29,8 @@ func documentImport(s *httpapi.Server, doc *huma.Operation) {
 		queryParam("area", "string", "Import all items into this area."), queryParam("group", "string", "Import all items into this group."),
 		queryParam("if_exists", "string", "Action for items that already exist: fail (default), skip or overwrite."),
 		queryParam("draft", "boolean", "Save the items as drafts instead of publishing them."),
+		queryParam("force", "boolean",
+			"Import even if that replaces another user's draft or a scheduled release, or makes a referring item invalid. This is audited."),
 		queryParam("dry_run", "boolean", "Report the changes without applying them."),
 		queryParam("comment", "string", "Reason for the change. Maximum 256 bytes."),
 	}
@@ -38,7 +40,7 @@ func documentImport(s *httpapi.Server, doc *huma.Operation) {
 
 func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*api.Outcome, error)) error {
 	req := &api.ImportRequest{Area: c.Query("area"), Group: c.Query("group"), IfExists: c.Query("if_exists"), Comment: c.Query("comment")}
-	for name, to := range map[string]*bool{"draft": &req.Draft, "dry_run": &req.DryRun} {
+	for name, to := range map[string]*bool{"draft": &req.Draft, "force": &req.Force, "dry_run": &req.DryRun} {
 		v, ok := c.GetQuery(name)
 		if !ok {
 			continue

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"strings"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
@@ -18,6 +20,17 @@ const (
 
 // WhichCanary returns the key of a canary release in Row.Bases.
 func WhichCanary(name string) string { return "gray:" + name }
+
+// TitleOf returns the words for the content that which names.
+func TitleOf(which string) string {
+	if name, isCanary := strings.CutPrefix(which, WhichCanary("")); isCanary {
+		return "the canary release " + name
+	}
+	if which == WhichScheduled {
+		return "the scheduled release"
+	}
+	return "the draft"
+}
 
 // maxBaseSearch limits the releases that the search for a base reads.
 const maxBaseSearch = 1000
@@ -65,6 +78,20 @@ func PreparedOf(r state.Reader, row *Row, which string) (p Prepared, ok bool, er
 		}
 	}
 	return p, false, nil
+}
+
+// StaleBase returns the base of the content that which names, and reports whether a release with other content has
+// followed that base.
+func StaleBase(r state.Reader, row *Row, which string) (base uint64, isStale bool, err error) {
+	latest := row.Release
+	p, exists, err := PreparedOf(r, row, which)
+	if err != nil || !exists || latest == nil || latest.Number == p.Base || latest.Hash == p.Hash {
+		return p.Base, false, err
+	}
+
+	from, isRetained, err := GetRelease(r, row.ID, p.Base)
+	wasRolledBack := isRetained && from.Hash == latest.Hash
+	return p.Base, err == nil && !wasRolledBack, err
 }
 
 // PreparedHash returns the hash of the content that which names, or "". Unlike PreparedOf, it reads no history.
@@ -219,6 +246,9 @@ func (w *writer) canaryBase(o *Op, row *Row, g *api.Gray) (uint64, error) {
 
 // scheduledBase returns the base of the content that an op schedules: its own, or the draft.
 func (w *writer) scheduledBase(o *Op, row *Row) (uint64, error) {
+	if o.Force { // or it would wait for the release that its publisher has chosen to undo
+		return row.releaseNumber(), nil
+	}
 	if o.Content != nil {
 		return w.baseFor(row, o.Content)
 	}
@@ -231,13 +261,19 @@ func (w *writer) scheduledBase(o *Op, row *Row) (uint64, error) {
 // draftBase returns the base that the draft has after an op. An edit does not make it any newer.
 func (w *writer) draftBase(o *Op, row *Row) (uint64, error) {
 	base, err := w.baseFor(row, o.Content)
-	if row.Draft != nil {
+	if row.Draft != nil && !w.isPublished(row, row.Draft.Content) {
 		base = min(base, row.Draft.Base)
 	}
 	if imported := o.Base(); imported != nil {
 		base = min(base, *imported)
 	}
 	return base, err
+}
+
+// isPublished reports whether a content has become the current release. A draft stays when its content is published
+// directly, and the next draft must not take over its base.
+func (w *writer) isPublished(row *Row, c api.Content) bool {
+	return row.Release != nil && row.Release.Hash == c.Hash && w.tx.ClusterVersion() >= clusterversion.ConfigConflicts
 }
 
 // keptBase returns the base that a content keeps when it gets a new stamp or becomes the draft.

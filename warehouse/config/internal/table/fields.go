@@ -107,10 +107,12 @@ func (o *Op) Fields(c *record.Codec) {
 	if c.Writing() {
 		parts := slices.Concat(o.optionParts(), o.Parts)
 		record.List(c, &parts, record.Struct)
-		return
+	} else {
+		record.List(c, &o.Parts, record.Struct)
+		o.takeOptionParts()
 	}
-	record.List(c, &o.Parts, record.Struct)
-	o.takeOptionParts()
+
+	record.Tagged(c, 140, clusterversion.ConfigConflicts, &o.Force, (*record.Codec).Bool)
 }
 
 // The kinds of the parts that store options of an op, because the encoding of a Batch has no room for another field.

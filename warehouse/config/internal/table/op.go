@@ -61,6 +61,8 @@ type Op struct {
 	DraftOnly bool   // the author of the draft may not publish it
 	FromDraft bool   // the canary release takes the draft
 
+	Force bool // the op may undo another change; from clusterversion.ConfigConflicts
+
 	Bytes       []byte
 	SchemaBytes []byte
 }
@@ -94,6 +96,22 @@ func (o *Op) HasFilters() bool {
 		return true
 	}
 	return slices.ContainsFunc(o.Parts, func(p Part) bool { return p.Content != nil && p.Content.Filters })
+}
+
+// NewDraft returns the content that the op saves as the draft, or nil.
+func (o *Op) NewDraft() *api.Content {
+	if o.Verb == DoDraft {
+		return o.Content
+	}
+	return o.partContent(api.PartDraft)
+}
+
+// partContent returns the content of the op's first part of a kind, or nil.
+func (o *Op) partContent(kind string) *api.Content {
+	if i := slices.IndexFunc(o.Parts, func(p Part) bool { return p.Kind == kind }); i >= 0 {
+		return o.Parts[i].Content
+	}
+	return nil
 }
 
 // Size returns the total size of the op's contents and schema in bytes.

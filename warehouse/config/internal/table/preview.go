@@ -14,7 +14,7 @@ type Preview struct {
 	state.Reader
 	// Rows holds the items that the ops have changed, including deleted ones.
 	Rows map[api.Address]*Row
-	// Actor, if set, is the actor of the ops. Without one, no op needs a review.
+	// Actor, if set, is the actor of the ops. Without one, no op needs a review or has a conflict.
 	Actor string
 
 	view     *state.View
@@ -70,12 +70,12 @@ func (p *Preview) Apply(o Op) error {
 	}
 
 	w := &writer{
-		tx:         previewTx{p},
-		areaExists: func(string) bool { return true },
-		counters:   p.counters,
-		stamp:      api.Stamp{Revision: previewTx{p}.Next(), Actor: p.Actor},
-		skipReview: p.Actor == "",
-		seen:       map[string]bool{},
+		tx:           previewTx{p},
+		areaExists:   func(string) bool { return true },
+		counters:     p.counters,
+		stamp:        api.Stamp{Revision: previewTx{p}.Next(), Actor: p.Actor},
+		withoutActor: p.Actor == "",
+		seen:         map[string]bool{},
 	}
 	row, changed, err := w.applyOp(&o)
 	if err != nil || !changed {

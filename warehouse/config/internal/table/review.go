@@ -27,7 +27,7 @@ func (w *writer) review(o *Op, before, after *Row) error {
 	if group.RequiresReview() {
 		check.group = o.Group
 	}
-	if check.group != "" && !w.skipReview {
+	if check.group != "" && !w.withoutActor {
 		if err := check.run(w.tx, o); err != nil {
 			return err
 		}

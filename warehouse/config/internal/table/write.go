@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"strconv"
+	"strings"
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
@@ -17,14 +18,14 @@ import (
 // writer applies one batch. Ops change copies of rows and buffer their writes, which commit passes to the
 // transaction only after all ops have succeeded.
 type writer struct {
-	tx         transaction
-	areaExists func(area string) bool
-	counters   Counters
-	stamp      api.Stamp
-	forced     bool // see Guard.Forced
-	skipReview bool // see Preview.Actor
-	writes     []pendingWrite
-	seen       map[string]bool // keys of the items in the batch so far
+	tx           transaction
+	areaExists   func(area string) bool
+	counters     Counters
+	stamp        api.Stamp
+	forced       bool // see Guard.Forced
+	withoutActor bool // see Preview.Actor
+	writes       []pendingWrite
+	seen         map[string]bool // keys of the items in the batch so far
 }
 
 // transaction is what ops need of a state.Tx. A Preview has it too.
@@ -156,6 +157,11 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 			With(errs.Detail{Field: "schema", Help: "write the content again to validate it against the current schema"})
 	}
 
+	conflicts, err := w.conflictsOf(o, &row)
+	if err != nil {
+		return row, false, err
+	}
+
 	before := record.Encode(&row)
 	prev := row
 	prevWrites := len(w.writes)
@@ -164,6 +170,9 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	}
 	if err := w.review(o, &prev, &row); err != nil {
 		return row, false, err
+	}
+	if len(conflicts) > 0 && !o.Force { // last, because force does not help against the other errors
+		return row, false, conflicts[0].rejection()
 	}
 	if live && len(w.writes) == prevWrites && bytes.Equal(record.Encode(&row), before) {
 		return row, false, nil
@@ -177,7 +186,7 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	}
 	row.Revision = w.tx.Next()
 	w.put(Items, key, record.Encode(&row))
-	w.audit(o, prev.Release, row.Release)
+	w.audit(o, prev.Release, row.Release, conflicts)
 	return row, true, nil
 }
 
@@ -185,7 +194,7 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 const ForceAction = "force"
 
 // audit records an op in the audit log. The published contents before and after it are represented by their hashes.
-func (w *writer) audit(o *Op, before, after *api.Release) {
+func (w *writer) audit(o *Op, before, after *api.Release, overridden []*conflict) {
 	n := state.Note{Kind: "config", Name: []byte(o.Path()), Action: string(o.Verb), By: w.stamp.Actor, Detail: w.stamp.Comment}
 	switch o.Verb {
 	case DoSettings:
@@ -203,9 +212,17 @@ func (w *writer) audit(o *Op, before, after *api.Release) {
 	}
 
 	w.tx.Note(n)
+
+	var accepted []string
+	for _, c := range overridden {
+		accepted = append(accepted, c.effect)
+	}
 	if w.forced {
+		accepted = append(accepted, "broken dependants are accepted")
+	}
+	if len(accepted) > 0 {
 		n.Action = ForceAction
-		n.Detail = "forced " + string(o.Verb) + ": broken dependants are accepted"
+		n.Detail = "forced " + string(o.Verb) + ": " + strings.Join(accepted, "; ")
 		w.tx.Note(n)
 	}
 }

@@ -50,6 +50,8 @@ type kindOf[T any] struct {
 	linked bool
 	// loose is set if the objects that an item needs can be deleted under it.
 	loose bool
+	// goesFirst, if set, selects the items that are put before the others, because those take defaults from them.
+	goesFirst func(T) bool
 	// remembersPut is set if a put may store something that its object does not show. It is committed all the same.
 	remembersPut bool
 }
@@ -68,9 +70,10 @@ func define[T any](k kindOf[T]) *kind {
 
 		remembersPut: k.remembersPut,
 
-		name:   func(item any) string { return k.name(item.(T)) },
-		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
-		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
+		name:      func(item any) string { return k.name(item.(T)) },
+		put:       func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
+		goesFirst: func(item any) bool { return k.goesFirst != nil && k.goesFirst(item.(T)) },
+		remove:    func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	areas "nekoq/warehouse/areas/api"
+	configservice "nekoq/warehouse/config"
 	config "nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
 )
@@ -90,9 +91,10 @@ var configKind = define(kindOf[*api.ConfigItem]{
 	read: func(d *draft, add func(object)) error {
 		return each(d, &config.ListItems, &config.ItemsRequest{}, func(i *config.Item) { add(configObject(d, i)) })
 	},
-	put:    putConfig,
-	remove: removeConfig,
-	loses:  losses{onRemoval: lossOfConfig, onPut: losesNothing},
+	goesFirst: func(c *api.ConfigItem) bool { return c.Secret != nil }, // an override of a secret is secret
+	put:       putConfig,
+	remove:    removeConfig,
+	loses:     losses{onRemoval: lossOfConfig, onPut: losesNothing},
 })
 
 func configName(c *api.ConfigItem) string {
@@ -175,9 +177,24 @@ func loadConfig(d *draft, listed *config.Item, item *api.ConfigItem) error {
 			return err
 		}
 		item.Content = new(string(release.Bytes))
+		return markPlainOverride(d, listed.Address, item)
 	}
 	return nil
 }
+
+// markPlainOverride says that a plain item is plain if it overrides a secret. Its export would otherwise create a secret.
+func markPlainOverride(d *draft, address config.Address, item *api.ConfigItem) error {
+	view := d.View()
+	defer view.Release()
+
+	overrides, err := configservice.OverridesSecret(d.ctx, view, address)
+	if overrides {
+		item.Secret = new(false)
+	}
+	return err
+}
+
+func saysSecret(c *api.ConfigItem) bool { return c.Secret != nil && *c.Secret }
 
 // putConfig lifts the settings that could reject the new content, publishes it, and applies the new settings.
 func putConfig(p *plan, c *api.ConfigItem, old *object) error {
@@ -233,7 +250,7 @@ const (
 
 // contentActionOf decides on the item c. was is the stored item, or zero if there is none.
 func contentActionOf(c, was *api.ConfigItem) contentAction {
-	wasSecret := was.Secret != nil
+	wasSecret := saysSecret(was)
 	isSecret := wasSecret
 	if c.Secret != nil {
 		isSecret = *c.Secret
@@ -257,7 +274,7 @@ func contentActionOf(c, was *api.ConfigItem) contentAction {
 
 // keepsRelease reports whether an item repeats the stored release, which is no secret.
 func keepsRelease(c, was *api.ConfigItem) bool {
-	isSecret := was.Secret != nil || (c.Secret != nil && *c.Secret)
+	isSecret := saysSecret(was) || saysSecret(c)
 	keepsType := c.Type == "" || c.Type == was.Type
 	return !isSecret && keepsType && was.Content != nil && *was.Content == *c.Content
 }

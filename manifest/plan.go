@@ -143,7 +143,7 @@ type entryStep struct {
 func (p *plan) putAll(entries []*entry, before listing) ([]entryStep, error) {
 	p.discardSteps()
 	var steps []entryStep
-	err := inAnyOrder(p.ctx, entries, func(e *entry) error {
+	err := inAnyOrder(p.ctx, inPutOrder(entries), func(e *entry) error {
 		writesBefore := p.Writes
 		spentBefore := p.Spent()
 		err := p.put(e, e.old)
@@ -164,6 +164,19 @@ func (p *plan) putAll(entries []*entry, before listing) ([]entryStep, error) {
 		return err
 	})
 	return steps, err
+}
+
+// inPutOrder returns the entries, beginning with those that go first.
+func inPutOrder(entries []*entry) []*entry {
+	var first, rest []*entry
+	for _, e := range entries {
+		if e.kind.goesFirst(e.item) {
+			first = append(first, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	return append(first, rest...)
 }
 
 var errHiddenWithPrune = errs.New(errs.InvalidArgument, "it is new, and has %s for a secret; fill in the value, or apply without pruning", outgoing.Hidden)

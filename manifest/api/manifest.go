@@ -178,7 +178,7 @@ type ConfigItem struct {
 	Key         string  `json:"key,omitempty" maxBytes:"256" doc:"Key of the item, in place of name."`
 	Description string  `json:"description,omitempty" maxBytes:"256" doc:"Free-text description."`
 	Type        string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the current one, or else to that of the key's extension."`
-	Secret      *bool   `json:"secret,omitempty" doc:"Encrypt the content. Without this field, a secret stays one."`
+	Secret      *bool   `json:"secret,omitempty" doc:"Encrypt the content. Without this field, a secret stays one, and a new item is secret if it overrides a secret or replaces a deleted one."`
 	Content     *string `json:"content,omitempty" maxBytes:"10485760" setting:"config.max_content_bytes" secret:"by_flag" doc:"Content to publish. For a secret, (hidden) keeps the stored one."`
 	Comment     string  `json:"comment,omitempty" maxBytes:"256" doc:"Comment of the release, if the content changes."`
 	ReadOnly    bool    `json:"read_only,omitempty" doc:"Reject changes of the content, except by a manifest."`

@@ -121,11 +121,16 @@ func newArchivedPart(kind, typ string, s *api.Stamp) api.ArchivedPart {
 }
 
 // partsOf returns the requested parts of an item without their bytes. The history comes first, oldest to
-// newest, and omits secret releases.
+// newest, and omits secret and concealed releases.
 func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyedPart, err error) {
 	if req.Has(api.WithHistory) {
+		lastSecret, err := lastSecretRelease(v, row)
+		if err != nil {
+			return nil, err
+		}
+
 		err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
-			if rel.Secret {
+			if rel.Secret || isConcealed(&rel, lastSecret) {
 				return true
 			}
 			p := keyedPart{ArchivedPart: newArchivedPart(api.PartHistory, rel.Type, &rel.Stamp)}

@@ -133,7 +133,7 @@ func (c *change) suppliedContents() map[string]bool {
 	supplied := map[string]bool{}
 	for i := range c.ops {
 		o := &c.ops[i]
-		if o.Content != nil {
+		if o.Content != nil && o.Verb != table.DoRollback {
 			supplied[o.Content.Hash] = true
 		}
 		for j := range o.Parts {
@@ -159,6 +159,9 @@ func (d *dependantsChecker) checkChange(ctx context.Context, v *state.View, c *c
 	deadline := d.deadline(ctx, c.timeLimit)
 	now := d.newComparison(ctx, v, c, before, after)
 	if err := newReviewSet(d.service, v).checkChange(ctx, c.ops, now); err != nil {
+		return nil, nil, err
+	}
+	if err := now.checkPlainDefaults(c.ops); err != nil {
 		return nil, nil, err
 	}
 	if err := now.check(deadline); err != nil {

@@ -105,7 +105,7 @@ func (l *draftLook) describe(v *state.View, row *table.Row) (api.WaitingDraft, e
 		draft.Diff = "The differences are not shown, because reading a hidden item needs the permission admin.\n"
 		return draft, nil
 	}
-	diff, err := diffOfDraft(l.ctx, v, row)
+	diff, err := l.service.diffOfDraft(l.ctx, v, row)
 	if err != nil {
 		return draft, err
 	}
@@ -114,7 +114,7 @@ func (l *draftLook) describe(v *state.View, row *table.Row) (api.WaitingDraft, e
 }
 
 // diffOfDraft compares the release with the draft. A missing release and a drafted deletion count as empty.
-func diffOfDraft(ctx context.Context, v *state.View, row *table.Row) (diff string, err error) {
+func (s *Service) diffOfDraft(ctx context.Context, v *state.View, row *table.Row) (diff string, err error) {
 	var from, to api.Content
 	var fromBytes, toBytes []byte
 	if row.Release != nil {
@@ -124,7 +124,7 @@ func diffOfDraft(ctx context.Context, v *state.View, row *table.Row) (diff strin
 	}
 	to.Type = from.Type
 	if row.Draft != nil {
-		if to, toBytes, err = contentOf(v, row, "to", table.WhichDraft); err != nil {
+		if to, toBytes, err = s.readableContentOf(v, row, "to", table.WhichDraft); err != nil {
 			return "", err
 		}
 	}

@@ -31,6 +31,7 @@ type importBatch struct {
 	comment  string
 	by       string
 	pending  candidates // the contents that the batch publishes
+	secrets  secretDefaults
 	warnings map[api.Address][]string
 	sources  map[api.Address]api.Content // of a clone, by the address of the copy
 }
@@ -161,6 +162,7 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 	seen := map[api.Address]bool{}
 	batch.warnings = map[api.Address][]string{}
 	batch.pending = s.pendingContents(v, batch)
+	batch.secrets = secretDefaults{res: s.newResolver(ctx, v, nil /* client */), newSecrets: secretsAmong(batch.items)}
 	for i := range batch.items {
 		if err := ctx.Err(); err != nil {
 			return nil, errs.From(err)
@@ -188,6 +190,16 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 		ops = append(ops, *op)
 	}
 	return ops, s.items.check(v, itemsWithContent(ops)...)
+}
+
+func secretsAmong(items []api.Archived) map[api.Address]bool {
+	secrets := map[api.Address]bool{}
+	for i := range items {
+		if items[i].Secret {
+			secrets[items[i].Address] = true
+		}
+	}
+	return secrets
 }
 
 // pendingContents returns the contents that the batch publishes, so that references between its items
@@ -247,7 +259,12 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		batch.omitSettings(item, row)
 	}
 
-	secret := item.Secret || (exists && defaultsOf(row, batch.draft).IsSecret())
+	secret, err := batch.secrets.isSecret(item.Address, batch.draft)
+	if err != nil {
+		return nil, "", err
+	}
+	secret = secret || item.Secret
+
 	check, err := s.prepareImportContent(ctx, v, batch, item, &op, secret)
 	if err != nil {
 		return nil, "", err

@@ -107,7 +107,7 @@ func (s *Service) Item(ctx context.Context, req api.ItemRequest) (*api.ItemConte
 			out.Which = "release"
 		}
 
-		c, b, err := contentOf(v, row, "which", out.Which)
+		c, b, err := s.readableContentOf(v, row, "which", out.Which)
 		if err != nil {
 			return nil, err
 		}
@@ -262,12 +262,17 @@ func (s *Service) History(ctx context.Context, req api.HistoryRequest) (*api.His
 		if c := req.Cursor(); len(c) == 8 {
 			before = binary.BigEndian.Uint64(c)
 		}
-		err := table.Releases(v, row.ID, before, func(rel api.Release) bool {
+		lastSecret, err := lastSecretRelease(v, row)
+		if err != nil {
+			return nil, err
+		}
+
+		err = table.Releases(v, row.ID, before, func(rel api.Release) bool {
 			if operation.IsPageFull(&req.Page, out.Releases) {
 				out.GoOnAt(binary.BigEndian.AppendUint64(nil, out.Releases[len(out.Releases)-1].Number))
 				return false
 			}
-			out.Releases = append(out.Releases, rel)
+			out.Releases = append(out.Releases, asListed(rel, lastSecret))
 			return true
 		})
 		return out, err
@@ -282,18 +287,18 @@ func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, err
 		var fromBytes []byte
 		var err error
 		if req.From != "release" || row.Release != nil { // a missing release counts as empty
-			from, fromBytes, err = contentOf(v, row, "from", req.From)
+			from, fromBytes, err = s.readableContentOf(v, row, "from", req.From)
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		to, toBytes, err := contentOf(v, row, "to", req.To)
+		to, toBytes, err := s.readableContentOf(v, row, "to", req.To)
 		if err != nil {
 			return nil, err
 		}
 
-		out := &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash}
+		out := &api.Diff{From: req.From, To: req.To, Equal: req.From == req.To || from.Hash == to.Hash}
 		fromName, toName := req.Path()+"@"+req.From, req.Path()+"@"+req.To
 		if from.Secret || to.Secret {
 			out.Unified = secretDiff(fromName, toName, out.Equal)

@@ -64,10 +64,14 @@ type resolver struct {
 type candidates map[api.Address]*selection
 
 func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client) *resolver {
+	return newResolver(ctx, v, s.keys, c)
+}
+
+func newResolver(ctx context.Context, v *state.View, keys *seal.Keyring, c *api.Client) *resolver {
 	res := &resolver{
 		ctx:     ctx,
 		view:    v,
-		keyring: s.keys,
+		keyring: keys,
 		tree:    areas.TreeOf(v),
 		index:   indexOf(v),
 		client:  c,

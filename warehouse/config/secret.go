@@ -54,7 +54,11 @@ func (s *Service) encrypt(
 			return *existing, bytes.Clone(stored), nil
 		}
 	}
+	return s.seal(a, c, b)
+}
 
+// seal is encrypt with a new ciphertext.
+func (s *Service) seal(a api.Address, c api.Content, b []byte) (api.Content, []byte, error) {
 	encrypted, err := s.keys.Seal(purposeOf(a), b)
 	if err != nil {
 		return c, nil, err

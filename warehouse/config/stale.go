@@ -202,11 +202,12 @@ func (r staleReporter) diffSince(v *state.View, row *table.Row, base uint64) str
 	if base == 0 {
 		return r.diffFrom(v, row, "0", api.Content{}, nil)
 	}
-	from, fromBytes, err := releaseOf(v, row, "from", base)
+	which := strconv.FormatUint(base, 10)
+	from, fromBytes, err := r.service.readableContentOf(v, row, "from", which)
 	if err != nil {
 		return ""
 	}
-	return r.diffFrom(v, row, strconv.FormatUint(base, 10), from, fromBytes)
+	return r.diffFrom(v, row, which, from, fromBytes)
 }
 
 // diffFrom is diffSince for any content. label names it in the head of the diff.

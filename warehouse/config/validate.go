@@ -30,7 +30,16 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		return nil, err
 	}
 
-	stored, content, err := s.contentToValidate(v, addr, &req)
+	out, err := s.validateItem(ctx, v, addr, &req)
+	if err != nil || req.Which != "" {
+		return out, err
+	}
+	out.Secret, err = secretDefaults{res: s.newResolver(ctx, v, nil /* client */)}.isSecret(addr, false /* isDraft */)
+	return out, err
+}
+
+func (s *Service) validateItem(ctx context.Context, v *state.View, addr api.Address, req *api.ValidateRequest) (*api.Validity, error) {
+	stored, content, err := s.contentToValidate(v, addr, req)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +70,7 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 		return invalidResponse(c.Type, err)
 	}
 
-	warnings, err := s.dependants.checkPublishing(ctx, v, addr, &req, c, content)
+	warnings, err := s.dependants.checkPublishing(ctx, v, addr, req, c, content)
 	if err != nil {
 		return invalidResponse(c.Type, err)
 	}
@@ -104,7 +113,7 @@ func (d *dependantsChecker) checkPublishing(
 	if err != nil {
 		return nil, err
 	}
-	c, op.Bytes, err = contentOf(v, &row, "which", req.Which)
+	c, op.Bytes, err = d.service.readableContentOf(v, &row, "which", req.Which)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +133,7 @@ func (s *Service) contentToValidate(v *state.View, addr api.Address, req *api.Va
 	if err != nil {
 		return api.Content{}, nil, err
 	}
-	c, b, err := contentOf(v, &row, "which", req.Which)
+	c, b, err := s.readableContentOf(v, &row, "which", req.Which)
 	if err == nil {
 		b, err = decryptContent(s.keys, addr, &c, b)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -32,9 +33,8 @@ func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (jsonSchem
 	return contentAt(v, table.SlotKey(row.ID, table.SlotSchema), "the schema of a configuration item")
 }
 
-// writeContent validates a new content and proposes op with it. The first attempt uses the schema in this
-// node's possibly stale state. If the applier finds a different schema, writeContent validates against
-// the latest one and retries.
+// writeContent validates a new content and proposes op with it. If the applier finds a different schema,
+// writeContent validates against the latest one and retries.
 func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b []byte, secret *bool) (*api.Item, error) {
 	if err := op.Address.Check(); err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (s *Service) writeContent(ctx context.Context, op table.Op, typ string, b [
 	}
 
 	for attempt := 0; ; attempt++ {
-		c, stored, schemaHash, err := s.prepareContent(ctx, &op, typ, b, secret, attempt == 0)
+		c, stored, schemaHash, err := s.prepareContent(ctx, &op, typ, b, secret)
 		if err != nil {
 			return nil, err
 		}
@@ -72,12 +72,12 @@ func withoutRequestID(ctx context.Context) context.Context {
 	return command.NewContext(ctx, command.RequestID{})
 }
 
-// prepareContent validates a new content, and encrypts it if it is secret; a nil secret keeps the item's
-// status. It returns the metadata, the bytes to store, and the hash of the schema that it used.
+// prepareContent validates a new content, and encrypts it if it is secret; a nil secret selects the
+// default. It returns the metadata, the bytes to store, and the hash of the schema that it used.
 func (s *Service) prepareContent(
-	ctx context.Context, op *table.Op, typ string, b []byte, secret *bool, stale bool,
+	ctx context.Context, op *table.Op, typ string, b []byte, secret *bool,
 ) (c api.Content, stored []byte, schemaHash string, err error) {
-	v, err := s.view(ctx, stale)
+	v, err := s.view(ctx, false /* stale */) // a node that lags would miss a secret that this content overrides
 	if err != nil {
 		return c, nil, "", err
 	}
@@ -89,9 +89,9 @@ func (s *Service) prepareContent(
 	}
 	defaults := defaultsOf(row, op.Verb == table.DoDraft)
 	typ = contentTypeFor(a, defaults, known, typ)
-	isSecret := defaults.IsSecret()
-	if secret != nil {
-		isSecret = *secret
+	isSecret, err := s.decideSecret(ctx, v, op, secret)
+	if err != nil {
+		return c, nil, "", err
 	}
 
 	c, err = s.describeAndCheck(ctx, v, a, typ, b, nil)
@@ -106,6 +106,21 @@ func (s *Service) prepareContent(
 	}
 	c, stored, err = s.encrypt(ctx, v, row, a, c, b)
 	return c, stored, row.SchemaHash(), err
+}
+
+// decideSecret reports whether the content of op is secret, and sets op.PlainByDefault.
+func (s *Service) decideSecret(ctx context.Context, v *state.View, op *table.Op, requested *bool) (bool, error) {
+	if requested != nil {
+		return *requested, nil
+	}
+	defaults := secretDefaults{res: s.newResolver(ctx, v, nil /* client */)}
+	isSecret, err := defaults.isSecret(op.Address, op.Verb == table.DoDraft)
+
+	row, exists := indexOf(v).Item(op.Address)
+	hasRelease := exists && row.Release != nil
+	hasOtherSteps := replica.IsStep(ctx) || replica.DraftOf(ctx) != nil
+	op.PlainByDefault = !isSecret && !hasRelease && hasOtherSteps && v.ClusterVersion() >= clusterversion.InheritedSecrets
+	return isSecret, err
 }
 
 // isCheckedAtCommit reports whether op publishes its content in a transaction. If that content has references,
@@ -257,6 +272,9 @@ func (s *Service) publishStored(
 		var warnings []api.StaleWarning
 		rev, err := s.checkStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
 			warnings = staleReporter{ctx, s}.beforePublishing(v, row, &op)
+			if err := s.encryptRollback(ctx, v, row, &op); err != nil {
+				return api.Content{}, nil, err
+			}
 			return find(v, row)
 		})
 		if ifRevision == nil {
@@ -352,6 +370,9 @@ func draftOf(v *state.View, row *table.Row) (c api.Content, b []byte, err error)
 	if row.Draft.IsPlaceholder() {
 		return c, nil, errs.New(errs.InvalidArgument, "the secret %s has no value yet; publish it with its content", row.Path())
 	}
+	if err := checkStaysSecret(v, row, table.WhichDraft, &row.Draft.Content); err != nil {
+		return c, nil, err
+	}
 	b, err = contentAt(v, table.SlotKey(row.ID, table.SlotDraft), "a configuration draft")
 	return row.Draft.Content, b, err
 }
@@ -371,8 +392,27 @@ func (s *Service) Rollback(ctx context.Context, req api.RollbackRequest) (*api.I
 
 	op := table.Op{Verb: table.DoRollback, Address: req.Address, IfRevision: req.IfRevision, Number: req.Number, Comment: req.Comment}
 	return s.publishStored(ctx, op, func(v *state.View, row *table.Row) (api.Content, []byte, error) {
-		return releaseOf(v, row, "number", req.Number)
+		return s.readableContentOf(v, row, "number", strconv.FormatUint(req.Number, 10))
 	})
+}
+
+// encryptRollback gives the op of a rollback its content if that is concealed, so that the item stays secret.
+func (s *Service) encryptRollback(ctx context.Context, v *state.View, row *table.Row, op *table.Op) error {
+	if op.Verb != table.DoRollback || v.ClusterVersion() < clusterversion.InheritedSecrets {
+		return nil
+	}
+	c, b, err := releaseOf(v, row, "number", op.Number)
+	if err != nil {
+		return err
+	}
+	conceal, err := predatesSecret(v, row, strconv.FormatUint(op.Number, 10), &c)
+	if err != nil || !conceal {
+		return err
+	}
+
+	c, op.Bytes, err = s.encrypt(ctx, v, row, row.Address, c, b)
+	op.Content = &c
+	return err
 }
 
 // releaseOf returns the content of a release. field is the request field to name in errors.
@@ -568,7 +608,12 @@ func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api
 		if row.Deleted {
 			return api.Content{}, nil, table.NotFound(row.Address)
 		}
-		return contentOf(v, row, "gray", "gray:"+req.Name)
+		which := table.WhichCanary(req.Name)
+		c, b, err := contentOf(v, row, "gray", which)
+		if err != nil {
+			return c, nil, err
+		}
+		return c, b, checkStaysSecret(v, row, which, &c)
 	})
 }
 

@@ -100,7 +100,7 @@ func (a Address) Path() string { return a.Area + "/" + a.Group + "/" + a.Key }
 type Content struct {
 	Type string `json:"type" doc:"Content type: text, json, yaml, toml or properties."`
 	Size int    `json:"size" doc:"Size of the content, in bytes."`
-	Hash string `json:"hash" doc:"SHA-256 of the content type and content, in hex."`
+	Hash string `json:"hash" doc:"SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one."`
 	Refs bool   `json:"references,omitempty" doc:"Whether the content references other items."`
 	// An older release did not check the permission to read ${group/key|json}, so in its contents that is text.
 	Filters bool `json:"filters,omitempty" doc:"Whether the content has references that end in |json. In a content without this flag, they are text."`
@@ -234,7 +234,7 @@ type WriteRequest struct {
 	Type       string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
 	Bytes      Bytes   `json:"content" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content of the draft."`
 	Force      bool    `json:"force,omitempty" doc:"Replace the draft even if it is another user's. This is audited. Not allowed in a transaction."`
-	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
+	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }
@@ -244,7 +244,7 @@ type PublishRequest struct {
 	Address
 	Type       string     `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
 	Bytes      Bytes      `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content to publish instead of the draft."`
-	Secret     *bool      `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
+	Secret     *bool      `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."`
 	At         *time.Time `json:"at,omitempty" doc:"Schedule the release for this time (RFC 3339) instead of publishing immediately."`
 	Force      bool       `json:"force,omitempty" doc:"Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction."`
 	Comment    string     `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
@@ -294,7 +294,7 @@ type GrayRequest struct {
 	Bytes      Bytes   `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content of the canary release. Required for a new one."`
 	Draft      bool    `json:"draft,omitempty" doc:"Move the item's draft into the canary release, instead of sending content."`
 	Force      bool    `json:"force,omitempty" doc:"Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."`
-	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."`
+	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
 }

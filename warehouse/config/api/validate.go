@@ -15,8 +15,9 @@ type ValidateRequest struct {
 type Validity struct {
 	Valid           bool     `json:"valid" doc:"Whether the content could be published."`
 	Type            string   `json:"content_type" doc:"Content type used for validation."`
+	Secret          bool     `json:"secret,omitempty" doc:"For submitted content: whether it would be secret if it were published without the field secret."`
 	Error           string   `json:"error,omitempty" doc:"Validation error, with its position."`
-	BreaksDependant bool     `json:"breaks_dependant,omitempty" doc:"Whether the error is about an item that refers to this one. The content can then still be saved as a draft."`
-	Problems        []string `json:"problems,omitempty" doc:"Warnings about references, such as those to items that do not exist yet. They do not prevent publishing."`
+	BreaksDependant bool     `json:"breaks_dependant,omitempty" doc:"Whether the error is about a reference, or about an item that refers to this one. The content can then still be saved as a draft, or published with force."`
+	Problems        []string `json:"problems,omitempty" doc:"Warnings about references, such as one that resolves only in other areas. They do not prevent publishing."`
 	Resolved        Bytes    `json:"resolved,omitzero" doc:"For content with references: the content that a client in the item's area would receive."`
 }

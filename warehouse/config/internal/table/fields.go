@@ -75,6 +75,7 @@ func (r *Row) Fields(c *record.Codec) {
 		c.Uint(&r.ReviewedFrom)
 		c.Bool(&r.DraftOnly)
 	}
+	record.Tagged(c, 142, clusterversion.InheritedSecrets, &r.WasSecret, (*record.Codec).Bool)
 }
 
 // Fields defines the stored encoding.
@@ -113,6 +114,7 @@ func (o *Op) Fields(c *record.Codec) {
 	}
 
 	record.Tagged(c, 140, clusterversion.ConfigConflicts, &o.Force, (*record.Codec).Bool)
+	record.Tagged(c, 141, clusterversion.InheritedSecrets, &o.PlainByDefault, (*record.Codec).Bool)
 }
 
 // The kinds of the parts that store options of an op, because the encoding of a Batch has no room for another field.

@@ -19,8 +19,8 @@ const (
 	DoPublish     Verb = "publish" // publishes Content or, if it is nil, the draft
 	DoSchedule    Verb = "schedule"
 	DoUnschedule  Verb = "unschedule"
-	DoFire        Verb = "fire" // publishes a due release; Number is the revision at which it was scheduled
-	DoRollback    Verb = "rollback"
+	DoFire        Verb = "fire"     // publishes a due release; Number is the revision at which it was scheduled
+	DoRollback    Verb = "rollback" // to the release Number; Content, if set, is that release encrypted
 	DoDelete      Verb = "delete"
 	DoSettings    Verb = "settings"
 	DoGray        Verb = "gray"
@@ -62,6 +62,10 @@ type Op struct {
 	FromDraft bool   // the canary release takes the draft
 
 	Force bool // the op may undo another change; from clusterversion.ConfigConflicts
+
+	// PlainByDefault means that Content is plain only because its step has found no secret to override. The check of the
+	// whole transaction or manifest reads it, and the applier does not.
+	PlainByDefault bool
 
 	Bytes       []byte
 	SchemaBytes []byte

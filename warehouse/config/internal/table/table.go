@@ -137,6 +137,9 @@ type Row struct {
 	ReviewedFrom uint64
 	// DraftOnly is set if the draft was saved by a user who may not publish it.
 	DraftOnly bool
+	// WasSecret is set if the item has no content left, and its last ones included a secret. Its history cannot tell
+	// that if the secret was never released.
+	WasSecret bool
 }
 
 // SchemaHash returns the hash of the item's schema, or "" if it has none.
@@ -155,6 +158,11 @@ func (r *Row) IsSecret() bool {
 		}
 	}
 	return false
+}
+
+// isEmpty reports whether the item has no current content, as after its deletion.
+func (r *Row) isEmpty() bool {
+	return r.Release == nil && r.Draft == nil && r.Scheduled == nil && len(r.Gray) == 0
 }
 
 // CurrentContents iterates over the item's current contents with their keys in Contents: the release, the draft,

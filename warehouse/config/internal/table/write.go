@@ -168,6 +168,9 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 	if err := w.applyVerb(o, &row); err != nil {
 		return row, false, err
 	}
+	if w.tx.ClusterVersion() >= clusterversion.InheritedSecrets {
+		row.WasSecret = row.isEmpty() && (prev.WasSecret || prev.IsSecret())
+	}
 	if err := w.review(o, &prev, &row); err != nil {
 		return row, false, err
 	}
@@ -508,6 +511,9 @@ func (w *writer) rollback(o *Op, row *Row) error {
 	b, ok := w.tx.Get(Contents, ReleaseKey(row.ID, o.Number))
 	if !ok {
 		return errs.Damaged("the configuration", "release %d of %s has no content", o.Number, o.Path())
+	}
+	if o.Content != nil { // only from clusterversion.InheritedSecrets
+		rel.Content, b = *o.Content, o.Bytes
 	}
 	w.addRelease(row, api.Release{Content: rel.Content, By: api.ByRollback, From: o.Number}, b)
 	return nil

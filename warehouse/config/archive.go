@@ -417,7 +417,7 @@ const maxReleaseNumber = math.MaxInt64 / 2
 
 // prepareParts validates an item's parts and adds them to its op. The op stays a plain publish or draft
 // if the item needs nothing more.
-func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table.Op, check contentChecker) error {
+func (s *Service) prepareParts(v *state.View, batch *importBatch, item *api.Archived, op *table.Op, check contentChecker) error {
 	if len(item.Parts) == 0 && !item.ReadOnly && !item.Unpublished {
 		return nil
 	}
@@ -433,7 +433,7 @@ func (s *Service) prepareParts(batch *importBatch, item *api.Archived, op *table
 	last := uint64(0)
 	for i := range item.Parts {
 		p := &item.Parts[i]
-		part, err := s.preparePart(p, check)
+		part, err := s.preparePart(v, p, check)
 		if err == nil && p.Kind == api.PartScheduled && part.Kind == api.PartDraft && slices.ContainsFunc(item.Parts, isDraft) {
 			batch.warn(item.Address, "the overdue scheduled release is not imported, because the item also has a draft; "+
 				"its content remains in the archive")
@@ -472,7 +472,7 @@ func partName(p *api.ArchivedPart) string {
 
 // preparePart validates one part of an item that has passed Archived.Check. Old releases need not match
 // the current schema, because a rollback validates them.
-func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out table.Part, err error) {
+func (s *Service) preparePart(v *state.View, p *api.ArchivedPart, check contentChecker) (out table.Part, err error) {
 	if err := checkText("comment", p.Comment); err != nil {
 		return out, err
 	}
@@ -480,7 +480,7 @@ func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out ta
 	out = table.Part{Kind: p.Kind, Bytes: p.Bytes, Comment: p.Comment}
 	switch p.Kind {
 	case api.PartHistory:
-		return s.prepareHistoryPart(p, out)
+		return s.prepareHistoryPart(v, p, out)
 	case api.PartDraft:
 	case api.PartScheduled:
 		switch now := s.clock.Now(); {
@@ -510,7 +510,7 @@ func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out ta
 	return out, err
 }
 
-func (s *Service) prepareHistoryPart(p *api.ArchivedPart, out table.Part) (table.Part, error) {
+func (s *Service) prepareHistoryPart(v *state.View, p *api.ArchivedPart, out table.Part) (table.Part, error) {
 	if len(p.Actor) > command.MaxActorBytes {
 		return out, errs.Invalid("actor", p.Actor, "up to "+itoa(command.MaxActorBytes)+" bytes")
 	}
@@ -529,6 +529,7 @@ func (s *Service) prepareHistoryPart(p *api.ArchivedPart, out table.Part) (table
 		if err != nil {
 			return out, err
 		}
+		c.Escapes = escapesOf(v, nil /* row */, &c, p.Bytes)
 		out.Content = &c
 	default:
 		return out, errs.Invalid("by", p.By, "publish, schedule, rollback, promote, import, clone or delete")

@@ -24,6 +24,7 @@ type comparison struct {
 	caller        *callerAccess
 	forced        bool // a broken dependant causes only a warning
 	acceptsForce  bool // the request has the option force
+	onlyLists     bool // so does a reference that resolves nowhere, or whose value is cut
 	before, after *snapshot
 
 	changed        map[api.Address]*table.Row // the items that serve something else, or have another schema
@@ -32,7 +33,10 @@ type comparison struct {
 	changedAreas   map[string]bool       // those, the moved ones, and those with a changed item
 	unstoredAreas  map[itemName][]string // of the items that only the snapshots have
 
-	families map[itemName]*family
+	families     map[itemName]*family
+	groups       map[string]bool          // see groupExists
+	brokenBefore map[brokenReference]bool // see wasBroken
+
 	warnings []string
 	warned   map[warningKey]bool
 }
@@ -43,15 +47,19 @@ func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, re
 		caller:         newCallerAccess(ctx, d.service.auth, req),
 		forced:         isForced(ctx),
 		acceptsForce:   acceptsForce(ctx),
+		onlyLists:      req.bringsExistingData(ctx, indexOf(v)),
 		changed:        map[api.Address]*table.Row{},
 		addedOrRemoved: map[string]bool{},
 		changedAreas:   map[string]bool{},
 		unstoredAreas:  map[itemName][]string{},
 		families:       map[itemName]*family{},
+		groups:         map[string]bool{},
+		brokenBefore:   map[brokenReference]bool{},
 		warned:         map[warningKey]bool{},
 	}
 
 	for a, row := range after.Rows {
+		c.groups[a.Group] = true
 		if _, stored := indexOf(v).Item(a); !stored {
 			c.unstoredAreas[nameOf(a)] = append(c.unstoredAreas[nameOf(a)], a.Area)
 		}
@@ -142,6 +150,9 @@ func (c *comparison) checkDependants(deadline time.Time) error {
 			in := c.inputsOf(name)
 			areas := slices.DeleteFunc(in.areas(c.moved), func(area string) bool { return c.changedAreas[area] != inChangedArea })
 			err := c.checkName(name, in, areas, deadline)
+			if err == nil && inChangedArea {
+				err = c.checkReferencesOfName(name)
+			}
 			if isInvalid(err) {
 				return errs.From(err).Wrap(c.changedAmong(in))
 			}
@@ -157,6 +168,9 @@ func (c *comparison) checkDependants(deadline time.Time) error {
 func (c *comparison) checkOwnContents() error {
 	for _, a := range slices.SortedFunc(maps.Keys(c.changed), comparePaths) {
 		err := c.checkValue(nameOf(a), reader{area: a.Area})
+		if err == nil {
+			err = c.checkReferencesOf(c.changed[a])
+		}
 		if isInvalid(err) {
 			return errs.From(err).Wrap(rejectedItems{a})
 		}
@@ -224,7 +238,7 @@ func (c *comparison) checkValue(name itemName, r reader) error {
 			after.finding = finding{}
 		}
 	}
-	if after.condition == valid && len(after.missing) == 0 {
+	if after.condition == valid && len(after.missing)+len(after.cuts) == 0 {
 		return nil
 	}
 
@@ -242,7 +256,7 @@ func (c *comparison) checkValue(name itemName, r reader) error {
 		if before.lacksSecret && after.condition != valid { // with its secret, it may have been valid
 			c.warnOfSkipped(after, r)
 		}
-		return nil
+		return c.checkCuts(before, after, r)
 	}
 
 	// No client loses a value if both the area and the dependant are new, as when an export is applied to an empty cluster.
@@ -286,6 +300,7 @@ type verdict struct {
 	hasSecret   bool
 	lacksSecret bool     // it has a secret that the caller does not know, whose reference was left in the text
 	missing     []string // its references to items that do not exist
+	cuts        []cutValue
 
 	unescaped func() (api.Reference, bool) // see resolver.unescapedReference
 }
@@ -330,6 +345,7 @@ func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemN
 
 	schema := res.schemaOf(p.address)
 	res.measureOnly = p.content.Type == api.Text && schema == nil // any text is valid
+	res.findCuts = true
 	res.mayFollow = func(target *selection) bool {
 		c.noteInput(v, target)
 		return c.caller.knows(target)
@@ -344,6 +360,7 @@ func (c *comparison) judge(s *snapshot, levels func(string) []string, name itemN
 	}
 
 	v.noteProblems(problems)
+	v.cuts = res.cuts
 	if v.unresolved || res.measureOnly {
 		return v, nil
 	}

@@ -36,17 +36,20 @@ func (c *comparison) rejection(v *verdict, r reader, isAsWritten bool) error {
 	return errs.New(errs.InvalidArgument, "this change would make %s; %s", c.describeBreak(v, r), wayOut).With(detail)
 }
 
-// wayOut advises force only for a request that accepts it.
 func (c *comparison) wayOut(v *verdict) string {
 	advice := "change the dependant first, or in the same transaction or manifest"
 	if v.viaNew {
 		advice = "choose another value, or " + advice
 	}
+	return c.withForceAdvice(advice, !v.viaNew)
+}
 
+// withForceAdvice advises force only for a request that accepts it. isRemoval means that no new content is the cause.
+func (c *comparison) withForceAdvice(advice string, isRemoval bool) string {
 	switch {
 	case c.acceptsForce:
 		return advice + "; to accept the break, repeat this with force"
-	case !v.viaNew && c.deletesItem():
+	case isRemoval && c.deletesItem():
 		return advice + "; to accept the break, delete the item on its own, with force"
 	}
 	return advice
@@ -119,6 +122,7 @@ type warningKind int
 const (
 	brokenWarning warningKind = iota
 	missingWarning
+	cutWarning
 	skippedWarning
 )
 

@@ -38,7 +38,7 @@ func TestRejectionsNameTheCause(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		c.publish(password, "1")
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		err := c.tryCanary(password, "beta", withQuote)
 		require.ErrorContains(t, err, "the canary release beta of default/mysql/password")
@@ -61,7 +61,7 @@ func TestForceOverridesTheCheck(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		c.publish(password, "first")
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		forced := api.PublishRequest{Address: password, Bytes: []byte(withQuote), Force: true}
 		require.Contains(t, c.problemsOf(c.Publish(c.ctx, forced)), "the dependant default/shop/db.json invalid")
@@ -71,8 +71,9 @@ func TestForceOverridesTheCheck(t *testing.T) {
 		require.Empty(t, c.readProblems(database))
 		require.NotEmpty(t, c.problemsOf(c.Rollback(c.ctx, api.RollbackRequest{Address: password, Number: 2, Force: true})))
 
+		c.publish(password, "first")
 		forced.At = new(time.Now().Add(time.Hour))
-		require.ErrorContains(t, errorOf(c.Publish(c.ctx, forced)), "force")
+		require.ErrorContains(t, errorOf(c.Publish(c.ctx, forced)), "change the dependant first", "nobody could force it when it is due")
 	})
 }
 
@@ -80,13 +81,14 @@ func TestForceIsAdvisedOnlyWhereItIsAccepted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		c.publish(password, "first")
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		require.ErrorContains(t, errorOf(c.Publish(c.ctx, api.PublishRequest{Address: password, Bytes: []byte(withQuote)})), "with force")
-		for _, err := range []error{c.trySchedule(password, withQuote, time.Now().Add(time.Hour)), c.tryCanary(password, "beta", withQuote)} {
-			require.ErrorContains(t, err, "change the dependant first")
-			require.NotContains(t, err.Error(), "force")
-		}
+		require.ErrorContains(t, c.tryCanary(password, "beta", withQuote), "with force")
+
+		err := c.trySchedule(password, withQuote, time.Now().Add(time.Hour))
+		require.ErrorContains(t, err, "change the dependant first")
+		require.NotContains(t, err.Error(), "force")
 	})
 }
 
@@ -104,7 +106,7 @@ func TestForceOverridesTheCheckOfADeletion(t *testing.T) {
 		require.ErrorContains(t, errorOf(c.Delete(c.ctx, plain)), "repeat this with force")
 		require.ErrorContains(t, inTransaction(plain), "delete the item on its own, with force")
 		require.ErrorContains(t, inTransaction(forced), "no force in a transaction")
-		require.ErrorContains(t, errorOf(c.DraftDeletion(c.ctx, forced)), "no force here")
+		require.ErrorContains(t, errorOf(c.Discard(c.ctx, forced)), "no force here")
 
 		require.Contains(t, c.problemsOf(c.Delete(c.ctx, forced)), "the dependant default/shop/db.json invalid")
 		require.Contains(t, c.readProblems(database), "item not found")
@@ -117,10 +119,10 @@ func TestDeletionsWarnOfTheirDependants(t *testing.T) {
 		c.publish(password, "first")
 		c.publish(database, `["${mysql/password}", "${mysql/password@asia}"]`)
 
-		deleted, err := c.areas.Delete(c.ctx, &areasapi.DeleteRequest{Name: "asia"})
-		require.NoError(t, err)
-		require.Contains(t, deleted.Warning, "${mysql/password@asia} unresolved in the dependant default/shop/db.json")
+		err := errorOf(c.areas.Delete(c.ctx, &areasapi.DeleteRequest{Name: "asia"}))
+		require.ErrorContains(t, err, "${mysql/password@asia} unresolved in every area")
 
+		c.publish(asiaPassword, "second") // so the references still resolve there
 		problems := c.problemsOf(c.Delete(c.ctx, api.ChangeRequest{Address: password}))
 		require.Contains(t, problems, "leaves ${mysql/password} unresolved in the dependant default/shop/db.json")
 	})
@@ -213,7 +215,8 @@ func TestASkippedValueHidesNoOther(t *testing.T) {
 		require.Contains(t, problems, "not checked against an item that depends on it")
 		require.NotContains(t, problems, "shop")
 
-		c.publish(asiaDatabase, quotedPassword)
+		c.publishPlain(asiaDatabase, "{}")
+		c.publishUnescaped(asiaDatabase, quotedPassword)
 		require.ErrorContains(t, c.as("dba").try(password, withQuote), "that you may not read")
 	})
 }
@@ -225,7 +228,7 @@ func TestReplacingAnUnreadableSecret(t *testing.T) {
 		dba := c.as("dba")
 		require.NoError(t, c.trySecret(password, "first"))
 		c.publish(maximum, "1")
-		c.publish(database, `["${mysql/password}", ${shop/_max}]`)
+		c.publishUnescaped(database, `["${mysql/password}", ${shop/_max}]`)
 		require.ErrorContains(t, dba.trySecret(password, withQuote), "would make invalid")
 
 		c.publishUnchecked(maximum, "many")
@@ -255,7 +258,7 @@ func TestACheckThatTakesTooLongOnlyWarns(t *testing.T) {
 		require.NoError(t, c.trySecret(maximum, "1"))
 		c.publish(password, "first")
 		c.publish(api.Address{Area: "default", Group: "shop", Key: "a"}, "${shop/_max} ${mysql/password}")
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		change := api.PublishRequest{Address: password, Bytes: []byte(withQuote)}
 		require.Contains(t, c.problemsOf(c.Publish(c.as("slow").ctx, change)), "were not checked, because that would take too long")

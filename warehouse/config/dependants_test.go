@@ -23,6 +23,7 @@ import (
 	areasapi "nekoq/warehouse/areas/api"
 	"nekoq/warehouse/config"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/table"
 )
 
 // centre is the configuration centre and the areas of one node. It has the area asia.
@@ -121,6 +122,18 @@ func (c *centre) publishUnchecked(a api.Address, content string) {
 	}))
 }
 
+// publishUnescaped publishes a content as an older release stored it, with references that quotes do not escape.
+func (c *centre) publishUnescaped(a api.Address, content string) {
+	c.t.Helper()
+	require.NoError(c.t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) error {
+		require.NoError(c.t, errorOf(c.Publish(ctx, api.PublishRequest{Address: a, Bytes: []byte(content)})))
+		write, err := table.DecodeWrite(d.Steps[0].Payload)
+		require.NoError(c.t, err)
+		write.Ops[0].Content.Escapes = false
+		return errorOf(replica.Submit(c.ctx, c.replica, table.KindWrite, write.Ops.Encode()))
+	}))
+}
+
 func (c *centre) trySecret(a api.Address, content string) error {
 	return errorOf(c.Publish(c.ctx, api.PublishRequest{Address: a, Bytes: []byte(content), Secret: new(true)}))
 }
@@ -156,11 +169,12 @@ func TestChangesThatBreakADependant(t *testing.T) {
 		},
 		"through another item": func(c *centre) error {
 			inner := api.Address{Area: "default", Group: "vault", Key: "_inner"}
+			c.publish(inner, "first")
 			c.publish(password, "${vault/_inner}")
 			return c.try(inner, withQuote)
 		},
 		"a fixed area": func(c *centre) error {
-			c.publish(database, `{"password": "${mysql/password@asia}"}`)
+			c.publishUnescaped(database, `{"password": "${mysql/password@asia}"}`)
 			c.publish(asiaDatabase, "{}")
 			return c.try(asiaPassword, withQuote)
 		},
@@ -190,7 +204,7 @@ func TestChangesThatBreakADependant(t *testing.T) {
 			return errorOf(c.Clone(c.ctx, clone))
 		},
 		"creation of an area": func(c *centre) error {
-			c.publish(database, `{"password": "${mysql/password@japan}"}`)
+			c.publishUnescaped(database, `{"password": "${mysql/password@japan}"}`)
 			c.publish(password, withQuote)
 			return errorOf(c.areas.Create(c.ctx, &areasapi.CreateRequest{Name: "japan"}))
 		},
@@ -211,7 +225,7 @@ func TestChangesThatBreakADependant(t *testing.T) {
 				c := startCentre(t)
 				c.publish(password, withQuote)
 				c.publish(password, "first")
-				c.publish(database, quotedPassword)
+				c.publishUnescaped(database, quotedPassword)
 
 				err := change(c)
 				require.True(t, errs.Has(err, errs.InvalidArgument), err)
@@ -277,10 +291,10 @@ func TestConcurrentChangesCannotBreakADependantTogether(t *testing.T) {
 		address api.Address
 		content string
 	}
-	for _, order := range [][2]item{{{password, withQuote}, {database, quotedPassword}}, {{database, quotedPassword}, {password, withQuote}}} {
+	for _, order := range [][2]item{{{password, withQuote}, {database, barePassword}}, {{database, barePassword}, {password, withQuote}}} {
 		virtual.Test(t, func(t *testing.T) {
 			c := startCentre(t)
-			c.publish(password, "first")
+			c.publish(password, "1")
 
 			var checked [2][]state.Step
 			for i, item := range order {
@@ -309,14 +323,17 @@ func TestAnAreaConflictsWithTheFirstReferenceToIt(t *testing.T) {
 			return errorOf(c.areas.Delete(ctx, &areasapi.DeleteRequest{Name: "asia"}))
 		},
 		"refer": func(ctx context.Context, c *centre) error {
-			content := `["${mysql/password@eu}", ${mysql/password@asia}]`
-			return errorOf(c.Publish(ctx, api.PublishRequest{Address: database, Bytes: []byte(content)}))
+			return errorOf(c.Publish(ctx, api.PublishRequest{Address: database, Bytes: []byte("[${mysql/password@asia}]")}))
+		},
+		"refer ahead": func(ctx context.Context, c *centre) error {
+			content := []byte("a: b ${mysql/password@eu}")
+			return errorOf(c.Publish(ctx, api.PublishRequest{Address: database, Type: api.YAML, Bytes: content, Force: true}))
 		},
 	}
-	for _, order := range [][2]string{{"create", "refer"}, {"refer", "create"}, {"delete", "refer"}, {"refer", "delete"}} {
+	for _, order := range [][2]string{{"refer ahead", "create"}, {"delete", "refer"}, {"refer", "delete"}} {
 		virtual.Test(t, func(t *testing.T) {
 			c := startCentre(t)
-			c.publish(password, `"quoted"`)
+			c.publish(password, `"one: two"`)
 
 			var checked replica.Checked
 			require.NoError(t, replica.WithDraft(c.ctx, c.replica, func(ctx context.Context, d *replica.Draft) (err error) {
@@ -401,7 +418,7 @@ func TestAnInvalidDependantBlocksNoRepair(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		user := api.Address{Area: "default", Group: "mysql", Key: "user"}
-		c.publish(database, `["${mysql/user}", "${mysql/password}"]`)
+		c.publishUnescaped(database, `["${mysql/user}", "${mysql/password}"]`)
 
 		c.publishUnchecked(user, withQuote)
 		c.publishUnchecked(password, withQuote)
@@ -429,7 +446,7 @@ func TestARejectionRevealsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		require.NoError(t, c.trySecret(password, "first"))
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		err := c.as("dba").trySecret(password, withQuote)
 		require.ErrorContains(t, err, "that you may not read")
@@ -442,6 +459,7 @@ func TestARejectionRevealsNothing(t *testing.T) {
 
 		// A duplicate key must not confirm a guess.
 		guess := api.Address{Area: "default", Group: "shop", Key: "guess"}
+		c.publish(guess, "wrong")
 		c.publish(api.Address{Area: "default", Group: "shop", Key: "probe.yaml"}, "${mysql/password}: 1\n${shop/guess}: 2")
 		require.NoError(t, c.as("operator").try(guess, "first"))
 	})
@@ -456,13 +474,12 @@ func TestAScheduledReleaseWaitsForItsDependant(t *testing.T) {
 		c.publish(other, "old")
 		require.NoError(t, c.trySchedule(password, withQuote, at))
 		require.NoError(t, c.trySchedule(other, "new", at))
-		c.publish(database, quotedPassword)
+		c.publishUnescaped(database, quotedPassword)
 
 		time.Sleep(10 * time.Second)
 		require.Equal(t, "first", c.value(password))
 		require.Equal(t, "new", c.value(other))
-		rules := c.Rules()
-		require.Contains(t, rules[len(rules)-1].Judge(c.ctx)[0].Text, "default/mysql/password is overdue")
+		require.Contains(t, c.scheduleNotices()[0], "default/mysql/password is overdue")
 
 		c.publish(database, escapedPassword)
 		wait.For(t, "the release", func() bool { return c.value(password) == withQuote })

@@ -10,6 +10,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/quoting"
 )
 
 // nextReference is api.NextReference for a stored content. In one without the flag Filters, ${group/key|json} is text.
@@ -128,18 +129,18 @@ func adviseFilter(ref api.Reference) string {
 }
 
 // unescapedReference finds a reference between double quotes that lacks |json, although its value needs it.
+// Only a content without the flag Escapes can have one.
 func (res *resolver) unescapedReference(area string, p *selection) (api.Reference, bool) {
 	b, err := res.load(p)
-	if err != nil {
+	if err != nil || p.content.Escapes {
 		return api.Reference{}, false
 	}
 	defer res.scratch.Release()
 
-	isQuoted, from, examined := false, 0, 0
-	for ref, ok := nextReference(&p.content, b, 0); ok && examined < maxBlamed; ref, ok = nextReference(&p.content, b, from) {
-		isQuoted = endsInQuotes(b[from:ref.Start], isQuoted)
-		from = ref.End
-		if !isQuoted || ref.JSON || ref.Escaped {
+	scanner := quoting.NewScanner(p.content.Type, b)
+	examined := 0
+	for ref, ok := nextReference(&p.content, b, 0); ok && examined < maxBlamed; ref, ok = nextReference(&p.content, b, ref.End) {
+		if scanner.At(ref.Start).Style != quoting.DoubleQuoted || ref.JSON || ref.Escaped {
 			continue
 		}
 
@@ -150,19 +151,4 @@ func (res *resolver) unescapedReference(area string, p *selection) (api.Referenc
 		}
 	}
 	return api.Reference{}, false
-}
-
-// endsInQuotes reports whether text ends inside a double-quoted string. isQuoted says whether it begins in one.
-func endsInQuotes(text []byte, isQuoted bool) bool {
-	for i := 0; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			isQuoted = !isQuoted
-		case '\n':
-			isQuoted = false
-		}
-	}
-	return isQuoted
 }

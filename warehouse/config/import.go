@@ -43,12 +43,14 @@ func (b *importBatch) warn(a api.Address, warning string) {
 	}
 }
 
-// keepFilters leaves ${group/key|json} as text in a copy of a content in which it is text. row may be nil.
-func (b *importBatch) keepFilters(a api.Address, row *table.Row, c *api.Content) {
+// setFlags decides how the references of a content resolve. A copy resolves as its original does. row may be nil.
+func (b *importBatch) setFlags(v *state.View, a api.Address, row *table.Row, c *api.Content, text []byte) {
 	if source, isClone := b.sources[a]; isClone {
-		c.Refs, c.Filters = source.Refs, source.Filters
+		c.Refs, c.Filters, c.Escapes = source.Refs, source.Filters, source.Escapes
 		return
 	}
+
+	c.Escapes = escapesOf(v, row, c, text)
 	if row == nil {
 		return
 	}
@@ -217,7 +219,7 @@ func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates 
 		}
 		c, err := s.describeContent(contentTypeFor(item.Address, defaultsOf(row, batch.draft), exists && item.Schema == "", item.Type), item.Bytes)
 		if err == nil { // otherwise planItem reports the error
-			batch.keepFilters(item.Address, row, &c)
+			batch.setFlags(v, item.Address, row, &c, item.Bytes)
 			out[item.Address] = &selection{address: item.Address, content: c, bytes: item.Bytes}
 		}
 	}
@@ -269,7 +271,7 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 	if err != nil {
 		return nil, "", err
 	}
-	if err := s.prepareParts(batch, item, &op, check); err != nil {
+	if err := s.prepareParts(v, batch, item, &op, check); err != nil {
 		return nil, "", err
 	}
 	if v.ClusterVersion() < clusterversion.StaleDrafts && slices.ContainsFunc(op.Parts, isStalePart) {
@@ -363,7 +365,7 @@ func (s *Service) prepareImportContent(
 	row, exists := indexOf(v).Item(item.Address)
 	describe := func(typ string, b []byte) (api.Content, error) {
 		c, err := s.describeContent(typ, b)
-		batch.keepFilters(item.Address, row, &c)
+		batch.setFlags(v, item.Address, row, &c, b)
 		return c, err
 	}
 	check := func(typ string, b []byte) (api.Content, error) {

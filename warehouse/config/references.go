@@ -35,8 +35,9 @@ func sortedNames(set map[itemName]bool) []itemName {
 
 // references are those of one content.
 type references struct {
-	names []itemName
-	areas []string // those that they name
+	names   []itemName
+	areas   []string      // those that they name
+	targets []api.Address // each name with its area, which is empty for that of the reader
 
 	undecrypted bool // the content is a secret that cannot be decrypted
 }
@@ -44,6 +45,7 @@ type references struct {
 func parseReferences(c *api.Content, b []byte) (refs references) {
 	seen := map[itemName]bool{}
 	areas := map[string]bool{}
+	targets := map[api.Address]bool{}
 	for ref, ok := nextReference(c, b, 0); ok; ref, ok = nextReference(c, b, ref.End) {
 		if ref.Escaped {
 			continue
@@ -55,6 +57,10 @@ func parseReferences(c *api.Content, b []byte) (refs references) {
 		if name := (itemName{ref.Group, ref.Key}); !seen[name] {
 			seen[name] = true
 			refs.names = append(refs.names, name)
+		}
+		if target := (api.Address{Area: ref.Area, Group: ref.Group, Key: ref.Key}); !targets[target] {
+			targets[target] = true
+			refs.targets = append(refs.targets, target)
 		}
 	}
 	return refs
@@ -85,6 +91,9 @@ func (c *referenceCache) put(content api.Content, refs references) {
 	}
 	for _, area := range refs.areas {
 		size += nameOverhead + len(area)
+	}
+	for _, target := range refs.targets {
+		size += 2*nameOverhead + len(target.Path())
 	}
 	if size > maxCachedReferenceBytes {
 		return

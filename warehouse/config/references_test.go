@@ -19,6 +19,7 @@ func TestAPublishDoesNotWorkOnUnrelatedReferences(t *testing.T) {
 	allocationsBeside := func(count int) float64 {
 		c := startCentre(t)
 		c.publish(password, "first")
+		c.publish(host, "db")
 		for i := range count {
 			item := api.Address{Area: "default", Group: "shop", Key: strconv.Itoa(i)}
 			request := api.PublishRequest{Address: item, Bytes: []byte(quotedPassword), Secret: new(i%2 == 0)}
@@ -44,15 +45,15 @@ func TestTheIndexFollowsChangesOfReferences(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCentre(t)
 		user := api.Address{Area: "default", Group: "mysql", Key: "user"}
-		c.publish(password, "first")
-		c.publish(user, "ann")
-		c.publish(database, quotedPassword)
+		c.publish(password, "1")
+		c.publish(user, "2")
+		c.publish(database, barePassword)
 		require.Error(t, c.try(password, withQuote))
 
-		require.NoError(t, c.trySecret(database, `"${mysql/user}"`))
+		require.NoError(t, c.trySecret(database, `${mysql/user}`))
 		require.Error(t, c.try(user, withQuote))
 		c.publish(password, withQuote)
-		c.publish(password, "second")
+		c.publish(password, "3")
 
 		require.NoError(t, errorOf(c.Delete(c.ctx, api.ChangeRequest{Address: database})))
 		c.publish(user, withQuote)

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
+	"nekoq/warehouse/config/internal/quoting"
 	"nekoq/warehouse/config/internal/table"
 )
 
@@ -39,6 +40,9 @@ type resolver struct {
 
 	measureOnly bool // resolve returns only the problems
 	size        int  // of the last resolved content
+
+	findCuts bool // resolve fills cuts
+	cuts     []cutValue
 
 	// mayReadSecret authorizes each secret content; nil allows all. sawSecret records that there was one,
 	// so the result depends on the caller. With listWithheld, denied secrets appear among the values,
@@ -274,7 +278,7 @@ type expansion struct {
 	remaining int // bytes that may still be written
 	problems  []problem
 	stack     []string
-	escapes   int // references with the filter json that are being followed
+	escapes   int // escaped references that are being followed
 }
 
 // referenceCost is deducted from expansion.remaining for each reference, so that the number of references
@@ -287,6 +291,7 @@ func (res *resolver) resolve(area string, p *selection) ([]byte, []problem, erro
 	res.scratch.Release()
 	res.loadedHashes = res.loadedHashes[:0]
 	res.size = 0
+	res.cuts = nil
 	b, err := res.load(p)
 	if err != nil || !p.content.Refs {
 		return b, nil, err
@@ -309,6 +314,9 @@ var tooLarge = problem{
 
 // expand writes a content with its references resolved.
 func (x *expansion) expand(c *api.Content, b []byte) error {
+	findCuts := x.res.findCuts && c.Type == api.YAML && len(x.stack) == 1 // a referenced item is checked on its own
+	scanner := quoting.NewScanner(c.Type, b)
+
 	for from := 0; ; {
 		ref, ok := nextReference(c, b, from)
 		if !ok {
@@ -317,20 +325,26 @@ func (x *expansion) expand(c *api.Content, b []byte) error {
 		if err := x.write(b[from:ref.Start]); err != nil {
 			return err
 		}
-		if err := x.replace(&ref, b[ref.Start:ref.End]); err != nil {
+
+		start := x.out.Len()
+		inQuotes := c.Escapes && scanner.At(ref.Start).Style == quoting.DoubleQuoted
+		if err := x.replace(&ref, b[ref.Start:ref.End], inQuotes); err != nil {
 			return err
+		}
+		if findCuts {
+			x.noteCut(b, &ref, scanner.At(ref.Start), start)
 		}
 		from = ref.End
 	}
 }
 
 // replace writes the referenced content, or the reference's own text if it cannot be followed.
-func (x *expansion) replace(ref *api.Reference, text []byte) error {
+func (x *expansion) replace(ref *api.Reference, text []byte, inQuotes bool) error {
 	if ref.Escaped {
 		return x.write(text[1:])
 	}
 
-	unresolved, err := x.follow(ref)
+	unresolved, err := x.follow(ref, inQuotes)
 	if unresolved == nil {
 		return err
 	}
@@ -392,7 +406,7 @@ func (x *expansion) addProblem(p problem) {
 }
 
 // follow writes the referenced content, or returns why the reference cannot be followed.
-func (x *expansion) follow(ref *api.Reference) (*problem, error) {
+func (x *expansion) follow(ref *api.Reference, inQuotes bool) (*problem, error) {
 	area := cmp.Or(ref.Area, x.area)
 
 	if x.remaining -= referenceCost; x.remaining < 0 {
@@ -425,7 +439,7 @@ func (x *expansion) follow(ref *api.Reference) (*problem, error) {
 		return &tooLarge, nil
 	}
 
-	if ref.JSON {
+	if ref.JSON || inQuotes {
 		x.escapes++
 		defer func() { x.escapes-- }()
 	}

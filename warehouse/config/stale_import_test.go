@@ -98,7 +98,7 @@ func TestImportAfterAHotfix(t *testing.T) {
 		"as a draft": func(t *testing.T, c *centre, old api.ImportRequest) {
 			old.Draft = true
 			require.Contains(t, c.overwrite(old).Warning, "the draft is stale")
-			item, err := c.Publish(c.ctx, api.PublishRequest{Address: password})
+			item, err := c.Publish(c.ctx, api.PublishRequest{Address: password, Force: true})
 			require.NoError(t, err)
 			require.Len(t, item.Warnings, 1)
 			require.Contains(t, item.Warnings[0].Diff, "-one\n+hotfix\n")

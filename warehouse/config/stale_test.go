@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse/config/api"
 )
@@ -38,13 +39,13 @@ func TestStaleContentsCauseWarnings(t *testing.T) {
 		require.Empty(t, stale(c.Rollback(c.ctx, api.RollbackRequest{Address: password, Number: 1})))
 		require.Equal(t, all, stale(c.Rollback(c.ctx, api.RollbackRequest{Address: password, Number: 2})))
 
-		// A content stays stale when it gets another rule, is scheduled, or becomes the draft again.
+		// A content stays stale when it gets another rule, or becomes the draft again.
 		require.Equal(t, all, stale(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "beta", Rule: &api.Rule{Percent: 50}})))
-		require.Equal(t, all[1:], stale(c.Publish(c.ctx, api.PublishRequest{Address: password, At: &later})))
+		require.NoError(t, errorOf(c.Discard(c.ctx, api.ChangeRequest{Address: password})))
 		require.Equal(t, []string{"draft", "gray:beta"}, stale(c.Unschedule(c.ctx, api.ChangeRequest{Address: password})))
 
-		require.Equal(t, []string{"release", "gray:beta"}, stale(c.Publish(c.ctx, api.PublishRequest{Address: password})))
-		require.Equal(t, []string{"release"}, stale(c.GrayPromote(c.ctx, api.GrayEndRequest{Address: password, Name: "beta"})))
+		require.Equal(t, []string{"release", "gray:beta"}, stale(c.Publish(c.ctx, api.PublishRequest{Address: password, Force: true})))
+		require.Equal(t, []string{"release"}, stale(c.GrayPromote(c.ctx, api.GrayEndRequest{Address: password, Name: "beta", Force: true})))
 	})
 }
 
@@ -68,6 +69,10 @@ func TestEqualContentStaysStale(t *testing.T) {
 					require.NoError(t, prepare(c, "two"))
 					c.publish(password, "hotfix")
 
+					if to == "scheduled" {
+						requireCode(t, errs.Conflict, write(c, "two"), "is stale")
+						return
+					}
 					require.NoError(t, write(c, "two"))
 					require.Contains(t, c.staleContents(), to)
 
@@ -171,7 +176,8 @@ func TestPublishDraftsShowsWhatItUndoes(t *testing.T) {
 		item, err := c.Publish(c.ctx, api.PublishRequest{Address: password, Bytes: []byte("hotfix\n")})
 		require.NoError(t, err)
 
-		outcome, err := c.PublishDrafts(c.ctx, api.PublishDraftsRequest{Items: []api.DraftOf{{Address: password, Revision: item.Revision}}})
+		drafts := []api.DraftOf{{Address: password, Revision: item.Revision}}
+		outcome, err := c.PublishDrafts(c.ctx, api.PublishDraftsRequest{Items: drafts, Force: true})
 		require.NoError(t, err)
 		require.Contains(t, outcome.Steps[0].Warning, "a rollback to release 2 restores them")
 		require.Contains(t, outcome.Steps[0].Diff, "+hotfix\n")

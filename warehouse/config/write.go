@@ -138,6 +138,7 @@ func (s *Service) describeAndCheck(
 	if err != nil {
 		return c, err
 	}
+	c.Escapes = escapesOf(v, row, &c, b)
 	return c, s.checkContent(ctx, v, a, c, b, pending)
 }
 

@@ -104,6 +104,7 @@ type Content struct {
 	Refs bool   `json:"references,omitempty" doc:"Whether the content references other items."`
 	// An older release did not check the permission to read ${group/key|json}, so in its contents that is text.
 	Filters bool `json:"filters,omitempty" doc:"Whether the content has references that end in |json. In a content without this flag, they are text."`
+	Escapes bool `json:"escapes,omitempty" doc:"Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are."`
 	// If Secret is set, Size and Hash describe the encrypted bytes.
 	Secret bool `json:"secret,omitempty" doc:"Whether the content is secret: stored encrypted and returned only to callers with permission to read secrets."`
 }

@@ -10,7 +10,8 @@ import (
 // Reference is a placeholder that is replaced by the content of another item. It is written ${group/key},
 // ${group/key@area}, ${key@group} or ${key@group:area}. Text with neither a slash nor an @, such as
 // ${HOME}, is not a reference and is left unchanged. $${group/key} is an escape for the literal text
-// ${group/key}. Each form may end in |json, as in ${group/key|json}.
+// ${group/key}. Each form may end in |json, as in ${group/key|json}. That is implied in a
+// double-quoted string of JSON, YAML or TOML; see [Content].
 type Reference struct {
 	Group, Key string
 	Area       string // empty means the reader's area

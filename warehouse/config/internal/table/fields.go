@@ -231,13 +231,17 @@ func contentFields(c *record.Codec, x *api.Content) {
 	if x.Filters {
 		flags |= hasFilters
 	}
+	if x.Escapes {
+		flags |= hasEscapes
+	}
 	record.Uint(c, &flags)
-	if flags > hasRefs|isSecret|hasFilters {
+	if flags > hasRefs|isSecret|hasFilters|hasEscapes {
 		c.Fail("unknown content flags")
 	}
 	x.Refs = flags&hasRefs != 0
 	x.Secret = flags&isSecret != 0
 	x.Filters = flags&hasFilters != 0
+	x.Escapes = flags&hasEscapes != 0
 }
 
 // The bits of a content's stored flags.
@@ -245,6 +249,7 @@ const (
 	hasRefs = 1 << iota
 	isSecret
 	hasFilters // from clusterversion.ConfigDependants
+	hasEscapes // from clusterversion.EscapedReferences
 )
 
 func stampFields(c *record.Codec, s *api.Stamp) {

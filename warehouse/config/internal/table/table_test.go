@@ -518,6 +518,10 @@ func TestFormats(t *testing.T) {
 		encode(KindLook, &Look{User: "bob", Drafts: []SeenDraft{{Address: address("k"), Revision: 3}}}),
 		write(Op{Verb: DoGray, Gray: "some", FromDraft: true}),
 		write(Op{Verb: DoDraftDeletion, Comment: "unused"}),
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.ConfigConflicts).Payload},
+		write(Op{Verb: DoPublish, Content: &api.Content{Type: api.JSON, Refs: true, Escapes: true}, Force: true, PlainByDefault: true}),
+		write(Op{Verb: DoRollback, Number: 3, Content: &api.Content{Type: api.JSON, Size: len(one), Secret: true}, Bytes: one}),
+		write(Op{Verb: DoDelete}), // records that it was secret
 	})
 }
 

@@ -57,6 +57,14 @@ type (
 type Conf struct {
 	c          *Client
 	ifRevision *uint64 // set by IfRevision
+	force      bool    // set by Force
+}
+
+// Force returns a Conf whose changes go through although they undo a later release, replace another user's draft or a
+// scheduled release, or break a reference. Each such change is audited. It is the same as a request's field Force.
+func (c Conf) Force() Conf {
+	c.force = true
+	return c
 }
 
 // IfRevision returns a Conf that changes an item only if it is at this revision, where 0 means that it
@@ -69,8 +77,10 @@ func (c Conf) IfRevision(revision uint64) Conf {
 // Conf returns the API of the configuration centre.
 func (c *Client) Conf() Conf { return Conf{c: c} }
 
-// Draft writes the draft of an item, creating the item if necessary.
+// Draft writes the draft of an item, creating the item if necessary. It fails with the code conflict if that would
+// replace another user's draft, unless it is forced.
 func (c Conf) Draft(ctx context.Context, r ConfWrite) (ConfItem, error) {
+	r.Force = r.Force || c.force
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.WriteDraft, &r))
 }
@@ -83,7 +93,8 @@ func (c Conf) Discard(ctx context.Context, addr ConfAddress) (ConfItem, error) {
 // DraftDeletion proposes the deletion of an item, in place of its draft. In a group that requires review,
 // another user can then delete the item.
 func (c Conf) DraftDeletion(ctx context.Context, addr ConfAddress, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DraftDeletion, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision}))
+	r := api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision, Force: c.force}
+	return value(Call(ctx, c.c, &api.DraftDeletion, &r))
 }
 
 // Drafts lists the drafts that wait, with their differences. An empty area or group matches everything.
@@ -95,15 +106,17 @@ func (c Conf) Drafts(ctx context.Context, area, group string) ([]ConfWaitingDraf
 	})
 }
 
-// Publish publishes the draft or the given content, now or at a scheduled time. If the draft was prepared
-// from an older release, the result's Warnings say what it undoes.
+// Publish publishes the draft or the given content, now or at a scheduled time. Unless it is forced, it fails with
+// the code conflict if the draft would undo a later release, or if another release is scheduled already.
 func (c Conf) Publish(ctx context.Context, r ConfPublish) (ConfItem, error) {
+	r.Force = r.Force || c.force
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.Publish, &r))
 }
 
 // PublishDrafts publishes the drafts of several items atomically, now or at a scheduled time.
 func (c Conf) PublishDrafts(ctx context.Context, r ConfPublishDrafts) (ConfOutcome, error) {
+	r.Force = r.Force || c.force
 	return value(Call(ctx, c.c, &api.PublishDrafts, &r))
 }
 
@@ -114,18 +127,20 @@ func (c Conf) Unschedule(ctx context.Context, addr ConfAddress) (ConfItem, error
 
 // Rollback publishes an earlier release again.
 func (c Conf) Rollback(ctx context.Context, r ConfRollback) (ConfItem, error) {
+	r.Force = r.Force || c.force
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.Rollback, &r))
 }
 
 // Delete deletes an item; its history stays for a while.
 func (c Conf) Delete(ctx context.Context, addr ConfAddress, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision}))
+	r := api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision, Force: c.force}
+	return value(Call(ctx, c.c, &api.DeleteItem, &r))
 }
 
-// ForceDelete deletes an item even if an item that refers to it becomes invalid. This is audited.
+// ForceDelete deletes an item even if that breaks an item that refers to it. This is audited.
 func (c Conf) ForceDelete(ctx context.Context, addr ConfAddress, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DeleteItem, &api.ChangeRequest{Address: addr, Comment: comment, IfRevision: c.ifRevision, Force: true}))
+	return c.Force().Delete(ctx, addr, comment)
 }
 
 // Settings changes an item's description, schema or read-only flag.
@@ -136,19 +151,21 @@ func (c Conf) Settings(ctx context.Context, r ConfSettings) (ConfItem, error) {
 
 // Gray creates or updates a canary (gray) release. Without r.Bytes, its content is unchanged.
 func (c Conf) Gray(ctx context.Context, r ConfGray) (ConfItem, error) {
+	r.Force = r.Force || c.force
 	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.WriteGray, &r))
 }
 
 // GrayDrop withdraws a canary release.
 func (c Conf) GrayDrop(ctx context.Context, addr ConfAddress, name string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.DropGray, &api.GrayEndRequest{Address: addr, Name: name, IfRevision: c.ifRevision}))
+	return value(Call(ctx, c.c, &api.DropGray, &api.GrayEndRequest{Address: addr, Name: name, IfRevision: c.ifRevision, Force: c.force}))
 }
 
-// GrayPromote publishes the content of a canary release to all clients. The result's Warnings say
-// which later releases that undoes.
+// GrayPromote publishes the content of a canary release to all clients. It fails with the code conflict if that
+// would undo a later release, unless c comes from [Conf.Force].
 func (c Conf) GrayPromote(ctx context.Context, addr ConfAddress, name, comment string) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.PromoteGray, &api.GrayEndRequest{Address: addr, Name: name, Comment: comment, IfRevision: c.ifRevision}))
+	r := api.GrayEndRequest{Address: addr, Name: name, Comment: comment, IfRevision: c.ifRevision, Force: c.force}
+	return value(Call(ctx, c.c, &api.PromoteGray, &r))
 }
 
 // Item returns an item with the content that which selects: "" or "release", "draft", "scheduled",
@@ -224,6 +241,7 @@ func (c Conf) Diff(ctx context.Context, addr ConfAddress, from, to string) (Conf
 
 // Clone copies the published items of a group to another group or area.
 func (c Conf) Clone(ctx context.Context, r ConfClone) (ConfOutcome, error) {
+	r.Force = r.Force || c.force
 	return value(Call(ctx, c.c, &api.Clone, &r))
 }
 
@@ -235,6 +253,7 @@ func (c Conf) Compare(ctx context.Context, r ConfCompare) (ConfComparison, error
 // Import atomically imports a zip file whose entries are named area/group/key. The file is sent as base64
 // in one frame, so it must be smaller than three quarters of Config.MaxFrameBytes and of native.max_frame_bytes.
 func (c Conf) Import(ctx context.Context, r ConfImport) (ConfOutcome, error) {
+	r.Force = r.Force || c.force
 	outcome, err := value(Call(ctx, c.c, &api.Import, &r))
 	frameBytes := min(c.c.cfg.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
 	if n, maxBytes := int64(len(r.Archive)), frameBytes/4*3-4096; n > maxBytes && errs.Has(err, errs.TooLarge) {

@@ -28,6 +28,8 @@ export interface ConfigOptions extends Abortable {
 
 export interface ConfigDraftOptions extends Omit<ConfigSetOptions, "force"> {
   comment?: string;
+  /** Replace another user's draft, which is otherwise a ConflictError. This is audited. */
+  force?: boolean;
 }
 
 export interface ConfigDraftsOptions extends Abortable {
@@ -38,6 +40,8 @@ export interface ConfigPublishOptions extends Abortable {
   area?: string;
   /** The revision from `drafts`, to publish exactly that draft. */
   revision?: WaitingDraft["revision"];
+  /** Publish even if that undoes a later release, which is otherwise a ConflictError, or breaks a reference. This is audited. */
+  force?: boolean;
 }
 
 export interface ListenOptions extends Omit<ConfigOptions, "signal">, Stoppable {
@@ -49,7 +53,7 @@ export interface ConfigSetOptions extends Abortable {
   area?: string;
   contentType?: Input<"config-publish">["content_type"];
   secret?: boolean;
-  /** Publish even if an item that refers to this one becomes invalid. This is audited. */
+  /** Publish even if that breaks a reference, or an item that refers to this one. This is audited. */
   force?: boolean;
 }
 
@@ -109,13 +113,13 @@ export class Config {
 
   /** Saves a draft, which clients do not receive until it is published. */
   async draft(group: string, key: string, content: string, options: ConfigDraftOptions = {}): Promise<void> {
-    checkOptions(options, ["area", "contentType", "secret", "comment", "signal"]);
-    const { area = "default", contentType, secret, comment, signal } = options;
-    const draft = { content, content_type: contentType, secret, comment };
+    checkOptions(options, ["area", "contentType", "secret", "comment", "force", "signal"]);
+    const { area = "default", contentType, secret, comment, force, signal } = options;
+    const draft = { content, content_type: contentType, secret, comment, ...(force && { force }) };
     this.#logProblems(await this.#transport.call("config-draft", { area, group, key, ...draft }, { signal }));
   }
 
-  /** Logs the warnings of a change, such as that it has replaced another user's draft. */
+  /** Logs the warnings of a change, such as what its `force` has overridden. */
   #logProblems({ problems = [] }: { problems?: string[] }): void {
     for (const problem of problems) this.#transport.settings.warn(`config: ${problem}`);
   }
@@ -135,8 +139,9 @@ export class Config {
 
   /** Publishes an item's draft. */
   async publish(group: string, key: string, options: ConfigPublishOptions = {}): Promise<void> {
-    const { area = "default", revision, signal } = checkOptions(options, ["area", "revision", "signal"]);
-    await this.#transport.call("config-publish", { area, group, key, if_revision: revision }, { signal });
+    const { area = "default", revision, force, signal } = checkOptions(options, ["area", "revision", "force", "signal"]);
+    const release = { if_revision: revision, ...(force && { force }) };
+    this.#logProblems(await this.#transport.call("config-publish", { area, group, key, ...release }, { signal }));
   }
 
   async get(group: string, options: ConfigOptions = {}): Promise<ConfigValues> {

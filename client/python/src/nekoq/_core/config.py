@@ -63,7 +63,7 @@ class ConfigValues(Mapping[str, str]):
 
 
 def _log_problems(item: Any) -> None:
-    """Log the warnings of a change, such as that it has replaced another user's draft."""
+    """Log the warnings of a change, such as what its `force` has overridden."""
     for problem in item.get("problems") or ():
         log.warning("config: %s", problem)
 
@@ -83,7 +83,7 @@ class Config:
         secret: bool | None = None,
         force: bool = False,
     ) -> None:
-        """Publish a content; with `force`, even if an item that refers to it becomes invalid."""
+        """Publish a content; with `force`, even if that breaks a reference or a referring item."""
         item = {"area": area, "group": group, "key": key}
         release = {"content": content, "content_type": content_type, "secret": secret}
         options = {"force": force or None}  # an older server rejects the field
@@ -99,12 +99,16 @@ class Config:
         content_type: str | None = None,
         secret: bool | None = None,
         comment: str | None = None,
+        force: bool = False,
     ) -> None:
-        """Save a draft, which clients do not receive until it is published."""
+        """Save a draft, which clients do not receive until it is published.
+
+        Replacing another user's draft is a `ConflictError` without `force`.
+        """
         item = {"area": area, "group": group, "key": key}
         draft = {"content": content, "content_type": content_type, "secret": secret}
-        saved = await self._transport.call("config-draft", {**item, **draft, "comment": comment})
-        _log_problems(saved)
+        options = {"comment": comment, "force": force or None}
+        _log_problems(await self._transport.call("config-draft", {**item, **draft, **options}))
 
     async def drafts(
         self, group: str | None = None, *, area: str | None = None
@@ -120,11 +124,21 @@ class Config:
                 return drafts
 
     async def publish(
-        self, group: str, key: str, *, area: str = "default", revision: int | None = None
+        self,
+        group: str,
+        key: str,
+        *,
+        area: str = "default",
+        revision: int | None = None,
+        force: bool = False,
     ) -> None:
-        """Publish an item's draft; with the `revision` from `drafts`, exactly that draft."""
+        """Publish an item's draft; with the `revision` from `drafts`, exactly that draft.
+
+        A draft that would undo a later release is a `ConflictError` without `force`.
+        """
         item = {"area": area, "group": group, "key": key}
-        await self._transport.call("config-publish", {**item, "if_revision": revision})
+        options = {"if_revision": revision, "force": force or None}
+        _log_problems(await self._transport.call("config-publish", {**item, **options}))
 
     async def get(
         self,

@@ -50,6 +50,7 @@ one needs content and a rule; an update changes only the given fields. The rule 
 --label, --address or --percent replaces all of it, so repeat the conditions that you want to keep.`,
 	}
 	content, rev, rule := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), ruleFlags(cmd)
+	secret := secretFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
 		if req.Bytes, err = content(args[2:]); err != nil {
@@ -61,12 +62,13 @@ one needs content and a rule; an update changes only the given fields. The rule 
 		req.Priority = syntax.IfChanged(cmd.Flags(), "priority", &priority)
 
 		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			req.Address, req.Name = addr, args[1]
+			req.Address, req.Name, req.Secret = addr, args[1], secret()
 			return c.Gray(ctx, req)
 		})
 	}
 
 	cmd.Flags().BoolVar(&req.Draft, "draft", false, "move the item's draft into the canary release, instead of giving content")
+	forceFlag(cmd, &req.Force, "accept a draft that undoes a later release, or content that breaks a reference")
 	cmd.Flags().IntVar(&priority, "priority", 0, "priority of the canary release; higher is matched first")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
@@ -75,16 +77,22 @@ one needs content and a rule; an update changes only the given fields. The rule 
 // confGrayEnd returns the command called name, "gray-promote" or "gray-drop". Both end a canary release.
 func (a *app) confGrayEnd(name string) *cobra.Command {
 	short := "Promote a canary release to all clients"
+	forced := "promote even if that undoes a later release or breaks a reference"
 	if name == "gray-drop" {
 		short = "Withdraw a canary release"
+		forced = "withdraw even if that breaks a reference"
 	}
 
 	var comment string
+	var force bool
 	cmd := &cobra.Command{Use: name + " ITEM NAME", Short: short, Args: cobra.ExactArgs(2)}
 	rev := itemRevisionFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			if force {
+				c = c.Force()
+			}
 			if name == "gray-drop" {
 				return c.GrayDrop(ctx, addr, args[1])
 			}
@@ -92,6 +100,7 @@ func (a *app) confGrayEnd(name string) *cobra.Command {
 		})
 	}
 
+	forceFlag(cmd, &force, forced)
 	if name != "gray-drop" {
 		cmd.Flags().StringVar(&comment, "comment", "", "comment for the history (default: that of the canary release)")
 	}

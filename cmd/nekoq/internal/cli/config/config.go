@@ -116,7 +116,8 @@ func looksLikeFileName(content string) bool {
 
 // secretFlag adds --secret to cmd. The returned function returns the flag's value, or nil if it was not given.
 func secretFlag(cmd *cobra.Command) func() *bool {
-	secret := cmd.Flags().Bool("secret", false, "encrypt this and later content; reading it requires permission on secret/ITEM")
+	secret := cmd.Flags().Bool("secret", false,
+		"encrypt the content, so that reading it needs permission on secret/ITEM (default: if it replaces or overrides a secret)")
 	return func() *bool { return syntax.IfChanged(cmd.Flags(), "secret", secret) }
 }
 
@@ -167,9 +168,9 @@ func staleMark(item *client.ConfItem, prefixes ...string) string {
 	return ""
 }
 
-// forceFlag adds --force to a command that publishes.
-func forceFlag(cmd *cobra.Command, force *bool) {
-	cmd.Flags().BoolVar(force, "force", false, "publish even if an item that refers to this one becomes invalid; this is audited")
+// forceFlag adds --force to cmd. effect says what it allows.
+func forceFlag(cmd *cobra.Command, force *bool, effect string) {
+	cmd.Flags().BoolVar(force, "force", false, effect+"; this is audited")
 }
 
 // warnIfStale warns if the version that which selects is stale.
@@ -202,7 +203,7 @@ func printItem(t *output.Table, item *client.ConfItem) {
 		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type,
 			output.Count(plaintextSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
 	}
-	if (item.Release != nil && item.Release.Secret) || (item.Draft != nil && item.Draft.Secret) {
+	if hasSecret(item) {
 		t.Row("secret", "yes")
 	}
 	if d := item.Draft; d != nil {
@@ -222,6 +223,14 @@ func printItem(t *output.Table, item *client.ConfItem) {
 		t.Row("gray "+g.Name,
 			fmt.Sprintf("%s: %s, %s, priority %d", formatRule(&g.Rule), g.Type, output.Count(plaintextSize(g.Content), "byte"), g.Priority))
 	}
+}
+
+func hasSecret(item *client.ConfItem) bool {
+	switch {
+	case item.Release != nil && item.Release.Secret, item.Draft != nil && item.Draft.Secret, item.Scheduled != nil && item.Scheduled.Secret:
+		return true
+	}
+	return slices.ContainsFunc(item.Gray, func(g api.Gray) bool { return g.Secret })
 }
 
 func formatRule(r *client.ConfRule) string {
@@ -337,18 +346,17 @@ func (a *app) confDelete() *cobra.Command {
 	var draft, force bool
 	cmd := a.itemCommand("delete", "Delete an item, retaining its history for a time",
 		func(c client.Conf, ctx context.Context, addr client.ConfAddress) (client.ConfItem, error) {
+			if force {
+				c = c.Force()
+			}
 			if draft {
 				return c.DraftDeletion(ctx, addr, comment)
 			}
-			if force {
-				return c.ForceDelete(ctx, addr, comment)
-			}
 			return c.Delete(ctx, addr, comment)
 		})
-	cmd.Flags().BoolVar(&force, "force", false, "delete even if an item that refers to this one becomes invalid; this is audited")
+	forceFlag(cmd, &force, "delete even if that breaks a reference; with --draft, replace another user's draft")
 	cmd.Flags().BoolVar(&draft, "draft", false, "only draft the deletion, in place of the item's draft, for another user to carry out")
 	cmd.Flags().StringVar(&comment, "comment", "", "comment for the history")
-	cmd.MarkFlagsMutuallyExclusive("draft", "force")
 	return cmd
 }
 

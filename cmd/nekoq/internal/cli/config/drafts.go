@@ -94,5 +94,8 @@ func describeDraft(d *client.ConfWaitingDraft) string {
 		who = fmt.Sprintf("Group %s requires review. To %s exactly this, a user other than %s runs", d.Review, verb, d.Author)
 	}
 	fmt.Fprintf(&b, "%s:\n  nekoq config %s %s --if-revision %d\n", who, verb, d.Path(), d.Revision)
+	if d.Warning != "" {
+		b.WriteString("That fails with a conflict, unless you add --force.\n")
+	}
 	return b.String()
 }

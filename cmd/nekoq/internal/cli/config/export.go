@@ -67,6 +67,7 @@ func (a *app) confClone() *cobra.Command {
 
 	cmd.Flags().StringSliceVar(&req.Keys, "key", nil, "keys to copy (default: all)")
 	addImportFlags(cmd, &req.IfExists, &req.Draft, &req.DryRun, &req.Comment)
+	forceFlag(cmd, &req.Force, "copy even if that replaces another user's draft or breaks a reference")
 	return cmd
 }
 

@@ -78,7 +78,7 @@ func (a *app) confRollback() *cobra.Command {
 		})
 	cmd.Flags().Uint64Var(&req.Number, "to", 0, "number of the release to republish")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
-	forceFlag(cmd, &req.Force)
+	forceFlag(cmd, &req.Force, "roll back even if that breaks a reference, or an item that refers to this one")
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }

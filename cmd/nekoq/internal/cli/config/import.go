@@ -34,5 +34,6 @@ followed. Names that begin with a dot are skipped unless the manifest lists them
 	cmd.Flags().StringVar(&req.Area, "area", "", "import all items into this area")
 	cmd.Flags().StringVar(&req.Group, "group", "", "import all items into this group")
 	addImportFlags(cmd, &req.IfExists, &req.Draft, &req.DryRun, &req.Comment)
+	forceFlag(cmd, &req.Force, "import even if that replaces another user's draft or a scheduled release, or makes a dependant invalid")
 	return cmd
 }

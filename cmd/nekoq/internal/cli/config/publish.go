@@ -36,6 +36,7 @@ func (a *app) confDraft() *cobra.Command {
 		})
 	}
 
+	forceFlag(cmd, &req.Force, "replace another user's draft")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
@@ -46,7 +47,8 @@ func (a *app) confPublish() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "publish ITEM [CONTENT|-]", Short: "Publish an item's draft or new content", Args: cobra.RangeArgs(1, 2),
 		Long: `Publish an item's draft, or the given content, now or at a scheduled time. Publishing unchanged
-content creates no new release.
+content creates no new release. A draft from before the current release, and a second scheduled
+release, fail with a conflict.
 
 In a group that requires review, you can publish only another user's draft. That fails if the draft
 has changed since you last saw it, as with "nekoq config drafts".`,
@@ -68,7 +70,7 @@ has changed since you last saw it, as with "nekoq config drafts".`,
 		})
 	}
 
-	forceFlag(cmd, &req.Force)
+	forceFlag(cmd, &req.Force, "publish even if that undoes a later release, replaces a scheduled one or breaks a reference")
 	cmd.Flags().StringVar(&when, "at", "", "schedule the release for this time (RFC 3339)")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
@@ -124,6 +126,7 @@ discarded since. Drafted deletions are not carried out.`,
 		},
 	}
 
+	forceFlag(cmd, &req.Force, "publish even if that undoes later releases, replaces scheduled ones or breaks references")
 	cmd.Flags().StringVar(&when, "at", "", "schedule the releases for this time (RFC 3339)")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history (default: that of each draft)")
 	return cmd

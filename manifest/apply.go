@@ -6,7 +6,6 @@ import (
 
 	"nekoq/manifest/api"
 	"nekoq/services/errs"
-	configservice "nekoq/warehouse/config"
 )
 
 // maxPlans limits how often an apply starts over because others have changed its objects.
@@ -31,7 +30,7 @@ func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*ap
 			return out, err
 		}
 
-		checked, err := p.Checkers.Check(configservice.InManifest(ctx), p.batch.steps, attempt > 1)
+		checked, err := p.Checkers.Check(ctx, p.batch.steps, attempt > 1)
 		if err != nil {
 			return out, err
 		}

@@ -195,7 +195,6 @@ const (
 	RequestedRuns  = 7 // a requested run that cannot be queued fails
 
 	// Configuration.
-	BrokenReferences  = 7 // a change is rejected if a reference resolves in no area after it
 	ConfigConflicts   = 7 // a draft, a canary or a scheduled release undoes nobody's change
 	EscapedReferences = 7 // a reference in a double-quoted string is escaped
 	InheritedSecrets  = 7 // an override of a secret, and its release after a deletion, are secret

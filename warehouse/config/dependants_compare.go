@@ -24,7 +24,7 @@ type comparison struct {
 	caller        *callerAccess
 	forced        bool // a broken dependant causes only a warning
 	acceptsForce  bool // the request has the option force
-	onlyLists     bool // so does a reference that resolves nowhere, or whose value is cut
+	onlyLists     bool // a reference that resolves nowhere, or whose value is cut, causes only a warning
 	before, after *snapshot
 
 	changed        map[api.Address]*table.Row // the items that serve something else, or have another schema
@@ -47,7 +47,7 @@ func (d *dependantsChecker) newComparison(ctx context.Context, v *state.View, re
 		caller:         newCallerAccess(ctx, d.service.auth, req),
 		forced:         isForced(ctx),
 		acceptsForce:   acceptsForce(ctx),
-		onlyLists:      req.bringsExistingData(ctx, indexOf(v)),
+		onlyLists:      req.isImport(),
 		changed:        map[api.Address]*table.Row{},
 		addedOrRemoved: map[string]bool{},
 		changedAreas:   map[string]bool{},

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -127,19 +126,8 @@ func (c *comparison) describeBrokenReference(referrer *selection, target api.Add
 	return fmt.Sprintf("this change leaves %s unresolved in every area, so clients get it as text in %s", what, where)
 }
 
-// manifestKey marks the context of a manifest's check.
-type manifestKey struct{}
-
-// InManifest returns the context in which to check the steps of a manifest.
-func InManifest(ctx context.Context) context.Context {
-	return context.WithValue(ctx, manifestKey{}, true)
-}
-
-// bringsExistingData reports whether a change is an import, or a manifest that fills an empty configuration centre, as
-// an export does. Such a change must finish even if its source had broken references, so it only lists them.
-func (c *change) bringsExistingData(ctx context.Context, index *table.Index) bool {
-	if ctx.Value(manifestKey{}) != nil {
-		return index.Counters.Items == 0
-	}
+// isImport reports whether a change is an import. That must finish even if its source had broken references, so it only
+// lists them.
+func (c *change) isImport() bool {
 	return slices.ContainsFunc(c.ops, func(o table.Op) bool { return o.Origin == api.ByImport })
 }

@@ -73,7 +73,7 @@ func (p *Preview) Apply(o Op) error {
 		tx:           previewTx{p},
 		areaExists:   func(string) bool { return true },
 		counters:     p.counters,
-		stamp:        api.Stamp{Revision: previewTx{p}.Next(), Actor: p.Actor},
+		stamp:        api.Stamp{Revision: previewTx{p}.Next(), Actor: p.Actor, Comment: o.Comment},
 		withoutActor: p.Actor == "",
 		seen:         map[string]bool{},
 	}

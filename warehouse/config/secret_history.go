@@ -80,7 +80,7 @@ func checkStaysSecret(r state.Reader, row *table.Row, which string, c *api.Conte
 		return err
 	}
 	return errs.New(errs.Conflict,
-		"secret: %s of %s is plain text from before the secret release %d; withdraw it and write it again, which makes it secret",
-		table.TitleOf(which), row.Path(), row.Release.Number).
+		"secret: %s of %s is plain text from before the secret release %d; %s and write it again, which makes it secret",
+		table.TitleOf(which), row.Path(), row.Release.Number, table.HowToWithdraw(which)).
 		With(errs.Detail{Field: "secret", Value: row.Path()})
 }

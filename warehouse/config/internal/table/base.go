@@ -32,6 +32,17 @@ func TitleOf(which string) string {
 	return "the draft"
 }
 
+// HowToWithdraw returns the advice to remove the content that which names, in the words of the command that does so.
+func HowToWithdraw(which string) string {
+	switch which {
+	case WhichDraft:
+		return "discard it"
+	case WhichScheduled:
+		return "unschedule it"
+	}
+	return "drop it"
+}
+
 // maxBaseSearch limits the releases that the search for a base reads.
 const maxBaseSearch = 1000
 

@@ -62,7 +62,7 @@ func (w *writer) undoneRelease(o *Op, row *Row) (*conflict, error) {
 			effect: fmt.Sprintf("it undoes the changes up to release %d", latest.Number),
 			reason: fmt.Sprintf("%s of %s is stale: it was prepared before release %d (by %s), and would undo it",
 				TitleOf(which), row.Path(), latest.Number, api.UserOf(latest.Actor)),
-			wayOut: "withdraw it and make the change again on that release",
+			wayOut: HowToWithdraw(which) + " and make the change again on that release",
 		}, nil
 	}
 	return nil, nil

@@ -63,6 +63,7 @@ func TestConfigReview(t *testing.T) {
 	page.Click("Delete …")
 	page.WaitText("This change replaces the draft by ann.")
 	page.Expect("greeting?which=draft") // the page may still ask for the draft that the deletion replaces
+	page.ClickOn(forceOption)
 	page.Click("Save as draft")
 	page.WaitText("Deletion drafted by http:bob")
 	page.Go("/portal/config?show=drafts")

@@ -20,6 +20,12 @@ import (
 
 const configAPI = "/v1/warehouse/config"
 
+// forceOption selects the checkbox that lets a change undo another, and canConfirm tells whether its dialog can go ahead.
+const (
+	forceOption = "dialog input[name=force]"
+	canConfirm  = `!document.querySelector('dialog button.main').disabled`
+)
+
 // shopServer has a shop whose configuration is inherited over three levels, with a draft, a gray
 // release and a publication to come.
 func shopServer(t *testing.T) *portaltest.Server {
@@ -309,7 +315,7 @@ func TestConfigDrafts(t *testing.T) {
 	require.Contains(t, server.Do("GET", configAPI+"/items/default/shop/greeting?which=draft", ""), "Later.")
 }
 
-func TestConfigStaleDraftShowsWhatItUndoes(t *testing.T) {
+func TestConfigStaleDraftNeedsForce(t *testing.T) {
 	t.Parallel()
 	server := shopServer(t)
 	server.Do("POST", configAPI+"/items/eu/shop/flags.json/publish", `{"content":"{\"hotfix\": true}"}`)
@@ -317,6 +323,46 @@ func TestConfigStaleDraftShowsWhatItUndoes(t *testing.T) {
 	page := server.Open("/portal/config/shop/flags.json?area=eu")
 	page.WaitText("This was prepared before release 1.")
 	page.WaitFor(`document.querySelector('.note.warn pre')?.textContent.includes('+{"hotfix": true}')`)
+
+	page.Click("Review and publish …")
+	page.WaitText("Force: go ahead")
+	require.False(t, portaltest.Eval[bool](page, canConfirm), "a stale draft should need force")
+	page.Expect("flags.json?which=draft") // the page may still ask for the draft that is published
+	page.ClickOn(forceOption)
+	page.Click("Publish")
+	page.WaitText("Release 2 is live")
+}
+
+func TestConfigStaleCanaryNeedsForce(t *testing.T) {
+	t.Parallel()
+	server := shopServer(t)
+	server.Do("POST", configAPI+"/items/eu/shop/app.yaml/publish", `{"content":"hotfix: true"}`)
+
+	page := server.Open("/portal/config/shop/app.yaml?area=eu")
+	page.Click("Promote …")
+	page.WaitText("Force: go ahead")
+	require.False(t, portaltest.Eval[bool](page, canConfirm), "a stale canary release should need force")
+	page.Expect("404") // the page may still ask for the canary release that ends
+	page.ClickOn(forceOption)
+	page.Click("Publish")
+	page.WaitText("Release 3 is live")
+	require.Contains(t, published(server, "eu/shop/app.yaml"), "fancy")
+}
+
+func TestConfigOverrideOfASecretIsSecret(t *testing.T) {
+	t.Parallel()
+	server := shopServer(t)
+	server.Do("POST", configAPI+"/items/default/shop/db.password/publish", `{"content":"sesame","secret":true}`)
+
+	page := server.Open("/portal/config/shop/db.password?area=eu")
+	page.WaitFor(editor)
+	page.Settle()
+	write(page, "for Europe")
+	page.Click("Review and publish …")
+	page.WaitFor(`[...document.querySelectorAll('dialog label')].find((l) => l.innerText.includes('Secret:'))?.querySelector('input').checked`)
+	page.Click("Publish")
+	page.WaitFor(`!document.querySelector('dialog')`)
+	require.Contains(t, server.Do("GET", configAPI+"/items/eu/shop/db.password", ""), `"secret":true`)
 }
 
 func TestConfigListsMarkStaleContents(t *testing.T) {
@@ -360,7 +406,7 @@ func TestConfigForcedDeletion(t *testing.T) {
 	page.WaitText("the dependant default/shop/pool.json")
 
 	page.Expect("404") // the page may ask for the release in the moment in which it goes
-	page.ClickOn("dialog input[type=checkbox]")
+	page.ClickOn(forceOption)
 	page.ClickOn("dialog button.main")
 	page.WaitText("This item was deleted.")
 }

@@ -6,8 +6,9 @@ import {Answer, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, moment, t} from '../ui/text.js';
 import {api, inheritedOf, itemLink, itemPath, keysOf, nameOf, whoGets} from './config-data.js';
+import {useForce} from './config-force.js';
 import {StayBehind} from './config-publish.js';
-import {PendingBadge, Stale} from './config-stale.js';
+import {PendingBadge, Stale, isStale} from './config-stale.js';
 
 export default function Changes({url}) {
 	const [asked, ask] = useState(null), run = (what) => (rows, done) => ask({what, items: rows.filter((i) => i.draft), done});
@@ -48,12 +49,13 @@ export function PublishDrafts({items: chosen, done, close}) {
 	const [items] = useState(chosen); // others may come meanwhile, which nobody has read
 	const [when, set] = useState(''), [comment, write] = useState(''), {busy, error, run} = useAction();
 	const [shown, note] = useState({}); // the revision that each is shown at: another one is not published
+	const forcing = useForce(items.some((i) => isStale(i, 'draft')));
 	const submit = async (e) => {
 		e.preventDefault();
 		const body = {items: items.map(({area, group, key}) => ({area, group, key, revision: shown[nameOf({area, group, key})]})), comment};
 		if (when) body.at = new Date(when).toISOString();
 
-		if (!await run(() => call('POST', `${api}/publish`, body))) return;
+		if (!await run(() => forcing.attempt((force) => call('POST', `${api}/publish`, {...body, force})))) return;
 		done();
 		close();
 	};
@@ -65,9 +67,9 @@ export function PublishDrafts({items: chosen, done, close}) {
 		<div class="fields">
 			<${Field} name="at" label=${t`Publish at`} hint=${t`Leave empty to publish now.`}><input type="datetime-local" value=${when} onInput=${(e) => set(e.target.value)} /><//>
 			<${Field} name="comment" label=${t`Comment`}><input maxlength="256" value=${comment} onInput=${(e) => write(e.target.value)} /><//></div>
-		${error && html`<${Problem} error=${error} />`}
+		${forcing.option}${error && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
-			<button class="main" disabled=${busy || !ready} autofocus>${busy ? t`Working …` : t`Publish`}</button></p></form><//>`;
+			<button class="main" disabled=${busy || !ready || forcing.blocked} autofocus>${busy ? t`Working …` : t`Publish`}</button></p></form><//>`;
 }
 
 function OneDraft({item, show}) {

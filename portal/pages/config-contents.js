@@ -7,7 +7,8 @@ import {Review} from '../ui/review.js';
 import {call, useCheck, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, contentName, itemPath, nameOf} from './config-data.js';
-import {Force, StayBehind} from './config-publish.js';
+import {useForce} from './config-force.js';
+import {StayBehind} from './config-publish.js';
 
 export default function CompareContents({at, item, left, right, reload}) {
 	const past = useGet(`${itemPath(at)}/history?limit=100`).data?.releases ?? [], [asking, ask] = useState(false);
@@ -41,12 +42,12 @@ const choicesOf = (item, past) => [
 function BringBack({at, item, number, text, reload, close}) {
 	const isLive = item.release && !item.deleted, live = useGet(isLive ? `${itemPath(at)}?which=release` : '', {of: `config:${at.group}@${at.area}`});
 	const check = useCheck(`${api}/validate`, {...at, which: number});
-	const [force, setForce] = useState(false);
+	const forcing = useForce(check?.breaks_dependant);
 	if (isLive && !live.data) return null;
 
 	const seen = {revision: item.deleted ? 0 : live.data?.revision ?? item.revision};
 	const action = async ({revision}) => {
-		await call('POST', `${itemPath(at)}/rollback?if_revision=${revision}`, {number: Number(number), ...force && {force}});
+		await forcing.attempt((force) => call('POST', `${itemPath(at)}/rollback?if_revision=${revision}`, {number: Number(number), force}));
 		setQuery({left: '', right: ''});
 		reload();
 	};
@@ -55,7 +56,7 @@ function BringBack({at, item, number, text, reload, close}) {
 		to: text, right: t`After rollback: release ${number}`,
 	};
 	return html`<${Review} title=${t`Roll back to release ${number}?`} about=${html`<span class="mono">${nameOf(at)}</span>`} sides=${sides} of=${seen}
-		verb=${t`Roll back`} blocked=${check?.valid === false && !force} action=${action} close=${close}><${StayBehind} gray=${item.gray} />
+		verb=${t`Roll back`} blocked=${check?.breaks_dependant ? forcing.blocked : check?.valid === false} action=${action} close=${close}><${StayBehind} gray=${item.gray} />
 		${check?.error && html`<div class="note bad">${check.error}</div>`}
-		${check?.breaks_dependant && html`<${Force} checked=${force} change=${setForce} />`}<//>`;
+		${forcing.option}<//>`;
 }

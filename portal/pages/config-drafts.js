@@ -7,7 +7,7 @@ import {Answer, Badge, Confirm, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemLink, itemPath, nameOf} from './config-data.js';
-import {useDeletion} from './config-delete.js';
+import {useForce} from './config-force.js';
 
 /**
  * @typedef {object} Waiting
@@ -54,16 +54,19 @@ function Draft({draft, reload}) {
  * @param {{draft: Waiting, reload: () => void, close: () => void}} props
  */
 function CarryOut({draft, reload, close}) {
-	const {remove, forceOption} = useDeletion(draft, draft.revision);
-	const send = () => draft.deletion ? remove() : call('POST', `${itemPath(draft)}/publish?if_revision=${draft.revision}`, {});
-	const action = () => send().then(reload, (error) => {
+	const forcing = useForce(Boolean(draft.warning));
+	const send = (/** @type {boolean} */ force) => draft.deletion
+		? call('DELETE', `${itemPath(draft)}?if_revision=${draft.revision}&force=${force}`)
+		: call('POST', `${itemPath(draft)}/publish?if_revision=${draft.revision}`, {force});
+	const action = () => forcing.attempt(send).then(reload, (error) => {
 		if (error.code !== 'revision_mismatch') throw error;
 		reload();
 		throw {...error, detail: t`Nothing was published, because another user has just changed this item.`};
 	});
 	return html`<${Confirm} danger=${draft.deletion} title=${draft.deletion ? t`Delete this item in ${draft.area}?` : t`Publish this change?`}
-		verb=${draft.deletion ? t`Delete` : t`Publish`} action=${action} close=${close}>
-		<p class="mono">${nameOf(draft)}</p><${Differences} text=${draft.diff} />${forceOption}<//>`;
+		verb=${draft.deletion ? t`Delete` : t`Publish`} action=${action} ready=${!forcing.blocked} close=${close}>
+		<p class="mono">${nameOf(draft)}</p><${Differences} text=${draft.diff} />
+		${draft.warning && html`<div class="note warn">${draft.warning}</div>`}${forcing.option}<//>`;
 }
 
 /** @type {Record<string, string>} */

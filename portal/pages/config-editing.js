@@ -8,6 +8,7 @@ import {Review} from '../ui/review.js';
 import {call, useAction, useCheck} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemPath, nameOf} from './config-data.js';
+import {isConflict, useForce} from './config-force.js';
 import Publish from './config-publish.js';
 import {Replaces, Stale} from './config-stale.js';
 
@@ -45,13 +46,17 @@ export default function Editing({at, own, above, now, start, reload}) {
 
 	const done = () => { clear(); reload(); };
 	const stale = typed && typed.base !== revisionOf(own);
-	const saveDraft = (seen) => call('PUT', `${itemPath(at)}/draft?if_revision=${revisionOf(seen)}`, {content: text}).then(done);
+	const saveDraft = (seen, force) => call('PUT', `${itemPath(at)}/draft?if_revision=${revisionOf(seen)}`, {content: text, force}).then(done);
+	const saveOrAsk = () => saveDraft(own).catch((error) => {
+		if (!isConflict(error)) throw error;
+		show('replace');
+	});
 	const review = () => { if (unsaved && !fixed && !wrong) show('publish'); };
 	const close = () => show('');
 	return html`<div class="row tools"><span class="soft"><${State} ...${{own, typed}} /></span>
 			${unsaved && html`<span class="push row">
 				<button data-writes=${typed ? undefined : true} class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
-				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(() => saveDraft(own))}>${t`Save as draft`}</button>`}
+				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(saveOrAsk)}>${t`Save as draft`}</button>`}
 				<button data-writes class="main" disabled=${wrong || fixed} onClick=${review}>${t`Review and publish …`}</button></span>`}</div>
 		${saving.error && html`<${Problem} error=${saving.error} />`}
 		${stale && html`<div class="note warn">
@@ -63,9 +68,14 @@ export default function Editing({at, own, above, now, start, reload}) {
 			label=${t`Content of ${at.key}`} change=${fixed ? undefined : write} save=${review} />` : html`<div class="wait"></div>`}
 		<${Verdict} check=${unsaved && check} />
 		${dialog === 'publish' && html`<${Publish} ...${{at, own, above, now, text, typed, check, reload, done, close}} />`}
-		${dialog === 'draft' && html`<${Review} title=${t`Save as the draft?`} verb=${t`Save as draft`} action=${saveDraft} close=${close} of=${own}
-			sides=${{from: start, to: text, left: own?.draft ? t`Draft` : t`Current`, right: t`Your changes`}} />`}
+		${['draft', 'replace'].includes(dialog) && html`<${SaveDraft} ...${{own, start, text, close}} save=${saveDraft} conflicts=${dialog === 'replace'} />`}
 		${dialog === 'discard' && html`<${Discard} ...${{at, own, done, close}} />`}`;
+}
+
+function SaveDraft({own, start, text, save, conflicts, close}) {
+	const forcing = useForce(conflicts), action = (seen) => forcing.attempt((force) => save(seen, force));
+	return html`<${Review} title=${t`Save as the draft?`} verb=${t`Save as draft`} action=${action} close=${close} of=${own} blocked=${forcing.blocked}
+		sides=${{from: start, to: text, left: own?.draft ? t`Draft` : t`Current`, right: t`Your changes`}}><${Replaces} own=${own} />${forcing.option}<//>`;
 }
 
 // State says whose text stands in the editor.

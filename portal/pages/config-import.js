@@ -4,12 +4,14 @@ import {Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t, translate} from '../ui/text.js';
 import {api, nameOf} from './config-data.js';
+import {useForce} from './config-force.js';
 import {Undone} from './config-stale.js';
 
 export default function Import({close}) {
 	const [file, choose] = useState(null), [exists, set] = useState('overwrite'), [plan, show] = useState(null), {busy, error, run} = useAction();
-	const [warned, report] = useState(null);
-	const send = (how) => run(() => call('POST', `${api}/import?if_exists=${exists}${how}`, file, {'Content-Type': 'application/zip'}));
+	const [warned, report] = useState(null), forcing = useForce();
+	const send = (how) => run(() => forcing.attempt((force) =>
+		call('POST', `${api}/import?if_exists=${exists}&force=${force}${how}`, file, {'Content-Type': 'application/zip'})));
 	const look = async (e) => {
 		e.preventDefault();
 		const found = await send('&dry_run=true');
@@ -34,7 +36,7 @@ export default function Import({close}) {
 			<input type="file" accept=".zip" required onChange=${(e) => change(choose)(e.target.files[0])} /><//>
 		<${Field} name="exists" label=${t`Existing items`}><select value=${exists} onChange=${(e) => change(set)(e.target.value)}>
 			<option value="overwrite">${t`overwrite`}</option><option value="skip">${t`skip`}</option></select><//>
-		${error && html`<${Problem} error=${error} />`}${plan && html`<${Plan} steps=${changes}><${Warnings} steps=${plan} /><//>`}
+		${error && html`<${Problem} error=${error} />`}${forcing.option}${plan && html`<${Plan} steps=${changes}><${Warnings} steps=${plan} /><//>`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			${changes?.length > 0 ? html`<button type="button" disabled=${busy} onClick=${() => take('&draft=true')}>${t`Import as drafts`}</button>
 				<button type="button" class="main" disabled=${busy} onClick=${() => take('')}>${t`Publish all`}</button>`

@@ -6,7 +6,8 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {itemPath, nameOf, whoGets} from './config-data.js';
-import {Replaces, Stale, isStale} from './config-stale.js';
+import {useForce} from './config-force.js';
+import {Replaces, Stale, isStale, useOtherAuthor} from './config-stale.js';
 
 // nextHour is a time as an input wants it, in the browser's zone. It is at least five minutes away, so that it is still ahead when it is confirmed.
 function nextHour() {
@@ -15,30 +16,31 @@ function nextHour() {
 	return new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
-const isSecret = (own) => Boolean(own?.draft?.secret ?? own?.release?.secret);
-
 // publish sends what was reviewed, on condition that the value is still as it was compared with.
 async function publish(at, own, text, typed, {to, time, comment, gray, endGray, secret, force}) {
 	let revision = own?.revision ?? 0;
-	const content = {content: text, ...secret !== isSecret(own) && {secret}}; // the item says it else
+	const forced = force && {force}, content = {content: text, secret, ...forced}; // without secret, the server decides
 	if (to === 'some') {
 		// An edit of a stale draft is stale too. The server knows that only of a canary release that equals the draft.
 		if (typed && isStale(own, 'draft')) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
 
-		const body = {...own?.review && own.draft && !typed ? {draft: true} : content, comment, rule: ruleOf(gray)};
+		const body = {...own?.review && own.draft && !typed ? {draft: true} : content, ...forced, comment, rule: ruleOf(gray)};
 		return call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, body);
 	}
 
 	// A draft on the server is published itself, so that it is gone afterwards.
-	const body = {comment};
+	const body = {comment, ...forced};
 	if (!own?.draft) Object.assign(body, content);
 	else if (typed) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
-	if (to === 'all' && force) body.force = true;
 	if (to === 'later') body.at = new Date(time).toISOString();
 	if (to !== 'all' || !endGray || !own?.gray?.length) return call('POST', `${itemPath(at)}/publish?if_revision=${revision}`, body);
 
 	// The gray releases end in the same step, so that nobody gets anything else in between.
 	const ends = own.gray.map(({name}) => ({do: 'config.gray_drop', with: {...at, name}}));
+	if (force) { // which a transaction rejects
+		await call('POST', `${itemPath(at)}/publish?if_revision=${revision}`, body);
+		return call('POST', '/v1/txn', {steps: ends});
+	}
 	return call('POST', '/v1/txn', {steps: [{do: 'config.publish', with: {...at, ...body, if_revision: revision}}, ...ends]});
 }
 
@@ -66,35 +68,35 @@ const freeName = (gray = []) => ['first', 'second', 'third', ...gray.map((_, i) 
 
 export default function Publish({at, own, above, now, text, typed, check, done, reload, close}) {
 	const [choice, set] = useState({
-		to: 'all', time: nextHour(), comment: '', endGray: false, replace: false, force: false, secret: isSecret(own), gray: {name: freeName(own?.gray), percent: '5', ips: '', labels: ''},
+		to: 'all', time: nextHour(), comment: '', endGray: false, replace: false, gray: {name: freeName(own?.gray), percent: '5', ips: '', labels: ''},
 	});
 	const left = own?.release ? t`Current: release ${own.release.number}` : above ? t`Current: inherited from ${above.area}` : t`Current: none`;
 	const verb = {all: t`Publish`, later: t`Schedule release`, some: t`Start canary release`}[choice.to];
 
-	const action = (seen) => publish(at, seen, text, typed, {...choice, force: mustForce}).then(done, (error) => {
+	const breaks = check?.breaks_dependant && choice.to === 'all' && !choice.endGray, isOthers = useOtherAuthor(own);
+	const undoes = choice.to !== 'some' && (isStale(own, 'draft') || Boolean(typed && own?.draft && isOthers));
+	const reschedules = choice.to === 'later' && Boolean(own?.scheduled), forcing = useForce(breaks || undoes || reschedules);
+
+	const action = (seen) => forcing.attempt((force) => publish(at, seen, text, typed, {...choice, force})).then(done, (error) => {
 		if (error.code !== 'revision_mismatch') throw error;
 		reload();
 		throw {...error, detail: t`Nothing was published, because another user has just changed this item.`};
 	});
 	const replaced = choice.to === 'some' && own?.gray?.find((g) => g.name === choice.gray.name);
-	const mustForce = check?.breaks_dependant && choice.to === 'all' && !choice.endGray;
 	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, close}}
-		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${(replaced && !choice.replace) || (mustForce && !choice.force)}>
+		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${(replaced && !choice.replace) || forcing.blocked}>
 		${typed && choice.to !== 'some' && html`<${Replaces} own=${own} />`}
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
-		${mustForce && html`<div class="note bad">${check.error}</div><${Force} checked=${choice.force} change=${(force) => set({...choice, force})} />`}
+		${breaks && html`<div class="note bad">${check.error}</div>`}
+		${reschedules && html`<div class="note warn">${t`This replaces the release that is scheduled already.`}</div>`}${forcing.option}
 		<${ForWhom} choice=${choice} set=${set} gray=${own?.gray} />
 		${replaced && html`<${Replaced} ...${{at, text, choice, set}} gray=${replaced} />`}
-		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret} onChange=${(e) => set({...choice, secret: e.target.checked})} />
+		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret ?? Boolean(check?.secret || own?.draft?.secret || own?.release?.secret)}
+			onChange=${(e) => set({...choice, secret: e.target.checked})} />
 			${t`Secret: stored encrypted; revealing it needs permission to read secrets`}</label>`}
 		<${Field} name="comment" label=${t`Comment`}><input maxlength="256" placeholder=${t`Shown in the history`} value=${choice.comment}
 			onInput=${(e) => set({...choice, comment: e.target.value})} /><//><//>`;
 }
-
-// Force overrides the check of the items that refer to the published one.
-export const Force = ({checked, change}) => html`<label class="row">
-	<input type="checkbox" checked=${checked} onChange=${(e) => change(e.target.checked)} />
-	${t`Force: publish although another item becomes invalid. This is audited.`}</label>`;
 
 // StayBehind names the clients whom a release for everybody does not reach.
 export const StayBehind = ({gray = []}) => gray.length > 0 && html`<div class="note warn">${gray.map((g) => html`<div>

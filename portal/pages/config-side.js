@@ -6,10 +6,10 @@ import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, many, moment, num, t, translate} from '../ui/text.js';
 import {api, itemPath, nameOf, whoGets} from './config-data.js';
-import {useDeletion} from './config-delete.js';
+import {useForce} from './config-force.js';
 import {RuleFields, StayBehind, fieldsOf, ruleOf} from './config-publish.js';
 import {ItemSettings} from './config-settings.js';
-import {Replaces, Stale} from './config-stale.js';
+import {Replaces, Stale, isStale, useOtherAuthor} from './config-stale.js';
 
 const compare = (left, right) => setQuery({left, right}, false);
 
@@ -26,6 +26,7 @@ function ToCome({at, own, reload}) {
 	const cancel = () => call('DELETE', `${itemPath(at)}/schedule?if_revision=${asked.revision}`).then(reload);
 	return html`<div><h2>${t`Scheduled`}</h2><p>${moment(time)}</p><p class="soft">${actor}${comment && `: “${comment}”`}</p>
 		<${Stale} at=${at} which="scheduled" />
+		${isStale(own, 'scheduled') && html`<p class="soft">${t`It waits until you replace or cancel it.`}</p>`}
 		<p class="row">${own.release && html`<button class="bare" onClick=${() => compare('release', 'scheduled')}>${t`Compare`}</button>`}
 			<button data-writes class="bare" onClick=${() => ask(own)}>${t`Cancel release …`}</button></p>
 		${asked && html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} action=${cancel} close=${() => ask(null)}>
@@ -34,7 +35,6 @@ function ToCome({at, own, reload}) {
 
 function About({at, own, reload}) {
 	const [asked, ask] = useState(null), close = () => ask(null), show = (dialog) => ask({dialog, own}); // about which version
-	const draftDeletion = () => call('PUT', `${itemPath(at)}/draft/deletion?if_revision=${asked.own.revision}`, {}).then(reload);
 	const withdraw = () => call('DELETE', `${itemPath(at)}/draft?if_revision=${asked.own.revision}`).then(reload);
 	const needsDraft = own.review && !own.deletion && (own.release || own.gray?.length);
 	return html`<div><h2>${t`Details`}</h2>
@@ -43,19 +43,27 @@ function About({at, own, reload}) {
 		<p class="row"><button class="bare" onClick=${() => show('settings')}>${t`Settings …`}</button>
 			<button data-writes class="bare" onClick=${() => show(needsDraft ? 'draft' : 'delete')} disabled=${own.read_only}>${t`Delete …`}</button>
 			${own.deletion && html`<button data-writes class="bare" onClick=${() => show('withdraw')}>${t`Discard`}</button>`}</p>
-		${asked?.dialog === 'draft' && html`<${Confirm} title=${t`Draft the deletion?`} verb=${t`Save as draft`} action=${draftDeletion} close=${close}>
-			<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p><${Replaces} own=${own} /><//>`}
+		${asked?.dialog === 'draft' && html`<${DraftDeletion} ...${{at, reload, close}} own=${asked.own} />`}
 		${asked?.dialog === 'withdraw' && html`<${Confirm} title=${t`Discard the draft?`} verb=${t`Discard`} action=${withdraw} close=${close} />`}
 		${asked?.dialog === 'settings' && html`<${ItemSettings} ...${{at, reload, close}} own=${asked.own} />`}
 		${asked?.dialog === 'delete' && html`<${Delete} ...${{at, reload, close}} own=${asked.own} />`}</div>`;
 }
 
+function DraftDeletion({at, own, reload, close}) {
+	const forcing = useForce(Boolean(useOtherAuthor(own)));
+	const send = (force) => call('PUT', `${itemPath(at)}/draft/deletion?if_revision=${own.revision}&force=${force}`, {});
+	return html`<${Confirm} title=${t`Draft the deletion?`} verb=${t`Save as draft`} action=${() => forcing.attempt(send).then(reload)}
+		ready=${!forcing.blocked} close=${close}>
+		<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p>
+		<${Replaces} own=${own} />${forcing.option}<//>`;
+}
+
 function Delete({at, own, reload, close}) {
-	const {remove, forceOption} = useDeletion(at, own.revision);
-	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => remove().then(reload)} close=${close}>
+	const forcing = useForce(), remove = (force) => call('DELETE', `${itemPath(at)}?if_revision=${own.revision}&force=${force}`);
+	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => forcing.attempt(remove).then(reload)} close=${close}>
 		<p class="mono">${nameOf(at)}</p>
 		<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
-		${own.draft && html`<${Replaces} own=${own} />`}${forceOption}<//>`;
+		${own.draft && html`<${Replaces} own=${own} />`}${forcing.option}<//>`;
 }
 
 // History lists the releases; a click compares one with what is live.
@@ -110,17 +118,18 @@ function EndGray({at, own, gray, promote, reload, close}) {
 	const path = `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}`;
 	const live = useGet(own.release ? `${itemPath(at)}?which=release` : '');
 	const theirs = useGet(`${itemPath(at)}?which=${encodeURIComponent('gray:' + gray.name)}`).data;
+	const forcing = useForce(promote && isStale(own, 'gray:' + gray.name));
 	if (!theirs || own.release && !live.data) return null;
 
 	const all = live.data?.content ?? '', others = own.gray.filter((g) => g.name !== gray.name);
-	const seen = {revision: Math.min(theirs.revision, live.data?.revision ?? Infinity)}, on = ({revision}) => `if_revision=${revision}`;
+	const seen = {revision: Math.min(theirs.revision, live.data?.revision ?? Infinity)}, on = ({revision}, force) => `if_revision=${revision}&force=${force}`;
 	const [name, other] = [own.release ? t`Release ${own.release.number}` : t`None`, t`Canary release ${gray.name}`];
 	return promote
 		? html`<${Review} title=${t`Promote to all clients?`} verb=${t`Publish`} about=${t`The canary release ends, and its content becomes the next release.`}
 			of=${seen} sides=${{from: all, to: theirs.content, left: t`Current: ${name}`, right: t`For all clients: ${other}`}}
-			action=${(of) => call('POST', `${path}/promote?${on(of)}`, {}).then(reload)} close=${close}>
-			<${Stale} at=${at} which=${'gray:' + gray.name} /><${StayBehind} gray=${others} /><//>`
+			action=${(of) => forcing.attempt((force) => call('POST', `${path}/promote?${on(of, force)}`, {})).then(reload)} blocked=${forcing.blocked} close=${close}>
+			<${Stale} at=${at} which=${'gray:' + gray.name} /><${StayBehind} gray=${others} />${forcing.option}<//>`
 		: html`<${Review} title=${t`Stop this canary release?`} verb=${t`Stop canary release`} about=${t`Its clients return to the regular release.`}
 			of=${seen} sides=${{from: theirs.content, to: all, left: t`Current: ${other}`, right: t`After stopping: ${name}`}}
-			action=${(of) => call('DELETE', `${path}?${on(of)}`).then(reload)} close=${close} />`;
+			action=${(of) => forcing.attempt((force) => call('DELETE', `${path}?${on(of, force)}`)).then(reload)} close=${close}>${forcing.option}<//>`;
 }

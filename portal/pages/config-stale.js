@@ -49,12 +49,21 @@ export function Undone({diff}) {
 }
 
 /**
+ * useOtherAuthor returns the author of an item's draft or drafted deletion, if that is another user.
+ * @param {{draft?: {actor: string}, deletion?: {actor: string}}} [own]
+ */
+export function useOtherAuthor(own) {
+	const user = /** @type {{user?: string}?} */ (useSelf())?.user, actor = (own?.draft ?? own?.deletion)?.actor;
+	const author = actor?.slice(actor.indexOf(':') + 1);
+	return user && author !== user ? author : undefined;
+}
+
+/**
  * Replaces warns, before a change, that the draft or drafted deletion which it ends is that of another user.
  * @param {{own?: {draft?: {actor: string}, deletion?: {actor: string}}}} props
  */
 export function Replaces({own}) {
-	const user = /** @type {{user?: string}?} */ (useSelf())?.user, actor = (own?.draft ?? own?.deletion)?.actor;
-	const author = actor?.slice(actor.indexOf(':') + 1);
-	if (!author || !user || author === user) return null;
+	const author = useOtherAuthor(own);
+	if (!author) return null;
 	return html`<div class="note warn">${t`This change replaces the draft by ${author}.`}</div>`;
 }

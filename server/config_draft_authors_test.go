@@ -58,7 +58,7 @@ func TestApplyWithdrawsTheDraftOfARevertedItem(t *testing.T) {
 func TestApplyNamesTheAuthorOfAnotherDraft(t *testing.T) {
 	withEachAccount(t, func(r *reviewTeam, ci manifests) {
 		for _, options := range []applyOptions{{Check: true}, {}} {
-			r.draft(r.ann, "shop/a", "by hand")
+			r.replaceDraft(r.ann, "shop/a", "by hand")
 			call(r, ci.Client, &config.WriteDraft, &config.WriteRequest{Address: shopA, Bytes: []byte("by hand"), Comment: "still ann's"})
 
 			require.Contains(r, ci.notes(releasedA, options), "the draft of default/shop/a by ann differs from the file")
@@ -66,10 +66,10 @@ func TestApplyNamesTheAuthorOfAnotherDraft(t *testing.T) {
 			require.Contains(r, ci.notes(changedA, options), "this replaces the draft of default/shop/a by ann")
 		}
 
-		call(r, r.bob, &config.DraftDeletion, &config.ChangeRequest{Address: shopA})
+		call(r, r.bob, &config.DraftDeletion, &config.ChangeRequest{Address: shopA, Force: true})
 		require.Contains(r, ci.notes(releasedA, applyOptions{}), "the deletion of default/shop/a that bob has drafted")
 
-		r.draft(r.ann, "shop/a", "by hand")
+		r.replaceDraft(r.ann, "shop/a", "by hand")
 		require.Contains(r, ci.notes("set: shop\nconfig: [{name: default/shop/b, content: x}]", applyOptions{Prune: true}),
 			"this discards the draft of default/shop/a by ann")
 	})
@@ -93,6 +93,7 @@ func TestChangesNameTheAuthorOfAnotherDraft(t *testing.T) {
 			}
 			req.Archive = r.archive(items...)
 			req.IfExists = config.IfExistsOverwrite
+			req.Force = true
 			return []string{call(r, c, &config.Import, &req).Steps[0].Warning}
 		}
 	}
@@ -102,7 +103,7 @@ func TestChangesNameTheAuthorOfAnotherDraft(t *testing.T) {
 		change func(*reviewTeam, *client.Client) []string
 		want   string
 	}{
-		"draft": {func(r *reviewTeam, c *client.Client) []string { return r.draft(c, "free/a", "new").Problems }, replaces},
+		"draft": {func(r *reviewTeam, c *client.Client) []string { return r.replaceDraft(c, "free/a", "new").Problems }, replaces},
 		"discard": {func(r *reviewTeam, c *client.Client) []string {
 			return call(r, c, &config.DiscardDraft, &config.ChangeRequest{Address: free}).Problems
 		}, discards},
@@ -123,7 +124,7 @@ func TestChangesNameTheAuthorOfAnotherDraft(t *testing.T) {
 			withReviewTeam(t, nil, func(r *reviewTeam) {
 				warningsOf := func(user *client.Client) string {
 					r.must(r.publish(r.ann, "free/a", "released"))
-					r.draft(r.ann, "free/a", "by hand")
+					r.replaceDraft(r.ann, "free/a", "by hand")
 					return strings.Join(c.change(r, user), "\n")
 				}
 				require.Contains(r, warningsOf(r.bob), c.want)

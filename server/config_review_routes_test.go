@@ -61,9 +61,9 @@ func TestReviewOfReferencedItems(t *testing.T) {
 		call(r, r.root, &areas.Create, &areas.CreateRequest{Name: "eu"})
 		r.must(r.publish(r.ann, "net/zone", "z"))
 		r.must(r.publish(r.ann, "db/host", "h.${net/zone}"))
-		r.must(r.publish(r.ann, "shop/a", "${db/host} ${db/port@eu}"))
-		r.must(r.publish(r.ann, "lib/_b", "${db/ofIncluded}"))
-		call(r, r.ann, &config.Publish, &config.PublishRequest{Address: itemAt("shop/_s"), Bytes: []byte("${db/ofSecret}"), Secret: new(true)})
+		r.forcePublish(r.ann, "shop/a", "${db/host} ${db/port@eu}")
+		r.forcePublish(r.ann, "lib/_b", "${db/ofIncluded}")
+		call(r, r.ann, &config.Publish, &config.PublishRequest{Address: itemAt("shop/_s"), Bytes: []byte("${db/ofSecret}"), Secret: new(true), Force: true})
 	}
 	withReviewTeam(t, prepare, func(r *reviewTeam) {
 		r.draft(r.ann, "shop/c", "${db/ofDraft}")
@@ -71,7 +71,7 @@ func TestReviewOfReferencedItems(t *testing.T) {
 			r.unreviewed(r.publish(r.ann, path, "new"), "is used by group shop")
 		}
 		r.unreviewed(r.publish(r.ann, "eu/shop/a", "new"), "is in group shop")
-		r.unreviewed(attempt(r, r.ann, &config.DeleteItem, &config.ChangeRequest{Address: itemAt("net/zone")}), "draft the deletion")
+		r.unreviewed(attempt(r, r.ann, &config.DeleteItem, &config.ChangeRequest{Address: itemAt("net/zone"), Force: true}), "draft the deletion")
 		r.must(r.publish(r.ann, "db/unused", "new"))
 
 		r.review("net/zone", "y")
@@ -91,7 +91,7 @@ func TestReviewOfDeletions(t *testing.T) {
 		r.draft(r.ann, "shop/a", "kept")
 		r.unreviewed(attempt(r, r.bob, &config.DeleteItem, deletion), "draft the deletion")
 
-		call(r, r.dee, &config.DraftDeletion, deletion)
+		call(r, r.dee, &config.DraftDeletion, &config.ChangeRequest{Address: shopA, Force: true})
 		require.Equal(r, "a=live", r.served())
 		call(r, r.bob, &config.DeleteItem, deletion)
 		require.Empty(r, r.served())
@@ -256,7 +256,7 @@ func TestReviewOfAreasAndScopes(t *testing.T) {
 		for _, name := range []string{"test", "eu", "empty", "named"} {
 			call(r, r.root, &areas.Create, &areas.CreateRequest{Name: name})
 		}
-		r.must(r.publish(r.ann, "test/shop/a", "${shop/b@named} ${shop/b@missing}"))
+		r.forcePublish(r.ann, "test/shop/a", "${shop/b@named} ${shop/b@missing}")
 		call(r, r.root, &config.PutScope, &scope)
 	}
 	withReviewTeam(t, prepare, func(r *reviewTeam) {
@@ -287,7 +287,7 @@ func TestManifestLeavesDraftsForReview(t *testing.T) {
 
 			applied, err := ci.try(first, inSet)
 			r.must(err)
-			assert.Contains(r, applied.Notes[0], "default/shop/b is not published, because group shop requires review")
+			assert.Contains(r, strings.Join(applied.Notes, "\n"), "default/shop/b is not published, because group shop requires review")
 			require.Equal(r, "a=live", r.served())
 			waiting := r.item("shop/pw").Revision
 			assert.Len(r, ci.apply(first, inSet), 3, "they differ until they are published")

@@ -89,8 +89,20 @@ func (r *reviewTeam) draft(c *client.Client, path, content string) *config.Item 
 	return call(r, c, &config.WriteDraft, &config.WriteRequest{Address: itemAt(path), Bytes: []byte(content)})
 }
 
+// replaceDraft saves a draft even if another user's waits.
+func (r *reviewTeam) replaceDraft(c *client.Client, path, content string) *config.Item {
+	r.Helper()
+	return call(r, c, &config.WriteDraft, &config.WriteRequest{Address: itemAt(path), Bytes: []byte(content), Force: true})
+}
+
 func (r *reviewTeam) publish(c *client.Client, path, content string) error {
 	return attempt(r, c, &config.Publish, &config.PublishRequest{Address: itemAt(path), Bytes: []byte(content)})
+}
+
+// forcePublish publishes a content even if it has a broken reference.
+func (r *reviewTeam) forcePublish(c *client.Client, path, content string) {
+	r.Helper()
+	call(r, c, &config.Publish, &config.PublishRequest{Address: itemAt(path), Bytes: []byte(content), Force: true})
 }
 
 func (r *reviewTeam) publishDraft(c *client.Client, path string) error {
@@ -277,6 +289,7 @@ func TestLastAuthorOfADraft(t *testing.T) {
 			r.draft(r.ann, "shop/a", "new")
 			change.Address = shopA
 			change.Bytes = []byte("new")
+			change.Force = true
 			publish := config.PublishRequest{Address: shopA, Bytes: change.Bytes, Type: change.Type, Secret: change.Secret}
 			r.unreviewed(attempt(r, r.bob, &config.Publish, &publish), "save it as a draft")
 
@@ -429,7 +442,7 @@ func TestDraftPermission(t *testing.T) {
 		}
 
 		administrator := r.user("adm", "allow admin config")
-		r.must(r.importAs(administrator, config.ImportRequest{Draft: true}, withSettings))
+		r.must(r.importAs(administrator, config.ImportRequest{Draft: true, Force: true}, withSettings))
 		assert.Equal(r, "mine", r.item("free/a").Description)
 	})
 }

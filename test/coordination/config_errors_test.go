@@ -254,7 +254,7 @@ func TestPublishedOnceWhenTheResponseIsLost(t *testing.T) {
 			t.Fatalf("%+v", it.Release)
 		}
 		armed.Store(true)
-		it, err = cc.GrayPromote(f.ctx, a, "g", "")
+		it, err = cc.Force().GrayPromote(f.ctx, a, "g", "")
 		f.ok(err)
 		if it.Release.Number != 3 || armed.Load() {
 			t.Fatalf("%+v", it.Release)

@@ -170,7 +170,7 @@ func TestValidate(t *testing.T) {
 		}{
 			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{"a":`)}, "not valid json"},
 			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{}`)}, "name"},
-			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{"name":"${app/t}"}`)}, ""},
+			{client.ConfValidate{Key: "k.json", Bytes: []byte(`{"name":"${app/t}"}`)}, "unresolved in every area"},
 			{client.ConfValidate{Key: "k.json", Which: "release"}, ""},
 			{client.ConfValidate{Key: "k.json", Which: "1"}, "name"}, // a rollback to it would be rejected
 			{client.ConfValidate{Key: "new", Bytes: []byte("${app/new}")}, "reference cycle"},
@@ -183,9 +183,10 @@ func TestValidate(t *testing.T) {
 			}
 		}
 
-		v, err := f.conf.Validate(f.ctx, client.ConfValidate{Area: "default", Group: "app", Key: "new", Bytes: []byte("a ${app/k.json} ${app/none}")})
+		f.publish("eu/app/regional", "only in eu")
+		v, err := f.conf.Validate(f.ctx, client.ConfValidate{Area: "default", Group: "app", Key: "new", Bytes: []byte("a ${app/k.json} ${app/regional}")})
 		f.ok(err)
-		if string(v.Resolved) != `a {"name":"x"} ${app/none}` || len(v.Problems) != 1 {
+		if string(v.Resolved) != `a {"name":"x"} ${app/regional}` || len(v.Problems) != 1 {
 			t.Fatalf("%+v", v)
 		}
 		if v, err = f.conf.Validate(f.ctx, client.ConfValidate{Key: "x.toml", Bytes: []byte("a = [")}); err != nil || v.Valid || v.Type != api.TOML {

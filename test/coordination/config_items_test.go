@@ -46,6 +46,13 @@ func at(path string) client.ConfAddress {
 	return client.ConfAddress{Area: p[0], Group: p[1], Key: p[2]}
 }
 
+// forcePublish publishes a content even if it has a broken reference.
+func (f *configFixture) forcePublish(path, content string) {
+	f.t.Helper()
+	_, err := f.conf.Force().Publish(f.ctx, client.ConfPublish{Address: at(path), Bytes: []byte(content)})
+	f.ok(err)
+}
+
 func (f *configFixture) publish(path, content string) client.ConfItem {
 	f.t.Helper()
 	it, err := f.tryPublish(path, content)
@@ -255,7 +262,7 @@ func TestConfigLayersReferencesAndScopes(t *testing.T) {
 		f.publish("default/app/c", "own")
 		f.publish("default/app/_secret", "s3cret")
 		f.publish("eu/app/_secret", "geheim")
-		f.publish("default/app/url", "x:${app/_secret} ${_secret@app:eu} ${HOME} $${app/c} ${app/nope}")
+		f.forcePublish("default/app/url", "x:${app/_secret} ${_secret@app:eu} ${HOME} $${app/c} ${app/nope}")
 		_, err := f.conf.PutGroup(f.ctx, client.ConfGroup{Name: "app", Quotes: []string{"lib"}})
 		f.ok(err)
 		e := f.requireEffective(client.ConfQuery{Group: "app"}, "a=global b=lib c=own url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
@@ -276,6 +283,7 @@ func TestConfigLayersReferencesAndScopes(t *testing.T) {
 			t.Fatal(e.Area)
 		}
 		f.requireEffective(client.ConfQuery{Group: "app", Key: "url", IP: "11.1.2.3"}, "url=x:s3cret geheim ${HOME} ${app/c} ${app/nope}")
+		f.publish("default/app/url", "names no area")
 		f.requireRejected(f.sw.Client().Areas().Delete(f.ctx, "eu"), errs.Conflict, "child areas")
 
 		yes := true
@@ -291,7 +299,7 @@ func TestInvalidReferences(t *testing.T) {
 		f := startConfig(t)
 		_, err := f.tryPublish("default/app/a", "${app/a}")
 		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
-		f.publish("default/app/a", "${app/b}") // b may come yet
+		f.forcePublish("default/app/a", "${app/b}")
 		_, err = f.tryPublish("default/app/b", "${a@app}")
 		f.requireRejected(err, errs.InvalidArgument, "reference cycle")
 		f.publish("default/app/b", "end")

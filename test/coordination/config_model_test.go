@@ -42,7 +42,7 @@ func TestEffectiveAgreesWithModel(t *testing.T) {
 		for range 400 {
 			path := areas[r.IntN(3)] + "/" + groups[r.IntN(3)] + "/" + keys[r.IntN(4)]
 			if _, there := have[path]; there && r.IntN(3) == 0 {
-				_, err := f.conf.Delete(f.ctx, at(path), "")
+				_, err := f.conf.ForceDelete(f.ctx, at(path), "")
 				f.ok(err)
 				delete(have, path)
 			} else {
@@ -50,7 +50,7 @@ func TestEffectiveAgreesWithModel(t *testing.T) {
 				if !strings.Contains(path, "/lib/") && r.IntN(3) == 0 {
 					c = "<${lib/" + keys[r.IntN(4)] + "}>"
 				}
-				f.publish(path, c)
+				f.forcePublish(path, c)
 				have[path] = c
 			}
 			for _, area := range areas {

@@ -140,13 +140,27 @@ def test_withheld_secret_is_not_a_missing_key(secure: Secure, connect: Connect, 
         values.get("password", "default")
 
 
-def test_replacing_a_draft_logs_its_author(
+def test_replacing_another_users_draft_needs_force(
     secure: Secure, connect: Connect, name: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     secure.root.config.draft(name, "color", "red")
     other = connect(secure.http, **secure.account(name, "allow read,write config"))
-    other.config.draft(name, "color", "green")
+    with pytest.raises(nekoq.ConflictError, match="has a draft by root"):
+        other.config.draft(name, "color", "green")
+
+    other.config.draft(name, "color", "green", force=True)
     assert f"replaces the draft of default/{name}/color by root" in caplog.text
+
+
+def test_publishing_a_stale_draft_needs_force(secure: Secure, name: str) -> None:
+    config = secure.root.config
+    config.draft(name, "color", "red")
+    config.set(name, "color", "hotfix")
+    with pytest.raises(nekoq.ConflictError, match="is stale"):
+        config.publish(name, "color")
+
+    config.publish(name, "color", force=True)
+    assert config.get(name)["color"] == "red"
 
 
 def test_review(secure: Secure, connect: Connect, name: str) -> None:

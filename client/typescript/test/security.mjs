@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { ForbiddenError, TLSError, UnauthenticatedError } from "nekoq";
+import { ConflictError, ForbiddenError, TLSError, UnauthenticatedError } from "nekoq";
 import { LocalSwitch } from "nekoq/testing";
 
 import { eventually, it, makeQueue } from "./support.mjs";
@@ -57,13 +57,24 @@ it("works with a secure server", async ({ t, name, connect, startProxy, makeDire
     await root.call("config-delete", { area: "default", group: name, key: "color" });
   });
 
-  await t.test("logs the author of a draft that it replaces", async () => {
+  await t.test("replaces another user's draft only with force", async () => {
     const warnings = [];
     const other = connect(server.url, { ...(await account("other", "allow read,write config")), logger: { warn: (text) => warnings.push(text) } });
     await root.config.draft(name, "size", "small");
-    await other.config.draft(name, "size", "large");
+    await assert.rejects(other.config.draft(name, "size", "large"), ConflictError);
+    await other.config.draft(name, "size", "large", { force: true });
     assert.deepEqual(warnings, [`nekoq: config: this replaces the draft of default/${name}/size by root`]);
     await root.call("config-delete", { area: "default", group: name, key: "size" });
+  });
+
+  await t.test("publishes a stale draft only with force", async () => {
+    await root.config.draft(name, "shape", "round");
+    await root.config.set(name, "shape", "hotfix");
+    await assert.rejects(root.config.publish(name, "shape"), ConflictError);
+
+    await root.config.publish(name, "shape", { force: true });
+    assert.deepEqual([...(await root.config.get(name))], [["shape", "round"]]);
+    await root.call("config-delete", { area: "default", group: name, key: "shape" });
   });
 
   await t.test("reads the environment, and logs in again after a 401", async () => {

@@ -75,7 +75,7 @@ func TestConfigContentCannotControlTheTerminal(t *testing.T) {
 		require.Contains(t, s.ok(t, content, "config publish default/shop/color -").errOut, shown, "what the stale draft undoes")
 		for _, line := range []string{
 			"config diff default/shop/color", "config diff default/shop/color --from 1 --to 2", "config get default/shop/color",
-			"config compare default/other default/shop --diff", "config drafts", "config publish-drafts default/shop",
+			"config compare default/other default/shop --diff", "config drafts", "config publish-drafts default/shop --force",
 		} {
 			r := s.ok(t, "", line)
 			require.Contains(t, r.out+r.errOut, shown, line)

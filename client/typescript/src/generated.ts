@@ -1395,6 +1395,8 @@ export interface CloneRequest {
   draft?: boolean;
   /** Report the changes without applying them. */
   dry_run?: boolean;
+  /** Copy even if that replaces another user's draft or breaks a reference. This is audited. */
+  force?: boolean;
   /** Area to copy from. */
   from_area: string;
   /** Group to copy from. */
@@ -1557,7 +1559,9 @@ export interface ConfigDraftBody {
   content: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Replace the draft even if it is another user's. This is audited. Not allowed in a transaction. */
+  force?: boolean;
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
@@ -1575,11 +1579,13 @@ export interface ConfigGrayBody {
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
   /** Move the item's draft into the canary release, instead of sending content. */
   draft?: boolean;
+  /** Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Evaluation order: highest priority first. Defaults to 0 for a new canary release. */
   priority?: number;
   /** Rule that selects the clients. Required for a new canary release. */
   rule?: Rule;
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
@@ -1628,7 +1634,7 @@ export interface ConfigItem {
   read_only?: boolean;
   /** JSON Schema, as text, that the content must match. */
   schema?: string;
-  /** Encrypt the content. Without this field, a secret stays one. */
+  /** Encrypt the content. Without this field, a secret stays one, and a new item is secret if it overrides a secret or replaces a deleted one. */
   secret?: boolean;
 }
 
@@ -1641,16 +1647,16 @@ export interface ConfigPublishBody {
   content?: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
-  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction. */
+  /** Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction. */
   force?: boolean;
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
 export interface ConfigRollbackBody {
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
-  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction. */
+  /** Publish even if that breaks a reference, or an item that refers to this one. This is audited. Not allowed in a transaction. */
   force?: boolean;
   /** Number of the release to restore. */
   number: number;
@@ -1716,9 +1722,11 @@ export interface ConsumerList {
 }
 
 export interface Content {
+  /** Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are. */
+  escapes?: boolean;
   /** Whether the content has references that end in |json. In a content without this flag, they are text. */
   filters?: boolean;
-  /** SHA-256 of the content type and content, in hex. */
+  /** SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one. */
   hash: string;
   /** Whether the content references other items. */
   references?: boolean;
@@ -2167,9 +2175,11 @@ export interface Draft {
   base: number;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are. */
+  escapes?: boolean;
   /** Whether the content has references that end in |json. In a content without this flag, they are text. */
   filters?: boolean;
-  /** SHA-256 of the content type and content, in hex. */
+  /** SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one. */
   hash: string;
   /** Whether the content references other items. */
   references?: boolean;
@@ -2563,9 +2573,11 @@ export interface Gray {
   actor: string;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are. */
+  escapes?: boolean;
   /** Whether the content has references that end in |json. In a content without this flag, they are text. */
   filters?: boolean;
-  /** SHA-256 of the content type and content, in hex. */
+  /** SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one. */
   hash: string;
   /** Name of the canary (gray) release, unique within the item. */
   name: string;
@@ -3305,7 +3317,7 @@ export interface Item {
   scheduled?: Scheduled;
   /** JSON Schema that the content must match. */
   schema?: Content;
-  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
+  /** Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs. */
   warnings?: StaleWarning[];
 }
 
@@ -3363,7 +3375,7 @@ export interface ItemContent {
   schema?: Content;
   /** Whether the content is secret. Secret content is returned only with reveal. */
   secret?: boolean;
-  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
+  /** Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs. */
   warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
@@ -3874,7 +3886,7 @@ export interface Level {
   secret?: boolean;
   /** Source of the value: own (the group itself), quoted (an included group) or global (the global group). */
   via: "own" | "quoted" | "global";
-  /** Contents that were prepared from an older release, and undo later ones. Lists omit the diffs. */
+  /** Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs. */
   warnings?: StaleWarning[];
   /** Selector of the returned content, such as release or draft. */
   which?: string;
@@ -5912,6 +5924,8 @@ export interface PublishDraftsRequest {
   at?: string;
   /** Reason for the change. Maximum 256 bytes. Defaults to each draft's comment. */
   comment?: string;
+  /** Publish even if that undoes later releases or breaks references. With at: schedule even stale drafts, and replace scheduled releases. This is audited. */
+  force?: boolean;
   /** Items whose drafts to publish. */
   items: DraftOf[];
 }
@@ -6314,13 +6328,15 @@ export interface Release {
   by: "publish" | "schedule" | "rollback" | "promote" | "import" | "clone" | "delete";
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are. */
+  escapes?: boolean;
   /** Whether the content has references that end in |json. In a content without this flag, they are text. */
   filters?: boolean;
   /** For a rollback: the number of the restored release. */
   from?: number;
   /** For a promotion: the name of the promoted canary release. */
   gray?: string;
-  /** SHA-256 of the content type and content, in hex. */
+  /** SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one. */
   hash: string;
   /** Whether the release was imported. If so, its author, time and comment come from the archive. */
   imported?: boolean;
@@ -6811,9 +6827,11 @@ export interface Scheduled {
   at: string;
   /** Reason for the change. */
   comment?: string;
+  /** Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are. */
+  escapes?: boolean;
   /** Whether the content has references that end in |json. In a content without this flag, they are text. */
   filters?: boolean;
-  /** SHA-256 of the content type and content, in hex. */
+  /** SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one. */
   hash: string;
   /** Whether the content references other items. */
   references?: boolean;
@@ -8187,16 +8205,18 @@ export interface ValidateRequest {
 }
 
 export interface Validity {
-  /** Whether the error is about an item that refers to this one. The content can then still be saved as a draft. */
+  /** Whether the error is about a reference, or about an item that refers to this one. The content can then still be saved as a draft, or published with force. */
   breaks_dependant?: boolean;
   /** Content type used for validation. */
   content_type: string;
   /** Validation error, with its position. */
   error?: string;
-  /** Warnings about references, such as those to items that do not exist yet. They do not prevent publishing. */
+  /** Warnings about references, such as one that resolves only in other areas. They do not prevent publishing. */
   problems?: string[];
   /** For content with references: the content that a client in the item's area would receive. */
   resolved?: string;
+  /** For submitted content: whether it would be secret if it were published without the field secret. */
+  secret?: boolean;
   /** Whether the content could be published. */
   valid: boolean;
 }
@@ -9541,6 +9561,8 @@ export interface ConfigCloneInput {
   draft?: boolean;
   /** Report the changes without applying them. */
   dry_run?: boolean;
+  /** Copy even if that replaces another user's draft or breaks a reference. This is audited. */
+  force?: boolean;
   /** Area to copy from. */
   from_area: string;
   /** Group to copy from. */
@@ -9591,7 +9613,7 @@ export interface ConfigDeleteInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
   force?: boolean;
 }
 
@@ -9629,7 +9651,7 @@ export interface ConfigDiscardInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
   force?: boolean;
 }
 
@@ -9651,7 +9673,9 @@ export interface ConfigDraftInput {
   content: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Replace the draft even if it is another user's. This is audited. Not allowed in a transaction. */
+  force?: boolean;
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
@@ -9667,7 +9691,7 @@ export interface ConfigDraftDeletionInput {
   key: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
   force?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
@@ -9779,11 +9803,13 @@ export interface ConfigGrayInput {
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
   /** Move the item's draft into the canary release, instead of sending content. */
   draft?: boolean;
+  /** Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Evaluation order: highest priority first. Defaults to 0 for a new canary release. */
   priority?: number;
   /** Rule that selects the clients. Required for a new canary release. */
   rule?: Rule;
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
@@ -9799,6 +9825,8 @@ export interface ConfigGrayDropInput {
   key: string;
   /** Name of the canary (gray) release. */
   name: string;
+  /** End the canary release even if that undoes a later release or breaks a reference. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
@@ -9817,6 +9845,8 @@ export interface ConfigGrayPromoteInput {
   key: string;
   /** Name of the canary (gray) release. */
   name: string;
+  /** End the canary release even if that undoes a later release or breaks a reference. This is audited. Not allowed in a transaction. */
+  force?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
@@ -9895,6 +9925,8 @@ export interface ConfigImportInput {
   if_exists?: string;
   /** Save the items as drafts instead of publishing them. */
   draft?: boolean;
+  /** Import even if that replaces another user's draft or a scheduled release, or makes a referring item invalid. This is audited. */
+  force?: boolean;
   /** Report the changes without applying them. */
   dry_run?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
@@ -10001,9 +10033,9 @@ export interface ConfigPublishInput {
   content?: string;
   /** Content type. Defaults to the item's current type, or else to the type that the key's extension implies. */
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
-  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction. */
+  /** Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction. */
   force?: boolean;
-  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content. */
+  /** Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret. */
   secret?: boolean;
 }
 
@@ -10017,6 +10049,8 @@ export interface ConfigPublishDraftsInput {
   at?: string;
   /** Reason for the change. Maximum 256 bytes. Defaults to each draft's comment. */
   comment?: string;
+  /** Publish even if that undoes later releases or breaks references. With at: schedule even stale drafts, and replace scheduled releases. This is audited. */
+  force?: boolean;
   /** Items whose drafts to publish. */
   items: DraftOf[];
 }
@@ -10035,7 +10069,7 @@ export interface ConfigRollbackInput {
   if_revision?: number;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
-  /** Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction. */
+  /** Publish even if that breaks a reference, or an item that refers to this one. This is audited. Not allowed in a transaction. */
   force?: boolean;
   /** Number of the release to restore. */
   number: number;
@@ -10111,7 +10145,7 @@ export interface ConfigUnscheduleInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction. */
+  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
   force?: boolean;
 }
 
@@ -14366,13 +14400,13 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-effective-get": { method: "GET", path: "/v1/warehouse/config/effective/{group}/{key}", pathParams: ["group", "key"], queryParams: ["area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"], body: null, idempotencyKey: false, streams: true },
   "config-export": { method: "GET", path: "/v1/warehouse/config/export", pathParams: [], queryParams: ["area", "group", "with"], body: null, idempotencyKey: false, streams: false },
   "config-gray": { method: "PUT", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", pathParams: ["area", "group", "key", "name"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
-  "config-gray-drop": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
-  "config-gray-promote": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "config-gray-drop": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", pathParams: ["area", "group", "key", "name"], queryParams: ["force", "comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "config-gray-promote": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", pathParams: ["area", "group", "key", "name"], queryParams: ["force", "comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "config-group-delete": { method: "DELETE", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "config-group-put": { method: "PUT", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-groups": { method: "GET", path: "/v1/warehouse/config/groups", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-history": { method: "GET", path: "/v1/warehouse/config/items/{area}/{group}/{key}/history", pathParams: ["area", "group", "key"], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "config-import": { method: "POST", path: "/v1/warehouse/config/import", pathParams: [], queryParams: ["area", "group", "if_exists", "draft", "dry_run", "comment"], body: "raw", idempotencyKey: true, streams: false },
+  "config-import": { method: "POST", path: "/v1/warehouse/config/import", pathParams: [], queryParams: ["area", "group", "if_exists", "draft", "force", "dry_run", "comment"], body: "raw", idempotencyKey: true, streams: false },
   "config-item": { method: "GET", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["which", "reveal", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-items": { method: "GET", path: "/v1/warehouse/config/items", pathParams: [], queryParams: ["limit", "page_token", "area", "group", "prefix", "has", "deleted", "latest", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-listeners": { method: "GET", path: "/v1/warehouse/config/listeners", pathParams: [], queryParams: ["limit", "page_token", "area", "group", "key", "explain"], body: null, idempotencyKey: false, streams: false },
@@ -14753,34 +14787,34 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "backup-status": { "node": "" },
   "backup-take": { "node": "", "stale": "", "no_streams": "", "allow_incomplete": "", "consistency": "" },
   "backup-upload": { "allow_incomplete": "", "node": "" },
-  "config-clone": { "comment": "", "draft": "", "dry_run": "", "from_area": "", "from_group": "", "if_exists": "", "keys": "", "to_area": "", "to_group": "" },
+  "config-clone": { "comment": "", "draft": "", "dry_run": "", "force": "", "from_area": "", "from_group": "", "if_exists": "", "keys": "", "to_area": "", "to_group": "" },
   "config-compare": { "left_area": "", "left_group": "", "right_area": "", "right_group": "", "effective": "", "diff": "", "stale": "", "consistency": "" },
   "config-delete": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },
   "config-diff": { "area": "", "group": "", "key": "", "from": "", "to": "", "stale": "", "consistency": "" },
   "config-discard": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },
-  "config-draft": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "secret": "" },
+  "config-draft": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "force": "", "secret": "" },
   "config-draft-deletion": { "area": "", "group": "", "key": "", "if_revision": "", "force": "", "comment": "" },
   "config-drafts": { "limit": "", "page_token": "", "area": "", "group": "" },
   "config-effective": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "revision": "", "wait": "", "consistency": "" },
   "config-effective-get": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "key": "", "revision": "", "wait": "", "consistency": "" },
   "config-export": { "area": "", "group": "", "with": "" },
   "Rule": { "ips": "", "labels": "", "percent": "" },
-  "config-gray": { "area": "", "group": "", "key": "", "name": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "draft": "", "priority": "", "rule": "Rule", "secret": "" },
-  "config-gray-drop": { "area": "", "group": "", "key": "", "name": "", "comment": "", "if_revision": "" },
-  "config-gray-promote": { "area": "", "group": "", "key": "", "name": "", "comment": "", "if_revision": "" },
+  "config-gray": { "area": "", "group": "", "key": "", "name": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "draft": "", "force": "", "priority": "", "rule": "Rule", "secret": "" },
+  "config-gray-drop": { "area": "", "group": "", "key": "", "name": "", "force": "", "comment": "", "if_revision": "" },
+  "config-gray-promote": { "area": "", "group": "", "key": "", "name": "", "force": "", "comment": "", "if_revision": "" },
   "config-group-delete": { "name": "" },
   "Stamp": { "actor": "", "comment": "", "revision": "", "time": "" },
   "config-group-put": { "name": "", "new": "", "if_revision": "", "changed": "Stamp", "description": "", "quotes": "", "review": "", "warnings": "" },
   "config-groups": { "stale": "", "consistency": "" },
   "config-history": { "limit": "", "page_token": "", "area": "", "group": "", "key": "", "stale": "", "consistency": "" },
-  "config-import": { "area": "", "group": "", "if_exists": "", "draft": "", "dry_run": "", "comment": "", "body": "" },
+  "config-import": { "area": "", "group": "", "if_exists": "", "draft": "", "force": "", "dry_run": "", "comment": "", "body": "" },
   "config-item": { "area": "", "group": "", "key": "", "which": "", "reveal": "", "stale": "", "consistency": "" },
   "config-items": { "limit": "", "page_token": "", "area": "", "group": "", "prefix": "", "has": "", "deleted": "", "latest": "", "stale": "", "consistency": "" },
   "config-listeners": { "limit": "", "page_token": "", "area": "", "group": "", "key": "", "explain": "" },
   "config-overview": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
   "config-publish": { "area": "", "group": "", "key": "", "if_revision": "", "at": "", "comment": "", "content": "", "content_type": "", "force": "", "secret": "" },
   "DraftOf": { "area": "", "group": "", "key": "", "revision": "" },
-  "config-publish-drafts": { "as_seen": "", "at": "", "comment": "", "items": "DraftOf" },
+  "config-publish-drafts": { "as_seen": "", "at": "", "comment": "", "force": "", "items": "DraftOf" },
   "config-rollback": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "force": "", "number": "" },
   "config-scope-delete": { "name": "" },
   "config-scope-put": { "name": "", "new": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },

@@ -1341,6 +1341,8 @@ class CloneRequest(TypedDict):
     """Save the items as drafts instead of publishing them."""
     dry_run: NotRequired[bool]
     """Report the changes without applying them."""
+    force: NotRequired[bool]
+    """Copy even if that replaces another user's draft or breaks a reference. This is audited."""
     from_area: str
     """Area to copy from."""
     from_group: str
@@ -1494,8 +1496,10 @@ class ConfigDraftBody(TypedDict):
     """Content of the draft."""
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
+    force: NotRequired[bool]
+    """Replace the draft even if it is another user's. This is audited. Not allowed in a transaction."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 class ConfigDraftDeletionBody(TypedDict):
@@ -1512,12 +1516,14 @@ class ConfigGrayBody(TypedDict):
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
     draft: NotRequired[bool]
     """Move the item's draft into the canary release, instead of sending content."""
+    force: NotRequired[bool]
+    """Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first. Defaults to 0 for a new canary release."""
     rule: NotRequired[Rule]
     """Rule that selects the clients. Required for a new canary release."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 class ConfigGroupItem(TypedDict):
@@ -1566,7 +1572,7 @@ class ConfigItem(TypedDict):
     schema: NotRequired[str]
     """JSON Schema, as text, that the content must match."""
     secret: NotRequired[bool]
-    """Encrypt the content. Without this field, a secret stays one."""
+    """Encrypt the content. Without this field, a secret stays one, and a new item is secret if it overrides a secret or replaces a deleted one."""
 
 
 class ConfigPublishBody(TypedDict):
@@ -1579,16 +1585,16 @@ class ConfigPublishBody(TypedDict):
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
     force: NotRequired[bool]
-    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."""
+    """Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 class ConfigRollbackBody(TypedDict):
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
     force: NotRequired[bool]
-    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."""
+    """Publish even if that breaks a reference, or an item that refers to this one. This is audited. Not allowed in a transaction."""
     number: int
     """Number of the release to restore."""
 
@@ -1653,10 +1659,12 @@ class ConsumerList(TypedDict):
 
 
 class Content(TypedDict):
+    escapes: NotRequired[bool]
+    """Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are."""
     filters: NotRequired[bool]
     """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
-    """SHA-256 of the content type and content, in hex."""
+    """SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one."""
     references: NotRequired[bool]
     """Whether the content references other items."""
     secret: NotRequired[bool]
@@ -2087,10 +2095,12 @@ class Draft(TypedDict):
     """Release that the draft is based on. 0 if there was none."""
     comment: NotRequired[str]
     """Reason for the change."""
+    escapes: NotRequired[bool]
+    """Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are."""
     filters: NotRequired[bool]
     """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
-    """SHA-256 of the content type and content, in hex."""
+    """SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one."""
     references: NotRequired[bool]
     """Whether the content references other items."""
     revision: int
@@ -2465,10 +2475,12 @@ class Gray(TypedDict):
     """Author of the change, as listener:principal."""
     comment: NotRequired[str]
     """Reason for the change."""
+    escapes: NotRequired[bool]
+    """Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are."""
     filters: NotRequired[bool]
     """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
-    """SHA-256 of the content type and content, in hex."""
+    """SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one."""
     name: str
     """Name of the canary (gray) release, unique within the item."""
     priority: int
@@ -3208,7 +3220,7 @@ class Item(TypedDict):
     schema: NotRequired[Content]
     """JSON Schema that the content must match."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
+    """Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs."""
 
 
 ItemChange = TypedDict("ItemChange", {  # noqa: RUF100, UP013
@@ -3261,7 +3273,7 @@ class ItemContent(TypedDict):
     secret: NotRequired[bool]
     """Whether the content is secret. Secret content is returned only with reveal."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
+    """Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -3767,7 +3779,7 @@ class Level(TypedDict):
     via: Literal["own", "quoted", "global"]
     """Source of the value: own (the group itself), quoted (an included group) or global (the global group)."""
     warnings: NotRequired[list[StaleWarning]]
-    """Contents that were prepared from an older release, and undo later ones. Lists omit the diffs."""
+    """Stale contents, which were prepared from an older release and need force to be published. Lists omit the diffs."""
     which: NotRequired[str]
     """Selector of the returned content, such as release or draft."""
 
@@ -5742,6 +5754,8 @@ class PublishDraftsRequest(TypedDict):
     """Schedule the release for this time (RFC 3339) instead of publishing immediately."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes. Defaults to each draft's comment."""
+    force: NotRequired[bool]
+    """Publish even if that undoes later releases or breaks references. With at: schedule even stale drafts, and replace scheduled releases. This is audited."""
     items: list[DraftOf]
     """Items whose drafts to publish."""
 
@@ -6128,6 +6142,7 @@ Release = TypedDict("Release", {  # noqa: RUF100, UP013
     "actor": "str",
     "by": "Literal['publish', 'schedule', 'rollback', 'promote', 'import', 'clone', 'delete']",
     "comment": "NotRequired[str]",
+    "escapes": "NotRequired[bool]",
     "filters": "NotRequired[bool]",
     "from": "NotRequired[int]",
     "gray": "NotRequired[str]",
@@ -6606,10 +6621,12 @@ class Scheduled(TypedDict):
     """Time at which the content will be published."""
     comment: NotRequired[str]
     """Reason for the change."""
+    escapes: NotRequired[bool]
+    """Whether the content has references in double-quoted strings, which are escaped as with |json. In a content without this flag, they are inserted as they are."""
     filters: NotRequired[bool]
     """Whether the content has references that end in |json. In a content without this flag, they are text."""
     hash: str
-    """SHA-256 of the content type and content, in hex."""
+    """SHA-256 of the content type and content, in hex. Empty for a plain release that precedes a secret one."""
     references: NotRequired[bool]
     """Whether the content references other items."""
     revision: int
@@ -7963,15 +7980,17 @@ class ValidateRequest(TypedDict):
 
 class Validity(TypedDict):
     breaks_dependant: NotRequired[bool]
-    """Whether the error is about an item that refers to this one. The content can then still be saved as a draft."""
+    """Whether the error is about a reference, or about an item that refers to this one. The content can then still be saved as a draft, or published with force."""
     content_type: str
     """Content type used for validation."""
     error: NotRequired[str]
     """Validation error, with its position."""
     problems: NotRequired[list[str]]
-    """Warnings about references, such as those to items that do not exist yet. They do not prevent publishing."""
+    """Warnings about references, such as one that resolves only in other areas. They do not prevent publishing."""
     resolved: NotRequired[str]
     """For content with references: the content that a client in the item's area would receive."""
+    secret: NotRequired[bool]
+    """For submitted content: whether it would be secret if it were published without the field secret."""
     valid: bool
     """Whether the content could be published."""
 
@@ -9335,6 +9354,8 @@ class ConfigCloneInput(TypedDict):
     """Save the items as drafts instead of publishing them."""
     dry_run: NotRequired[bool]
     """Report the changes without applying them."""
+    force: NotRequired[bool]
+    """Copy even if that replaces another user's draft or breaks a reference. This is audited."""
     from_area: str
     """Area to copy from."""
     from_group: str
@@ -9388,7 +9409,7 @@ class ConfigDeleteInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
+    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
 
 
 ConfigDeleteOutput: TypeAlias = Item
@@ -9421,7 +9442,7 @@ class ConfigDiscardInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
+    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
 
 
 ConfigDiscardOutput: TypeAlias = Item
@@ -9443,8 +9464,10 @@ class ConfigDraftInput(TypedDict):
     """Content of the draft."""
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
+    force: NotRequired[bool]
+    """Replace the draft even if it is another user's. This is audited. Not allowed in a transaction."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 ConfigDraftOutput: TypeAlias = Item
@@ -9461,7 +9484,7 @@ class ConfigDraftDeletionInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
+    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
 
@@ -9574,12 +9597,14 @@ class ConfigGrayInput(TypedDict):
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
     draft: NotRequired[bool]
     """Move the item's draft into the canary release, instead of sending content."""
+    force: NotRequired[bool]
+    """Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first. Defaults to 0 for a new canary release."""
     rule: NotRequired[Rule]
     """Rule that selects the clients. Required for a new canary release."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 ConfigGrayOutput: TypeAlias = Item
@@ -9595,6 +9620,8 @@ class ConfigGrayDropInput(TypedDict):
     """Key of the item. Keys that begin with _ are hidden from clients."""
     name: str
     """Name of the canary (gray) release."""
+    force: NotRequired[bool]
+    """End the canary release even if that undoes a later release or breaks a reference. This is audited. Not allowed in a transaction."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
     if_revision: NotRequired[int]
@@ -9614,6 +9641,8 @@ class ConfigGrayPromoteInput(TypedDict):
     """Key of the item. Keys that begin with _ are hidden from clients."""
     name: str
     """Name of the canary (gray) release."""
+    force: NotRequired[bool]
+    """End the canary release even if that undoes a later release or breaks a reference. This is audited. Not allowed in a transaction."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
     if_revision: NotRequired[int]
@@ -9697,6 +9726,8 @@ class ConfigImportInput(TypedDict):
     """Action for items that already exist: fail (default), skip or overwrite."""
     draft: NotRequired[bool]
     """Save the items as drafts instead of publishing them."""
+    force: NotRequired[bool]
+    """Import even if that replaces another user's draft or a scheduled release, or makes a referring item invalid. This is audited."""
     dry_run: NotRequired[bool]
     """Report the changes without applying them."""
     comment: NotRequired[str]
@@ -9809,9 +9840,9 @@ class ConfigPublishInput(TypedDict):
     content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
     """Content type. Defaults to the item's current type, or else to the type that the key's extension implies."""
     force: NotRequired[bool]
-    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed with at, or in a transaction."""
+    """Publish even if that undoes a later release or breaks a reference. With at: schedule even a stale draft, and replace a scheduled release. This is audited. Not allowed in a transaction."""
     secret: NotRequired[bool]
-    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
+    """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."""
 
 
 ConfigPublishOutput: TypeAlias = Item
@@ -9825,6 +9856,8 @@ class ConfigPublishDraftsInput(TypedDict):
     """Schedule the release for this time (RFC 3339) instead of publishing immediately."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes. Defaults to each draft's comment."""
+    force: NotRequired[bool]
+    """Publish even if that undoes later releases or breaks references. With at: schedule even stale drafts, and replace scheduled releases. This is audited."""
     items: list[DraftOf]
     """Items whose drafts to publish."""
 
@@ -9845,7 +9878,7 @@ class ConfigRollbackInput(TypedDict):
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
     force: NotRequired[bool]
-    """Publish even if an item that refers to this one becomes invalid. This is audited. Not allowed in a transaction."""
+    """Publish even if that breaks a reference, or an item that refers to this one. This is audited. Not allowed in a transaction."""
     number: int
     """Number of the release to restore."""
 
@@ -9926,7 +9959,7 @@ class ConfigUnscheduleInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if an item that refers to it becomes invalid. This is audited. Allowed only for deleting an item, and not in a transaction."""
+    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
 
 
 ConfigUnscheduleOutput: TypeAlias = Item
@@ -14005,13 +14038,13 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-effective-get": OperationInfo("GET", "/v1/warehouse/config/effective/{group}/{key}", ("group", "key"), ("area", "client", "ip", "labels", "hash", "stale", "explain", "revision", "wait", "consistency"), None, False, True),
     "config-export": OperationInfo("GET", "/v1/warehouse/config/export", (), ("area", "group", "with"), None, False, False),
     "config-gray": OperationInfo("PUT", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", ("area", "group", "key", "name"), ("if_revision",), "json", True, False),
-    "config-gray-drop": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
-    "config-gray-promote": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
+    "config-gray-drop": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", ("area", "group", "key", "name"), ("force", "comment", "if_revision"), None, True, False),
+    "config-gray-promote": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", ("area", "group", "key", "name"), ("force", "comment", "if_revision"), None, True, False),
     "config-group-delete": OperationInfo("DELETE", "/v1/warehouse/config/groups/{name}", ("name",), (), None, True, False),
     "config-group-put": OperationInfo("PUT", "/v1/warehouse/config/groups/{name}", ("name",), ("new", "if_revision"), "json", True, False),
     "config-groups": OperationInfo("GET", "/v1/warehouse/config/groups", (), ("stale", "consistency"), None, False, False),
     "config-history": OperationInfo("GET", "/v1/warehouse/config/items/{area}/{group}/{key}/history", ("area", "group", "key"), ("limit", "page_token", "stale", "consistency"), None, False, False),
-    "config-import": OperationInfo("POST", "/v1/warehouse/config/import", (), ("area", "group", "if_exists", "draft", "dry_run", "comment"), "raw", True, False),
+    "config-import": OperationInfo("POST", "/v1/warehouse/config/import", (), ("area", "group", "if_exists", "draft", "force", "dry_run", "comment"), "raw", True, False),
     "config-item": OperationInfo("GET", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("which", "reveal", "stale", "consistency"), None, False, False),
     "config-items": OperationInfo("GET", "/v1/warehouse/config/items", (), ("limit", "page_token", "area", "group", "prefix", "has", "deleted", "latest", "stale", "consistency"), None, False, False),
     "config-listeners": OperationInfo("GET", "/v1/warehouse/config/listeners", (), ("limit", "page_token", "area", "group", "key", "explain"), None, False, False),

@@ -96,8 +96,13 @@ func recentHistory(v *state.View, a api.Address, limit int) (row table.Row, hist
 	if err != nil || !known {
 		return row, nil, err
 	}
+	lastSecret, err := lastSecretRelease(v, &row)
+	if err != nil {
+		return row, nil, err
+	}
+
 	err = table.Releases(v, row.ID, 0, func(rel api.Release) bool {
-		history = append(history, rel)
+		history = append(history, asListed(rel, lastSecret))
 		return len(history) < limit
 	})
 	return row, history, err
@@ -219,6 +224,11 @@ func (r *importReview) undoesChangesSince(base uint64) bool {
 	case r.op.Content == nil, r.hasContent(current.Hash):
 		return false
 	case !r.mayCompare, r.op.Content.Secret:
+		return true
+	}
+
+	// The comparison with a concealed release would confirm a guess about it.
+	if lastSecret, err := lastSecretRelease(r.view, r.row); err != nil || base < lastSecret {
 		return true
 	}
 

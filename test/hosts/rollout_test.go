@@ -380,9 +380,9 @@ func TestSecretsAndTokensOfAppsNeedPermissions(t *testing.T) {
 	t.Parallel()
 	r := startRollouts(startCluster(t, process.StableLeader()...), 0)
 	ctx := t.Context()
-	for key, value := range map[string]string{"password": "s3cret", "url": "db:${shop/password}"} {
-		address := client.ConfAddress{Area: "default", Group: "shop", Key: key}
-		_, err := r.Client.Conf().Publish(ctx, client.ConfPublish{Address: address, Bytes: []byte(value), Secret: new(key == "password")})
+	for _, item := range []struct{ key, value string }{{"password", "s3cret"}, {"url", "db:${shop/password}"}} {
+		address := client.ConfAddress{Area: "default", Group: "shop", Key: item.key}
+		_, err := r.Client.Conf().Publish(ctx, client.ConfPublish{Address: address, Bytes: []byte(item.value), Secret: new(item.key == "password")})
 		require.NoError(t, err)
 	}
 	spec := r.spec("${shop/url}")

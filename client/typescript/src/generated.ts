@@ -2708,11 +2708,6 @@ export interface HashRequest {
   content?: boolean;
 }
 
-export interface Header {
-  Name: string;
-  Value: string;
-}
-
 export interface HeartbeatAnswer {
   /** Number of instances that the heartbeat keeps alive. */
   instances: number;

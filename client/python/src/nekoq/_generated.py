@@ -2610,11 +2610,6 @@ class HashRequest(TypedDict):
     content: NotRequired[bool]
 
 
-class Header(TypedDict):
-    Name: str
-    Value: str
-
-
 class HeartbeatAnswer(TypedDict):
     instances: int
     """Number of instances that the heartbeat keeps alive."""

@@ -163,7 +163,8 @@ func flagList(set *pflag.FlagSet) string {
 		plain.Usage = strings.ReplaceAll(f.Usage, "`", "")
 		typed.AddFlag(&plain)
 	})
-	return regexp.MustCompile(`(?m)^ +(-.*?)  +`).ReplaceAllString(typed.FlagUsages(), "- `$1`: ")
+	usages := strings.ReplaceAll(typed.FlagUsages(), "[=true|false]", "")
+	return regexp.MustCompile(`(?m)^ +(-.*?)  +`).ReplaceAllString(usages, "- `$1`: ")
 }
 
 func sameFlag(a, b *pflag.Flag) bool {

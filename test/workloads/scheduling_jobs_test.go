@@ -257,9 +257,7 @@ func jobConcurrency(w *jobSite) {
 	w.set("one", spec)
 	second := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"})
 	require.Equal(w.t, api.Waiting, second.State)
-	third := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"})
-	require.Equal(w.t, api.Skipped, third.State)
-	require.Contains(w.t, third.Reason, "queue_most is reached; waiting runs: 1")
+	requireRejected(w, &api.RunJob, &api.RunJobRequest{Job: "one"}, errs.Conflict)
 
 	spec.Concurrency = api.Replace
 	w.set("one", spec)

@@ -379,12 +379,34 @@ func (rt *runTx) startIfDependenciesMet(head *Head, plan *Plan, job uint32, trac
 		return nil
 	}
 	plan.Met = nil
-	return rt.startRun(head, plan, job, Run{
-		Due:     rt.now,
-		Cause:   ByDependency,
-		Version: head.Version,
-		Trace:   trace,
-	}, nil, false /* alwaysQueue */)
+
+	// No later scheduled time makes up for a skipped run here, so one run waits although the concurrency policy has
+	// no room for it. It starts after all that the upstream jobs do meanwhile, so a second one is not needed.
+	isForbidden := head.Rules.Concurrency == Forbid && plan.Active > 0
+	hasNoRoom := isForbidden || head.Rules.isQueueFull(plan)
+	isFollowUp := hasNoRoom && rt.tx.AtLeastVersion(clusterversion.FollowUpRuns)
+	if isFollowUp {
+		if exists, err := rt.hasFollowUp(job); err != nil || exists {
+			return err
+		}
+	}
+
+	run := Run{Due: rt.now, Cause: ByDependency, Version: head.Version, Trace: trace}
+	return rt.startRun(head, plan, job, run, nil, isFollowUp /* alwaysQueue */)
+}
+
+// hasFollowUp reports whether a run that the upstream jobs have started waits behind the other runs of a job.
+func (rt *runTx) hasFollowUp(job uint32) (exists bool, err error) {
+	rt.tx.ScanReverse(Runs, key32(job), keyAfter(job), func(_, stored []byte) bool {
+		rt.scanned++
+		var run Run
+		if run, err = record.Decode[Run](stored); err != nil || run.State != Blocked {
+			return false // the blocked runs are the newest
+		}
+		exists = run.Cause == ByDependency
+		return !exists
+	})
+	return exists, err
 }
 
 func outcomeMatches(on, outcome uint8) bool {

@@ -334,6 +334,25 @@ func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	return nil
 }
 
+// checkConcurrency rejects a requested run that the job's concurrency policy would skip. Its caller would otherwise
+// get the ID of a run that never happens, and no later scheduled time makes up for it.
+func (rt *runTx) checkConcurrency(head *Head, plan *Plan, job uint32) error {
+	switch {
+	case head.Rules.Concurrency == Forbid && plan.Active > 0:
+		return errs.New(errs.Conflict,
+			"job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy",
+			head.Area, head.Name, DisplayReason(rt.describeActive(job))).
+			With(errs.Detail{Field: "job", Value: head.Name})
+
+	case head.Rules.isQueueFull(plan) && rt.tx.AtLeastVersion(clusterversion.RequestedRuns):
+		return errs.New(errs.Conflict,
+			"job: %s/%s cannot queue another run, because queue_most is %d (waiting runs: %d); try again when a run has ended, or raise queue_most",
+			head.Area, head.Name, head.Rules.MaxQueued, plan.Blocked).
+			With(errs.Detail{Field: "job", Value: head.Name, Limit: fmt.Sprint(head.Rules.MaxQueued)})
+	}
+	return nil
+}
+
 func applyStart(tx *state.Tx, p Start) ([]byte, error) {
 	return applyStartTraced(tx, StartTraced{Start: p})
 }
@@ -353,11 +372,10 @@ func applyStartTraced(tx *state.Tx, p StartTraced) ([]byte, error) {
 	}
 
 	rt := newRunTx(tx)
-	if p.Cause == ByHand && head.Rules.Concurrency == Forbid && plan.Active > 0 {
-		return nil, errs.New(errs.Conflict,
-			"job: %s/%s does not allow concurrent runs: %s; cancel that run first, or change the job's concurrency policy",
-			p.Area, p.Name, DisplayReason(rt.describeActive(job))).
-			With(errs.Detail{Field: "job", Value: p.Name})
+	if p.Cause == ByHand {
+		if err := rt.checkConcurrency(head, plan, job); err != nil {
+			return nil, err
+		}
 	}
 	if len(p.Runs) == 0 {
 		p.Runs = []DueRun{{Due: rt.now}}

@@ -229,6 +229,11 @@ func (rt *runTx) recordSkipped(head *Head, plan *Plan, job uint32, e Entry) {
 	putEntry(rt.tx, job, head.Rules.KeepRuns, &e)
 }
 
+// isQueueFull reports whether the policy Queue has no room for another run.
+func (r *Rules) isQueueFull(plan *Plan) bool {
+	return r.Concurrency == Queue && plan.Active+plan.Blocked > 0 && plan.Blocked >= r.MaxQueued
+}
+
 // startRun dispatches, blocks or skips a new run according to the job's concurrency policy. With
 // alwaysQueue, the run is blocked where the policy would skip it or replace other runs.
 func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []uint64, alwaysQueue bool) error {
@@ -259,7 +264,7 @@ func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []u
 		case head.Rules.Concurrency == Forbid:
 			skip(rt.describeActive(job))
 			return nil
-		case head.Rules.Concurrency == Queue && plan.Blocked >= head.Rules.MaxQueued:
+		case head.Rules.isQueueFull(plan):
 			skip(fmt.Sprintf("as many wait already as queue_most lets: %d", plan.Blocked))
 			return nil
 		}

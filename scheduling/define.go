@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
@@ -61,16 +62,9 @@ func (s *Service) buildDefinition(
 	*work += spent
 
 	if spec.Schedule != nil {
-		spec.Schedule.Cron = schedule.WithoutDays(spec.Schedule.Cron)
-		if err := checkQuartzVersion(spec.Schedule, r.ClusterVersion()); err != nil {
+		if err := s.setSchedule(r, d, spec.Schedule); err != nil {
 			return nil, err
 		}
-		if _, err := parseSchedule(r, spec.Schedule, area, name, s.clock.Now()); err != nil {
-			return nil, err
-		}
-		d.Rules.AfterEnd = spec.Schedule.AfterEnd != 0
-		d.Rules.Calendars = sortedUnique(append(slices.Clone(spec.Schedule.Exclude), spec.Schedule.Include...))
-		d.Rules.Schedule, _ = json.Marshal(spec.Schedule)
 	}
 	if d.Definition, err = s.encodeSpec(ctx, r, area, name, spec); err != nil {
 		return nil, err
@@ -81,6 +75,28 @@ func (s *Service) buildDefinition(
 			With(errs.Detail{Field: "job", Value: strconv.Itoa(len(d.Definition)), Limit: strconv.Itoa(api.MaxSpec)})
 	}
 	return d, nil
+}
+
+// setSchedule validates a job's schedule, and copies it to d.
+func (s *Service) setSchedule(r state.Reader, d *table.Definition, input *api.Schedule) error {
+	input.Cron = schedule.WithoutDays(input.Cron)
+	if err := checkQuartzVersion(input, r.ClusterVersion()); err != nil {
+		return err
+	}
+	parsed, err := parseSchedule(r, input, d.Area, d.Name, s.clock.Now())
+	if err != nil {
+		return err
+	}
+
+	d.Rules.AfterEnd = input.AfterEnd != 0
+	d.Rules.Calendars = sortedUnique(append(slices.Clone(input.Exclude), input.Include...))
+	d.Rules.Schedule, _ = json.Marshal(input)
+
+	if !input.At.IsZero() && r.ClusterVersion() >= clusterversion.LateOneTimeRun {
+		due, _ := parsed.Next(input.At.Add(-time.Millisecond)) // a schedule that is never due is not parsed
+		d.DueOnce = max(millis(due.At), 1)                     // 0 would mean none
+	}
+	return nil
 }
 
 func sortedUnique(names []string) []string {

@@ -236,10 +236,13 @@ func (rt *runTx) startDueRuns(head *Head, plan *Plan, f *Firing, holders []uint6
 	return rt.inheritPlace(head, f.Job, place)
 }
 
+// pausedReason is recorded in the history for the due times of a paused job.
+const pausedReason = "the job was paused"
+
 func (rt *runTx) recordMissed(head *Head, plan *Plan, job uint32, m Missed) {
 	e := Entry{Due: m.From, Version: m.Version, Reason: "nobody could decide it in time"}
 	if m.Paused {
-		e.Reason = "the job was paused"
+		e.Reason = pausedReason
 	}
 	if m.Count > 1 {
 		e.Until = m.Until

@@ -28,6 +28,9 @@ type Definition struct {
 	Rules      Rules
 	IfRevision *uint64 // the required revision; 0 means that the job must not exist
 	SendsEmail bool
+
+	// DueOnce is the only due time of a schedule with "at", including its jitter, or 0 for other schedules.
+	DueOnce uint64
 }
 
 // Fields defines the stored encoding. Set.Fields adds SendsEmail and Rules.StartWithin.
@@ -38,6 +41,7 @@ func (d *Definition) Fields(c *record.Codec) {
 	d.Rules.Fields(c)
 	record.Optional(c, &d.IfRevision, (*record.Codec).Uint)
 	record.Tagged(c, 2, clusterversion.JobOptions, &d.Rules.ApplyToWaiting, (*record.Codec).OptionalBool)
+	record.Tagged(c, 130, clusterversion.LateOneTimeRun, &d.DueOnce, (*record.Codec).Uint)
 }
 
 // Deletion identifies a job to delete.
@@ -399,12 +403,8 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	if head.Version > MaxVersions {
 		tx.Delete(Versions, pairKey(job, uint32(head.Version-MaxVersions)))
 	}
-	if !bytes.Equal(old.Rules.Schedule, head.Rules.Schedule) {
-		if exists {
-			endSpan(tx, job, &plan, old.Version)
-		} else {
-			replan(tx, job, &plan)
-		}
+	if err := rt.reschedule(job, &old, &head, &plan, d.DueOnce); err != nil {
+		return SetJobResult{}, err
 	}
 	putPlan(tx, job, &plan)
 	tx.Emit(TopicJobs, []byte(d.Area+"/"+d.Name), JobEvent{})
@@ -419,6 +419,24 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 		return SetJobResult{Changed, head.Version}, nil
 	}
 	return SetJobResult{Created, head.Version}, nil
+}
+
+// reschedule follows a change of a job's schedule. old is the zero Head for a new job.
+func (rt *runTx) reschedule(job uint32, old, head *Head, plan *Plan, dueOnce uint64) error {
+	if bytes.Equal(old.Rules.Schedule, head.Rules.Schedule) {
+		return nil
+	}
+	if old.Version == 0 {
+		replan(rt.tx, job, plan)
+	} else {
+		endSpan(rt.tx, job, plan, old.Version)
+	}
+
+	hasPassed := dueOnce != 0 && dueOnce <= max(rt.now, plan.Cursor)
+	if !hasPassed || old.Rules.at().Equal(head.Rules.at()) {
+		return nil
+	}
+	return rt.decidePassedTime(head, plan, job, dueOnce)
 }
 
 // takeOwnership makes the caller the owner of a job's current version.

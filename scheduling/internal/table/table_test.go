@@ -132,6 +132,11 @@ func TestFormats(t *testing.T) {
 		}})},
 		{Kind: KindDeferEmail, Payload: record.Encode(&DeferredEmail{Recipient: "a@b", Email: Email{Key: RunKey{4, 1, 0}, Result: Result{Ended: start}}})},
 		{Kind: KindDeferredEmailed, Payload: record.Encode(&DeferredEmail{Recipient: "a@b", Email: Email{Key: RunKey{4, 1, 0}, Result: Result{Ended: start}}})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.LateOneTimeRun).Payload},
+		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{{
+			Area: "default", Name: "h", Definition: []byte("{}"), DueOnce: 1000,
+			Rules: rulesOf(func(r *Rules) { r.Schedule = []byte(`{"at":"1970-01-01T00:00:01Z"}`) }),
+		}}})},
 	})
 }
 

@@ -1,0 +1,43 @@
+package table
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// The leader decides only the due times that follow a job's definition. A program that sets "at" to the present
+// always misses that by the time its request arrives, so the command that defines the job decides such a time itself.
+
+// maxPassedMillis is how late a new "at" can be, and still run. An older one is more likely to come from an old file,
+// whose job has already run elsewhere.
+const maxPassedMillis = 60_000
+
+// at returns the field "at" of the schedule, or the zero time.
+func (r *Rules) at() time.Time {
+	var schedule struct {
+		At time.Time `json:"at"`
+	}
+	_ = json.Unmarshal(r.Schedule, &schedule) // it fails for a job without a schedule
+	return schedule.At
+}
+
+// decidePassedTime starts the run for a new "at" that has just passed, or records why there is none. That raises no
+// alert, because applying an export would otherwise raise one for each job that has run long ago.
+func (rt *runTx) decidePassedTime(head *Head, plan *Plan, job uint32, due uint64) error {
+	run := Run{Due: due, Cause: BySchedule, Version: head.Version}
+
+	var reason string
+	switch deadline := head.Rules.StartDeadline(&run); {
+	case rt.now >= due+maxPassedMillis:
+		reason = "missed: the time had passed when it was set"
+	case rt.now > deadline.At:
+		reason = deadline.Reason()
+	case plan.Paused:
+		reason = pausedReason
+	default:
+		return rt.startRun(head, plan, job, run, nil, false /* alwaysQueue */)
+	}
+
+	rt.recordSkipped(head, plan, job, Entry{Due: due, Version: head.Version, Reason: reason})
+	return nil
+}

@@ -43,7 +43,7 @@ func (c *Client) Jobs() Jobs { return Jobs{c} }
 func (j Jobs) Set(ctx context.Context, area, name string, spec JobSpec) (Job, error) {
 	job, err := value(Call(ctx, j.c, &api.SetJob, &api.SetJobRequest{Area: area, Job: name, JobSpec: spec}))
 	if job.State.Warning != "" {
-		j.c.cfg.faultLogger().Warn("check the schedule of a job", "job", job.Area+"/"+job.Name, "warning", job.State.Warning)
+		j.c.cfg.faultLogger().Warn("check the definition of a job", "job", job.Area+"/"+job.Name, "warning", job.State.Warning)
 	}
 	return job, err
 }

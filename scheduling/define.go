@@ -279,7 +279,7 @@ func setTarget(rules *table.Rules, area string, spec *api.JobSpec) error {
 			return err
 		}
 	}
-	rules.Limits = sortedUnique(append([]string{"all", "target:" + name}, spec.Limits...))
+	rules.Limits = sortedUnique(append([]string{table.LimitOfAll, table.TargetLimitPrefix + name}, spec.Limits...))
 	return nil
 }
 

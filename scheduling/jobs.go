@@ -106,7 +106,10 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 	}
 	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area,
 		head.Name, &stored, spec))
-	out.State.Warning = scheduleWarning(spec.Schedule, head.Area, head.Name, s.clock.Now(), "en")
+	out.State.Warning = joinWarnings(
+		scheduleWarning(spec.Schedule, head.Area, head.Name, s.clock.Now(), "en"),
+		missingLimitWarning(v, &head.Rules),
+	)
 
 	// The leader computes the next due time shortly after a change. Until then, compute the same value here.
 	if plan.Replan && !plan.Paused {

@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"nekoq/scheduling/api"
@@ -18,7 +19,7 @@ func limitToAPI(l *table.Limit) *api.Limit {
 
 // SetLimit creates or updates a limit on concurrent runs.
 func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, error) {
-	if len(req.Limit) > 4096 || !strings.HasPrefix(req.Limit, "target:") {
+	if len(req.Limit) > 4096 || !strings.HasPrefix(req.Limit, table.TargetLimitPrefix) {
 		if err := api.CheckName("limit", req.Limit); err != nil {
 			return nil, err
 		}
@@ -44,7 +45,17 @@ func (s *Service) ListLimits(ctx context.Context, _ *operation.Empty) (*api.Limi
 	return list, listNamed(ctx, s, table.Limits, func(l *table.Limit) { list.Limits = append(list.Limits, *limitToAPI(l)) })
 }
 
-// DeleteLimit deletes a limit.
+// DeleteLimit deletes a limit that no job names.
 func (s *Service) DeleteLimit(ctx context.Context, req *api.LimitRequest) (*api.Deleted, error) {
 	return s.deleteNamed(ctx, table.KindDeleteLimit, req.Limit)
+}
+
+// missingLimitWarning returns the warning about a stored job that names a limit which does not exist, or "". No request
+// can make such a job, but one from before clusterversion.LimitsInUse keeps running.
+func missingLimitWarning(r state.Reader, rules *table.Rules) string {
+	missing := rules.MissingLimits(r)
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the concurrency limit %q does not exist, and so limits nothing; create it, or correct the job's limits", missing[0])
 }

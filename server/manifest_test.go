@@ -275,6 +275,20 @@ func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
 	})
 }
 
+func TestManifestKeepsTheLimitsOfJobs(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const job = "set: a\njobs: [{name: j, limits: [db], target: {worker: {queue: w}}}]"
+		m, prune := newManifests(t), applyOptions{Prune: true}
+		m.rejects(job, applyOptions{}, `concurrency limit "db", which does not exist`)
+		m.apply(job+"\nlimits: [{name: db, most: 1}]", applyOptions{})
+		newManifests(t).apply(m.export(), applyOptions{})
+
+		m.rejects(job, prune, `cannot prune limits "db": limit: 1 jobs use "db", including default/j`)
+		assert.ElementsMatch(t, []string{"changed jobs/default/j limits", "deleted limits/db"},
+			m.apply("set: a\njobs: [{name: j, target: {worker: {queue: w}}}]", prune))
+	})
+}
+
 func TestPruningWarnsOfTheRulesThatWatchAnItem(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const kept = `

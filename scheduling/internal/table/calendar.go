@@ -1,9 +1,7 @@
 package table
 
 import (
-	"nekoq/internal/statetable"
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -29,7 +27,7 @@ func applySetCalendar(tx *state.Tx, cmd *command.Command, p Calendar) ([]byte, e
 	p.Stamp = stampOf(tx, cmd)
 	row := putNamed(tx, Calendars, "calendar", p.Name, &p)
 
-	for _, job := range jobsUsingCalendar(tx, p.Name) {
+	for _, job := range jobsUsing(tx, Uses, p.Name) {
 		_, plan, err := readExistingJob(tx, job)
 		if err != nil {
 			return nil, err
@@ -40,19 +38,9 @@ func applySetCalendar(tx *state.Tx, cmd *command.Command, p Calendar) ([]byte, e
 	return row, nil
 }
 
-func jobsUsingCalendar(tx *state.Tx, calendar string) []uint32 {
-	return statetable.Keys(tx, Uses, prefixStart(calendar), prefixEnd(calendar), func(k []byte) uint32 { return decodeKey32(k[len(k)-4:]) })
-}
-
 func applyDeleteCalendar(tx *state.Tx, p Named) ([]byte, error) {
-	if jobs := jobsUsingCalendar(tx, p.Name); len(jobs) > 0 {
-		head, _, err := readExistingJob(tx, jobs[0])
-		if err != nil {
-			return nil, err
-		}
-		return nil, errs.New(errs.Conflict, "calendar: %d jobs use %q, including %s/%s; change them first",
-			len(jobs), p.Name, head.Area, head.Name).
-			With(errs.Detail{Field: "calendar", Value: p.Name})
+	if err := checkUnused(tx, Uses, "calendar", p.Name); err != nil {
+		return nil, err
 	}
 	return deleteNamed(tx, Calendars, "calendar", p.Name)
 }

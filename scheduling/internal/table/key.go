@@ -40,7 +40,7 @@ func readRunKey(key []byte) RunKey {
 
 func nameKey(area, name string) []byte { return append(append([]byte(area), 0), name...) }
 
-// prefixStart and prefixEnd bound the keys whose first component is name, an area or a calendar.
+// prefixStart and prefixEnd bound the keys whose first component is name, such as an area or a calendar.
 func prefixStart(name string) []byte { return append([]byte(name), 0) }
 
 func prefixEnd(name string) []byte { return append([]byte(name), 1) }

@@ -1,10 +1,21 @@
 package table
 
 import (
+	"slices"
+	"strings"
+
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
+)
+
+// These limits apply to jobs that do not name them, and so need not exist.
+const (
+	LimitOfAll        = "all"
+	TargetLimitPrefix = "target:"
 )
 
 // Limit is a row of Limits: a named concurrency limit. Max is the maximum number of concurrent runs, and
@@ -44,9 +55,78 @@ func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) 
 }
 
 func applyDeleteLimit(tx *state.Tx, p Named) ([]byte, error) {
+	if _, exists := tx.Get(Limits, []byte(p.Name)); exists { // a stored job may name a missing one
+		if err := checkUnused(tx, LimitUses, "limit", p.Name); err != nil {
+			return nil, err
+		}
+	}
+
 	result, err := deleteNamed(tx, Limits, "limit", p.Name)
 	if err == nil {
 		emitFreed(tx, p.Name)
 	}
 	return result, err
+}
+
+// NamedLimits returns the limits that apply only because the job names them.
+func (r *Rules) NamedLimits() []string {
+	return slices.DeleteFunc(slices.Clone(r.Limits), func(name string) bool {
+		return name == LimitOfAll || strings.HasPrefix(name, TargetLimitPrefix)
+	})
+}
+
+// MissingLimits returns the named limits that do not exist, and so limit nothing.
+func (r *Rules) MissingLimits(reader state.Reader) []string {
+	return slices.DeleteFunc(r.NamedLimits(), func(name string) bool {
+		_, exists := reader.Get(Limits, []byte(name))
+		return exists
+	})
+}
+
+// checkLimits rejects a definition that adds a missing limit to a job. One that the old rules name too is accepted,
+// because the job's file would otherwise stop applying although nobody has changed it.
+func checkLimits(r state.Reader, d *Definition, old *Rules) error {
+	if r.ClusterVersion() < clusterversion.LimitsInUse {
+		return nil
+	}
+
+	for _, name := range d.Rules.MissingLimits(r) {
+		if !slices.Contains(old.Limits, name) {
+			return errs.New(errs.NotFound, "limits: job %s/%s uses concurrency limit %q, which does not exist; create it first, or correct the name",
+				d.Area, d.Name, name).
+				With(errs.Detail{Field: "limits", Value: name})
+		}
+	}
+	return nil
+}
+
+// updateLimitUses updates LimitUses for a job's new rules.
+func updateLimitUses(tx *state.Tx, job uint32, old, rules *Rules) {
+	for _, name := range old.NamedLimits() {
+		tx.Delete(LimitUses, useKey(name, job))
+	}
+	for _, name := range rules.NamedLimits() {
+		tx.Put(LimitUses, useKey(name, job), nil)
+	}
+}
+
+// registerLimitUses declares LimitUses, which is empty below clusterversion.LimitsInUse. It is filled when the jobs
+// of an earlier version reach that one, by an upgrade or by a restore.
+func registerLimitUses(reg *state.Registry) {
+	reg.Table(LimitUses, "jobs_limit_uses")
+	reg.OnUpgrade(clusterversion.LimitsInUse, fillLimitUses)
+	reg.OnRestored(func(tx *state.Tx, r *state.Restoration) error {
+		if r.ClusterVersion < clusterversion.LimitsInUse && tx.AtLeastVersion(clusterversion.LimitsInUse) {
+			fillLimitUses(tx)
+		}
+		return nil
+	})
+}
+
+func fillLimitUses(tx *state.Tx) {
+	for _, job := range statetable.Keys(tx, Heads, nil, nil, decodeKey32) {
+		if head, _, err := ReadHead(tx, job); err == nil { // the job's next read reports the error
+			updateLimitUses(tx, job, &Rules{}, &head.Rules)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -29,4 +30,27 @@ func putNamed(tx *state.Tx, t state.TableID, kind, name string, value record.Fie
 	row := record.Encode(value)
 	tx.Put(t, []byte(name), row)
 	return row
+}
+
+// useKey is the key of a row of Uses or LimitUses.
+func useKey(name string, job uint32) []byte { return append(prefixStart(name), key32(job)...) }
+
+// jobsUsing returns the jobs that name a calendar or a limit. uses is Uses or LimitUses.
+func jobsUsing(tx *state.Tx, uses state.TableID, name string) []uint32 {
+	return statetable.Keys(tx, uses, prefixStart(name), prefixEnd(name), func(k []byte) uint32 { return decodeKey32(k[len(k)-4:]) })
+}
+
+// checkUnused rejects the deletion of a calendar or a limit that a job names.
+func checkUnused(tx *state.Tx, uses state.TableID, kind, name string) error {
+	jobs := jobsUsing(tx, uses, name)
+	if len(jobs) == 0 {
+		return nil
+	}
+
+	head, _, err := readExistingJob(tx, jobs[0])
+	if err != nil {
+		return err
+	}
+	return errs.New(errs.Conflict, "%s: %d jobs use %q, including %s/%s; change them first", kind, len(jobs), name, head.Area, head.Name).
+		With(errs.Detail{Field: kind, Value: name})
 }

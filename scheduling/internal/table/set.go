@@ -208,7 +208,7 @@ func checkRevision(area, name string, head *Head, want *uint64) error {
 		With(errs.Detail{Field: "if_revision", Value: fmt.Sprint(*want), Limit: fmt.Sprint(head.Stamp.Revision)})
 }
 
-// checkDefinition checks the required revision, and that the job's area, calendars and dependencies exist.
+// checkDefinition checks the required revision, and that the job's area, calendars, limits and dependencies exist.
 func (c *setChecker) checkDefinition(d *Definition) error {
 	if c.hasArea != nil && !c.hasArea(c.reader, d.Area) {
 		return errs.New(errs.NotFound, "area %q not found; create it first", d.Area).With(errs.Detail{Field: "area", Value: d.Area})
@@ -230,6 +230,9 @@ func (c *setChecker) checkDefinition(d *Definition) error {
 			return errs.New(errs.NotFound, "schedule: job %s/%s uses calendar %q, which does not exist", d.Area, d.Name, name).
 				With(errs.Detail{Field: "schedule", Value: name})
 		}
+	}
+	if err := checkLimits(c.reader, d, &head.Rules); err != nil {
+		return err
 	}
 	for _, n := range d.Rules.After {
 		name := jobName{n.Area, n.Name}
@@ -453,8 +456,8 @@ func (h *Head) audit(tx *state.Tx, action, detail string) {
 	tx.Note(state.Note{Kind: "job", Name: []byte(h.Area + "/" + h.Name), Action: action, Detail: detail})
 }
 
-// updateReferences updates the reverse indexes Edges and Uses for a job's new rules, and fills in the job
-// IDs of rules.After.
+// updateReferences updates the reverse indexes Edges, Uses and LimitUses for a job's new rules, and fills in the
+// job IDs of rules.After.
 func (rt *runTx) updateReferences(job uint32, old, rules *Rules) {
 	for _, n := range old.After {
 		rt.tx.Delete(Edges, pairKey(n.Job, job))
@@ -465,10 +468,13 @@ func (rt *runTx) updateReferences(job uint32, old, rules *Rules) {
 		rt.tx.Put(Edges, pairKey(n.Job, job), nil)
 	}
 	for _, name := range old.Calendars {
-		rt.tx.Delete(Uses, append(prefixStart(name), key32(job)...))
+		rt.tx.Delete(Uses, useKey(name, job))
 	}
 	for _, name := range rules.Calendars {
-		rt.tx.Put(Uses, append(prefixStart(name), key32(job)...), nil)
+		rt.tx.Put(Uses, useKey(name, job), nil)
+	}
+	if rt.tx.AtLeastVersion(clusterversion.LimitsInUse) {
+		updateLimitUses(rt.tx, job, old, rules)
 	}
 }
 

@@ -63,6 +63,7 @@ const (
 
 	OpenAlerts state.TableID = 0x112 // job, alarm → OpenAlert
 	Emails     state.TableID = 0x113 // job, run, 0 → Email
+	LimitUses  state.TableID = 0x117 // limit, 0, job → nothing, for Rules.NamedLimits
 )
 
 // The commands.
@@ -207,6 +208,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
+	registerLimitUses(reg)
 	registerLateResults(reg)
 	registerDeferredEmails(reg)
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)

@@ -137,6 +137,11 @@ func TestFormats(t *testing.T) {
 			Area: "default", Name: "h", Definition: []byte("{}"), DueOnce: 1000,
 			Rules: rulesOf(func(r *Rules) { r.Schedule = []byte(`{"at":"1970-01-01T00:00:01Z"}`) }),
 		}}})},
+		{Kind: KindSetLimit, Payload: record.Encode(&Limit{Name: "db", Max: 1})},
+		{Kind: KindSet, Payload: record.Encode(&Set{Jobs: []Definition{
+			{Area: "default", Name: "i", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.Limits = []string{"db"} })},
+		}})},
+		{Kind: KindDeleteLimit, Payload: record.Encode(&Named{"db"}), Refused: true},
 	})
 }
 

@@ -71,7 +71,7 @@ every job, and target:NAME to the jobs of one host, topic or queue.`,
 	syntax.Alias(set.Flags(), "concurrency", "most")
 	_ = set.MarkFlagRequired("concurrency")
 	cmd.AddCommand(set, &cobra.Command{
-		Use: "delete LIMIT", Short: "Delete a concurrency limit", Args: cobra.ExactArgs(1),
+		Use: "delete LIMIT", Short: "Delete a concurrency limit that no job names", Args: cobra.ExactArgs(1),
 		RunE: invocation.RunDelete(a.State, &api.DeleteLimit, func(name string) api.LimitRequest { return api.LimitRequest{Limit: name} }),
 	})
 	return cmd

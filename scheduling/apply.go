@@ -70,7 +70,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 			return nil, err
 		}
 		change.Warning = joinWarnings(
-			scheduleWarning(j.Schedule, area, j.Name, s.clock.Now(), "en"),
+			scheduleWarning(j.Schedule, s.clock.Now(), "en"),
 			waitingRunsWarning(view, area, j.Name, &j.JobSpec),
 		)
 

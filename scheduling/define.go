@@ -83,6 +83,9 @@ func (s *Service) setSchedule(r state.Reader, d *table.Definition, input *api.Sc
 	if err := checkQuartzVersion(input, r.ClusterVersion()); err != nil {
 		return err
 	}
+	if err := checkNewCron(r, d.Area, d.Name, input); err != nil {
+		return err
+	}
 	parsed, err := parseSchedule(r, input, d.Area, d.Name, s.clock.Now())
 	if err != nil {
 		return err

@@ -107,7 +107,7 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area,
 		head.Name, &stored, spec))
 	out.State.Warning = joinWarnings(
-		scheduleWarning(spec.Schedule, head.Area, head.Name, s.clock.Now(), "en"),
+		scheduleWarning(spec.Schedule, s.clock.Now(), "en"),
 		missingLimitWarning(v, &head.Rules),
 	)
 
@@ -165,7 +165,7 @@ func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 	if err != nil {
 		return nil, err
 	}
-	warning := scheduleWarning(req.Schedule, area, req.Job, s.clock.Now(), "en")
+	warning := scheduleWarning(req.Schedule, s.clock.Now(), "en")
 	if err := expectJSON(ctx, len(d.Definition)+len(warning)+len(runsWarning)); err != nil {
 		return nil, err
 	}

@@ -20,13 +20,29 @@ func checkQuartzVersion(input *api.Schedule, version uint32) error {
 	return nil
 }
 
+// checkNewCron rejects a cron expression with Quartz's numbers for weekdays, unless the job already has it.
+func checkNewCron(r state.Reader, area, name string, input *api.Schedule) error {
+	rejection := schedule.CheckWeekdays(input.Cron, seedOf(area, name))
+	if rejection == nil {
+		return nil
+	}
+
+	_, stored, err := newestSpec(r, area, name)
+	if err != nil {
+		return err
+	}
+	if stored.Schedule != nil && stored.Schedule.Cron == input.Cron {
+		return nil
+	}
+	return rejection
+}
+
 // scheduleWarning returns why a job's schedule, which may be nil, may not do what its author expects, or "".
-func scheduleWarning(input *api.Schedule, area, job string, now time.Time, lang string) string {
-	if input == nil {
+func scheduleWarning(input *api.Schedule, now time.Time, lang string) string {
+	if input == nil || input.Quartz == "" {
 		return ""
 	}
-	spec := schedule.Spec{Cron: input.Cron, Quartz: input.Quartz, Zone: input.Zone, Seed: seedOf(area, job)}
-	return schedule.Warning(spec, now, lang)
+	return schedule.PastYearsWarning(input.Quartz, input.Zone, now, lang)
 }
 
 // keepQuartz copies the expression of a stored job to a schedule that has lost it, and so names no times.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 )
 
@@ -20,6 +21,29 @@ func TestQuartzNeedsItsClusterVersion(t *testing.T) {
 	_, err := b.s.buildDefinition(t.Context(), view, "default", "job", spec, new(int))
 	require.True(t, errs.Has(err, errs.VersionTooOld), err)
 	require.ErrorContains(t, err, "schedule.quartz")
+}
+
+func TestOnlyANewCronWithTheWeekdaysOfQuartzIsRejected(t *testing.T) {
+	const stored = `{"cron":"0 0 2 ? * 6L"}`
+	b := newDeadlineBench(t)
+	b.apply(t, table.KindSet, &table.Set{Jobs: []table.Definition{{
+		Area: "default", Name: "old", Definition: []byte(`{"schedule":` + stored + `}`), Rules: table.Rules{Schedule: []byte(stored)},
+	}}})
+	view := b.m.View()
+	defer view.Release()
+	define := func(job, cron string) error {
+		spec := &api.JobSpec{Schedule: &api.Schedule{Cron: cron}, Target: api.Target{Worker: &api.WorkerTarget{Queue: "q"}}}
+		_, err := b.s.buildDefinition(t.Context(), view, "default", job, spec, new(int))
+		return err
+	}
+
+	require.NoError(t, define("old", "0 0 2 ? * 6L"))
+	require.ErrorContains(t, define("old", "0 0 2 ? * 5L"), "write weekdays as names")
+	require.ErrorContains(t, define("new", "0 0 2 ? * 6L"), "write weekdays as names")
+
+	preview, err := b.s.Preview(t.Context(), &api.PreviewRequest{Job: "old"})
+	require.NoError(t, err)
+	require.Equal(t, time.Saturday, preview.Times[0].At.Weekday(), "the stored job keeps its day")
 }
 
 // The bench begins on Friday, 15 January 2027, at 08:00 UTC.

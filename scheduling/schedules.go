@@ -197,6 +197,9 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 	if err := checkQuartzVersion(input, view.ClusterVersion()); err != nil {
 		return nil, err
 	}
+	if err := checkNewCron(view, area, req.Job, input); err != nil {
+		return nil, err
+	}
 	input.Cron = schedule.WithoutDays(input.Cron)
 	parsed, err := parseSchedule(view, input, area, req.Job, created)
 	if err != nil {
@@ -212,7 +215,7 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 	return &api.Preview{
 		Times:   dueTimesBetween(parsed, zoneOf(input), from, time.Time{}, count),
 		Words:   parsed.Describe(req.Lang),
-		Warning: scheduleWarning(input, area, req.Job, from, req.Lang),
+		Warning: scheduleWarning(input, from, req.Lang),
 	}, nil
 }
 

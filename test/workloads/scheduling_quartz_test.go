@@ -49,10 +49,9 @@ func TestClientLogsTheWarningOfASchedule(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, log.String())
 
-		job, err := jobs.Set(t.Context(), "", "close", w.withTarget(api.JobSpec{Schedule: &api.Schedule{Cron: "0 0 2 ? * 6L"}}))
+		job, err := jobs.Set(t.Context(), "", "close", w.withTarget(api.JobSpec{Schedule: &api.Schedule{Quartz: "0 0 2 ? * 6L 1999"}}))
 		require.NoError(t, err)
-		require.Equal(t, time.Saturday, job.State.Next.Weekday())
-		require.Contains(t, job.State.Warning, "runs on the last Saturday")
+		require.Contains(t, job.State.Warning, "have passed")
 		require.Contains(t, log.String(), job.State.Warning)
 	})
 }

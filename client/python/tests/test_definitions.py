@@ -53,8 +53,13 @@ def test_quartz(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixtur
     )
     assert (job["state"]["next"], caplog.text) == ("2150-01-30T02:00:00Z", "")
 
-    client.jobs.set(name, target={"worker": {"queue": name}}, schedule={"cron": "0 0 2 ? * 6L"})
-    assert "runs on the last Saturday" in caplog.text
+    with pytest.raises(nekoq.Error, match="would run on the last Saturday"):
+        client.jobs.set(name, target={"worker": {"queue": name}}, schedule={"cron": "0 0 2 ? * 6L"})
+
+    client.jobs.set(
+        name, target={"worker": {"queue": name}}, schedule={"quartz": "0 0 2 ? * 6L 1999"}
+    )
+    assert "have passed" in caplog.text
 
 
 def test_unrouted(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:

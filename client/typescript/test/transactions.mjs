@@ -30,13 +30,15 @@ it("declares, changes and deletes topics, queues and jobs", async ({ client: { m
   await Promise.all([mq.getTopic(name), mq.getQueue(name), jobs.get(name)].map((read) => assert.rejects(read, NotFoundError)));
 });
 
-it("schedules by Quartz's weekdays, and warns of them in cron", async ({ client: { jobs }, name, warnings }) => {
+it("schedules by Quartz's weekdays, and rejects them in cron", async ({ client: { jobs }, name, warnings }) => {
   const target = { worker: { queue: name } };
   const job = await jobs.set(name, { target, schedule: { quartz: "0 0 2 ? * 6L 2150" } });
   assert.deepEqual([job.state.next, warnings], ["2150-01-30T02:00:00Z", []]);
 
-  await jobs.set(name, { target, schedule: { cron: "0 0 2 ? * 6L" } });
-  assert.match(warnings.pop(), /runs on the last Saturday/);
+  await assert.rejects(jobs.set(name, { target, schedule: { cron: "0 0 2 ? * 6L" } }), /would run on the last Saturday/);
+
+  await jobs.set(name, { target, schedule: { quartz: "0 0 2 ? * 6L 1999" } });
+  assert.match(warnings.pop(), /have passed/);
 });
 
 it("applies all steps once, or none", async ({ client, name, warnings }) => {

@@ -104,10 +104,6 @@ var chineseFormats = map[string]string{
 
 	", in %s":                        "，仅 %s 年",
 	", every %d years from %d to %d": "，%[2]d 至 %[3]d 年每 %[1]d 年",
-
-	"the cron expression runs on %s, because cron counts Sunday as 0, not as 1 like Quartz": "此 cron 表达式在%s运行，因为 cron 的周日是 0，而 Quartz 的周日是 1",
-	"; write weekdays as names, or use quartz instead of cron for Quartz's numbers":         "；请用名称表示星期，或改用 quartz 以采用 Quartz 的编号",
-	"; write weekdays as names, or use quartz instead of cron to run on %s":                 "；请用名称表示星期，或改用 quartz 以在%s运行",
 }
 
 // sprintf translates an English format and applies it. Every format must have an entry in chineseFormats.

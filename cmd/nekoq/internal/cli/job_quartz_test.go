@@ -38,9 +38,30 @@ func TestJobWithQuartz(t *testing.T) {
 	})
 }
 
-func TestJobCommandsWarnOfQuartzWeekdaysInCron(t *testing.T) {
+func TestJobCommandsRejectQuartzWeekdaysInCron(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const file = `jobs: [{name: close, schedule: {cron: "0 0 2 ? * 6L"}, target: {worker: {queue: q}}}]`
+		s := newTerminal(t)
+		for _, c := range []struct {
+			stdin string
+			args  []string
+		}{
+			{file, strings.Fields("job apply -f - --dry-run")},
+			{file, strings.Fields("job apply -f -")},
+			{file, strings.Fields("apply -f - --set shop")},
+			{"0 2 * * 6L /usr/bin/close\n", strings.Fields("job import -")},
+			{"", []string{"job", "next", "--cron", "0 0 2 ? * 6L"}},
+		} {
+			r := s.run(c.stdin, c.args...)
+			require.Equal(t, exit.Usage, r.code, "%s: %s", c.args, r.errOut)
+			require.Contains(t, r.errOut, "would run on the last Saturday of the month", c.args)
+		}
+	})
+}
+
+func TestJobCommandsWarnOfPastQuartzYears(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const file = `jobs: [{name: close, schedule: {quartz: "0 0 2 ? * 6L 1999"}, target: {worker: {queue: q}}}]`
 		s := newTerminal(t)
 		for _, c := range []struct{ stdin, args string }{
 			{file, "job apply -f - --dry-run"},
@@ -52,11 +73,10 @@ func TestJobCommandsWarnOfQuartzWeekdaysInCron(t *testing.T) {
 			{"", "job get close"},
 			{"", "job next close"},
 			{"", "job rollback close 1"},
-			{"0 2 * * 6L /usr/bin/close\n", "job import - --name web"},
 		} {
 			r := s.run(c.stdin, strings.Fields(c.args)...)
 			require.Zero(t, r.code, "%s: %s", c.args, r.errOut)
-			require.Contains(t, r.out+r.errOut, "the cron expression runs on the last Saturday of the month", c.args)
+			require.Contains(t, r.out+r.errOut, "all times of the Quartz expression have passed", c.args)
 		}
 	})
 }

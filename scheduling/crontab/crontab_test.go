@@ -229,7 +229,8 @@ func TestReconcile(t *testing.T) {
 		{"other", "A=1\n@daily backup 'all'", "backup", nil},
 	} {
 		jobs := from(c.source, c.text)
-		require.Equal(t, c.stale, crontab.Reconcile(jobs, existing), c)
+		crontab.Reconcile(jobs, existing)
+		require.Equal(t, c.stale, crontab.Stale(jobs, existing, crontab.SourceLabels(nil, c.source, "cron")), c)
 		last := jobs[len(jobs)-1].Name
 		if c.updates == "" {
 			require.NotContains(t, []string{first.Name, "backup"}, last, c)

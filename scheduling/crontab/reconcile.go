@@ -15,11 +15,10 @@ const (
 )
 
 // Reconcile renames the jobs that Parse returned, so that an edited line updates its job and no line
-// overwrites an unrelated job. existing lists the jobs of the area. Reconcile returns the names of the
-// jobs that were imported from this crontab and no longer match a line.
-func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
+// overwrites an unrelated job. existing lists the jobs of the area.
+func Reconcile(jobs []api.NamedSpec, existing []api.Job) {
 	if len(jobs) == 0 {
-		return nil
+		return
 	}
 	queue, source := jobs[0].Target.Worker.Queue, jobs[0].Labels[SourceLabel]
 	taken, unmatched := map[string]bool{}, []*api.Job{}
@@ -60,12 +59,24 @@ func Reconcile(jobs []api.NamedSpec, existing []api.Job) (stale []string) {
 			jobs[i].Name = reserveName(taken, jobs[i].Name)
 		}
 	}
-	for _, old := range unmatched {
-		if old != nil && old.Labels[SourceLabel] == source {
-			stale = append(stale, old.Name)
+}
+
+// Stale returns the names of the jobs that were imported from a crontab, and would go on running although they have no
+// line in it. jobs have passed Reconcile, and labels are those of SourceLabels.
+func Stale(jobs []api.NamedSpec, existing []api.Job, labels map[string]string) (names []string) {
+	hasLine := map[string]bool{}
+	for i := range jobs {
+		hasLine[jobs[i].Name] = true
+	}
+
+	for i := range existing {
+		old := &existing[i]
+		isFromCrontab := old.Labels[SourceLabel] == labels[SourceLabel] && old.Labels[QueueLabel] == labels[QueueLabel]
+		if isFromCrontab && !hasLine[old.Name] && !old.State.Paused {
+			names = append(names, old.Name)
 		}
 	}
-	return stale
+	return names
 }
 
 // matchers pair a line with its stored job, and are tried from most to least certain. Only jobs with the

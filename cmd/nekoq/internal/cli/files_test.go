@@ -83,10 +83,21 @@ func TestImportAgain(t *testing.T) {
 	require.Contains(t, s.ok(t, "", "job export").out, "timeout: none")
 
 	const edited = "0 9 * * * php new\n0 3 * * * php b\n"
-	r := s.ok(t, edited, "job import -")
-	require.Contains(t, r.out, "1 created, 1 changed\n")
-	require.Equal(t, 1, strings.Count(r.errOut, "has no line in this crontab"))
-	require.Contains(t, s.ok(t, edited, "job import - --prune").out, "1 deleted, 2 unchanged\n")
+	before := s.ok(t, "", "job export").out
+	for _, c := range []struct{ crontab, remedy string }{
+		{edited, "pass --prune"},
+		{"0 2 * * * php b\n", "pass --prune"},
+		{"# 0 2 * * * php b\n", "nekoq job delete"},
+	} {
+		r := s.run(c.crontab, "job", "import", "-")
+		require.NotZero(t, r.code, c.crontab)
+		require.Contains(t, r.errOut, c.remedy, c.crontab)
+	}
+	require.Equal(t, before, s.ok(t, "", "job export").out)
+	require.Contains(t, s.ok(t, edited, "job import - --prune").out, "1 created, 1 changed, 1 deleted\n")
+
+	s.ok(t, "", "job pause -l crontab=other")
+	require.Contains(t, s.ok(t, "0 1 * * * php d\n", "job import - --name other").out, "1 created", "the old job is paused")
 
 	const manifest = `{"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "idle"}, "spec": {"schedule": "@daily", "suspend": true,
 		"jobTemplate": {"spec": {"template": {"spec": {"containers": [{"image": "busybox", "command": ["date"]}]}}}}}}`

@@ -205,10 +205,23 @@ func TestWorkerSaysThatItReachesNoServer(t *testing.T) {
 	require.Equal(t, 1, strings.Count(s.end(worker).errOut, "keeps retrying"))
 }
 
-func TestImportWarnsOfSecrets(t *testing.T) {
-	r := run(t, setup{stdin: "DB_PASSWORD=x\nLANG=C\n@daily backup\n"}, "job", "import", "-", "--print")
-	require.Contains(t, r.errOut, "DB_PASSWORD is stored as plain text")
-	require.NotContains(t, r.errOut, "LANG")
+func TestImportRejectsSecrets(t *testing.T) {
+	const crontab = "DB_PASSWORD=hunter2\nLANG=C\n@daily backup\n"
+	const cronJob = `{"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "dump"}, "spec": {"schedule": "@daily", "jobTemplate":
+		{"spec": {"template": {"spec": {"containers": [{"command": ["dump"], "env": [{"name": "DB_PASSWORD", "value": "hunter2"}]}]}}}}}}`
+
+	for _, file := range []string{crontab, cronJob} {
+		s := newTerminal(t)
+		for _, line := range []string{"job import -", "job import - --dry-run", "job import - --print"} {
+			r := s.run(file, strings.Fields(line)...)
+			require.Equal(t, exit.Usage, r.code, line)
+			require.Contains(t, r.errOut, "DB_PASSWORD would be stored as plain text", line)
+			require.NotContains(t, r.out+r.errOut, "hunter2", line)
+		}
+
+		require.Contains(t, s.ok(t, file, "job import - --allow-plain-secrets").out, "1 created")
+		require.Equal(t, "1 unchanged\n", s.ok(t, file, "job import -").out)
+	}
 }
 
 func TestAreaFlagAppliesToJobArgument(t *testing.T) {

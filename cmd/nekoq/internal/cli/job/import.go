@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +17,6 @@ import (
 	"nekoq/scheduling/cronjob"
 	"nekoq/scheduling/crontab"
 	"nekoq/services/errs"
-	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/format"
 )
 
@@ -26,6 +25,7 @@ type importFlags struct {
 	crontab.Options
 	name                 string
 	dryRun, prune, print bool
+	allowPlainSecrets    bool
 }
 
 func (a *app) jobImport() *cobra.Command {
@@ -38,7 +38,11 @@ on the machine that had the crontab:
 
     nekoq job work cron --concurrency 16 -- sh
 
-Importing a crontab again updates its jobs. It is identified by its queue and path, or by --name.`,
+Importing a crontab again updates its jobs. It is identified by its queue and path, or by --name.
+If a line was removed or has another command, the import fails unless --prune deletes the line's old job.
+
+Commands and variables are stored as plain text, so the import rejects those that look like secrets.
+Set them in the worker's environment.`,
 		Example: `  crontab -l | nekoq job import - --time-zone Europe/Berlin --dry-run
   nekoq job import /etc/crontab --print > jobs.yaml
   kubectl get cronjobs -o yaml | nekoq job import -`,
@@ -51,7 +55,8 @@ Importing a crontab again updates its jobs. It is identified by its queue and pa
 	f.BoolVar(&opts.User, "user", false, "crontab lines have a user field (default for /etc/crontab and files in cron.d)")
 	f.VarP((*keyValueFlag)(&opts.Labels), "label", "l", "label to add to every job (repeatable)")
 	f.StringVar(&opts.name, "name", "", "name that identifies the crontab within the queue (default: its path)")
-	f.BoolVar(&opts.prune, "prune", false, "delete the jobs of lines that were removed from the crontab")
+	f.BoolVar(&opts.prune, "prune", false, "delete the jobs of lines that were removed from the crontab, or have another command")
+	f.BoolVar(&opts.allowPlainSecrets, "allow-plain-secrets", false, "store values that look like secrets, such as DB_PASSWORD, as plain text")
 	f.BoolVar(&opts.dryRun, "dry-run", false, "show the changes without applying them")
 	f.BoolVar(&opts.print, "print", false, "print a job file instead of contacting a server")
 	cmd.MarkFlagsMutuallyExclusive("print", "prune")
@@ -95,7 +100,6 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 	for _, line := range skipped {
 		a.Notef("skipped line %d: %s", line.Line, line.Why)
 	}
-	a.warnAboutSecrets(jobs)
 	if opts.prune && (len(jobs) == 0 || slices.ContainsFunc(skipped, func(l crontab.LeftOut) bool { return l.Invalid })) {
 		return errs.New(errs.InvalidArgument, "--prune needs a crontab with jobs and without invalid lines; fix it, or import without --prune")
 	}
@@ -105,7 +109,7 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		a.Notef("commands run as the user of their line, so the worker must run as that user or as root")
 	}
 	if opts.print {
-		return a.writeJobs(jobs)
+		return a.printImported(jobs, opts)
 	}
 
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -113,7 +117,13 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		if err != nil {
 			return err
 		}
-		stale := crontab.Reconcile(jobs, existing)
+		crontab.Reconcile(jobs, existing)
+		if err := opts.checkSecrets(jobs, existing); err != nil {
+			return err
+		}
+		if err := opts.checkStale(jobs, existing); err != nil {
+			return err
+		}
 
 		req := api.ApplyRequest{Jobs: jobs, DryRun: opts.dryRun}
 		if opts.prune {
@@ -121,7 +131,6 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 				Area:   api.AreaOf(opts.Area),
 				Labels: []string{crontab.SourceLabel + "=" + opts.Labels[crontab.SourceLabel], crontab.QueueLabel + "=" + opts.Queue},
 			}
-			stale = nil
 		}
 		if err := a.applyCrontab(ctx, c, &req); err != nil {
 			return err
@@ -129,10 +138,6 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		if len(jobs) > 0 {
 			a.Notef("as with cron, the jobs have no timeout; run them with: nekoq job work %s --area %s --concurrency 16 -- sh",
 				opts.Queue, api.AreaOf(opts.Area))
-		}
-		for _, name := range stale {
-			a.Notef("%s is from an earlier import and has no line in this crontab; delete it with --prune, or distinguish crontabs with --name",
-				joinJob(opts.Area, name))
 		}
 		return nil
 	})
@@ -169,7 +174,6 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 	if err != nil {
 		return withFileName(path, err)
 	}
-	a.warnAboutSecrets(result.Jobs)
 	for _, note := range result.Notes {
 		a.Notef("%s", note)
 	}
@@ -178,7 +182,7 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 		for _, i := range result.Suspended {
 			a.Notef("job files have no suspend field; after applying this one, run: nekoq job pause %s", joinJob(opts.Area, result.Jobs[i].Name))
 		}
-		return a.writeJobs(result.Jobs)
+		return a.printImported(result.Jobs, opts)
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		existing, err := listAreaJobs(ctx, c, opts.Area)
@@ -186,6 +190,9 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 			return err
 		}
 		if err := result.Reconcile(existing); err != nil {
+			return err
+		}
+		if err := opts.checkSecrets(result.Jobs, existing); err != nil {
 			return err
 		}
 		if err := a.applyCronJobs(ctx, c, &api.ApplyRequest{Jobs: result.Jobs, DryRun: opts.dryRun}); err != nil {
@@ -249,18 +256,39 @@ func listAreaJobs(ctx context.Context, c *client.Client, area string) ([]api.Job
 	return jobs, err
 }
 
-var exportedVariable = regexp.MustCompile(`(?m)^export (\w+)=`)
-
-// warnAboutSecrets warns about imported environment variables that look like secrets, because a worker's
-// input is stored unencrypted.
-func (a *app) warnAboutSecrets(jobs []api.NamedSpec) {
-	seen := map[string]bool{}
-	for i := range jobs {
-		for _, match := range exportedVariable.FindAllStringSubmatch(jobs[i].Target.Worker.Input, -1) {
-			if name := match[1]; outgoing.IsSecretName(name) && !seen[name] {
-				seen[name] = true
-				a.Notef("warning: %s is stored as plain text and visible to everyone who can read the job; set it in the worker's environment instead", name)
-			}
-		}
+// printImported prints imported jobs as a job file, which would store their secrets when it is applied.
+func (a *app) printImported(jobs []api.NamedSpec, opts *importFlags) error {
+	if err := opts.checkSecrets(jobs, nil); err != nil {
+		return err
 	}
+	return a.writeJobs(jobs)
+}
+
+// checkSecrets rejects an import that would add secrets to a worker's input, which is stored unencrypted.
+func (opts *importFlags) checkSecrets(jobs []api.NamedSpec, existing []api.Job) error {
+	names := crontab.NewSecrets(jobs, existing)
+	if len(names) == 0 || opts.allowPlainSecrets {
+		return nil
+	}
+	return errs.New(errs.InvalidArgument,
+		"%s would be stored as plain text, visible to everyone who can read the job; "+
+			"move each secret from the file to the worker's environment, or pass --allow-plain-secrets",
+		strings.Join(names, ", "))
+}
+
+// checkStale rejects an import after which the old job of a changed or removed line would go on running.
+func (opts *importFlags) checkStale(jobs []api.NamedSpec, existing []api.Job) error {
+	stale := crontab.Stale(jobs, existing, opts.Labels)
+	if len(stale) == 0 || opts.prune {
+		return nil
+	}
+
+	remedy := "pass --prune"
+	if len(jobs) == 0 { // --prune rejects a crontab without jobs
+		remedy = `use "nekoq job delete"`
+	}
+	return errs.New(errs.Conflict,
+		"jobs from an earlier import have no line in this crontab, and would go on running: %s; "+
+			"%s to delete them, or give this crontab its own --name if they belong to another",
+		strings.Join(stale, ", "), remedy)
 }

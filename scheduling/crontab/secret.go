@@ -1,0 +1,79 @@
+package crontab
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"nekoq/scheduling/api"
+	"nekoq/services/outgoing"
+)
+
+// NewSecrets returns the names of the secrets that imported jobs would store as plain text, in their worker's input.
+// It leaves out a secret that the stored job of the same name already has, so that an unchanged file still imports.
+func NewSecrets(jobs []api.NamedSpec, existing []api.Job) (names []string) {
+	storedInputs := map[string]string{}
+	for i := range existing {
+		if worker := existing[i].Target.Worker; worker != nil {
+			storedInputs[existing[i].Name] = worker.Input
+		}
+	}
+
+	for i := range jobs {
+		stored := findSecrets(storedInputs[jobs[i].Name])
+		for _, secret := range findSecrets(jobs[i].Target.Worker.Input) {
+			if !slices.Contains(stored, secret) {
+				names = append(names, secret.name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+var (
+	// exportLine matches the line of a script that sets a variable, up to the value.
+	exportLine = regexp.MustCompile(`^export (\w+)=`)
+
+	// inlineValue matches NAME=VALUE within a command, as in "PGPASSWORD=x pg_dump" or "--token=x". A value that begins
+	// with $ or a backtick comes from elsewhere. Quote has turned a single quote into four characters.
+	inlineValue = regexp.MustCompile(`(\w+)=(?:'\\''|")?([^\s$'"\x60]\S*)`)
+
+	urlPassword = regexp.MustCompile(`://[^\s/:@]*:([^\s/@$\x60'"][^\s/@]*)@`)
+
+	// shortSecretName matches names such as DB_PASS and MYSQL_PWD, which outgoing.IsSecretName does not.
+	shortSecretName = regexp.MustCompile(`(?i)_(pass|pwd)$`)
+
+	// filePath matches a value that says where a secret is, as that of GOOGLE_APPLICATION_CREDENTIALS does.
+	filePath = regexp.MustCompile(`^(/[a-z]+|~|\.)/`)
+)
+
+// findSecrets returns the values in a script that look like secrets.
+func findSecrets(script string) (secrets []variable) {
+	for line := range strings.Lines(script) {
+		for _, v := range valuesIn(strings.TrimSpace(line)) {
+			hasSecretName := outgoing.IsSecretName(v.name) || shortSecretName.MatchString(v.name)
+			if hasSecretName && v.value != "" && !filePath.MatchString(v.value) {
+				secrets = append(secrets, v)
+			}
+		}
+		for _, match := range urlPassword.FindAllStringSubmatch(line, -1) {
+			secrets = append(secrets, variable{"the password in a URL", match[1]})
+		}
+	}
+	return secrets
+}
+
+// valuesIn returns the names to which a line of a script gives a literal value.
+func valuesIn(line string) (values []variable) {
+	if match := exportLine.FindStringSubmatch(line); match != nil {
+		_, quoted, _ := strings.Cut(line, "'") // without quotes, it only refers to other variables
+		values = append(values, variable{match[1], strings.TrimSuffix(quoted, "'")})
+		line = quoted
+	}
+
+	for _, match := range inlineValue.FindAllStringSubmatch(line, -1) {
+		values = append(values, variable{match[1], match[2]})
+	}
+	return values
+}

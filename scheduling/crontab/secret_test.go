@@ -1,0 +1,52 @@
+package crontab_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/crontab"
+)
+
+func TestSecretsAreFound(t *testing.T) {
+	for text, name := range map[string]string{
+		"DB_PASSWORD=x\n@daily backup":                        "DB_PASSWORD",
+		"DB_PASSWORD = '$ecret'\n@daily backup":               "DB_PASSWORD",
+		"MYSQL_PWD=x\n@daily backup":                          "MYSQL_PWD",
+		"db.password=x\n@daily backup":                        "password",
+		"DATABASE_URL=postgres://shop:x@db/shop\n@daily dump": "the password in a URL",
+		"@daily PGPASSWORD=x pg_dump":                         "PGPASSWORD",
+		"@daily PGPASSWORD='x y' pg_dump":                     "PGPASSWORD",
+		`@daily mysqldump --password="x"`:                     "password",
+	} {
+		assert.Equal(t, []string{name}, crontab.NewSecrets(parse(t, text, crontab.Options{}), nil), text)
+	}
+}
+
+func TestOrdinaryValuesAreNoSecrets(t *testing.T) {
+	for _, text := range []string{
+		"LANG=C\nPWD=x\nDB_PASSWORD=\n@daily backup",
+		"GOOGLE_APPLICATION_CREDENTIALS=/etc/key.json\n@daily backup",
+		`@daily PGPASSWORD="$(cat /etc/pw)" pg_dump`,
+		"@daily backup --token=$TOKEN --password-file=pw",
+		"@daily curl http://localhost:8080/a@b https://shop:$PW@example.com",
+		"@daily backup\nDB_PASSWORD=unused",
+	} {
+		assert.Empty(t, crontab.NewSecrets(parse(t, text, crontab.Options{}), nil), text)
+	}
+}
+
+func TestAStoredSecretIsNotNew(t *testing.T) {
+	stored := parse(t, "DB_PASSWORD=x y\n@daily backup", crontab.Options{})[0]
+	existing := []api.Job{{Name: stored.Name, JobSpec: stored.JobSpec}}
+
+	for text, want := range map[string][]string{
+		"DB_PASSWORD=x y\n@daily backup":                nil,
+		"DB_PASSWORD=x y\nLANG=C\n@daily backup":        nil,
+		"DB_PASSWORD=x z\n@daily backup":                {"DB_PASSWORD"},
+		"DB_PASSWORD=x y\n@daily backup\n@daily report": {"DB_PASSWORD"},
+	} {
+		assert.Equal(t, want, crontab.NewSecrets(parse(t, text, crontab.Options{}), existing), text)
+	}
+}

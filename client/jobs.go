@@ -64,7 +64,8 @@ func (j Jobs) GetRun(ctx context.Context, id string) (JobResult, error) {
 	return value(Call(ctx, j.c, &api.GetRun, &api.RunRequest{Run: id}))
 }
 
-// Run starts a run of a job now. params override the job's own parameters.
+// Run starts a run of a job now. params override the job's own parameters. It fails with errs.Conflict if the job is
+// busy, and its concurrency policy has no room for the run.
 func (j Jobs) Run(ctx context.Context, area, name string, params map[string]string) (JobResult, error) {
 	r := api.RunJobRequest{Area: area, Job: name, Params: params}
 	r.Traceparent, r.Tracestate = Traceparent(ctx)

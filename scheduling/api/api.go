@@ -66,9 +66,9 @@ type Changed struct {
 
 // Schedule defines when a job runs. Exactly one of Cron, Quartz, Every, At and AfterEnd must be set.
 type Schedule struct {
-	Cron     string             `json:"cron,omitempty" maxBytes:"1024" doc:"Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, 5#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7."`
+	Cron     string             `json:"cron,omitempty" maxBytes:"1024" doc:"Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, FRI#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7. Together with ?, L or #, write weekdays as names, because Quartz gives them other numbers."`
 	Every    operation.Duration `json:"every,omitempty" doc:"Fixed interval between runs, at least 1s, counted from start or from the job's creation."`
-	At       time.Time          `json:"at,omitzero" doc:"Run once at this time."`
+	At       time.Time          `json:"at,omitzero" doc:"Run once at this time. If it has passed when it is set, the job runs if it is under a minute late, and otherwise records it as missed."`
 	AfterEnd operation.Duration `json:"after_end,omitempty" doc:"Run this long after the previous run ends."`
 	Zone     string             `json:"zone,omitempty" maxBytes:"128" doc:"Time zone of the cron or Quartz expression, such as Europe/Berlin. Default UTC. If a clock change skips a scheduled time, the job runs right after the change; if it repeats one, the job runs at the first occurrence."`
 	Start    time.Time          `json:"start,omitzero" doc:"Do not schedule runs before this time."`
@@ -175,18 +175,18 @@ type JobSpec struct {
 	Description string             `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 	Labels      map[string]string  `json:"labels,omitempty" maxCount:"32" maxKeyBytes:"128" maxBytes:"128" doc:"Labels for selecting jobs, such as team=shop."`
 	Schedule    *Schedule          `json:"schedule,omitempty" doc:"Schedule of the job. A job with neither schedule nor after runs only on demand."`
-	After       []Dependency       `json:"after,omitempty" maxCount:"100" doc:"Upstream jobs. The job runs when all of them have finished since its last run."`
+	After       []Dependency       `json:"after,omitempty" maxCount:"100" doc:"Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."`
 	Target      Target             `json:"target" doc:"Action that each run performs."`
 	Routing     Routing            `json:"routing,omitzero" doc:"Selection of the worker or host for each run."`
 	Params      map[string]string  `json:"params,omitempty" maxCount:"64" maxKeyBytes:"128" maxBytes:"16384" maxTotalBytes:"16384" doc:"Default parameters. A single run can override them."`
 	Concurrency string             `json:"concurrency,omitempty" enum:"allow,forbid,replace,queue" doc:"Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."`
-	QueueMost   int                `json:"queue_most,omitempty" minimum:"1" maximum:"1000" doc:"With the concurrency policy queue: the maximum number of waiting runs. Default 1."`
+	QueueMost   int                `json:"queue_most,omitempty" minimum:"1" maximum:"1000" doc:"With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."`
 	Misfire     Misfire            `json:"misfire,omitzero" doc:"Handling of missed scheduled times."`
 	StartWithin operation.Duration `json:"start_within,omitempty" doc:"Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."`
 	Timeout     operation.Duration `json:"timeout,omitempty" doc:"Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."`
 	Retry       Retry              `json:"retry,omitzero" doc:"Retry policy for failed runs."`
 	OnLost      string             `json:"on_lost,omitempty" enum:"retry,fail" doc:"Action if the outcome of an attempt is unknown, because its node or worker disappeared or a request or publish got no response. retry: repeat the attempt, so the work may be done twice. fail: end the run as lost, so the work may be incomplete. Default retry."`
-	Limits      []string           `json:"limits,omitempty" maxCount:"1000" maxBytes:"4096" maxTotalBytes:"131072" doc:"Concurrency limits that the job shares with other jobs."`
+	Limits      []string           `json:"limits,omitempty" maxCount:"1000" maxBytes:"4096" maxTotalBytes:"131072" doc:"Concurrency limits that the job shares with other jobs. They must exist."`
 	LateAfter   operation.Duration `json:"late_after,omitempty" doc:"Delay after which a run is reported as late. Default 1m."`
 	Email       *Email             `json:"email,omitempty" doc:"Send the output of runs by email. Requires the smtp settings."`
 	KeepRuns    int                `json:"keep_runs,omitempty" minimum:"1" maximum:"100000" doc:"Minimum number of runs retained in the history. Default 100."`
@@ -221,7 +221,7 @@ type JobState struct {
 	Blocked     string    `json:"blocked,omitempty" doc:"Why runs fail without starting, if the owner is gone or lacks a permission."`
 	Waiting     int       `json:"waiting,omitempty" doc:"Number of the unfinished runs that wait for a worker, a concurrency limit, an earlier run or a retry."`
 	MissedRun   string    `json:"missed_run,omitempty" doc:"ID of the latest run that was missed while it waited, unless a later run has started or the job is paused."`
-	Warning     string    `json:"warning,omitempty" doc:"Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."`
+	Warning     string    `json:"warning,omitempty" doc:"Why the job may not do what its author expects: the years of a Quartz expression have passed, or one of its concurrency limits does not exist."`
 }
 
 // SetJobRequest creates or updates a job.
@@ -303,7 +303,7 @@ type JobChange struct {
 
 	DiffOmitted bool   `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
 	NewOwner    string `json:"new_owner,omitempty" doc:"User who takes over a job whose definition is unchanged."`
-	Warning     string `json:"warning,omitempty" doc:"Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run."`
+	Warning     string `json:"warning,omitempty" doc:"Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run."`
 
 	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that differ from the stored definition."`
 }
@@ -358,7 +358,7 @@ type Preview struct {
 	Times []DueTime `json:"times" doc:"Next scheduled times. There are fewer than requested if the schedule ends."`
 	Words string    `json:"words" doc:"Description of the schedule in plain language."`
 
-	Warning string `json:"warning,omitempty" doc:"Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."`
+	Warning string `json:"warning,omitempty" doc:"Why the schedule may not do what its author expects: the years of a Quartz expression have passed."`
 }
 
 // DueTime is a time at which a job is scheduled to run.

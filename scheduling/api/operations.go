@@ -76,7 +76,7 @@ var (
 	RunJob = operation.Call[RunJobRequest, Run]{
 		Name: "scheduling.run", Method: 0x0410, Joins: true, Effect: operation.Write,
 		Status: 201, Route: "POST " + route + "/jobs/{job}/run", Summary: "Run a job now",
-		Text:  "Rejected while the job is running if its concurrency policy is forbid.",
+		Text:  "Rejected while the job is running if its concurrency policy is forbid, or if it is queue and queue_most runs are waiting.",
 		Needs: func(r *RunJobRequest) []auth.Demand { return onJob(auth.Write, r.Area, r.Job) },
 	}
 	BackfillJob = operation.Call[BackfillRequest, Backfill]{
@@ -194,6 +194,7 @@ var (
 	DeleteLimit = operation.Call[LimitRequest, Deleted]{
 		Name: "scheduling.limit_delete", Method: 0x0435, Effect: operation.Write,
 		Route: "DELETE " + route + "/limits/{limit}", Summary: "Delete a concurrency limit",
+		Text:  "Rejected if a job names the limit.",
 		Needs: func(r *LimitRequest) []auth.Demand { return onResource(auth.Admin, "limit", r.Limit) },
 	}
 	SetAlarm = operation.Call[Alarm, Alarm]{

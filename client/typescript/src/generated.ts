@@ -3422,7 +3422,7 @@ export interface JetStream {
 export interface Job {
   /** Author of the last change, as listener:principal. */
   actor?: string;
-  /** Upstream jobs. The job runs when all of them have finished since its last run. */
+  /** Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends. */
   after?: Dependency[];
   /** Name of the area. */
   area: string;
@@ -3438,7 +3438,7 @@ export interface Job {
   labels?: Record<string, string>;
   /** Delay after which a run is reported as late. Default 1m. */
   late_after?: string;
-  /** Concurrency limits that the job shares with other jobs. */
+  /** Concurrency limits that the job shares with other jobs. They must exist. */
   limits?: string[];
   /** Handling of missed scheduled times. */
   misfire?: Misfire;
@@ -3448,7 +3448,7 @@ export interface Job {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -3491,7 +3491,7 @@ export interface JobChange {
   new_owner?: string;
   /** Version of the job after the change. */
   version?: number;
-  /** Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run. */
+  /** Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run. */
   warning?: string;
 }
 
@@ -3523,7 +3523,7 @@ export interface JobRuns {
 }
 
 export interface JobSpec {
-  /** Upstream jobs. The job runs when all of them have finished since its last run. */
+  /** Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends. */
   after?: Dependency[];
   /** Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid. */
   concurrency?: "allow" | "forbid" | "replace" | "queue";
@@ -3537,7 +3537,7 @@ export interface JobSpec {
   labels?: Record<string, string>;
   /** Delay after which a run is reported as late. Default 1m. */
   late_after?: string;
-  /** Concurrency limits that the job shares with other jobs. */
+  /** Concurrency limits that the job shares with other jobs. They must exist. */
   limits?: string[];
   /** Handling of missed scheduled times. */
   misfire?: Misfire;
@@ -3545,7 +3545,7 @@ export interface JobSpec {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -3588,7 +3588,7 @@ export interface JobState {
   unmet?: string[];
   /** Number of the unfinished runs that wait for a worker, a concurrency limit, an earlier run or a retry. */
   waiting?: number;
-  /** Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed. */
+  /** Why the job may not do what its author expects: the years of a Quartz expression have passed, or one of its concurrency limits does not exist. */
   warning?: string;
 }
 
@@ -5087,7 +5087,7 @@ export interface NamedFigures {
 }
 
 export interface NamedSpec {
-  /** Upstream jobs. The job runs when all of them have finished since its last run. */
+  /** Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends. */
   after?: Dependency[];
   /** Area of the job. Defaults to the root area, default. */
   area?: string;
@@ -5103,7 +5103,7 @@ export interface NamedSpec {
   labels?: Record<string, string>;
   /** Delay after which a run is reported as late. Default 1m. */
   late_after?: string;
-  /** Concurrency limits that the job shares with other jobs. */
+  /** Concurrency limits that the job shares with other jobs. They must exist. */
   limits?: string[];
   /** Handling of missed scheduled times. */
   misfire?: Misfire;
@@ -5113,7 +5113,7 @@ export interface NamedSpec {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -5841,7 +5841,7 @@ export interface Port {
 export interface Preview {
   /** Next scheduled times. There are fewer than requested if the schedule ends. */
   times: DueTime[];
-  /** Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed. */
+  /** Why the schedule may not do what its author expects: the years of a Quartz expression have passed. */
   warning?: string;
   /** Description of the schedule in plain language. */
   words: string;
@@ -6793,9 +6793,9 @@ export interface SaveRequest {
 export interface Schedule {
   /** Run this long after the previous run ends. */
   after_end?: string;
-  /** Run once at this time. */
+  /** Run once at this time. If it has passed when it is set, the job runs if it is under a minute late, and otherwise records it as missed. */
   at?: string;
-  /** Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, 5#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7. */
+  /** Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, FRI#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7. Together with ?, L or #, write weekdays as names, because Quartz gives them other numbers. */
   cron?: string;
   /** Do not schedule runs after this time. */
   end?: string;
@@ -6905,7 +6905,7 @@ export interface SchedulingDeleted {
 }
 
 export interface SchedulingJobSetBody {
-  /** Upstream jobs. The job runs when all of them have finished since its last run. */
+  /** Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends. */
   after?: Dependency[];
   /** Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid. */
   concurrency?: "allow" | "forbid" | "replace" | "queue";
@@ -6919,7 +6919,7 @@ export interface SchedulingJobSetBody {
   labels?: Record<string, string>;
   /** Delay after which a run is reported as late. Default 1m. */
   late_after?: string;
-  /** Concurrency limits that the job shares with other jobs. */
+  /** Concurrency limits that the job shares with other jobs. They must exist. */
   limits?: string[];
   /** Handling of missed scheduled times. */
   misfire?: Misfire;
@@ -6927,7 +6927,7 @@ export interface SchedulingJobSetBody {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -12571,7 +12571,7 @@ export interface SchedulingJobSetInput {
   job: string;
   /** Apply only if the job is at this revision. 0 requires that the job does not exist. */
   if_revision?: number;
-  /** Upstream jobs. The job runs when all of them have finished since its last run. */
+  /** Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends. */
   after?: Dependency[];
   /** Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid. */
   concurrency?: "allow" | "forbid" | "replace" | "queue";
@@ -12585,7 +12585,7 @@ export interface SchedulingJobSetInput {
   labels?: Record<string, string>;
   /** Delay after which a run is reported as late. Default 1m. */
   late_after?: string;
-  /** Concurrency limits that the job shares with other jobs. */
+  /** Concurrency limits that the job shares with other jobs. They must exist. */
   limits?: string[];
   /** Handling of missed scheduled times. */
   misfire?: Misfire;
@@ -12593,7 +12593,7 @@ export interface SchedulingJobSetInput {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;

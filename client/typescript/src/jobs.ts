@@ -127,7 +127,7 @@ export class Jobs {
     return this.#supervisor.transport.call("scheduling-job-delete", { ...toInput("scheduling-job-delete", rest), job }, { signal });
   }
 
-  /** Starts a run now. `params` override the job's own. */
+  /** Starts a run now. `params` override the job's own. Fails with `ConflictError` if the job's `concurrency` has no room for the run. */
   async run(job: string, { signal, ...rest }: JobOptions<"scheduling-run"> = {}): Promise<Output<"scheduling-run">> {
     return this.#supervisor.transport.call("scheduling-run", { ...toInput("scheduling-run", rest), job }, { signal });
   }

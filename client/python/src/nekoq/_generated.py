@@ -3320,7 +3320,7 @@ class Job(TypedDict):
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     after: NotRequired[list[Dependency]]
-    """Upstream jobs. The job runs when all of them have finished since its last run."""
+    """Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."""
     area: str
     """Name of the area."""
     concurrency: NotRequired[Literal["allow", "forbid", "replace", "queue"]]
@@ -3336,7 +3336,7 @@ class Job(TypedDict):
     late_after: NotRequired[str]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
-    """Concurrency limits that the job shares with other jobs."""
+    """Concurrency limits that the job shares with other jobs. They must exist."""
     misfire: NotRequired[Misfire]
     """Handling of missed scheduled times."""
     name: str
@@ -3346,7 +3346,7 @@ class Job(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     revision: NotRequired[int]
@@ -3389,7 +3389,7 @@ class JobChange(TypedDict):
     version: NotRequired[int]
     """Version of the job after the change."""
     warning: NotRequired[str]
-    """Why the job may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, the years of a Quartz expression have passed, or a busy worker can cost it a run."""
+    """Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run."""
 
 
 class JobList(TypedDict):
@@ -3421,7 +3421,7 @@ class JobRuns(TypedDict):
 
 class JobSpec(TypedDict):
     after: NotRequired[list[Dependency]]
-    """Upstream jobs. The job runs when all of them have finished since its last run."""
+    """Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."""
     concurrency: NotRequired[Literal["allow", "forbid", "replace", "queue"]]
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
@@ -3435,7 +3435,7 @@ class JobSpec(TypedDict):
     late_after: NotRequired[str]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
-    """Concurrency limits that the job shares with other jobs."""
+    """Concurrency limits that the job shares with other jobs. They must exist."""
     misfire: NotRequired[Misfire]
     """Handling of missed scheduled times."""
     on_lost: NotRequired[Literal["retry", "fail"]]
@@ -3443,7 +3443,7 @@ class JobSpec(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -3486,7 +3486,7 @@ class JobState(TypedDict):
     waiting: NotRequired[int]
     """Number of the unfinished runs that wait for a worker, a concurrency limit, an earlier run or a retry."""
     warning: NotRequired[str]
-    """Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."""
+    """Why the job may not do what its author expects: the years of a Quartz expression have passed, or one of its concurrency limits does not exist."""
 
 
 class Kafka(TypedDict):
@@ -4927,7 +4927,7 @@ class NamedFigures(TypedDict):
 
 class NamedSpec(TypedDict):
     after: NotRequired[list[Dependency]]
-    """Upstream jobs. The job runs when all of them have finished since its last run."""
+    """Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."""
     area: NotRequired[str]
     """Area of the job. Defaults to the root area, default."""
     concurrency: NotRequired[Literal["allow", "forbid", "replace", "queue"]]
@@ -4943,7 +4943,7 @@ class NamedSpec(TypedDict):
     late_after: NotRequired[str]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
-    """Concurrency limits that the job shares with other jobs."""
+    """Concurrency limits that the job shares with other jobs. They must exist."""
     misfire: NotRequired[Misfire]
     """Handling of missed scheduled times."""
     name: str
@@ -4953,7 +4953,7 @@ class NamedSpec(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -5677,7 +5677,7 @@ class Preview(TypedDict):
     times: list[DueTime]
     """Next scheduled times. There are fewer than requested if the schedule ends."""
     warning: NotRequired[str]
-    """Why the schedule may not do what its author expects: a cron expression that looks like Quartz's has a numeric weekday, or the years of a Quartz expression have passed."""
+    """Why the schedule may not do what its author expects: the years of a Quartz expression have passed."""
     words: str
     """Description of the schedule in plain language."""
 
@@ -6588,9 +6588,9 @@ class Schedule(TypedDict):
     after_end: NotRequired[str]
     """Run this long after the previous run ends."""
     at: NotRequired[str]
-    """Run once at this time."""
+    """Run once at this time. If it has passed when it is set, the job runs if it is under a minute late, and otherwise records it as missed."""
     cron: NotRequired[str]
-    """Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, 5#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7."""
+    """Cron expression with five fields (minute, hour, day of month, month, day of week), or six with seconds first. Supports names (MON, JAN), wrapping ranges (FRI-MON), L for last, FRI#3 for the third Friday, ~ for a value derived from the job's name, and macros such as @daily. If both day of month and day of week are set, either may match. Sunday is 0 or 7. Together with ?, L or #, write weekdays as names, because Quartz gives them other numbers."""
     end: NotRequired[str]
     """Do not schedule runs after this time."""
     every: NotRequired[str]
@@ -6697,7 +6697,7 @@ class SchedulingDeleted(TypedDict):
 
 class SchedulingJobSetBody(TypedDict):
     after: NotRequired[list[Dependency]]
-    """Upstream jobs. The job runs when all of them have finished since its last run."""
+    """Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."""
     concurrency: NotRequired[Literal["allow", "forbid", "replace", "queue"]]
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
@@ -6711,7 +6711,7 @@ class SchedulingJobSetBody(TypedDict):
     late_after: NotRequired[Duration]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
-    """Concurrency limits that the job shares with other jobs."""
+    """Concurrency limits that the job shares with other jobs. They must exist."""
     misfire: NotRequired[Misfire]
     """Handling of missed scheduled times."""
     on_lost: NotRequired[Literal["retry", "fail"]]
@@ -6719,7 +6719,7 @@ class SchedulingJobSetBody(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -12540,7 +12540,7 @@ class SchedulingJobSetInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the job is at this revision. 0 requires that the job does not exist."""
     after: NotRequired[list[Dependency]]
-    """Upstream jobs. The job runs when all of them have finished since its last run."""
+    """Upstream jobs. The job runs when all of them have finished since its last run. If it is busy then, one run follows when it ends."""
     concurrency: NotRequired[Literal["allow", "forbid", "replace", "queue"]]
     """Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."""
     description: NotRequired[str]
@@ -12554,7 +12554,7 @@ class SchedulingJobSetInput(TypedDict):
     late_after: NotRequired[Duration]
     """Delay after which a run is reported as late. Default 1m."""
     limits: NotRequired[list[str]]
-    """Concurrency limits that the job shares with other jobs."""
+    """Concurrency limits that the job shares with other jobs. They must exist."""
     misfire: NotRequired[Misfire]
     """Handling of missed scheduled times."""
     on_lost: NotRequired[Literal["retry", "fail"]]
@@ -12562,7 +12562,7 @@ class SchedulingJobSetInput(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]

@@ -168,7 +168,10 @@ class Jobs:
         params: Mapping[str, str] | None = None,
         idempotency_key: str | None = None,
     ) -> RunInfo:
-        """Start a run now, without waiting for its end. `params` override those of the job."""
+        """Start a run now, without waiting for its end. `params` override those of the job.
+
+        Raises `ConflictError` if the job is busy, and its `concurrency` has no room for the run.
+        """
         request = {"job": name, "area": area, "params": dict(params or {})}
         key = idempotency_key or True
         return cast(RunInfo, await self._transport.call("scheduling-run", request, key=key))

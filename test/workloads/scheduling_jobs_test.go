@@ -258,6 +258,8 @@ func jobConcurrency(w *jobSite) {
 	second := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"})
 	require.Equal(w.t, api.Waiting, second.State)
 	requireRejected(w, &api.RunJob, &api.RunJobRequest{Job: "one"}, errs.Conflict)
+	_, err := w.connectWith(client.Config{}).Transact(w.t.Context(), client.RunJobStep("", "one", nil))
+	require.Equal(w.t, errs.Conflict, errs.CodeOf(err), "a run that a transaction requests")
 
 	spec.Concurrency = api.Replace
 	w.set("one", spec)

@@ -89,6 +89,22 @@ func TestReplay(t *testing.T) {
 		w.do(KindExpire, record.Encode(&Expire{Jobs: []uint32{uint32(1 + w.r.IntN(12))}}))
 	}
 	w.checkCounts()
+
+	// Busy dependent jobs now queue a run, and each job gets a time that has passed.
+	upgrade = state.SetClusterVersion(clusterversion.FollowUpRuns)
+	w.do(upgrade.Kind, upgrade.Payload)
+	for i := range set.Jobs {
+		job := &set.Jobs[i]
+		job.Definition = []byte{byte(i), 3}
+		job.DueOnce = w.now - uint64(i)*10_000
+		job.Rules.Schedule = fmt.Appendf(nil, `{"at":%q}`, formatMillis(job.DueOnce))
+	}
+	w.do(KindSet, record.Encode(&set))
+	for range 200 {
+		w.now += uint64(w.r.IntN(5000))
+		w.step()
+	}
+	w.checkCounts()
 	require.NoError(t, m.Close()) // the replays change the time zone, which its goroutines read
 	replay.Check(t, register, w.log)
 }

@@ -87,6 +87,7 @@ func TestImportAgain(t *testing.T) {
 	for _, c := range []struct{ crontab, remedy string }{
 		{edited, "pass --prune"},
 		{"0 2 * * * php b\n", "pass --prune"},
+		{"0 1 * * php a\n0 2 * * * php b\n", "correct the skipped lines"},
 		{"# 0 2 * * * php b\n", "nekoq job delete"},
 	} {
 		r := s.run(c.crontab, "job", "import", "-")

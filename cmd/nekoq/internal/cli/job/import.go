@@ -100,7 +100,8 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 	for _, line := range skipped {
 		a.Notef("skipped line %d: %s", line.Line, line.Why)
 	}
-	if opts.prune && (len(jobs) == 0 || slices.ContainsFunc(skipped, func(l crontab.LeftOut) bool { return l.Invalid })) {
+	hasInvalidLines := slices.ContainsFunc(skipped, func(l crontab.LeftOut) bool { return l.Invalid })
+	if opts.prune && (len(jobs) == 0 || hasInvalidLines) {
 		return errs.New(errs.InvalidArgument, "--prune needs a crontab with jobs and without invalid lines; fix it, or import without --prune")
 	}
 	if len(jobs) == 0 {
@@ -121,7 +122,7 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		if err := opts.checkSecrets(jobs, existing); err != nil {
 			return err
 		}
-		if err := opts.checkStale(jobs, existing); err != nil {
+		if err := opts.checkStale(jobs, existing, hasInvalidLines); err != nil {
 			return err
 		}
 
@@ -277,18 +278,21 @@ func (opts *importFlags) checkSecrets(jobs []api.NamedSpec, existing []api.Job) 
 }
 
 // checkStale rejects an import after which the old job of a changed or removed line would go on running.
-func (opts *importFlags) checkStale(jobs []api.NamedSpec, existing []api.Job) error {
+func (opts *importFlags) checkStale(jobs []api.NamedSpec, existing []api.Job, hasInvalidLines bool) error {
 	stale := crontab.Stale(jobs, existing, opts.Labels)
 	if len(stale) == 0 || opts.prune {
 		return nil
 	}
 
-	remedy := "pass --prune"
-	if len(jobs) == 0 { // --prune rejects a crontab without jobs
-		remedy = `use "nekoq job delete"`
+	remedy := "pass --prune to delete them"
+	switch { // --prune rejects these crontabs
+	case hasInvalidLines:
+		remedy = "correct the skipped lines first"
+	case len(jobs) == 0:
+		remedy = `delete them with "nekoq job delete"`
 	}
 	return errs.New(errs.Conflict,
 		"jobs from an earlier import have no line in this crontab, and would go on running: %s; "+
-			"%s to delete them, or give this crontab its own --name if they belong to another",
+			"%s, or give this crontab its own --name if they belong to another",
 		strings.Join(stale, ", "), remedy)
 }

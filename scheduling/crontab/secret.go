@@ -31,34 +31,52 @@ func NewSecrets(jobs []api.NamedSpec, existing []api.Job) (names []string) {
 	return slices.Compact(names)
 }
 
+// literalValue matches a value within a command. One that begins with $ or a backtick comes from elsewhere. Quote has
+// turned a single quote into four characters.
+const literalValue = `(?:'\\''|")?([^\s$'"\x60]\S*)`
+
 var (
 	// exportLine matches the line of a script that sets a variable, up to the value.
 	exportLine = regexp.MustCompile(`^export (\w+)=`)
 
-	// inlineValue matches NAME=VALUE within a command, as in "PGPASSWORD=x pg_dump" or "--token=x". A value that begins
-	// with $ or a backtick comes from elsewhere. Quote has turned a single quote into four characters.
-	inlineValue = regexp.MustCompile(`(\w+)=(?:'\\''|")?([^\s$'"\x60]\S*)`)
-
-	urlPassword = regexp.MustCompile(`://[^\s/:@]*:([^\s/@$\x60'"][^\s/@]*)@`)
+	// inlineValue matches NAME=VALUE within a command, as in "PGPASSWORD=x pg_dump" or "--token=x".
+	inlineValue = regexp.MustCompile(`(\w[\w-]*)=` + literalValue)
 
 	// shortSecretName matches names such as DB_PASS and MYSQL_PWD, which outgoing.IsSecretName does not.
 	shortSecretName = regexp.MustCompile(`(?i)_(pass|pwd)$`)
 
-	// filePath matches a value that says where a secret is, as that of GOOGLE_APPLICATION_CREDENTIALS does.
+	// These match a variable that only says where a secret is, such as TOKEN_FILE or GOOGLE_APPLICATION_CREDENTIALS.
+	fileName = regexp.MustCompile(`(?i)[_-](file|dir|path)$`)
 	filePath = regexp.MustCompile(`^(/[a-z]+|~|\.)/`)
 )
+
+// unnamedSecrets are the usual places of a secret that is not written as NAME=VALUE. The group of each pattern is the
+// secret.
+var unnamedSecrets = []struct {
+	name    string
+	pattern *regexp.Regexp
+}{
+	{"the password in a URL", regexp.MustCompile(`://[^\s/:@]*:([^\s/@$\x60'"][^\s/@]*)@`)},
+	{"the password after -p", regexp.MustCompile(`\b(?:mysql|mariadb)[\w-]*(?: [^|;&]*)? -p` + literalValue)},
+	{"the password after -u", regexp.MustCompile(`\bcurl(?: [^|;&]*)? (?:-u|--user) \S+?:` + literalValue)},
+	{"the Authorization header", regexp.MustCompile(`(?i)\bauthorization: *\w+ +([\w.~+/=-]+)`)},
+}
 
 // findSecrets returns the values in a script that look like secrets.
 func findSecrets(script string) (secrets []variable) {
 	for line := range strings.Lines(script) {
 		for _, v := range valuesIn(strings.TrimSpace(line)) {
 			hasSecretName := outgoing.IsSecretName(v.name) || shortSecretName.MatchString(v.name)
-			if hasSecretName && v.value != "" && !filePath.MatchString(v.value) {
+			isLocation := fileName.MatchString(v.name) || filePath.MatchString(v.value)
+			if hasSecretName && v.value != "" && !isLocation {
 				secrets = append(secrets, v)
 			}
 		}
-		for _, match := range urlPassword.FindAllStringSubmatch(line, -1) {
-			secrets = append(secrets, variable{"the password in a URL", match[1]})
+
+		for _, place := range unnamedSecrets {
+			for _, match := range place.pattern.FindAllStringSubmatch(line, -1) {
+				secrets = append(secrets, variable{place.name, match[1]})
+			}
 		}
 	}
 	return secrets

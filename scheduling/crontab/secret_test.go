@@ -11,14 +11,18 @@ import (
 
 func TestSecretsAreFound(t *testing.T) {
 	for text, name := range map[string]string{
-		"DB_PASSWORD=x\n@daily backup":                        "DB_PASSWORD",
-		"DB_PASSWORD = '$ecret'\n@daily backup":               "DB_PASSWORD",
-		"MYSQL_PWD=x\n@daily backup":                          "MYSQL_PWD",
-		"db.password=x\n@daily backup":                        "password",
-		"DATABASE_URL=postgres://shop:x@db/shop\n@daily dump": "the password in a URL",
-		"@daily PGPASSWORD=x pg_dump":                         "PGPASSWORD",
-		"@daily PGPASSWORD='x y' pg_dump":                     "PGPASSWORD",
-		`@daily mysqldump --password="x"`:                     "password",
+		"DB_PASSWORD=x\n@daily backup":                         "DB_PASSWORD",
+		"DB_PASSWORD = '$ecret'\n@daily backup":                "DB_PASSWORD",
+		"MYSQL_PWD=x\n@daily backup":                           "MYSQL_PWD",
+		"db.password=x\n@daily backup":                         "password",
+		"DATABASE_URL=postgres://shop:x@db/shop\n@daily dump":  "the password in a URL",
+		"@daily PGPASSWORD=x pg_dump":                          "PGPASSWORD",
+		"@daily PGPASSWORD='x y' pg_dump":                      "PGPASSWORD",
+		`@daily mysqldump --password="x"`:                      "password",
+		"@daily sync --api-key=x":                              "api-key",
+		"@daily mysqldump -u root -px shop":                    "the password after -p",
+		"@daily curl -u 'shop:x' example.com":                  "the password after -u",
+		"@daily curl -H 'Authorization: Bearer x' example.com": "the Authorization header",
 	} {
 		assert.Equal(t, []string{name}, crontab.NewSecrets(parse(t, text, crontab.Options{}), nil), text)
 	}
@@ -32,6 +36,9 @@ func TestOrdinaryValuesAreNoSecrets(t *testing.T) {
 		"@daily backup --token=$TOKEN --password-file=pw",
 		"@daily curl http://localhost:8080/a@b https://shop:$PW@example.com",
 		"@daily backup\nDB_PASSWORD=unused",
+		"TOKEN_FILE=token.txt\n@daily backup",
+		`@daily mysqldump -P3306 --port=3306 -p"$PW" shop && cp -pr dump old`,
+		`@daily curl -u shop:$PW -H "Authorization: Bearer $TOKEN" example.com`,
 	} {
 		assert.Empty(t, crontab.NewSecrets(parse(t, text, crontab.Options{}), nil), text)
 	}

@@ -94,3 +94,19 @@ func TestAPausedJobSkipsAPassedAt(t *testing.T) {
 	b.pass(1)
 	require.Equal(t, []string{"schedule skipped"}, b.history(1))
 }
+
+func TestTheRunOfAnAtWaitsForABusyJob(t *testing.T) {
+	for name, late := range map[string]time.Duration{"passed": 2 * time.Second, "to come": -2 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			b := newBenchAt(t, clusterversion.LateOneTimeRun)
+			b.set(t, "job", &api.JobSpec{})
+			require.NoError(t, b.request("job"))
+			b.set(t, "job", &api.JobSpec{Schedule: b.ago(late)})
+
+			b.pass(70)
+			require.Equal(t, []string{"hand running", "schedule waiting"}, b.history(1))
+			b.finishAll()
+			require.Equal(t, []string{"hand succeeded", "schedule succeeded"}, b.history(1))
+		})
+	}
+}

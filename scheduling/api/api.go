@@ -180,7 +180,7 @@ type JobSpec struct {
 	Routing     Routing            `json:"routing,omitzero" doc:"Selection of the worker or host for each run."`
 	Params      map[string]string  `json:"params,omitempty" maxCount:"64" maxKeyBytes:"128" maxBytes:"16384" maxTotalBytes:"16384" doc:"Default parameters. A single run can override them."`
 	Concurrency string             `json:"concurrency,omitempty" enum:"allow,forbid,replace,queue" doc:"Policy for a run that is due while another is active: run both (allow), skip the new run (forbid), cancel the old run (replace) or make the new run wait (queue). Default forbid."`
-	QueueMost   int                `json:"queue_most,omitempty" minimum:"1" maximum:"1000" doc:"With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."`
+	QueueMost   int                `json:"queue_most,omitempty" minimum:"1" maximum:"1000" doc:"With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."`
 	Misfire     Misfire            `json:"misfire,omitzero" doc:"Handling of missed scheduled times."`
 	StartWithin operation.Duration `json:"start_within,omitempty" doc:"Deadline for the start of a run, 1s to 87600h, counted from its scheduled time or its trigger. A run that has not started by then is skipped as missed. Retries and backfills are exempt. By default there is none."`
 	Timeout     operation.Duration `json:"timeout,omitempty" doc:"Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."`

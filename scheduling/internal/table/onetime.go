@@ -3,6 +3,8 @@ package table
 import (
 	"encoding/json"
 	"time"
+
+	"nekoq/internal/clusterversion"
 )
 
 // The leader decides only the due times that follow a job's definition. A program that sets "at" to the present
@@ -19,6 +21,12 @@ func (r *Rules) at() time.Time {
 	}
 	_ = json.Unmarshal(r.Schedule, &schedule) // it fails for a job without a schedule
 	return schedule.At
+}
+
+// isOnlyTime reports whether a run is the one of a schedule with "at". Such a run waits for a busy job, because no later
+// time makes up for it. A handler that sets its own job's next "at" would otherwise end the series by returning late.
+func (rt *runTx) isOnlyTime(head *Head, run *Run) bool {
+	return run.Cause == BySchedule && rt.tx.AtLeastVersion(clusterversion.LateOneTimeRun) && !head.Rules.at().IsZero()
 }
 
 // decidePassedTime starts the run for a new "at" that has just passed, or records why there is none. That raises no

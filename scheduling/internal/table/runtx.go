@@ -259,7 +259,7 @@ func (rt *runTx) startRun(head *Head, plan *Plan, job uint32, run Run, picks []u
 	}
 
 	blocked := head.Rules.Concurrency != Allow && plan.Active+plan.Blocked > 0
-	if blocked && !alwaysQueue {
+	if blocked && !alwaysQueue && !rt.isOnlyTime(head, &run) {
 		switch {
 		case head.Rules.Concurrency == Forbid:
 			skip(rt.describeActive(job))

@@ -42,12 +42,12 @@ var (
 	// inlineValue matches NAME=VALUE within a command, as in "PGPASSWORD=x pg_dump" or "--token=x".
 	inlineValue = regexp.MustCompile(`(\w[\w-]*)=` + literalValue)
 
-	// shortSecretName matches names such as DB_PASS and MYSQL_PWD, which outgoing.IsSecretName does not.
-	shortSecretName = regexp.MustCompile(`(?i)_(pass|pwd)$`)
+	// shellSecretName matches names such as DB_PASS and MYSQL_PWD, which outgoing.IsSecretName does not.
+	shellSecretName = regexp.MustCompile(`(?i)((^|_|db)(pass|pw)|_pwd|(access|encryption|signing)_key)$`)
 
-	// These match a variable that only says where a secret is, such as TOKEN_FILE or GOOGLE_APPLICATION_CREDENTIALS.
-	fileName = regexp.MustCompile(`(?i)[_-](file|dir|path)$`)
-	filePath = regexp.MustCompile(`^(/[a-z]+|~|\.)/`)
+	// These match a variable that only describes a secret, such as TOKEN_FILE or GOOGLE_APPLICATION_CREDENTIALS.
+	propertyName = regexp.MustCompile(`(?i)[_-](file|dir|path|name|ttl|days)$`)
+	filePath     = regexp.MustCompile(`^(/[a-z]+|~|\.)/`)
 )
 
 // unnamedSecrets are the usual places of a secret that is not written as NAME=VALUE. The group of each pattern is the
@@ -66,9 +66,9 @@ var unnamedSecrets = []struct {
 func findSecrets(script string) (secrets []variable) {
 	for line := range strings.Lines(script) {
 		for _, v := range valuesIn(strings.TrimSpace(line)) {
-			hasSecretName := outgoing.IsSecretName(v.name) || shortSecretName.MatchString(v.name)
-			isLocation := fileName.MatchString(v.name) || filePath.MatchString(v.value)
-			if hasSecretName && v.value != "" && !isLocation {
+			hasSecretName := outgoing.IsSecretName(v.name) || shellSecretName.MatchString(v.name)
+			isProperty := propertyName.MatchString(v.name) || filePath.MatchString(v.value)
+			if hasSecretName && v.value != "" && !isProperty {
 				secrets = append(secrets, v)
 			}
 		}

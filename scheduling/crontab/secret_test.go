@@ -14,6 +14,8 @@ func TestSecretsAreFound(t *testing.T) {
 		"DB_PASSWORD=x\n@daily backup":                         "DB_PASSWORD",
 		"DB_PASSWORD = '$ecret'\n@daily backup":                "DB_PASSWORD",
 		"MYSQL_PWD=x\n@daily backup":                           "MYSQL_PWD",
+		"DBPASS=x\n@daily backup":                              "DBPASS",
+		"S3_ACCESS_KEY=x\n@daily backup":                       "S3_ACCESS_KEY",
 		"db.password=x\n@daily backup":                         "password",
 		"DATABASE_URL=postgres://shop:x@db/shop\n@daily dump":  "the password in a URL",
 		"@daily PGPASSWORD=x pg_dump":                          "PGPASSWORD",
@@ -37,6 +39,7 @@ func TestOrdinaryValuesAreNoSecrets(t *testing.T) {
 		"@daily curl http://localhost:8080/a@b https://shop:$PW@example.com",
 		"@daily backup\nDB_PASSWORD=unused",
 		"TOKEN_FILE=token.txt\n@daily backup",
+		"SECRET_NAME=shop\nTOKEN_TTL=60\nBYPASS=1\nSORT_KEY=date\n@daily backup",
 		`@daily mysqldump -P3306 --port=3306 -p"$PW" shop && cp -pr dump old`,
 		`@daily curl -u shop:$PW -H "Authorization: Bearer $TOKEN" example.com`,
 	} {

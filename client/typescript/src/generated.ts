@@ -3448,7 +3448,7 @@ export interface Job {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -3545,7 +3545,7 @@ export interface JobSpec {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -5113,7 +5113,7 @@ export interface NamedSpec {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -6927,7 +6927,7 @@ export interface SchedulingJobSetBody {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;
@@ -12593,7 +12593,7 @@ export interface SchedulingJobSetInput {
   on_lost?: "retry" | "fail";
   /** Default parameters. A single run can override them. */
   params?: Record<string, string>;
-  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1. */
+  /** With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1. */
   queue_most?: number;
   /** Retry policy for failed runs. */
   retry?: Retry;

@@ -3346,7 +3346,7 @@ class Job(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     revision: NotRequired[int]
@@ -3443,7 +3443,7 @@ class JobSpec(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -4953,7 +4953,7 @@ class NamedSpec(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -6719,7 +6719,7 @@ class SchedulingJobSetBody(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]
@@ -12562,7 +12562,7 @@ class SchedulingJobSetInput(TypedDict):
     params: NotRequired[dict[str, str]]
     """Default parameters. A single run can override them."""
     queue_most: NotRequired[int]
-    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a scheduled time is skipped. Default 1."""
+    """With the concurrency policy queue: the maximum number of waiting runs. Beyond it, a request for a run fails, and a repeating schedule skips to its next time. Default 1."""
     retry: NotRequired[Retry]
     """Retry policy for failed runs."""
     routing: NotRequired[Routing]

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the release files: an archive for each platform, a Debian package for each Linux platform, the
 # SDKs' packages, and SHA256SUMS. The same commit and tools give the same bytes. Needs GNU tar and coreutils,
-# dpkg-deb, npm, and Python with setuptools.
+# dpkg-deb, Node.js 26 or later with npm, and Python with setuptools.
 #
 # Usage, from the repository root: [VERSION=v1.2.3] deploy/dist.sh DIR OS/ARCH...
 set -euo pipefail

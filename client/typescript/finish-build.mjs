@@ -1,9 +1,7 @@
-// Completes the output of tsc: fills in the version, and adds a CommonJS copy.
+// Completes the output of tsc: fills in the version.
 
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-
-import ts from "typescript";
+import { readFileSync, writeFileSync } from "node:fs";
 
 const RELEASE = "0.7.0";
 
@@ -23,25 +21,9 @@ function versionOfCommit() {
   return prerelease ? `${minor}.${patch}${prerelease}.0.${suffix}` : `${minor}.${Number(patch) + 1}-0.${suffix}`;
 }
 
-function fillInVersion() {
-  const declared = JSON.parse(read("package.json")).version;
-  const version = declared === RELEASE ? versionOfCommit() : declared;
+const declared = JSON.parse(read("package.json")).version;
+const version = declared === RELEASE ? versionOfCommit() : declared;
 
-  // npm sets this variable in its temporary clone of a git dependency. A developer's checkout must stay clean.
-  const manifests = process.env._PACOTE_NO_PREPARE_ ? ["../../package.json"] : [];
-  for (const file of ["dist/version.js", ...manifests]) writeFileSync(file, read(file).replace(`"${RELEASE}"`, `"${version}"`));
-}
-
-function addCommonJS() {
-  mkdirSync("dist/cjs", { recursive: true });
-  writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
-
-  const options = { module: "CommonJS", target: "ES2022", esModuleInterop: true };
-  for (const file of readdirSync("dist")) {
-    if (file.endsWith(".d.ts")) copyFileSync(`dist/${file}`, `dist/cjs/${file}`);
-    if (file.endsWith(".js")) writeFileSync(`dist/cjs/${file}`, ts.transpile(read(`dist/${file}`), options));
-  }
-}
-
-fillInVersion();
-addCommonJS();
+// npm sets this variable in its temporary clone of a git dependency. A developer's checkout must stay clean.
+const manifests = process.env._PACOTE_NO_PREPARE_ ? ["../../package.json"] : [];
+for (const file of ["dist/version.js", ...manifests]) writeFileSync(file, read(file).replace(`"${RELEASE}"`, `"${version}"`));

@@ -60,15 +60,18 @@ it("type-checks and runs the manual's examples, and exits cleanly at SIGTERM", a
   const required = `import { Client } from "nekoq"; import { LocalSwitch } from "nekoq/testing";
     new Client({ endpoints: "${server.url}" }).kv.get("missing").then((entry) => console.log(entry?.text, LocalSwitch.name));`;
   await writeFile(join(cwd, "required.cts"), required);
-  const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--target", "es2022", "--lib", "es2022", "--module", "node16"];
-  await node([...tsc, "manual.mts", "required.cts"], { cwd }).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+  const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--target", "es2022", "--lib", "es2022"];
+  const compile = (...args) => node([...tsc, ...args], { cwd }).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+  await compile("--module", "nodenext", "--noEmit", "manual.mts");
 
-  const likeOlderNode = process.features.require_module ? ["--no-experimental-require-module"] : [];
-  for (const flags of [[], likeOlderNode]) assert.equal((await node([...flags, "required.cjs"], { cwd })).stdout, "undefined LocalSwitch\n");
+  for (const module of ["nodenext", "commonjs"]) {
+    await compile("--module", module, "required.cts");
+    assert.deepEqual(await node(["required.cjs"], { cwd }), { stdout: "undefined LocalSwitch\n", stderr: "" });
+  }
 
   const { NEKOQ_BIN: binary } = process.env;
   const env = { ...process.env, NEKOQ_URL: server.url, NEKOQ_BIN: binary?.includes("/") ? resolve(binary) : binary, NO_COLOR: "1" };
-  const child = spawn(process.execPath, ["manual.mjs"], { cwd, env, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, ["manual.mts"], { cwd, env, stdio: ["ignore", "pipe", "inherit"] });
   defer(() => child.kill("SIGKILL"));
   const closed = once(child, "close");
   let output = "";

@@ -1,6 +1,5 @@
 // The JSON form of an application's values, for message bodies and job results.
 
-import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 
 /** A Buffer, any other typed array, a DataView or an ArrayBuffer. */
@@ -20,20 +19,18 @@ type Check = (original: unknown, value: unknown, key: string, parent: unknown) =
 
 /** Like JSON.stringify, but it writes bytes as base64, a bigint as a number, a Set as an array and a Map as an object. */
 export function formatJSON(root: unknown, check?: Check): string {
-  // JSON.stringify cannot write a bigint, so each becomes a marked string first.
-  let marker = "";
   function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
     const original = this[key]; // before toJSON, which a Buffer has
     if (isBinary(original)) return toBase64(original);
 
     check?.(original, value, key, this);
-    if (typeof value === "bigint") return `${(marker ||= randomUUID())}${value}`;
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-call -- ESLint's TypeScript 6 has no type for rawJSON
+    if (typeof value === "bigint") return JSON.rawJSON(String(value));
     if (types.isSet(value)) return [...value];
     return types.isMap(value) ? Object.fromEntries(value) : value;
   }
 
-  const text = JSON.stringify(root, replace) ?? "";
-  return marker ? text.replace(new RegExp(`"${marker}(-?\\d+)"`, "g"), "$1") : text;
+  return JSON.stringify(root, replace) ?? "";
 }
 
 /** Like formatJSON, but it throws where that would write null, {} or nothing in place of a value. */

@@ -16,8 +16,7 @@ export class Slots {
     }
 
     // A waiter that is no longer in the set has been given a slot.
-    let grant!: () => void;
-    const granted = new Promise<void>((resolve) => (grant = resolve));
+    const { promise: granted, resolve: grant } = Promise.withResolvers<void>();
     pool.waiters.add(grant);
     try {
       await race(granted, timeout, [signal], unref);

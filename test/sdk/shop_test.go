@@ -56,7 +56,7 @@ func prepareTypeScriptShop(t *testing.T, dir string) (program, env []string) {
 
 	interpreter, err := exec.LookPath("node")
 	require.NoError(t, err)
-	return []string{interpreter, filepath.Join(dir, "dist/main.js")}, nil
+	return []string{interpreter, filepath.Join(dir, "src/main.ts")}, nil
 }
 
 func runShop(t *testing.T, program, env []string) {

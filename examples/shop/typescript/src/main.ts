@@ -1,6 +1,6 @@
 import { Client } from "nekoq";
 
-import { Shop } from "./shop.js";
+import { Shop } from "./shop.ts";
 
 await using client = new Client();
 const shop = new Shop(client, (order) => console.log(`receipt for order ${order.id} to ${order.email}`));

@@ -5,7 +5,7 @@ import { setTimeout } from "node:timers/promises";
 import { Client } from "nekoq";
 import { LocalSwitch } from "nekoq/testing";
 
-import { type Order, Shop } from "./shop.js";
+import { type Order, Shop } from "./shop.ts";
 
 // The tests run from the directory dist.
 const manifest = new URL("../../nekoq.yaml", import.meta.url);

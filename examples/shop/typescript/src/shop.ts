@@ -15,12 +15,17 @@ export interface Sales {
   cents: number;
 }
 
+type SendReceipt = (order: Order) => void | Promise<void>;
+
 /** Takes orders, and handles them in the background. */
 export class Shop {
-  constructor(
-    private readonly client: Client,
-    public sendReceipt: (order: Order) => void | Promise<void>,
-  ) {}
+  private readonly client: Client;
+  sendReceipt: SendReceipt;
+
+  constructor(client: Client, sendReceipt: SendReceipt) {
+    this.client = client;
+    this.sendReceipt = sendReceipt;
+  }
 
   /** Queues an order, and returns its ID. */
   async placeOrder(email: string, cents: number): Promise<string> {

@@ -16,7 +16,7 @@ function listen(client) {
 	const emitter = new EventEmitter();
 	const messages = on(emitter, 'message');
 	client.on('message', (_topic, _payload, packet) => emitter.emit('message', packet));
-	return async () => (await messages.next()).value[0];
+	return async () => (await messages.next()).value?.[0];
 }
 
 /**

@@ -1,6 +1,5 @@
 // Sends a trace and a log record as the environment says, and prints the trace ID.
-import {context, diag, DiagConsoleLogger, DiagLogLevel, SpanKind, SpanStatusCode, trace} from '@opentelemetry/api';
-import {logs, SeverityNumber} from '@opentelemetry/api-logs';
+import {context, diag, DiagConsoleLogger, DiagLogLevel, logs, SeverityNumber, SpanKind, SpanStatusCode, trace} from '@opentelemetry/api';
 import {NodeSDK} from '@opentelemetry/sdk-node';
 
 diag.setLogger(new DiagConsoleLogger(), DiagLogLevel.WARN);

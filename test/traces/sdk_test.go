@@ -159,7 +159,9 @@ func TestOfficialSDKs(t *testing.T) {
 		}
 		run(t, dir, nil, "npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
 
-		for protocol, endpoint := range map[string]string{"": overHTTP, "http/json": overHTTP, "grpc": overGRPC} {
+		// grpc-js gives the host to TLS as the server's name, and Node.js rejects an IP address there.
+		overGRPCByName := strings.Replace(overGRPC, "127.0.0.1", "localhost", 1)
+		for protocol, endpoint := range map[string]string{"": overHTTP, "http/json": overHTTP, "grpc": overGRPCByName} {
 			service := "shop-node-" + protocol
 			env := c.sdkEnv(service, endpoint)
 			env["OTEL_EXPORTER_OTLP_PROTOCOL"], env["OTEL_EXPORTER_OTLP_TIMEOUT"] = protocol, "60000"

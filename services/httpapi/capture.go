@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"maps"
 	"net/http"
 	"slices"
@@ -50,8 +51,17 @@ func (r *capturedResponse) send(c *gin.Context) {
 // isFinal reports whether r is the outcome of the operation and should be stored. Malformed requests,
 // authorization failures and transient errors are not, so their idempotency key can be used again.
 func (r *capturedResponse) isFinal() bool {
-	return r.status < http.StatusBadRequest ||
-		slices.Contains([]int{http.StatusNotFound, http.StatusConflict, http.StatusGone, http.StatusPreconditionFailed}, r.status)
+	if r.status < http.StatusBadRequest {
+		return true
+	}
+	isOutcome := slices.Contains([]int{http.StatusNotFound, http.StatusConflict, http.StatusGone, http.StatusPreconditionFailed}, r.status)
+	return isOutcome && !r.isRetryable()
+}
+
+// isRetryable reports whether r is a problem document that invites a retry. Stored, it would be replayed to every retry.
+func (r *capturedResponse) isRetryable() bool {
+	var problem Problem
+	return json.Unmarshal(r.body, &problem) == nil && problem.Retryable
 }
 
 // encode returns the stored form: status, body, header lines and permissions.

@@ -21,8 +21,10 @@ func NewMessageOf(key string, content []byte) NewMessage {
 }
 
 // Publish atomically stores messages for the queues that are bound to the topic, and returns their IDs in
-// the same order. Concurrent publishes to a topic are batched automatically. A message that reaches no queue is
-// not an error: see Published.Unrouted and Config.OnUnrouted.
+// the same order. Concurrent publishes to a topic are batched automatically.
+//
+// A topic without retention or an alternate fails with the code no_binding until its first binding. Publish does not
+// wait for that. A message that the bindings do not select is no error: see Published.Unrouted and Config.OnUnrouted.
 func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (Published, error) {
 	return m.Send(ctx, Publication{Topic: topic, Messages: messages})
 }

@@ -17,6 +17,8 @@ type Network interface {
 	Send(root string, m *api.NewMessage) error
 	// ShowEvent forwards a stored CloudEvent to the topic's subscribers, for the benefit of MQTT clients.
 	ShowEvent(topic string, m *api.NewMessage)
+	// HasEventSubscribers reports whether ShowEvent would reach a subscriber.
+	HasEventSubscribers(topic string, m *api.NewMessage) bool
 	// Request publishes like Send and returns up to maxReplies replies. With Everybody, it waits for as
 	// many replies as the nodes announce in AskedHeader.
 	Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error)

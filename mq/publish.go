@@ -35,6 +35,15 @@ func (s *Service) Publish(ctx context.Context, req *api.PublishRequest) (*api.Pu
 	return s.publish(ctx, queuetable.KindPublish, req)
 }
 
+// PublishUnconfirmed is Publish for messages that the NATS server has given to its subscribers, and whose senders wait
+// for no response. Nobody could learn of a rejection, so a topic accepts them before its first binding.
+func (s *Service) PublishUnconfirmed(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
+	if topic := s.topology().SharedTopic(req.Topic); topic != nil && topic.AwaitsBinding() {
+		return s.publish(ctx, queuetable.KindPublishLive, req)
+	}
+	return s.Publish(ctx, req)
+}
+
 // send is Publish for the body of an HTTP request, which may be an empty batch of CloudEvents.
 func (s *Service) send(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
 	if len(req.Messages) > 0 {
@@ -101,40 +110,68 @@ func (s *Service) submitPublish(
 	if err := s.limiter.throttle(ctx, len(req.Messages), len(payload)); err != nil {
 		return nil, err
 	}
+
+	if kind == queuetable.KindPublish && t.AwaitsBinding() && s.reachesSubscribers(ctx, req) {
+		kind = queuetable.KindPublishLive
+	}
 	res, err := replica.Submit(ctx, s.replica, kind, payload)
 	if err != nil {
 		return nil, err
 	}
 
 	resp, err := decodePublishResult(res.Data, len(req.Messages))
-	if err == nil && kind == queuetable.KindPublish {
+	if err == nil && (kind == queuetable.KindPublish || kind == queuetable.KindPublishLive) {
 		s.forwardCloudEvents(ctx, req, resp)
 	}
 	return resp, err
 }
 
 // forwardCloudEvents passes published CloudEvents on to MQTT clients, which cannot receive from queues.
-// It skips duplicates, delayed messages, and messages that arrived over NATS and so have reached those
-// clients already.
+// It skips duplicates.
 func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishRequest, stored *api.Published) {
 	for i := range req.Messages {
-		if !cloudevents.IsEvent(req.Messages[i].Headers) || slices.Contains(stored.DuplicatesAt, i) {
+		m := &req.Messages[i]
+		if !s.isForSubscribers(ctx, req, m) || slices.Contains(stored.DuplicatesAt, i) {
 			continue
 		}
 
 		network, err := s.nats.get()
-		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
+		if err != nil {
 			return
 		}
-		hasDelay := slices.ContainsFunc(req.Messages[i].Headers, func(h api.Header) bool { return h.Name == "x-delay" })
-		topic, _ := s.topology().GetTopic(req.Topic)
-		if hasDelay && topic.IsDelayed() {
-			continue
-		}
-		if topic.HasSubjects(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
-			network.ShowEvent(req.Topic, &req.Messages[i])
+		network.ShowEvent(req.Topic, m)
+	}
+}
+
+// reachesSubscribers reports whether forwardCloudEvents would find a subscriber for every message.
+func (s *Service) reachesSubscribers(ctx context.Context, req *api.PublishRequest) bool {
+	network, err := s.nats.get()
+	if err != nil {
+		return false
+	}
+
+	for i := range req.Messages {
+		m := &req.Messages[i]
+		if !s.isForSubscribers(ctx, req, m) || !network.HasEventSubscribers(req.Topic, m) {
+			return false
 		}
 	}
+	return true
+}
+
+// isForSubscribers reports whether m is a CloudEvent that subscribers should get. That leaves out delayed messages,
+// and messages that arrived over NATS and so have reached the subscribers already.
+func (s *Service) isForSubscribers(ctx context.Context, req *api.PublishRequest, m *api.NewMessage) bool {
+	if !cloudevents.IsEvent(m.Headers) || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
+		return false
+	}
+
+	topic, _ := s.topology().GetTopic(req.Topic)
+	hasDelay := slices.ContainsFunc(m.Headers, func(h api.Header) bool { return h.Name == "x-delay" })
+	if hasDelay && topic.IsDelayed() {
+		return false
+	}
+	return topic.HasSubjects(req.Topic) && streams.IsSubjectKey(m.Key)
 }
 
 // encodePublish validates a publish request and returns its command payload.

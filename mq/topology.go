@@ -155,7 +155,7 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	}
 	window = cmp.Or(window, -1)
 	return &api.Topic{
-		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name),
+		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name), AwaitsBinding: t.AwaitsBinding(),
 		TopicSpec: api.TopicSpec{
 			Level: levelNames[t.Level], Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(record.Duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),

@@ -54,7 +54,7 @@ func (s *Service) verifyKilled(ctx context.Context, end *table.AttemptResult) er
 }
 
 // retryRejected retries a call to another service while it is rejected without effect, as during an
-// election, for up to leaderWaitTimeout.
+// election or before a topic's first binding, for up to leaderWaitTimeout.
 func (ex *executor) retryRejected(ctx context.Context, call func() error) error {
 	for waited := time.Duration(0); ; waited += retryDelay {
 		err := call()

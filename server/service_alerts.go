@@ -52,7 +52,7 @@ func (t topicsForAlerts) dropsMessages(ctx context.Context, name string) bool {
 		return false
 	}
 	topic, err := s.GetTopic(ctx, &mqapi.GetTopicRequest{Topic: name, Stale: true})
-	if err != nil || topic.Unrouted == nil || topic.Kept != nil {
+	if err != nil || topic.Unrouted == nil || topic.Kept != nil || topic.AwaitsBinding {
 		return false
 	}
 

@@ -87,6 +87,8 @@ type Topic struct {
 	Pending  *Pending  `json:"pending,omitempty" doc:"Delayed and prepared messages that count towards no queue."`
 	Exchange *Exchange `json:"exchange,omitempty" doc:"Declaration of a topic that is an AMQP exchange. An update keeps it."`
 	Changed
+
+	AwaitsBinding bool `json:"awaits_binding,omitempty" doc:"Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate."`
 }
 
 // Pending counts the delayed and prepared messages of a topic that reach no queue. A topic stores up

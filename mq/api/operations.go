@@ -119,7 +119,8 @@ var (
 	Publish = operation.Call[PublishRequest, Published]{
 		Name: "mq.publish", Joins: true, Method: 0x0510, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/topics/{topic}/messages", Summary: "Publish messages",
-		Text:  "Publishes all messages or none. The response is sent once they are stored, and they are as durable as keys.",
+		Text: "Publishes all messages or none. The response is sent once they are stored, and they are as durable as keys. " +
+			"A topic without retention or an alternate returns no_binding until its first binding.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Send = operation.Call[PublishRequest, Published]{

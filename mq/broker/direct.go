@@ -9,6 +9,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/protocol"
@@ -151,16 +152,31 @@ func requestError(subject string, err error) error {
 // ShowEvent implements mq.Network.
 func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 	b := d.running.CurrentBridge()
+	if out := d.eventCopy(b, topic, m); out != nil {
+		d.access.CatchUp()
+		_ = b.Conn.PublishMsg(out) // subscribers get it at most once
+	}
+}
+
+// HasEventSubscribers implements mq.Network.
+func (d *Door) HasEventSubscribers(topic string, m *api.NewMessage) bool {
+	b := d.running.CurrentBridge()
+	out := d.eventCopy(b, topic, m)
+	return out != nil && b.HasSubscribers(out.Subject)
+}
+
+// eventCopy returns the copy of a CloudEvent for the topic's subscribers, or nil if this node sends none.
+func (d *Door) eventCopy(b *bridge.Bridge, topic string, m *api.NewMessage) *nats.Msg {
 	if b == nil || d.deps.MQTT.Listen == "" {
-		return
+		return nil
 	}
 
 	out := d.encoder.Encode(topology.RootOf(topic), m)
 	out.Reply = ""
-	if protocol.IsStoredEventCopy(out) && b.TopicOf(out.Subject) == topic {
-		d.access.CatchUp()
-		_ = b.Conn.PublishMsg(out) // subscribers get it at most once
+	if !protocol.IsStoredEventCopy(out) || b.TopicOf(out.Subject) != topic {
+		return nil
 	}
+	return out
 }
 
 // CheckReplies rejects messages from other listeners whose reply subject the caller may not publish

@@ -219,7 +219,7 @@ func (a *attempt) commit(ctx context.Context, r api.CommitRequest, steps ...clie
 	}
 	if err == nil {
 		a.committed++
-	} else if errs.Has(err, errs.Conflict) || errs.Has(err, errs.NotFound) {
+	} else if errs.Has(err, errs.Conflict) || errs.Has(err, errs.NotFound) || errs.Has(err, errs.NoBinding) {
 		if _, pending := a.resume(ctx); errors.As(pending, &notReady{}) {
 			return pending
 		}

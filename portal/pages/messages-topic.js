@@ -20,6 +20,7 @@ export function Topic({name}) {
 		<${Answer} of=${topic}>${(d) => html`<p class="soft">${d.description && d.description + ' · '}${t`Changed`} <${When} at=${d.updated} /> ${t`by`} ${d.actor}.${' '}
 			${d.kept && many(d.kept.messages, '1 message is retained for replay.', '{} messages are retained for replay.')}</p>`}<//>
 		${topic.data?.exchange && html`<${Exchange} exchange=${topic.data.exchange} alternate=${topic.data.alternate} />`}
+		${topic.data?.awaits_binding && html`<div class="note warn">${t`This topic has never had a binding, and rejects publishes until you bind a queue.`}</div>`}
 		${topic.data?.unrouted && html`<${Unrouted} of=${topic.data.unrouted} />`}
 		<section><h2>${t`Bindings`}</h2><${Answer} of=${bindings} none=${(d) => !d.bindings.length}
 			empty=${t`No queue is bound to this topic, so no queue receives its messages.`}>${(d) => html`<${Bindings} all=${d.bindings} ask=${ask} />`}<//></section>

@@ -82,7 +82,8 @@ const isUnmeasured = (topic) => topic.kind === 'log' && !topic.kept;
 
 function Topics({url}) {
 	const columns = [
-		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a> <${Managed} list="topics" item=${topic} />`},
+		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a> <${Managed} list="topics" item=${topic} />
+			${topic.awaits_binding && html`<span class="tag warn">${t`awaits a binding`}</span>`}`},
 		{name: 'level', head: t`Delivery guarantee`, value: (topic) => topic.kind === 'log' ? t`event log` : levelNames()[topic.level]},
 		{name: 'exchange', head: t`Exchange type`, value: (topic) => topic.exchange?.type ?? ''},
 		{name: 'kept', head: t`Retained messages`, value: (topic) => topic.kept?.messages ?? 0, num: true,

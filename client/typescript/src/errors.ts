@@ -93,7 +93,7 @@ const classes: [typeof NekoQError, Code[]][] = [
   [UnauthenticatedError, ["unauthenticated"]],
   [ForbiddenError, ["forbidden"]],
   [NotFoundError, ["not_found", "lease_not_found"]],
-  [ConflictError, ["conflict", "already_exists", "revision_mismatch", "failed_precondition"]],
+  [ConflictError, ["conflict", "already_exists", "revision_mismatch", "failed_precondition", "no_binding"]],
   [StaleTokenError, ["stale_token"]],
   [TooLargeError, ["too_large"]],
   [UnavailableError, ["unavailable", "no_leader", "shutting_down", "not_ready", "deadline_exceeded", "too_many_requests"]],

@@ -136,7 +136,8 @@ export class Transport {
           if (this.#token === token) this.#renewAt = this.#expiresAt = 0;
           continue;
         }
-        if (!isTransient(error)) throw error;
+        // Only a user can bind a queue, so waiting would just hide the cause.
+        if (!isTransient(error) || error.code === "no_binding") throw error;
 
         rejectedToken = false; // the new token may expire during an outage too
         uncertain ||= authenticate && request.acceptsKey && mayHaveRun(error);

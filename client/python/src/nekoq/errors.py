@@ -103,7 +103,7 @@ _CODES: dict[type[Error], str] = {
     UnauthenticatedError: "unauthenticated",
     ForbiddenError: "forbidden",
     NotFoundError: "not_found lease_not_found",
-    ConflictError: "conflict already_exists revision_mismatch failed_precondition",
+    ConflictError: "conflict already_exists revision_mismatch failed_precondition no_binding",
     StaleTokenError: "stale_token",
     TooLargeError: "too_large",
     UnavailableError: (

@@ -113,7 +113,12 @@ func (h *Handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 // needsServer reports whether the server must see a publish to a topic, to trace it or to deliver it to others.
 func (b *Bridge) needsServer(subject string, headers []byte) bool {
 	isTraced := bytes.Contains(headers, []byte(server.MsgTraceDest))
-	return isTraced || natsserver.HasOtherSubscribers(b.subscriptions, subject, protocol.BridgeGroup)
+	return isTraced || b.HasSubscribers(subject)
+}
+
+// HasSubscribers reports whether a client of any node, other than the bridges, subscribes to a subject.
+func (b *Bridge) HasSubscribers(subject string) bool {
+	return natsserver.HasOtherSubscribers(b.subscriptions, subject, protocol.BridgeGroup)
 }
 
 // lockBridge returns the bridge with drainMu locked for reading. It moves on to a replacement only when

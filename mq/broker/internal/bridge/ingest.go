@@ -84,14 +84,41 @@ func (p *publisher) publishBatch(req *api.PublishRequest, sources []inbound) {
 		}
 		return
 	}
+	if errs.Has(err, errs.NoBinding) && slices.ContainsFunc(sources, expectsAck) {
+		p.rejectAwaited(req, sources, err)
+		return
+	}
 	for i, m := range sources {
 		p.ackPublish(req.Topic, m, published, i, err)
+	}
+}
+
+func expectsAck(m inbound) bool { return m.Reply != "" }
+
+// rejectAwaited responds with err to the senders that expect a response, and publishes the other messages again.
+func (p *publisher) rejectAwaited(req *api.PublishRequest, sources []inbound, err error) {
+	plain := &api.PublishRequest{Topic: req.Topic}
+	var plainSources []inbound
+	for i, m := range sources {
+		if expectsAck(m) {
+			p.ackPublish(req.Topic, m, nil, 0, err)
+			continue
+		}
+		plain.Messages = append(plain.Messages, req.Messages[i])
+		plainSources = append(plainSources, m)
+	}
+
+	if len(plainSources) > 0 {
+		p.publishBatch(plain, plainSources)
 	}
 }
 
 // submitPublish stores messages. It retries during an overload if a sender expects no response, and so
 // cannot retry itself.
 func (p *publisher) submitPublish(req *api.PublishRequest, sources []inbound) (*api.Published, error) {
+	if !slices.ContainsFunc(sources, expectsAck) {
+		return retryOverload(p.ctx, p.service.PublishUnconfirmed, req)
+	}
 	if slices.ContainsFunc(sources, func(m inbound) bool { return m.Reply == "" }) {
 		return retryOverload(p.ctx, p.service.Publish, req)
 	}

@@ -45,7 +45,7 @@ func ErrorOf(err error) *server.ApiError {
 		out.Code, out.ErrCode = 400, uint16(server.JSBadRequestErr)
 	case errs.OutcomeUnknown:
 		out.Code = 500 // nats.js 2 reports 503 like "no responders", which would mean that nothing was stored
-	case errs.QuotaExceeded:
+	case errs.QuotaExceeded, errs.NoBinding:
 		out.ErrCode = uint16(server.JSStreamStoreFailedF)
 	case errs.Forbidden, errs.Unauthenticated:
 		out.Code, out.ErrCode = 403, uint16(server.JSBadRequestErr)

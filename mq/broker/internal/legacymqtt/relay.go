@@ -278,7 +278,7 @@ func (b *Server) storeRelayed(topic string, messages []relayedMessage) error {
 	for _, m := range messages {
 		req.Messages = append(req.Messages, m.converted)
 	}
-	_, err := b.Hooks.Service.Publish(b.Ctx, req)
+	_, err := b.Hooks.Service.PublishUnconfirmed(b.Ctx, req)
 	return err
 }
 

@@ -5,7 +5,6 @@ import (
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -25,12 +24,7 @@ func applyEnqueue(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	p.queue = p.Topic + first.Key
-
-	plan, err := planPublish(tx, cmd, &p, phase{})
-	if err != nil {
-		return nil, err
-	}
-	return record.Encode(plan.execute()), nil
+	return p.apply(tx, cmd)
 }
 
 // Queue returns the queue to which the message was published straight, or "" if it was published to a topic.

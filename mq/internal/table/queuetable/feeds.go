@@ -26,6 +26,7 @@ const (
 
 func declareFeeds(reg *state.Registry) {
 	reg.Feeds(KindPublish, feedsOfPublish)
+	reg.Feeds(KindPublishLive, feedsOfPublish)
 	reg.Feeds(KindEnqueue, feedsOfPublish)
 	reg.Feeds(KindTransfer, feedsOfTransfer)
 

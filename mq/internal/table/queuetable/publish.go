@@ -15,7 +15,7 @@ import (
 	"nekoq/services/state"
 )
 
-// Publish is the payload of KindPublish, KindEnqueue and KindPrepare.
+// Publish is the payload of KindPublish, KindPublishLive, KindEnqueue and KindPrepare.
 type Publish struct {
 	Topic    string
 	Producer string // producer group
@@ -25,6 +25,7 @@ type Publish struct {
 
 	firstPlace uint32
 	queue      string // the queue that ignores duplicates, in place of the topic
+	isLive     bool   // the messages are for subscribers too, so the topic needs no binding
 }
 
 // Encode returns the command payload.
@@ -83,18 +84,33 @@ func applyPublish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, err := planPublish(tx, cmd, &p, phase{})
+	return p.apply(tx, cmd)
+}
+
+func applyPublishLive(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	p, err := decodePublish(cmd.Payload)
+	if err != nil {
+		return nil, err
+	}
+	p.isLive = true
+	return p.apply(tx, cmd)
+}
+
+// apply publishes all messages or none, and returns the result of the command.
+func (p *Publish) apply(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	plan, err := planPublish(tx, cmd, p, phase{})
 	if err != nil {
 		return nil, err
 	}
 	return record.Encode(plan.execute()), nil
 }
 
-// PublishAt publishes one of several messages of a command, each of which may be rejected alone. place is
+// PublishAt publishes one of several MQTT messages of a command, each of which may be rejected alone. place is
 // its part of the ID, which must ascend and stay below MaxPublish.
 func PublishAt(tx *state.Tx, topic string, message []byte, place uint32) error {
 	cmd := command.Command{Time: tx.Time()}
-	plan, err := planPublish(tx, &cmd, &Publish{Topic: topic, Messages: [][]byte{message}, firstPlace: place}, phase{})
+	p := Publish{Topic: topic, Messages: [][]byte{message}, firstPlace: place, isLive: true}
+	plan, err := planPublish(tx, &cmd, &p, phase{})
 	if err == nil {
 		plan.execute()
 	}
@@ -179,6 +195,11 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	}
 	if err := plan.checkNotInternal(); err != nil {
 		return nil, err
+	}
+	if !p.isLive {
+		if err := plan.topic.CheckBound(p.Topic); err != nil {
+			return nil, err
+		}
 	}
 
 	if p.queue != "" {

@@ -107,6 +107,8 @@ const (
 	KindSweep   command.Kind = 0x5021 // dead-letters messages that have expired or used up their deliveries
 	KindTrim    command.Kind = 0x5022 // deletes the rows of deleted groups and topics
 
+	KindPublishLive command.Kind = 0x501d // KindPublish for messages that subscribers get, so that they need no binding
+
 	KindAcknowledge command.Kind = 0x5033 // KindSettle for JetStream clients
 
 	KindSettleByID command.Kind = 0x501e // retries or rejects messages that no consumer has
@@ -195,6 +197,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindPublish, "mq_publish", 1, applyPublish)
 	reg.Handle(KindEnqueue, "mq_enqueue", clusterversion.QueueDeduplication, applyEnqueue)
 	reg.Feature("an id or a delay in a publish straight to a queue", KindEnqueue)
+	reg.Handle(KindPublishLive, "mq_publish_live", clusterversion.UnboundTopics, applyPublishLive)
 	reg.Handle(KindTake, "mq_take", 1, statetable.WithCommand(applyTake))
 	reg.Handle(KindSettle, "mq_settle", 1, statetable.WithCommand(applySettle))
 	reg.Handle(KindPrepare, "mq_prepare", 1, applyPrepare)
@@ -204,7 +207,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Feature("AMQP", KindTransfer)
 	reg.Handle(KindAcknowledge, "mq_acknowledge", clusterversion.LateAcknowledgements, statetable.WithCommand(applyAcknowledge))
 	reg.Unaudited("operations on individual messages are data traffic",
-		KindPublish, KindEnqueue, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
+		KindPublish, KindPublishLive, KindEnqueue, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
 	state.Payload[Take](reg, KindTake)
 	state.Payload[Cancel](reg, KindCancel)
 	reg.JudgeStep(KindSettle, checkSettleStep)

@@ -20,6 +20,7 @@ func declareSpaceUse(reg *state.Registry) {
 
 	state.ClassifyDecoded(reg, KindCome, classifyTimers)
 	reg.Classify(KindPublish, classifyPublish)
+	reg.Classify(KindPublishLive, classifyPublish)
 	reg.Classify(KindEnqueue, classifyPublish)
 	reg.Classify(KindPrepare, classifyPublish)
 	state.ClassifyDecoded(reg, KindTransfer, classifyTransfer)

@@ -268,6 +268,7 @@ func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patter
 			b := topology.Binding{Topic: topic, Queue: queue, Pattern: pattern}
 			b.Touch(tx, cmd)
 			tx.Put(topology.Bindings, b.RowKey(), record.Encode(&b))
+			topology.MarkBound(tx, topic)
 			topology.Emit(tx, "binding", topic+" → "+queue, state.Created, queue)
 		}
 	}

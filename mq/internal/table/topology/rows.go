@@ -48,6 +48,8 @@ type Topic struct {
 	OwnsLevel bool // its name is not plain, but is a first level for MQTT, and has the subjects of that level
 
 	AwaitsDeletion bool // see auto_delete.go
+
+	NeverBound bool // see first_binding.go
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
@@ -107,6 +109,7 @@ func (t *Topic) Fields(c *record.Codec) {
 	if c.More(t.AwaitsDeletion) {
 		c.Bool(&t.AwaitsDeletion)
 	}
+	record.Tagged(c, 110, clusterversion.UnboundTopics, &t.NeverBound, (*record.Codec).Bool)
 }
 
 // CheckProducer rejects a producer group that may not publish to the topic.

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"reflect"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -58,6 +59,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 	topic.TopicSpec = p.Spec
 	if !exists {
 		topic.Number = NextNumber(tx)
+		topic.NeverBound = !topic.Log && tx.AtLeastVersion(clusterversion.UnboundTopics)
 		topic.ClaimLevel(tx, p.Name)
 	}
 	topic.Touch(tx, cmd)
@@ -208,6 +210,7 @@ func PutBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
 	b.Touch(tx, cmd)
 	row := record.Encode(b)
 	tx.Put(Bindings, b.RowKey(), row)
+	MarkBound(tx, b.Topic)
 	clearConsumerFilters(tx, cmd, b)
 	emitBinding(tx, b, state.Created)
 	return row

@@ -200,7 +200,8 @@ class Transport:
                         rejected |= is_fresh
                         self._discard_token(token)
                         continue
-                if not error.transient:
+                # Only a user can bind a queue, so waiting would just hide the cause.
+                if not error.transient or error.code == "no_binding":
                     raise
 
                 uncertain |= bool(request.accepts_key and authenticate and _is_uncertain(error))

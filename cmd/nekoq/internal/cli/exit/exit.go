@@ -61,7 +61,7 @@ func For(code errs.Code) int {
 	case errs.NotFound, errs.LeaseNotFound, errs.RegisterAgain:
 		return NotFound
 	case errs.AlreadyExists, errs.RevisionMismatch, errs.Conflict, errs.FailedPrecond, errs.Compacted,
-		errs.SessionExpired, errs.StaleToken, errs.NotLeader, errs.IdentityRefused, errs.VersionTooOld:
+		errs.SessionExpired, errs.StaleToken, errs.NotLeader, errs.IdentityRefused, errs.VersionTooOld, errs.NoBinding:
 		return Conflict
 	case errs.NoLeader, errs.NotReady, errs.Unavailable, errs.ShuttingDown, errs.DeadlineExceeded, errs.TooManyRequests,
 		errs.ServiceOff, errs.WatcherTooSlow, errs.WatchReset, errs.StorageFull, errs.ClockMovedBack:

@@ -60,16 +60,24 @@ func (a *app) mqTopics() *cobra.Command {
 func (a *app) listTopics(ctx context.Context, c *client.Client, args []string) error {
 	topics, err := c.MQ().Topics(ctx, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"topics": append([]client.Topic{}, topics...)}, func(t *output.Table) {
-		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "SIZE", "DESCRIPTION")
+		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "SIZE", "STATE", "DESCRIPTION")
 		for i := range topics {
 			messages, size := describeKept(&topics[i])
 			kind := topics[i].Kind
 			if e := topics[i].Exchange; e != nil {
 				kind = e.Type
 			}
-			t.Row(vhost.Local(topics[i].Name), topics[i].Level, kind, topics[i].OrderBy, messages, size, topics[i].Description)
+			t.Row(vhost.Local(topics[i].Name), topics[i].Level, kind, topics[i].OrderBy, messages, size, describeTopicState(&topics[i]), topics[i].Description)
 		}
 	})
+}
+
+// describeTopicState returns one word, because scripts count columns.
+func describeTopicState(topic *client.Topic) string {
+	if topic.AwaitsBinding {
+		return "awaits-binding"
+	}
+	return "active"
 }
 
 // describeKept returns the number and the size of a topic's retained messages.
@@ -86,6 +94,9 @@ func (a *app) showTopic(topic client.Topic, err error) error {
 		t.Row("name", topic.Name)
 		t.Row("level", topic.Level)
 		t.Row("kind", topic.Kind)
+		if topic.AwaitsBinding {
+			t.Row("state", "awaits its first binding, and rejects publishes until then")
+		}
 		if e := topic.Exchange; e != nil {
 			t.Row("exchange type", e.Type)
 			t.Row("exchange flags", describeFlags(map[string]bool{"durable": e.Durable, "auto-delete": e.AutoDelete, "internal": e.Internal}))
@@ -137,6 +148,8 @@ func (a *app) topicCreate() *cobra.Command {
 	var spec client.TopicSpec
 	cmd := &cobra.Command{
 		Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1),
+		Long: `Create a topic. Unless it retains messages, has an alternate or is at_most_once, it rejects publishes
+until its first binding.`,
 		Example: "  nekoq mq topics create orders\n  nekoq mq topics create payments --level exactly_once --order-by header:account --keep-age 168h",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			topic, err := c.MQ().CreateTopic(ctx, args[0], spec)

@@ -292,7 +292,7 @@ func (p *publishPlan) add(m *routedMessage) {
 	if m.isUnrouted() {
 		p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
 	}
-	if m.message.UniqueID != "" {
+	if m.message.UniqueID != "" && p.usesUpID(m) {
 		if p.ids == nil {
 			p.ids = map[string]stored.ID{}
 		}
@@ -435,7 +435,7 @@ func (p *publishPlan) execute() *Published {
 
 // store writes a planned message, but not the counters.
 func (p *publishPlan) store(m *routedMessage) {
-	if !m.wasDelayed {
+	if !m.wasDelayed && p.usesUpID(m) {
 		p.recordUniqueID(m)
 	}
 	if m.delayedBy != nil {
@@ -608,6 +608,15 @@ func (p *publishPlan) findDuplicate(m *stored.Message) (stored.ID, bool) {
 	}
 	earlier, duplicate := p.ids[m.UniqueID] // in the same publish
 	return earlier, duplicate
+}
+
+// usesUpID reports whether later messages with m's unique ID are duplicates. If m is stored nowhere they are not, or
+// its producer could not publish it again after correcting the key or the bindings.
+//
+// Every stream counts as retaining, because JetStream also remembers the ID of a message that no consumer wants.
+func (p *publishPlan) usesUpID(m *routedMessage) bool {
+	isStored := len(m.targets) > 0 || len(m.delayedBy) > 0 || p.topic.Keeps() || p.phase.prepare
+	return isStored || !p.tx.AtLeastVersion(clusterversion.StoredIDsOnly)
 }
 
 // recordUniqueID adds m's unique ID to Seen, and schedules the deletion of its bucket.

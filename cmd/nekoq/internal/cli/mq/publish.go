@@ -28,7 +28,8 @@ func (a *app) mqPublish() *cobra.Command {
 		Use: "pub TOPIC [MESSAGE|-]", Aliases: []string{"publish"}, Short: "Publish a message", Args: cobra.RangeArgs(1, 2),
 		Long: `Publish a message to a topic. The content, which may be binary, comes from the argument, from
 standard input (-) or from --file. --lines reads standard input by default, and publishes atomic
-batches of 1,000 messages.
+batches of 1,000 messages. With --id X, the lines get the IDs X, X#line2, X#line3 and so on, so you can
+repeat a command that has failed.
 
 With --queue, the first argument names a queue, which gets the message without a topic or binding,
 as from the default exchange of AMQP.`,
@@ -87,13 +88,24 @@ as from the default exchange of AMQP.`,
 			publication.Messages = []client.NewMessage{message}
 			return a.publish(cmd, publication)
 		}
-		for line := range bytes.Lines(content) {
-			message.Data = bytes.TrimRight(line, "\r\n")
-			publication.Messages = append(publication.Messages, message)
-		}
+		publication.Messages = messagesOfLines(message, content)
 		return a.publish(cmd, publication)
 	}
 	return cmd
+}
+
+// messagesOfLines returns a copy of template for each line. From the second line on, the ID ends in the line's number:
+// the lines are then no duplicates of each other, but those of a repeated command are.
+func messagesOfLines(template client.NewMessage, content []byte) (messages []client.NewMessage) {
+	for line := range bytes.Lines(content) {
+		message := template
+		message.Data = bytes.TrimRight(line, "\r\n")
+		if number := len(messages) + 1; number > 1 && template.ID != "" {
+			message.ID = fmt.Sprintf("%s#line%d", template.ID, number)
+		}
+		messages = append(messages, message)
+	}
+	return messages
 }
 
 // maxBatchMessages is the maximum number of messages in one publish request.
@@ -123,16 +135,9 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 		if total.Unrouted > 0 {
 			a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", p.Topic, output.Count(total.Unrouted, "message"), p.Topic)
 		}
-		if total.Duplicates > 0 && len(total.IDs) > 1 {
-			destination := "topic " + p.Topic
-			if p.Queue != "" {
-				destination = "queue " + p.Queue
-			}
-			a.Notef("%s dropped %s: --id gives every line the same ID", destination, output.Count(total.Duplicates, "duplicate"))
-		}
 		return a.Print(total, func(t *output.Table) {
 			if len(total.IDs) != 1 {
-				t.Row(output.Count(len(total.IDs), "message") + " published")
+				t.Row(describeBatch(&total))
 				return
 			}
 			text := "id " + total.IDs[0]
@@ -142,4 +147,13 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 			t.Row(text)
 		})
 	})
+}
+
+// describeBatch says how many messages were published, and how many had been published before.
+func describeBatch(p *client.Published) string {
+	text := output.Count(len(p.IDs)-p.Duplicates, "message") + " published"
+	if p.Duplicates > 0 {
+		text += ", " + output.Count(p.Duplicates, "duplicate") + " ignored"
+	}
+	return text
 }

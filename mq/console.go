@@ -135,6 +135,7 @@ func (s *Service) Rules() []console.Rule {
 		s.hosts.maxQueuesRule(),
 		{Code: "limit_nearly_reached", Judge: s.limiter.notices},
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
+		{Code: "prepared_undecided", Judge: s.undecidedNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
 		{Code: "definitions_failed", Judge: s.startup.notices},
 		{Code: owner.Code, Judge: s.webhooks.blockedNotices},

@@ -234,7 +234,7 @@ var (
 	Prepare = operation.Call[PublishRequest, Published]{
 		Name: "mq.prepare", Joins: true, Method: 0x051b, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/topics/{topic}/prepared", Summary: "Prepare messages",
-		Text:  "Prepared messages are invisible to consumers until they are committed. After 6 s the producer group is asked for the outcome, up to 15 times. They are retained for 7 days.",
+		Text:  "Prepared messages are invisible to consumers until they are committed. After 6 s the producer group is asked for the outcome, up to 15 times. They stay until they are committed or rolled back.",
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Finish = operation.Call[FinishRequest, Published]{

@@ -67,6 +67,7 @@ var runbooks = map[string]string{
 	"pipeline_loses_runtimes":  "docs/reference/pipelines.md#memory-of-a-runtime",
 	"pipeline_pending":         "docs/build/pipelines.md#run-pipelines-in-a-cluster",
 	"pipeline_retains_log":     "docs/build/pipelines.md#publish-the-changes-of-a-table",
+	"prepared_undecided":       "docs/run/runbooks-services.md#prepared-message-undecided",
 	"promoted_twice":           "docs/reference/recovery.md#one-site-serves",
 	"promotion_unchecked":      "docs/reference/recovery.md#one-site-serves",
 	"queue_full":               "docs/reference/messaging.md#a-queue-is-full",

@@ -1,6 +1,8 @@
 package queuetable
 
 import (
+	"slices"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
@@ -33,6 +35,17 @@ func (p *PreparedMessage) Fields(c *record.Codec) {
 		c.Uint(&p.Number)
 		record.List(c, &p.Owners, (*record.Codec).Uint)
 	}
+}
+
+// IsAwaited reports whether the message's topic, or a group that has reserved capacity for it, still exists.
+func (p *PreparedMessage) IsAwaited(topo *topology.Topology) bool {
+	if _, exists := topo.GetTopic(p.Topic); exists {
+		return true
+	}
+	return slices.ContainsFunc(p.Owners, func(group uint64) bool {
+		_, exists := topo.GetGroupByNumber(group)
+		return exists
+	})
 }
 
 // unreserve releases the capacity that the message has reserved.
@@ -138,18 +151,24 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // checkBack emits an event that asks the producer group to commit or roll back a prepared message, and
-// schedules the next timer. After MaxAsked check-backs it stops asking, and after PreparedFor it deletes
-// the message.
+// schedules the next timer. After MaxAsked check-backs it stops asking, and only looks every PreparedFor
+// whether the message is still awaited.
 func (r *dueRunner) checkBack(id stored.ID) error {
 	key := id.Append(nil)
 	p, present, err := statetable.Read[PreparedMessage](r.tx, Prepared, key)
 	if err != nil || !present {
 		return err
 	}
+
 	next := stored.KeptUntil(r.tx, p.Time, p.Time+PreparedFor, r.now)
 	if r.now >= next {
-		p.unreserve(r.tx, &r.counts)
-		return p.remove(r.tx, id)
+		// The producer's database may have committed, so only the producer or an operator may give the message up.
+		stays := r.tx.AtLeastVersion(clusterversion.KeptPrepared) && p.IsAwaited(topology.Of(r.tx))
+		if !stays {
+			p.unreserve(r.tx, &r.counts)
+			return p.remove(r.tx, id)
+		}
+		next = r.now + PreparedFor
 	}
 
 	if p.CheckBacks < MaxAsked {
@@ -217,7 +236,7 @@ func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (
 	alias, _, err := statetable.Read[Alias](r, Aliases, stored.BodyKey(number, id))
 	if err == nil && alias.Target == (stored.ID{}) {
 		err = errs.New(errs.NotFound,
-			"ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days",
+			"ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back",
 			id.Revision, id.Place, topic).
 			With(errs.Detail{Field: "ids"})
 	}

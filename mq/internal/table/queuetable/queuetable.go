@@ -137,7 +137,7 @@ const (
 	MaxDeliveries     = 16    // default for queues that set no limit
 	AskAfter          = 6_000 // milliseconds before each check-back for a prepared message
 	MaxAsked          = 15
-	PreparedFor       = 7 * 24 * 3600 * 1000 // milliseconds that a prepared message is kept
+	PreparedFor       = 7 * 24 * 3600 * 1000 // milliseconds that aliases, acknowledged holds and prepared messages that nothing awaits are kept
 )
 
 // Register declares the tables, the index and the appliers.

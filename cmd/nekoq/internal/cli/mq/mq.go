@@ -40,7 +40,7 @@ bound to it, and consumers receive them from the queues.`,
 	cmd.AddCommand(a.mqPublish(), a.mqSubscribe(), a.mqPull())
 	cmd.AddCommand(a.mqAckCommands()...)
 	cmd.AddCommand(a.mqTopics(), a.mqQueues(), a.mqGroups(), a.mqConsumers(), a.mqBind(), a.mqUnbind(), a.mqBindings())
-	cmd.AddCommand(a.mqDeadLetters(), a.mqDelayed(), a.mqPeek(), a.mqPurge(), a.mqSeek(), a.mqLag(), a.mqWebhooks(), a.mqMQTT())
+	cmd.AddCommand(a.mqDeadLetters(), a.mqDelayed(), a.mqPrepared(), a.mqPeek(), a.mqPurge(), a.mqSeek(), a.mqLag(), a.mqWebhooks(), a.mqMQTT())
 	cmd.AddCommand(a.mqVirtualHosts(), a.mqPolicies(), a.mqDefinitions())
 
 	cmd.PersistentFlags().StringVar(&a.vhost, "vhost", "", "virtual host of the topics, queues and policies (default /)")

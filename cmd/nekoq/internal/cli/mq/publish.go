@@ -132,9 +132,7 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 			total.Revision = published.Revision
 		}
 
-		if total.Unrouted > 0 {
-			a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", p.Topic, output.Count(total.Unrouted, "message"), p.Topic)
-		}
+		a.noteUnrouted(p.Topic, &total)
 		return a.Print(total, func(t *output.Table) {
 			if len(total.IDs) != 1 {
 				t.Row(describeBatch(&total))
@@ -147,6 +145,12 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 			t.Row(text)
 		})
 	})
+}
+
+func (a *app) noteUnrouted(topic string, p *client.Published) {
+	if p.Unrouted > 0 {
+		a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", topic, output.Count(p.Unrouted, "message"), topic)
+	}
 }
 
 // describeBatch says how many messages were published, and how many had been published before.

@@ -239,8 +239,8 @@ func (m MQ) Bindings(ctx context.Context, topic, queue string) ([]Binding, error
 	return all.Bindings, err
 }
 
-// Seek moves the position of a consumer group, to replay messages that a topic retains or to skip
-// messages. It returns the number of messages that were requeued or dropped.
+// Seek replays the messages that a topic retains into a consumer group. The group keeps its earlier messages,
+// unless r.Skip is set. Seek returns the number of messages that were requeued or skipped.
 func (m MQ) Seek(ctx context.Context, r SeekMessages) (uint64, error) {
 	moved, err := value(Call(ctx, m.c, &api.Seek, &r))
 	return moved.Messages, err

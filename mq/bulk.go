@@ -59,12 +59,16 @@ func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved,
 	}, 0)
 }
 
-// Seek moves a group to an ID or a time in a topic. It deletes the group's earlier messages of that
-// topic, except those queued behind a message of another topic, and replays the retained messages from there.
+// Seek replays a topic's retained messages into a group, from an ID or a time. With req.Skip, it first deletes the
+// group's earlier messages of that topic, except those queued behind a message of another topic.
 func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, error) {
 	if req.ID != "" && !req.Time.IsZero() {
 		return nil, errs.New(errs.InvalidArgument, "id, time: specify only one of them").With(errs.Detail{Field: "id"})
 	}
+	if req.Skip && req.ID == "" && req.Time.IsZero() {
+		return nil, errs.New(errs.InvalidArgument, "skip: specify the id or the time before which messages are deleted").With(errs.Detail{Field: "skip"})
+	}
+
 	seek := queuetable.Seek{Queue: req.Queue, Group: req.Group, Topic: req.Topic}
 	if req.ID != "" {
 		ids, err := parseIDs([]string{req.ID}, 1)
@@ -77,10 +81,14 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 		seek.Time = uint64(max(req.Time.UnixMilli(), 0))
 	}
 
-	skipped, err := s.skipTo(ctx, &seek)
-	if err != nil {
-		return nil, err
+	var skipped uint64
+	if req.Skip {
+		var err error
+		if skipped, err = s.skipTo(ctx, &seek); err != nil {
+			return nil, err
+		}
 	}
+
 	moved := &api.Moved{}
 	for {
 		part, _, err := replica.SubmitFor[queuetable.SeekResult](ctx, s.replica, queuetable.KindSeek, &seek)
@@ -101,7 +109,7 @@ func (s *Service) Seek(ctx context.Context, req *api.SeekRequest) (*api.Moved, e
 // skipTo deletes the messages before the position of a seek, and returns their number. It first checks
 // that the topic can be replayed, because they could not be restored otherwise.
 func (s *Service) skipTo(ctx context.Context, seek *queuetable.Seek) (uint64, error) {
-	if seek.From == (stored.ID{}) && seek.Time == 0 {
+	if seek.From == (stored.ID{}) && seek.Time == 0 { // nothing is earlier, and a purge without a position would delete all
 		return 0, nil
 	}
 	topology, err := s.linearizableTopology(ctx)

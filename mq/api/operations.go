@@ -190,7 +190,7 @@ var (
 	Seek = operation.Call[SeekRequest, Moved]{
 		Name: "mq.seek", Method: 0x0515, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/seek", Summary: "Rewind or advance a consumer group",
-		Text:  "Drops the topic's messages before the position, and redelivers the retained messages from it onwards. The topic must retain messages for replay.",
+		Text:  "Redelivers the topic's retained messages from the position onwards. Earlier messages stay in the group, unless skip is set. The topic must retain messages for replay.",
 		Needs: func(r *SeekRequest) []auth.Demand { return adminAndDelete(onQueue, r.Queue) },
 	}
 	ListDead = operation.Call[DeadRequest, MessageList]{

@@ -149,11 +149,13 @@ function Mend({message, move, close}) {
 // Seek has a group read messages again that its topic has kept.
 function Seek({name, path, group, close}) {
 	const topics = useGet('/v1/mq/bindings?queue=' + encodeURIComponent(name)).data?.bindings.map((b) => b.topic) ?? [], [topic, choose] = useState(''), [time, type] = useState('');
-	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()})});
+	const [skip, setSkip] = useState(false);
+	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()}), ...(time && skip && {skip})});
 	return html`<${Form} title=${t`Replay messages`} verb=${t`Replay`} ready=${from} submit=${submit} close=${close}>
 		<p>${t`If the topic retains messages, the consumer group receives them again, including those it has acknowledged.`}</p>
 		<${Field} name="topic" label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option value=${one}>${one}</option>`)}</select><//>
-		<${Field} name="time" label=${t`Start time`} hint=${t`Leave empty to start with the oldest retained message.`}><input type="datetime-local" value=${time} onInput=${(e) => type(e.target.value)} /><//><//>`;
+		<${Field} name="time" label=${t`Start time`} hint=${t`Leave empty to start with the oldest retained message.`}><input type="datetime-local" value=${time} onInput=${(e) => type(e.target.value)} /><//>
+		${time && html`<label class="row"><input type="checkbox" checked=${skip} onChange=${() => setSkip(!skip)} />${t`Skip earlier messages: delete those that are not consumed yet`}</label>`}<//>`;
 }
 
 function Question({what, name, path, group, all, close}) {

@@ -156,8 +156,8 @@ func trimAge(tx *state.Tx, number, now uint64) (done bool) {
 }
 
 // Seek is the payload of KindSeek, which replays a topic's retained messages into a group, starting at an
-// ID or a time. It skips messages that the group already has. A separate command purges the messages
-// before the start.
+// ID or a time. It skips messages that the group already has. A seek that skips first purges the
+// messages before the start, in a separate command.
 type Seek struct {
 	Queue, Group string
 	Topic        string

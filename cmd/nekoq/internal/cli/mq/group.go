@@ -194,15 +194,16 @@ func (a *app) mqSeek() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "seek QUEUE TOPIC", Short: "Replay or skip the retained messages of a topic",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(a.queueNames),
-		Long: `Move a consumer group to the oldest retained message of a topic, or to --id or --since. Earlier
-messages are dropped from the group. The topic must retain messages: see --keep-age in "nekoq mq
-topics create".`,
-		Example: "  nekoq mq seek mail orders --since 2h\n  nekoq mq seek mail orders --id 1234-0",
+		Long: `Replay the retained messages of a topic into a consumer group, from the oldest, or from --id or --since.
+Earlier messages stay in the group, unless you pass --skip. The topic must retain messages: see
+--keep-age in "nekoq mq topics create".`,
+		Example: "  nekoq mq seek mail orders --since 2h\n  nekoq mq seek mail orders --id 1234-0 --skip",
 	}
 
 	group := addGroupFlag(cmd)
 	since := cmd.Flags().String("since", "", "start at this publish time, such as 2026-12-24T18:00:00Z or 2h (ago)")
 	cmd.Flags().StringVar(&req.ID, "id", "", "start at the message with this ID")
+	cmd.Flags().BoolVar(&req.Skip, "skip", false, "also delete the topic's earlier messages that the group has not consumed")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if ago, err := syntax.ParseDuration(*since); err == nil {
@@ -216,7 +217,10 @@ topics create".`,
 		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			req.Queue, req.Group, req.Topic = args[0], *group, args[1]
 			count, err := c.MQ().Seek(ctx, req)
-			return a.printMessageCount(err, count, "replayed or dropped")
+			if req.Skip {
+				return a.printMessageCount(err, count, "replayed or skipped")
+			}
+			return a.printMessageCount(err, count, "replayed")
 		})
 	}
 	return cmd

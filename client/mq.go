@@ -206,7 +206,7 @@ func (m MQ) CreateGroup(ctx context.Context, queue, group string) (QueueGroup, e
 	return value(Call(ctx, m.c, &api.SetGroup, &api.SetGroupRequest{Queue: queue, Group: group}))
 }
 
-// PauseGroup pauses or resumes delivery to a consumer group.
+// PauseGroup pauses or resumes delivery to a consumer group. It fails with the code not_found if there is no such group.
 func (m MQ) PauseGroup(ctx context.Context, queue, group string, paused bool) (QueueGroup, error) {
 	return value(Call(ctx, m.c, &api.SetGroup, &api.SetGroupRequest{Queue: queue, Group: group, Paused: &paused}))
 }

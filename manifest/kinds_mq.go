@@ -230,11 +230,13 @@ func restoreDefaultGroup(p *plan, q *api.QueueItem, stored *mq.Queue) (err error
 		return err
 	}
 
-	restore := &mq.SetGroupRequest{Queue: q.Name}
-	if stored != nil && slices.ContainsFunc(stored.Groups, isPausedDefault) {
-		restore.Paused = new(true)
+	if err := run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name}); err != nil {
+		return err
 	}
-	return run(p, &mq.SetGroup, restore)
+	if stored == nil || !slices.ContainsFunc(stored.Groups, isPausedDefault) {
+		return nil
+	}
+	return run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Paused: new(true)})
 }
 
 // hasUnlistedPipelineOn reports whether a pipeline outside the manifest has a queue's default group as its source.

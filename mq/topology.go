@@ -473,13 +473,19 @@ func (s *Service) DeleteQueue(ctx context.Context, req *api.DeleteQueueRequest) 
 	return &api.Deleted{Revision: res.Revision}, err
 }
 
-// SetGroup creates, pauses or resumes a consumer group.
+// SetGroup creates a consumer group, or pauses or resumes one that exists. With req.New, it can create a paused one.
 func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.Group, error) {
 	if req.Group != topology.DefaultGroup {
 		if err := api.CheckName("group", req.Group); err != nil {
 			return nil, err
 		}
 	}
+	if req.Paused != nil && !req.New {
+		if err := s.requireGroup(ctx, req.Queue, req.Group); err != nil {
+			return nil, err
+		}
+	}
+
 	keepDefault, err := s.consumers.keepsDefaultGroup(ctx, req.Queue, req.Group)
 	if err != nil {
 		return nil, err
@@ -497,6 +503,23 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 	return replica.Read(ctx, s.replica, replica.Stale, func(view *state.View) *api.Group {
 		return describeGroup(view, &topology.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored}, s.clock.Now())
 	})
+}
+
+// requireGroup keeps a pause with a mistyped name from creating a group, which would replace the default one.
+func (s *Service) requireGroup(ctx context.Context, queue, group string) error {
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return err
+	}
+
+	if _, exists := topo.GetQueue(queue); !exists {
+		return topology.NotFound("queue", queue)
+	}
+	if _, exists := topo.GetGroup(queue, group); !exists {
+		return errs.New(errs.NotFound, "consumer group %q of queue %q not found; create it first, or pause or resume the whole queue", group, queue).
+			With(errs.Detail{Field: "group", Value: group})
+	}
+	return nil
 }
 
 // DeleteGroup deletes a consumer group with its messages.

@@ -299,7 +299,7 @@ type QueueList struct {
 type SetGroupRequest struct {
 	Queue  string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group  string `json:"group" maxBytes:"128" doc:"Name of the consumer group: letters, digits, _ and -."`
-	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it."`
+	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it. The consumer group must exist, unless new is set."`
 	New    bool   `json:"new,omitempty" in:"query" doc:"Fail if the consumer group already exists."`
 }
 

@@ -3,7 +3,6 @@ package mq
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -26,13 +25,7 @@ messages. A queue without groups has a default consumer group.`,
 		return &cobra.Command{
 			Use: verb + " QUEUE GROUP", Short: short, Args: cobra.ExactArgs(2),
 			RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-				queue, readErr := c.MQ().GetQueue(ctx, args[0])
-				existed := slices.ContainsFunc(queue.Groups, func(g client.QueueGroup) bool { return g.Name == args[1] })
-
 				group, err := c.MQ().PauseGroup(ctx, args[0], args[1], paused)
-				if err == nil && readErr == nil && !existed {
-					a.Warn([]string{fmt.Sprintf(`consumer group %q did not exist, and was created; for all groups, use "nekoq mq queues %s"`, args[1], verb)})
-				}
 				return a.PrintResponse(err, group, func(t *output.Table) {
 					showGroups(t, []client.Queue{{Name: args[0], Groups: []client.QueueGroup{group}}})
 				})

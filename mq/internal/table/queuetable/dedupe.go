@@ -131,7 +131,7 @@ func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 	return done
 }
 
-// forgetUniqueID removes the unique ID of a cancelled message, so that publishing it again is not a duplicate.
+// forgetUniqueID removes the unique ID of a cancelled or unrouted message, so that publishing it again is not a duplicate.
 func (s *dedupeScope) forgetUniqueID(tx *state.Tx, id stored.ID, message []byte) error {
 	m, err := stored.DecodeMessage(message)
 	if err != nil || m.UniqueID == "" {

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -75,7 +76,14 @@ func (t *transferOp) routeDelayed(key []byte) error {
 	m.NegateDelay()
 
 	owed, problem := t.republish(d.Topic, &routedMessage{message: m, wasDelayed: true, needsQueue: d.NeedsQueue}, d.Owed, true /* retries */)
-	if problem == "" || (problem == noRoute && !d.NeedsQueue) {
+	isDropped := problem == noRoute && !d.NeedsQueue
+	if isDropped && t.tx.AtLeastVersion(clusterversion.StoredIDsOnly) { // no queue has stored it, so it may be published again
+		exchange := dedupeScope{topic: d.Number}
+		if err := exchange.forgetUniqueID(t.tx, stored.ReadID(key), d.Message); err != nil {
+			return err
+		}
+	}
+	if problem == "" || isDropped {
 		t.tx.DeleteFound(Delayed, key)
 		d.release(t.tx, &t.counts, stored.ReadID(key))
 		return nil

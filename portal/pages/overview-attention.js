@@ -37,7 +37,7 @@ export function Attention({notices}) {
 // server says: dead_letters, webhook_failing, queue_nearly_full, queue_full, backup_failed, maintenance
 // server says: no_backup, backup_forked, backup_lagging, backup_gap, backup_lost, backup_overdue, cluster_held, cluster_handed_over
 // server says: old_site_not_fenced, promoted_twice, promotion_unchecked, ids_ahead_of_restore, ids_run_out, ids_waiting
-// server says: mqtt_backlog_full, mqtt_import_failed, definitions_failed
+// server says: mqtt_backlog_full, mqtt_import_failed, definitions_failed, prepared_undecided
 // server says: hosts_offline, app_crash_loop, app_rollout_failed, app_rollback_failing, app_host_behind, app_config_blocked
 // server says: pipeline_failed, pipeline_pending, pipeline_loses_runtimes, pipeline_exceeds_limits, pipeline_retains_log
 // server says: alert_firing, alert_delivery_failing, alert_rule_failing, telemetry_rejected, telemetry_not_forwarded

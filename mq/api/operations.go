@@ -88,7 +88,7 @@ var (
 		Name: "mq.group_set", Method: 0x0508, Effect: operation.Write, Status: 201, Route: "PUT " + route + "/queues/{queue}/groups/{group}",
 		Summary: "Create, pause or resume a consumer group",
 		Text: "Each consumer group receives every message of the queue, and its consumers share them. A new group starts with the next message. " +
-			"A queue without groups has a default consumer group.",
+			"A queue without groups has a default consumer group. Pausing or resuming a group that does not exist returns not_found.",
 		Needs: func(r *SetGroupRequest) []auth.Demand { return onQueue(auth.Admin, r.Queue) },
 	}
 	DeleteGroup = operation.Call[DeleteGroupRequest, Deleted]{

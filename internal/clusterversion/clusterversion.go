@@ -180,10 +180,9 @@ const (
 const (
 	// Messaging.
 	KeptDeadLetters = 7 // dead letters stay until somebody acts, and have a budget of their own
-	KeptPrepared    = 7 // an undecided prepared message is never deleted
+	KeptPrepared    = 7 // an undecided prepared message stays while its topic or a queue exists
 	LoggedMQTT      = 7 // an MQTT message is confirmed when its event log has stored it
 	RedriveOnce     = 7 // a redrive leaves out the messages that became dead letters after it began
-	ReplayOnlySeek  = 7 // a seek deletes no unconsumed message, unless it is told to skip
 	StoredIDsOnly   = 7 // only a message that is stored uses up its unique ID
 	UnboundTopics   = 7 // a new topic rejects publishes until its first binding
 

@@ -249,10 +249,10 @@ func TestOnlyATopicsOwnLimitIsBelowMaxPayload(t *testing.T) {
 	data := make([]byte, js.Conn().MaxPayload())
 
 	for _, kind := range []string{"queue", "log"} {
-		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: kind, TopicSpec: api.TopicSpec{Kind: kind}})
+		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: kind, TopicSpec: api.TopicSpec{Kind: kind, KeepMessages: 1}})
 		n.publish(js, &nats.Msg{Subject: kind + "." + strings.Repeat("k", 1000), Data: data})
 
-		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small" + kind, TopicSpec: api.TopicSpec{Kind: kind, MaxMessageBytes: 1000}})
+		call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small" + kind, TopicSpec: api.TopicSpec{Kind: kind, KeepMessages: 1, MaxMessageBytes: 1000}})
 		_, err := js.Publish(t.Context(), "small"+kind, data[:1001])
 		require.ErrorAs(t, err, new(*jetstream.APIError))
 	}

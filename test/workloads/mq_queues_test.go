@@ -398,6 +398,7 @@ func TestUnroutedMessagesAreCounted(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
 		w.publish("one", "two")
 		call(w, &api.SetTopic, &api.SetTopicRequest{Topic: "lost"})
+		call(w, &api.Bind, &api.Binding{Topic: "lost", Queue: "work", Key: "other"})
 		call(w, &api.Publish, &api.PublishRequest{Topic: "lost", Messages: []api.NewMessage{{Key: "a"}, {Key: "b"}}})
 
 		topic := call(w, &api.GetTopic, &api.GetTopicRequest{Topic: "lost"})
@@ -435,6 +436,27 @@ func TestGroupShowsWhyItDroppedMessages(t *testing.T) {
 	})
 }
 
+func TestSeekKeepsEarlierMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{KeepMessages: 100}, api.QueueSpec{})
+		ids := w.publish("a", "b", "c")
+
+		call(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", ID: ids[2]})
+		call(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", Time: time.Now().Add(time.Hour)})
+		require.Equal(t, []string{"a", "b", "c"}, keysOf(w.take(5)))
+	})
+}
+
+func TestPausingAMissingGroupCreatesNone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{})
+		for _, paused := range []bool{true, false} {
+			requireRejected(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: "typo", Paused: &paused}, errs.NotFound)
+		}
+		require.Empty(t, w.group().Name, "the default group stays")
+	})
+}
+
 func TestSeekCountsTheMessagesThatItDrops(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := startQueue(t, api.TopicSpec{KeepMessages: 100}, api.QueueSpec{})
@@ -443,7 +465,9 @@ func TestSeekCountsTheMessagesThatItDrops(t *testing.T) {
 			ids = append(ids, w.publish(fmt.Sprint(i))...)
 		}
 
-		moved := call(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", ID: ids[3]})
+		requireRejected(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", Skip: true}, errs.InvalidArgument)
+
+		moved := call(w, &api.Seek, &api.SeekRequest{Queue: "work", Topic: "orders", ID: ids[3], Skip: true})
 		require.EqualValues(t, 3, moved.Messages)
 		require.Equal(t, []string{"3", "4"}, keysOf(w.take(5)))
 	})

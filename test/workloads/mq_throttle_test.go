@@ -36,7 +36,7 @@ func TestPausedQueueDeliversNothing(t *testing.T) {
 		// The pause outlasts an update, and covers a new group.
 		queue := call(w, &api.GetQueue, &api.GetQueueRequest{Queue: "work"})
 		require.True(t, call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "work", IfRevision: &queue.Revision}).Paused)
-		late := call(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: "late", Paused: new(true)})
+		late := call(w, &api.SetGroup, &api.SetGroupRequest{Queue: "work", Group: "late", Paused: new(true), New: true})
 		require.Equal(t, api.WaitQueuePaused, late.WaitReason)
 
 		resumed := call(w, &api.ResumeQueue, workQueue)

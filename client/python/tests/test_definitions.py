@@ -62,6 +62,16 @@ def test_quartz(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixtur
     assert "have passed" in caplog.text
 
 
+def test_no_binding(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("DEBUG", logger="nekoq")
+    assert client.mq.create_topic(name)["awaits_binding"]
+
+    with pytest.raises(nekoq.ConflictError) as raised:
+        client.mq.publish(name, "")
+    assert (raised.value.code, raised.value.retryable) == ("no_binding", True)
+    assert "retrying" not in caplog.text
+
+
 def test_unrouted(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
     client.mq.create_topic(name)
     client.mq.create_queue(name)
@@ -75,6 +85,7 @@ def test_unrouted(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixt
     for _ in range(2):
         client.mq.publish(name, "", key="wrong")
     client.mq.create_topic(f"{name}-2")
+    client.mq.bind(f"{name}-2", name, key="right")
     client.transact([step.publish(f"{name}-2", "", key="in-step")])
     first, second = caplog.messages
     assert "'wrong'" in first and "'in-step'" in second

@@ -259,6 +259,10 @@ it("survives whatever a handler throws", async ({ client, name }) => {
 
 it("reports messages that reach no queue", async ({ client, name, warnings }) => {
   await client.call("mq-topic-set", { topic: name });
+  await assert.rejects(client.mq.publish(name, ""), { name: "ConflictError", code: "no_binding", retryable: true });
+
+  await client.mq.createQueue(name);
+  await client.mq.bind(name, name, { key: "other" });
   await assert.rejects(client.mq.publishMany(name, ["a", "b"], { unrouted: "error" }), { name: "UnroutedError", indexes: [0, 1] });
   await assert.rejects(client.mq.publish(name, "", { unrouted: "throw" }), TypeError);
   await client.mq.publish(name, "", { unrouted: "ignore" });

@@ -42,7 +42,7 @@ it("schedules by Quartz's weekdays, and rejects them in cron", async ({ client: 
 });
 
 it("applies all steps once, or none", async ({ client, name, warnings }) => {
-  await client.mq.createTopic(name);
+  await client.mq.createTopic(name, { keep_messages: 1 });
   await client.ids.create(name, "sequence");
   await client.jobs.set(name, { target: { worker: { queue: name } } });
   const steps = () => [

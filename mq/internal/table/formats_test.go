@@ -103,7 +103,8 @@ func TestFormats(t *testing.T) {
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
-		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples()))
+		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples(),
+		firstBindingSamples()))
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.
@@ -313,5 +314,14 @@ func settleByIDSamples() []formats.Command {
 		{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "single", Workers: []queuetable.Worker{{MaxMessages: 1}}})},
 		{Kind: queuetable.KindSettle, Payload: record.Encode(&retry)},
 		{Kind: queuetable.KindSettleByID, Payload: record.Encode(&reject)},
+	}
+}
+
+func firstBindingSamples() []formats.Command {
+	publish := queuetable.Publish{Topic: "unbound", Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "early"})}}
+	return []formats.Command{
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.UnboundTopics).Payload},
+		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "unbound"})},
+		{Kind: queuetable.KindPublishLive, Payload: publish.Encode()},
 	}
 }

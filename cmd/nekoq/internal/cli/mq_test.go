@@ -50,8 +50,54 @@ func TestMessagingCommands(t *testing.T) {
 	require.Equal(t, "two\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
 	require.Regexp(t, `three`, s.mq("", "pull", "mail", "--ack"))
 	require.Regexp(t, `mail +-( +0){8} +- +3 +active`, s.mq("", "lag"))
-	require.Equal(t, "3 messages replayed or dropped\n", s.mq("", "seek", "mail", "orders", "--since", "1h"))
+	require.Equal(t, "3 messages replayed\n", s.mq("", "seek", "mail", "orders", "--since", "1h"))
 	require.Equal(t, "3 messages deleted\n", s.mq("", "purge", "mail"))
+}
+
+func TestSeekSkipsOnlyWithItsFlag(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "pub", "orders", "old", "-k", "order.a")
+
+	seek := []string{"seek", "mail", "orders", "--since", "2100-01-01T00:00:00Z"}
+	require.Equal(t, "0 messages replayed\n", s.mq("", seek...))
+	require.Equal(t, "1 message replayed or skipped\n", s.mq("", append(seek, "--skip")...))
+}
+
+func TestLinesWithAnIDAreEachStoredOnce(t *testing.T) {
+	s := mqTerminal(t)
+	pub := []string{"pub", "--queue", "mail", "--lines", "--id", "import"}
+	require.Equal(t, "2 messages published\n", s.mq("same\nsame\n", pub...))
+	require.Equal(t, "1 message published, 2 duplicates ignored\n", s.mq("same\nsame\nlast\n", pub...))
+	require.Equal(t, "same\nsame\nlast\n", s.mq("", "sub", "mail", "-n", "3", "--raw"))
+}
+
+func TestTopicShowsThatItAwaitsABinding(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "topics", "create", "refunds")
+	require.Regexp(t, `refunds .* awaits-binding`, s.mq("", "topics"))
+	require.Contains(t, s.mq("", "topics", "get", "refunds"), "rejects publishes")
+
+	rejected := s.run("", "mq", "pub", "refunds", "early")
+	require.Equal(t, exit.Conflict, rejected.code)
+	require.Contains(t, rejected.errOut, "nekoq mq bind refunds QUEUE")
+
+	s.mq("", "bind", "refunds", "mail")
+	require.Regexp(t, `refunds .* active`, s.mq("", "topics"))
+}
+
+func TestOperatorDecidesPreparedMessages(t *testing.T) {
+	s := mqTerminal(t)
+	ids := call(s, &mqapi.Prepare, mqapi.PublishRequest{Topic: "orders", Producer: "till", Messages: []mqapi.NewMessage{
+		{Key: "order.a", Content: mqapi.ContentOf([]byte("paid"))},
+		{Key: "order.b", Content: mqapi.ContentOf([]byte("declined"))},
+	}}).IDs
+	require.Regexp(t, ids[1]+` +till +order.b .* declined`, s.mq("", "prepared", "list", "orders"))
+	require.Equal(t, exit.NotFound, s.run("", "mq", "prepared", "list", "typo").code)
+
+	require.Equal(t, "1 message committed\n", s.mq("", "prepared", "commit", "orders", ids[0]))
+	require.Equal(t, "1 message rolled back\n", s.mq("", "prepared", "rollback", "orders", ids[1]))
+	require.NotContains(t, s.mq("", "prepared", "list", "orders"), "till")
+	require.Equal(t, "paid\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
 }
 
 // A message is acknowledged when its command succeeds; exit code 65 makes it a dead letter.
@@ -209,5 +255,5 @@ func TestListsSayWhyMessagesWait(t *testing.T) {
 	s.mq("", "queues", "update", "mail", "--rate", "0")
 	s.mq("", "queues", "resume", "mail")
 	require.Equal(t, "second\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
-	require.Contains(t, s.run("", "mq", "groups", "pause", "mail", "defualt").errOut, "did not exist, and was created")
+	require.Equal(t, exit.NotFound, s.run("", "mq", "groups", "pause", "mail", "defualt").code)
 }

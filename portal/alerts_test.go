@@ -15,7 +15,7 @@ import (
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t, func(c *configs.Config) { c.Alerts.Interval = 50 * time.Millisecond })
-	server.Do("PUT", "/v1/mq/topics/ops", "{}")
+	server.Do("PUT", "/v1/mq/topics/ops", `{"keep_messages": 10}`)
 	page := server.Open("/portal/alerts")
 	page.Click("Create a rule")
 	page.Click("New rule …")

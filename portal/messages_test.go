@@ -18,6 +18,7 @@ func TestMessages(t *testing.T) {
 	page.Fill("Name", "orders")
 	page.Click("Create")
 	page.WaitText("No queue is bound to this topic")
+	page.WaitText("rejects publishes until you bind a queue")
 
 	page.Go("/portal/messages")
 	page.Click("New queue …")
@@ -81,6 +82,7 @@ func TestMessages(t *testing.T) {
 	page.WaitText("No connections.")
 
 	server.Do("PUT", "/v1/mq/topics/paid", `{"level": "exactly_once"}`)
+	server.Do("POST", "/v1/mq/bindings", `{"topic": "paid", "queue": "mail"}`)
 	server.Do("POST", "/v1/mq/topics/paid/prepared", `{"messages": [{"text": "three cats"}]}`)
 	page.Go("/portal/messages/topics/paid")
 	page.WaitText("three cats")

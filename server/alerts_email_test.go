@@ -353,6 +353,11 @@ func TestATopicWithoutAQueueNeedsAttention(t *testing.T) {
 		s := startAlertSite(t)
 		insist(s, &mq.SetTopic, &mq.SetTopicRequest{Topic: "alerts", TopicSpec: mq.TopicSpec{DedupeWindow: -1}})
 		s.set("a", api.Rule{On: api.Backlog, Topic: "alerts"})
+		require.ErrorContains(t, s.c.Alerts().TestRule(t.Context(), "a"), "has never had a binding")
+
+		insist(s, &mq.SetQueue, &mq.SetQueueRequest{Queue: "gone"})
+		insist(s, &mq.Bind, &mq.Binding{Topic: "alerts", Queue: "gone"})
+		insist(s, &mq.DeleteQueue, &mq.DeleteQueueRequest{Queue: "gone"})
 		require.NotContains(t, s.attention(), "alert_delivery_failing")
 
 		require.NoError(t, s.c.Alerts().TestRule(t.Context(), "a"))

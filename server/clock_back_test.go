@@ -221,7 +221,7 @@ func (s *clockSite) awaitRun(job string, matches func(jobs.Run) bool) {
 }
 
 func (s *clockSite) useJobs() func() {
-	s.do("PUT /v1/mq/topics/out {}", nil)
+	s.do(`PUT /v1/mq/topics/out {"keep_messages": 1}`, nil)
 	schedules := map[string]string{"cron": `"*/2 * * * * *"`, "every": `"2s"`, "after_end": `"2s"`}
 	for kind, value := range schedules {
 		s.do(fmt.Sprintf(`PUT /v1/scheduling/jobs/%s {"schedule": {%q: %s}, "target": {"message": {"topic": "out"}}}`, kind, kind, value), nil)

@@ -47,7 +47,7 @@ func TestRejectedMessagingRequestsLeaveNothing(t *testing.T) {
 		call(t, c, &mq.Bind, &mq.Binding{Topic: "orders", Queue: "work"})
 		call(t, c, &mq.Publish, &mq.PublishRequest{Topic: "orders", Messages: one})
 
-		rejectedWith(t, errs.FailedPrecond, c, &mq.Seek, &mq.SeekRequest{Queue: "work", Topic: "orders", Time: time.Now().Add(time.Hour)})
+		rejectedWith(t, errs.FailedPrecond, c, &mq.Seek, &mq.SeekRequest{Queue: "work", Topic: "orders", Time: time.Now().Add(time.Hour), Skip: true})
 		require.EqualValues(t, 1, call(t, c, &mq.GetQueue, &mq.GetQueueRequest{Queue: "work"}).Groups[0].Waiting)
 	})
 

@@ -56,7 +56,7 @@ func TestDurationsInSecondsAndDays(t *testing.T) {
 			assert.Contains(t, queue, want)
 		}
 
-		mustServe(t, a, "PUT", "/v1/mq/topics/t", `{}`)
+		mustServe(t, a, "PUT", "/v1/mq/topics/t", `{"keep_messages":1}`)
 		mustServe(t, a, "POST", "/v1/mq/topics/t/publish?ttl=1d&delay=30", "x")
 		mustServe(t, a, "PUT", "/v1/warehouse/kv/k?ttl=1d", "x")
 		mustServe(t, a, "GET", "/v1/warehouse/watch?wait=0.01", "")

@@ -62,7 +62,7 @@ func expectStatus(t *testing.T, a *server.App, want int, request string) string 
 
 // addTickingJob creates a job that publishes every second, and would catch up on all missed times.
 func addTickingJob(t *testing.T, a *server.App) {
-	expectStatus(t, a, 201, `PUT /v1/mq/topics/ticks {}`)
+	expectStatus(t, a, 201, `PUT /v1/mq/topics/ticks {"keep_messages":1}`)
 	expectStatus(t, a, 201, `PUT /v1/scheduling/jobs/tick {"schedule":{"every":"1s"},"misfire":{"policy":"all"},"target":{"message":{"topic":"ticks"}}}`)
 }
 

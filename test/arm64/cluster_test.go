@@ -93,7 +93,7 @@ func useServices(c *harness.Cluster, name string) {
 	run("mq pub NAME second")
 	require.Contains(c.T, run("mq sub NAME -n 1 --raw"), "first")
 
-	run("mq topics create NAME-alerts")
+	run("mq topics create NAME-alerts --keep-messages 10")
 	run("alert set NAME --queue NAME --backlog 0 --topic NAME-alerts")
 	wait.For(c.T, "the alert fires", func() bool { return strings.Contains(run("alert list"), "queue "+name) })
 }

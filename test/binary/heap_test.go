@@ -23,6 +23,9 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 	n := startWithMemory(t, 0, 512).Nodes[0]
 	mustCall(t, n, "PUT", "/v1/mq/topics/ordered", `{"order_by":"key"}`)
 	mustCall(t, n, "PUT", "/v1/mq/topics/plain", `{}`)
+	mustCall(t, n, "PUT", "/v1/mq/queues/both", `{}`)
+	mustCall(t, n, "POST", "/v1/mq/bindings", `{"topic":"ordered","queue":"both"}`)
+	mustCall(t, n, "POST", "/v1/mq/bindings", `{"topic":"plain","queue":"both"}`)
 	padding := strings.Repeat("v", 15_000)
 	const message = `{"messages":[{"key":"k","text":"m"}]}`
 

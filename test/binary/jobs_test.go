@@ -26,7 +26,7 @@ func TestJobsSurviveKilledNodes(t *testing.T) {
 	ctx := t.Context()
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer target.Close()
-	_, err := c.Client.MQ().CreateTopic(ctx, "ticks", client.TopicSpec{})
+	_, err := c.Client.MQ().CreateTopic(ctx, "ticks", client.TopicSpec{KeepMessages: 1})
 	require.NoError(t, err)
 
 	working, stop := context.WithCancel(ctx)

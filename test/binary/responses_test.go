@@ -75,7 +75,7 @@ func TestResponsesAreBounded(t *testing.T) {
 	t.Run("transaction over services", func(t *testing.T) {
 		mustCall(t, n, "POST", "/v1/numgen/generators", `{"name":"sequence","kind":"sequence"}`)
 		mustCall(t, n, "POST", "/v1/numgen/generators", `{"name":"stock"}`)
-		mustCall(t, n, "PUT", "/v1/mq/topics/events", "{}")
+		mustCall(t, n, "PUT", "/v1/mq/topics/events", `{"keep_messages":1}`)
 		for i := range 2 {
 			var puts []string
 			for k := range 100 {
@@ -129,7 +129,7 @@ func TestResponsesAreBounded(t *testing.T) {
 
 	t.Run("pages end by size", func(t *testing.T) {
 		const entries = 30
-		mustCall(t, n, "PUT", "/v1/mq/topics/payments", `{"level":"exactly_once"}`)
+		mustCall(t, n, "PUT", "/v1/mq/topics/payments", `{"level":"exactly_once","keep_messages":1}`)
 		for i := range entries {
 			mustCall(t, n, "PUT", fmt.Sprint("/v1/scheduling/jobs/large", i), `{"target":{"http":{"url":"http://127.0.0.1:1/","body":"`+value[:200_000]+`"}}}`)
 			mustCall(t, n, "POST", "/v1/mq/topics/payments/prepared", `{"producer":"till","messages":[{"text":"`+value[:200_000]+`"}]}`)

@@ -190,6 +190,21 @@ func TestAlertNotificationsAreGivenUp(t *testing.T) {
 	})
 }
 
+func TestAlertIsSentAgainUntilItsTopicIsBound(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startAlertSite(t)
+		s.declare("mail")
+		insist(s, &mq.SetTopic, &mq.SetTopicRequest{Topic: "alerts", TopicSpec: mq.TopicSpec{DedupeWindow: -1}})
+		s.set("a", api.Rule{On: api.Backlog, Target: "mail", Topic: "alerts"})
+
+		s.publish("mail")
+		s.awaitAlert("a", api.Firing, "has never had a binding")
+
+		s.declare("alerts")
+		require.Len(t, s.notified("alerts"), 1)
+	})
+}
+
 func TestAlertsReachAnEventLog(t *testing.T) {
 	t.Parallel()
 	s := startAlertSite(t, withNATS)

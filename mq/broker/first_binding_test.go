@@ -3,6 +3,7 @@ package broker_test
 import (
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
@@ -38,6 +39,20 @@ func TestOnlyJetStreamPublishesNeedTheFirstBinding(t *testing.T) {
 		unrouted := call(n, &api.GetTopic, &api.GetTopicRequest{Topic: "orders"}).Unrouted
 		return unrouted != nil && unrouted.Messages == plain
 	})
+}
+
+func TestJetStreamConsumerIsAFirstBinding(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
+	js := n.queues()
+	_, err := js.Publish(t.Context(), "orders.early", nil)
+	require.ErrorContains(t, err, "has never had a binding")
+
+	_, err = js.CreateConsumer(t.Context(), "orders", jetstream.ConsumerConfig{Durable: "work"})
+	require.NoError(t, err)
+	_, err = js.Publish(t.Context(), "orders.late", nil)
+	require.NoError(t, err)
 }
 
 func TestCloudEventWithASubscriberNeedsNoBinding(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/testkit/wait"
@@ -87,10 +88,13 @@ func TestTopicShowsThatItAwaitsABinding(t *testing.T) {
 
 func TestOperatorDecidesPreparedMessages(t *testing.T) {
 	s := mqTerminal(t)
-	ids := call(s, &mqapi.Prepare, mqapi.PublishRequest{Topic: "orders", Producer: "till", Messages: []mqapi.NewMessage{
+	prepared, err := client.Call(t.Context(), s.c, &mqapi.Prepare, &mqapi.PublishRequest{Topic: "orders", Producer: "till", Messages: []mqapi.NewMessage{
 		{Key: "order.a", Content: mqapi.ContentOf([]byte("paid"))},
 		{Key: "order.b", Content: mqapi.ContentOf([]byte("declined"))},
-	}}).IDs
+	}})
+	require.NoError(t, err)
+	ids := prepared.IDs
+
 	require.Regexp(t, ids[1]+` +till +order.b .* declined`, s.mq("", "prepared", "list", "orders"))
 	require.Equal(t, exit.NotFound, s.run("", "mq", "prepared", "list", "typo").code)
 

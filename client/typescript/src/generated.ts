@@ -4694,7 +4694,7 @@ export interface MqGroup {
 }
 
 export interface MqGroupSetBody {
-  /** Set to true to pause delivery, or to false to resume it. */
+  /** Set to true to pause delivery, or to false to resume it. The consumer group must exist, unless new is set. */
   paused?: boolean;
 }
 
@@ -4861,6 +4861,8 @@ export interface MqSeekBody {
   group?: string;
   /** Start at the message with this ID. */
   id?: string;
+  /** Also delete the topic's earlier messages that the group has not consumed. Requires id or time. */
+  skip?: boolean;
   /** Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message. */
   time?: string;
   /** Topic whose messages to replay. */
@@ -7850,6 +7852,8 @@ export interface Topic {
   actor?: string;
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
+  /** Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate. */
+  awaits_binding?: boolean;
   /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
@@ -10733,7 +10737,7 @@ export interface MqGroupSetInput {
   group: string;
   /** Fail if the consumer group already exists. */
   new?: boolean;
-  /** Set to true to pause delivery, or to false to resume it. */
+  /** Set to true to pause delivery, or to false to resume it. The consumer group must exist, unless new is set. */
   paused?: boolean;
 }
 
@@ -11325,6 +11329,8 @@ export interface MqSeekInput {
   group?: string;
   /** Start at the message with this ID. */
   id?: string;
+  /** Also delete the topic's earlier messages that the group has not consumed. Requires id or time. */
+  skip?: boolean;
   /** Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message. */
   time?: string;
   /** Topic whose messages to replay. */
@@ -14913,7 +14919,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "", "settings": "" },
   "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "paused": "", "queue": "", "rate": "", "ttl": "", "when_full": "" },
   "mq-retry": { "queue": "", "group": "", "ids": "" },
-  "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
+  "mq-seek": { "queue": "", "group": "", "id": "", "skip": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
   "mq-subscribe": { "queue": "", "group": "", "prefetch": "", "ack_wait": "", "member": "", "auto_ack": "", "wait": "" },

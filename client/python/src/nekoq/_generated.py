@@ -4545,7 +4545,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
 
 class MqGroupSetBody(TypedDict):
     paused: NotRequired[bool]
-    """Set to true to pause delivery, or to false to resume it."""
+    """Set to true to pause delivery, or to false to resume it. The consumer group must exist, unless new is set."""
 
 
 class MqMessage(TypedDict):
@@ -4711,6 +4711,8 @@ class MqSeekBody(TypedDict):
     """Consumer group. Omit it for the queue's default group."""
     id: NotRequired[str]
     """Start at the message with this ID."""
+    skip: NotRequired[bool]
+    """Also delete the topic's earlier messages that the group has not consumed. Requires id or time."""
     time: NotRequired[str]
     """Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message."""
     topic: str
@@ -7627,6 +7629,8 @@ class Topic(TypedDict):
     """Author of the last change, as listener:principal."""
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
+    awaits_binding: NotRequired[bool]
+    """Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate."""
     dedupe_window: NotRequired[str]
     """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
@@ -10590,7 +10594,7 @@ class MqGroupSetInput(TypedDict):
     new: NotRequired[bool]
     """Fail if the consumer group already exists."""
     paused: NotRequired[bool]
-    """Set to true to pause delivery, or to false to resume it."""
+    """Set to true to pause delivery, or to false to resume it. The consumer group must exist, unless new is set."""
 
 
 MqGroupSetOutput: TypeAlias = MqGroup
@@ -11210,6 +11214,8 @@ class MqSeekInput(TypedDict):
     """Consumer group. Omit it for the queue's default group."""
     id: NotRequired[str]
     """Start at the message with this ID."""
+    skip: NotRequired[bool]
+    """Also delete the topic's earlier messages that the group has not consumed. Requires id or time."""
     time: NotRequired[str]
     """Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message."""
     topic: str

@@ -28,3 +28,12 @@ def test_pick(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
     ports = [proxied.discovery.pick(name).port for _ in range(300)]
     proxy.down = False
     assert set(ports) == {2, 3} and ports.count(3) > ports.count(2)
+
+
+def test_exact_lookup_stays_in_its_area(client: nekoq.Client, name: str) -> None:
+    client.call("areas-create", {"name": name})
+    with client.discovery.register(name, 80):
+        eventually(lambda: client.discovery.lookup(name, area=name))
+        assert client.discovery.lookup(name, area=name, exact=True) == []
+        with pytest.raises(nekoq.NotFoundError):
+            client.discovery.pick(name, area=name, exact=True)

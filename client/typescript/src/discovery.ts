@@ -33,6 +33,8 @@ export interface RegisterOptions
 
 export interface LookupOptions extends Abortable {
   area?: string;
+  /** Do not fall back to the nearest ancestor of an area that has no instances. */
+  exact?: boolean;
   tags?: string[];
   /** Only this zone's instances, while it has any. */
   zone?: string;
@@ -70,8 +72,8 @@ export class Discovery {
    * in the background, and that remains available while no node responds.
    */
   async lookup(service: string, options: LookupOptions = {}): Promise<Instance[]> {
-    const { area, tags, zone, where, signal } = checkOptions(options, ["area", "tags", "zone", "where", "signal"]);
-    const query = { service, area, tag: tags, zone, zone_only: zone ? true : undefined, where, healthy: true };
+    const { area, exact, tags, zone, where, signal } = checkOptions(options, ["area", "exact", "tags", "zone", "where", "signal"]);
+    const query = { service, area, exact, tag: tags, zone, zone_only: zone ? true : undefined, where, healthy: true };
     const key = JSON.stringify(query);
 
     let lookup = this.#lookups.get(key);

@@ -14,6 +14,14 @@ it("follows registrations", async ({ client, name }) => {
   await eventually(async () => (await client.discovery.lookup(name)).length === 0);
 });
 
+it("stays in its area if the lookup is exact", async ({ client, name }) => {
+  await client.call("areas-create", { name });
+  await client.discovery.register(name, 80);
+  await eventually(async () => (await client.discovery.lookup(name, { area: name })).length === 1);
+  assert.deepEqual(await client.discovery.lookup(name, { area: name, exact: true }), []);
+  await assert.rejects(client.discovery.pick(name, { area: name, exact: true }), { code: "not_found" });
+});
+
 it("picks by weight, also while no node responds", async ({ client, proxied, proxy, name }) => {
   for (const weight of [1, 4]) await client.discovery.register(name, weight, { weight, zone: `z${weight}` });
   await eventually(async () => (await proxied.discovery.lookup(name)).length === 2);

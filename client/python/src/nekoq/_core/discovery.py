@@ -95,21 +95,24 @@ class Discovery:
         service: str,
         *,
         area: str | None = None,
+        exact: bool = False,
         tags: Sequence[str] = (),
         zone: str | None = None,
         where: str | None = None,
     ) -> list[Instance]:
         """Return the healthy instances; with `zone`, only that zone's while it has any.
 
+        If the area has none, those of its nearest ancestor are returned, unless `exact` is set.
+
         The first call asks a node. Later ones read a list that is kept up to date in the
         background, and that remains available while no node responds.
         """
         tags = (tags,) if isinstance(tags, str) else tuple(tags)
-        key = (service, area, tags, zone, where)
+        key = (service, area, exact, tags, zone, where)
         lookup = self._lookups.get(key)
         if lookup is None or not lookup._active:
             query = {"service": service, "area": area, "tag": tags, "where": where, "healthy": True}
-            query |= {"zone": zone, "zone_only": bool(zone) or None}
+            query |= {"zone": zone, "zone_only": bool(zone) or None, "exact": exact or None}
             lookup = await self._follow(key, query)
 
         lookup.used = time.monotonic()
@@ -120,12 +123,15 @@ class Discovery:
         service: str,
         *,
         area: str | None = None,
+        exact: bool = False,
         tags: Sequence[str] = (),
         zone: str | None = None,
         where: str | None = None,
     ) -> Instance:
         """Choose among the instances of `lookup` at random, in proportion to their weights."""
-        found = await self.lookup(service, area=area, tags=tags, zone=zone, where=where)
+        found = await self.lookup(
+            service, area=area, exact=exact, tags=tags, zone=zone, where=where
+        )
         if not found:
             raise NotFoundError(
                 "not_found",

@@ -47,6 +47,34 @@ def test_life_cycle(client: nekoq.Client, name: str) -> None:
             get(name)
 
 
+def test_update_keeps_other_settings(client: nekoq.Client, name: str) -> None:
+    mq = client.mq
+    topic = mq.create_topic(name, keep_age="1h", producers=["shop"])
+    topic = mq.update_topic(name, topic["revision"], description="new", producers=None)
+    assert (topic["keep_age"], topic.get("producers") or []) == ("1h0m0s", [])
+
+    first = mq.create_queue(name, rate=600, max_unacked=5, back_off=["1s"])
+    queue = mq.update_queue(name, first["revision"], description="new", max_unacked=0)
+    assert (queue["rate"], queue["back_off"], queue.get("max_unacked")) == (600, ["1s"], None)
+    with pytest.raises(nekoq.ConflictError):
+        mq.update_queue(name, first["revision"], rate=1)
+
+    headers = {"Authorization": "Bearer example"}
+    client.jobs.set(
+        name,
+        target={"http": {"url": "https://shop.example/run", "headers": headers}},
+        schedule={"cron": "0 6 * * *"},
+        labels={"team": "shop"},
+    )
+    job = client.jobs.set(name, description="new")
+    assert (job["schedule"]["cron"], job["labels"]) == ("0 6 * * *", {"team": "shop"})
+    assert "Authorization" in job["target"]["http"]["headers"]
+    assert "schedule" not in client.jobs.set(name, schedule=None)
+    with pytest.raises(nekoq.ConflictError):
+        client.jobs.set(name, if_revision=job["revision"], description="stale")
+    client.jobs.delete(name)
+
+
 def test_quartz(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
     job = client.jobs.set(
         name, target={"worker": {"queue": name}}, schedule={"quartz": "0 0 2 ? * 6L 2150"}

@@ -7,11 +7,12 @@ import { clip } from "./encoding.js";
 import { ClosedError, describe, hasCode, InvalidArgumentError, isTransient } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
 import { formatJSON } from "./json.js";
-import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
+import { type AnyCase, asContext, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
 import { checkRange } from "./settings.js";
 import { Alarm, type Duration, formatDuration, formatDurations, milliseconds, parseDuration, sleep, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
 
+const MAX_SET_ATTEMPTS = 10;
 // One character more than a run keeps, or the server could not mark a result as truncated.
 const MAX_RESULT_BYTES = (32 << 10) + 4;
 const RUN_POLL_WAIT = 20_000;
@@ -27,6 +28,7 @@ const TIMEOUT_CHECK_LEAD = 1000; // a poll ends this long before a timeout, whic
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
 type JobOptions<Name extends OperationName> = AnyCase<Omit<WithDurations<Input<Name>>, "job">> & Abortable;
+type JobChanges = Changes<Omit<JobOptions<"scheduling-job-set">, "signal">> & Abortable;
 
 export interface WorkOptions extends Stoppable {
   area?: string;
@@ -110,13 +112,43 @@ export class Jobs {
     this.#supervisor = supervisor;
   }
 
-  /** Creates a job, or replaces its definition. A warning about the schedule is logged, and returned in `state.warning`. */
-  async set(job: string, { signal, ...spec }: JobOptions<"scheduling-job-set">): Promise<Output<"scheduling-job-set">> {
-    const input = formatDurations<Input<"scheduling-job-set">>({ ...toInput("scheduling-job-set", spec), job });
-    const { transport } = this.#supervisor;
-    const saved = await transport.call("scheduling-job-set", input, { signal });
-    if (saved.state.warning) transport.settings.warn(`job ${job}: ${saved.state.warning}`);
-    return saved;
+  /**
+   * Creates a job, or changes the given fields and keeps the others. Each field is replaced as a whole, and null removes it.
+   * A warning about the schedule is logged, and returned in `state.warning`.
+   */
+  async set(job: string, { signal, ...spec }: JobChanges): Promise<Output<"scheduling-job-set">> {
+    const changes = { ...toInput("scheduling-job-set", spec), job };
+    const maxAttempts = changes.if_revision === undefined ? MAX_SET_ATTEMPTS : 1;
+
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const saved = await this.#merge(changes, signal);
+        if (saved.state.warning) this.#supervisor.transport.settings.warn(`job ${job}: ${saved.state.warning}`);
+        return saved;
+      } catch (error) {
+        if (!hasCode(error, "revision_mismatch") || attempt === maxAttempts) throw error;
+      }
+    }
+  }
+
+  /** Writes the changes over the stored job, unless another client changes it in between. */
+  async #merge(changes: Input<"scheduling-job-set">, signal?: AbortSignal): Promise<Output<"scheduling-job-set">> {
+    let stored: { revision?: number } = { revision: 0 };
+    let denial: Error | undefined;
+    try {
+      stored = await this.get(changes.job, { area: changes.area ?? undefined, signal });
+    } catch (error) {
+      if (hasCode(error, "forbidden") && !changes.if_revision) denial = error; // the user may still create the job
+      else if (!hasCode(error, "not_found")) throw error;
+    }
+
+    const definition = withStored("scheduling-job-set", changes, stored);
+    const input = formatDurations<Input<"scheduling-job-set">>({ ...definition, if_revision: changes.if_revision ?? stored.revision });
+    try {
+      return await this.#supervisor.transport.call("scheduling-job-set", input, { signal });
+    } catch (error) {
+      throw denial && hasCode(error, "revision_mismatch") ? denial : error;
+    }
   }
 
   async get(job: string, { signal, ...rest }: JobOptions<"scheduling-job-get"> = {}): Promise<Output<"scheduling-job-get">> {

@@ -5,7 +5,7 @@ import { type ConsumeOptions, Consumer, Message } from "./consumer.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
-import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
+import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
 import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-message.js";
 import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
@@ -18,6 +18,8 @@ export const MESSAGE_OPTIONS = ["key", "headers", "id", "priority", "ttl"] as co
 
 export type TopicOptions = AnyCase<Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision">> & Abortable;
 export type QueueOptions = AnyCase<Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision">> & Abortable;
+export type TopicChanges = Changes<Omit<TopicOptions, "signal">> & Abortable;
+export type QueueChanges = Changes<Omit<QueueOptions, "signal">> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
 export type EnqueueOptions = Omit<MessageOptions, "key"> & Pick<PublishOptions, "delay" | "traceparent" | "signal">;
@@ -85,9 +87,11 @@ export class MQ {
     return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
-  /** Replaces the settings of a topic, which must be at the revision. */
-  async updateTopic(topic: string, revision: number, { signal, ...spec }: TopicOptions): Promise<Output<"mq-topic-set">> {
-    const input = formatDurations<Input<"mq-topic-set">>({ ...toInput("mq-topic-set", spec), topic, if_revision: revision });
+  /** Changes the given settings of a topic, which must be at the revision, and keeps the others. null restores a default. */
+  async updateTopic(topic: string, revision: number, { signal, ...spec }: TopicChanges): Promise<Output<"mq-topic-set">> {
+    const changes = toInput("mq-topic-set", spec);
+    const settings = withStored("mq-topic-set", changes, await this.getTopic(topic, { signal }));
+    const input = formatDurations<Input<"mq-topic-set">>({ ...settings, topic, if_revision: revision });
     return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
@@ -106,9 +110,11 @@ export class MQ {
     return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 
-  /** Replaces the settings of a queue, which must be at the revision. */
-  async updateQueue(queue: string, revision: number, { signal, ...spec }: QueueOptions): Promise<Output<"mq-queue-set">> {
-    const input = formatDurations<Input<"mq-queue-set">>({ ...toInput("mq-queue-set", spec), queue, if_revision: revision });
+  /** Changes the given settings of a queue, which must be at the revision, and keeps the others. null restores a default. */
+  async updateQueue(queue: string, revision: number, { signal, ...spec }: QueueChanges): Promise<Output<"mq-queue-set">> {
+    const changes = toInput("mq-queue-set", spec);
+    const settings = withStored("mq-queue-set", changes, await this.getQueue(queue, { signal }));
+    const input = formatDurations<Input<"mq-queue-set">>({ ...settings, queue, if_revision: revision });
     return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 

@@ -23,6 +23,9 @@ export type AnyCase<T> = T extends string | number | boolean | Uint8Array | null
           [Name in keyof T as Name extends `${string}_${string}` ? Name | CamelCase<Name> : never]?: AnyCase<T[Name]>;
         };
 
+/** The fields of an update. One that is omitted or undefined is kept, and null restores its default. */
+export type Changes<T> = { [Name in keyof T]?: T[Name] | null };
+
 const contexts = new WeakSet<object>();
 
 /** Lets a message, a run or a held lock be passed as options, for its signal. */
@@ -51,6 +54,14 @@ export function toInput<Name extends OperationName>(operation: Name, input: obje
     if (OPERATIONS[operation].body !== "json") throw new TypeError(message);
     throw new InvalidArgumentError("unknown_field", message, { status: 400, fields: [{ field }] });
   }) as Input<Name>;
+}
+
+/** Completes the changes from a response, because a PUT replaces all fields of its body. */
+export function withStored<Name extends OperationName>(operation: Name, changes: object, stored: object): Input<Name> {
+  const fields = FIELDS[operation] ?? {};
+  const kept = Object.entries(stored).filter(([name]) => Object.hasOwn(fields, name));
+  const merged = new Map<string, unknown>([...kept, ...Object.entries(changes)]);
+  return Object.fromEntries([...merged].filter(([, value]) => value !== null)) as Input<Name>;
 }
 
 function rename(type: string, value: unknown, onUnknown?: (field: string, type: string, known: string[]) => void): unknown {

@@ -30,6 +30,24 @@ it("declares, changes and deletes topics, queues and jobs", async ({ client: { m
   await Promise.all([mq.getTopic(name), mq.getQueue(name), jobs.get(name)].map((read) => assert.rejects(read, NotFoundError)));
 });
 
+it("keeps the settings that an update does not name", async ({ client: { mq, jobs }, name }) => {
+  const created = await mq.createTopic(name, { keepAge: "1h", producers: ["shop"] });
+  const topic = await mq.updateTopic(name, created.revision, { description: "new", producers: null });
+  assert.deepEqual([topic.keep_age, topic.producers ?? []], ["1h0m0s", []]);
+
+  const first = await mq.createQueue(name, { rate: 600, maxUnacked: 5, backOff: [1000] });
+  const queue = await mq.updateQueue(name, first.revision, { description: "new", maxUnacked: 0, rate: undefined });
+  assert.deepEqual([queue.rate, queue.back_off, queue.max_unacked], [600, ["1s"], undefined]);
+  await assert.rejects(mq.updateQueue(name, first.revision, { rate: 1 }), ConflictError);
+
+  await jobs.set(name, { target: { worker: { queue: name } }, schedule: { cron: "0 6 * * *" } });
+  await Promise.all([jobs.set(name, { description: "new" }), jobs.set(name, { labels: { team: "shop" } })]);
+  const job = await jobs.get(name);
+  assert.deepEqual([job.schedule.cron, job.description, job.labels], ["0 6 * * *", "new", { team: "shop" }]);
+  assert.equal((await jobs.set(name, { schedule: null })).schedule, undefined);
+  await assert.rejects(jobs.set(name, { ifRevision: job.revision, description: "stale" }), ConflictError);
+});
+
 it("schedules by Quartz's weekdays, and rejects them in cron", async ({ client: { jobs }, name, warnings }) => {
   const target = { worker: { queue: name } };
   const job = await jobs.set(name, { target, schedule: { quartz: "0 0 2 ? * 6L 2150" } });

@@ -67,6 +67,9 @@ func (a *API) Python() []byte {
 	inResponses := a.responseTypes()
 	for _, o := range a.objects {
 		writeTypedDict(b, o, inResponses[o.name])
+		if slices.Contains(updatedBodies, o.name) {
+			writeChanges(b, o)
+		}
 	}
 	for _, o := range a.operations {
 		writeTypedDict(b, o.request, false)
@@ -130,6 +133,18 @@ func writeTypedDict(b *bytes.Buffer, o object, inResponses bool) {
 	}
 	if o.doc == "" && len(o.fields) == 0 {
 		b.WriteString("    pass\n")
+	}
+}
+
+// updatedBodies are the request bodies that the SDK completes from the stored object.
+var updatedBodies = []string{"MqQueueSetBody", "MqTopicSetBody", "SchedulingJobSetBody"}
+
+// writeChanges writes the type of the arguments of an update, in which every field may be omitted or None.
+func writeChanges(b *bytes.Buffer, body object) {
+	fmt.Fprintf(b, "\n\nclass %sChanges(TypedDict, total=False):\n", strings.TrimSuffix(body.name, "SetBody"))
+	writeDocstring(b, "Changes to the fields of "+body.name+". None restores a default.")
+	for _, f := range body.fields {
+		fmt.Fprintf(b, "    %s: %s | None\n", f.name, pythonType(f.schema, false /* inResponses */))
 	}
 }
 

@@ -145,6 +145,14 @@ def check_fields(what: str, members: Mapping[str, Any], typed_dict: type) -> Non
         )
 
 
+def with_stored(
+    changes: Mapping[str, Any], stored: Mapping[str, Any], body: type
+) -> dict[str, Any]:
+    """Complete the changes from a response, because a PUT replaces all fields of its body."""
+    kept = {name: value for name, value in stored.items() if name in body.__annotations__}
+    return {**kept, **changes}
+
+
 def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
     """Distribute members over the path, the query and the body. None means absent."""
     info = OPERATIONS.get(operation)

@@ -12,11 +12,20 @@ from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from .._generated import Duration, Job, SchedulingJobSetBody
+from .._generated import Duration, Job, SchedulingJobChanges, SchedulingJobSetBody
 from .._generated import Run as RunInfo
-from ..errors import Error, InvalidArgumentError
+from ..errors import Error, ForbiddenError, InvalidArgumentError, NotFoundError
 from .background import Background
-from .encoding import clip, decode_body, describe, duration, parse_duration, parse_time, to_seconds
+from .encoding import (
+    clip,
+    decode_body,
+    describe,
+    duration,
+    parse_duration,
+    parse_time,
+    to_seconds,
+    with_stored,
+)
 from .job_output import encode_output
 from .runtime import Handler, sleep
 from .transport import Transport, log
@@ -32,6 +41,7 @@ _RUN_POLL_PAUSE = 0.5  # after a failure, and between reads that do not wait
 _MAX_PENDING_CHARS = 1 << 20
 _MAX_REPORT_CHARS = 128 << 10
 _MAX_REPORT_ENTRIES = 1000
+_MAX_SET_ATTEMPTS = 10
 _MAX_POLL_WAIT = 10.0
 # Runs are cancelled after this part of the lease. The rest is for stopping them, and for the
 # fifteenth by which a server may postpone a renewal.
@@ -140,17 +150,51 @@ class Jobs:
         *,
         area: str | None = None,
         if_revision: int | None = None,
-        **definition: Unpack[SchedulingJobSetBody],
+        **changes: Unpack[SchedulingJobChanges],
     ) -> Job:
-        """Create or replace a job. Its fields have the names and types of the REST API.
+        """Create a job, or change the given fields and keep the others. None removes a field.
 
+        Fields have the names and types of the REST API, and each is replaced as a whole.
         A warning about the schedule is logged, and returned in the job's state.
         """
-        request = {**definition, "job": name, "area": area, "if_revision": if_revision}
-        job = cast(Job, await self._transport.call("scheduling-job-set", request))
+        attempts_left = _MAX_SET_ATTEMPTS if if_revision is None else 1
+        while True:
+            try:
+                job = await self._merge(name, area, if_revision, changes)
+                break
+            except Error as error:
+                attempts_left -= 1
+                if error.code != "revision_mismatch" or not attempts_left:
+                    raise
+
         if warning := job["state"].get("warning"):
             log.warning("job %s: %s", name, warning)
         return job
+
+    async def _merge(
+        self, name: str, area: str | None, if_revision: int | None, changes: Mapping[str, Any]
+    ) -> Job:
+        """Write the changes over the stored job, unless another client changes it in between."""
+        stored: Mapping[str, Any] = {"revision": 0}
+        denial = None
+        try:
+            stored = await self.get(name, area=area)
+        except NotFoundError:
+            pass
+        except ForbiddenError as error:  # the user may still create the job
+            if if_revision:
+                raise
+            denial = error
+
+        request = with_stored(changes, stored, SchedulingJobSetBody)
+        revision = stored["revision"] if if_revision is None else if_revision
+        request |= {"job": name, "area": area, "if_revision": revision}
+        try:
+            return cast(Job, await self._transport.call("scheduling-job-set", request))
+        except Error as error:
+            if denial and error.code == "revision_mismatch":
+                raise denial from None
+            raise
 
     async def get(self, name: str, *, area: str | None = None) -> Job:
         """Return a job's definition and state."""

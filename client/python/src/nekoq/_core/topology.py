@@ -5,7 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Literal, cast
 
-from .._generated import Binding, MqGroup, MqQueueSetBody, MqTopicSetBody, Queue, Topic
+from .._generated import (
+    Binding,
+    MqGroup,
+    MqQueueChanges,
+    MqQueueSetBody,
+    MqTopicChanges,
+    MqTopicSetBody,
+    Queue,
+    Topic,
+)
+from .encoding import with_stored
 from .transport import Transport
 
 if TYPE_CHECKING:
@@ -24,9 +34,13 @@ class Topology:
         return cast(Topic, await self._transport.call("mq-topic-set", request))
 
     async def update_topic(
-        self, name: str, revision: int, **settings: Unpack[MqTopicSetBody]
+        self, name: str, revision: int, **changes: Unpack[MqTopicChanges]
     ) -> Topic:
-        """Replace all settings of a topic, which must be at this revision."""
+        """Change the given settings of a topic, which must be at this revision.
+
+        The other settings are kept. None restores a setting's default.
+        """
+        settings = with_stored(changes, await self.get_topic(name), MqTopicSetBody)
         request = {**settings, "topic": name, "if_revision": revision}
         return cast(Topic, await self._transport.call("mq-topic-set", request))
 
@@ -44,9 +58,13 @@ class Topology:
         return cast(Queue, await self._transport.call("mq-queue-set", request))
 
     async def update_queue(
-        self, name: str, revision: int, **settings: Unpack[MqQueueSetBody]
+        self, name: str, revision: int, **changes: Unpack[MqQueueChanges]
     ) -> Queue:
-        """Replace all settings of a queue, which must be at this revision."""
+        """Change the given settings of a queue, which must be at this revision.
+
+        The other settings are kept. None restores a setting's default.
+        """
+        settings = with_stored(changes, await self.get_queue(name), MqQueueSetBody)
         request = {**settings, "queue": name, "if_revision": revision}
         return cast(Queue, await self._transport.call("mq-queue-set", request))
 

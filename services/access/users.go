@@ -349,7 +349,8 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 }
 
 func toAPIRole(r *accesstable.Role) *api.Role {
-	return &api.Role{Name: r.Name, Rules: slices.Concat([]string{}, r.Rules, r.PermissionRules()), Description: r.Description}
+	granted := r.PermissionRules()
+	return &api.Role{Name: r.Name, Rules: slices.Concat([]string{}, r.Rules, granted), EtcdRules: len(granted), Description: r.Description}
 }
 
 func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Role, error) {

@@ -227,6 +227,8 @@ type Role struct {
 	BuiltIn     bool     `json:"built_in,omitempty" doc:"Whether the role is built in and so cannot be changed."`
 	Description string   `json:"description,omitempty" doc:"Description of the role."`
 	Warnings    []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections."`
+
+	EtcdRules int `json:"etcd_rules,omitempty" doc:"Number of entries at the end of rules that were granted through the etcd API."`
 }
 
 // RoleList is the response of ListRoles.

@@ -32,7 +32,7 @@ func TestAuthAppChangesOnlyWhatItOwns(t *testing.T) {
 		assert.NotContains(t, s.has("auth role list", "topic/c"), "topic/a")
 
 		s.has("auth app shop --area eu --config-group db", "+ allow read secret/eu/db/*", "+ allow write worker/eu.shop.jobs")
-		s.has("auth app shop --job-area batch --subscribe news", "+ allow write worker/batch", "+ allow read topic/news")
+		s.has("auth app shop --job-area batch --subscribe news --area default", "+ allow write worker/batch", "+ allow read topic/news")
 
 		s.has("auth app shop --work reports", "allow write worker/default/shop.*", "+ allow write worker/default/reports")
 
@@ -55,7 +55,7 @@ func TestAuthAppChangesOnlyWhatItOwns(t *testing.T) {
 		s.has("auth app shop --celery", "+ allow read,write queue/celery", "+ allow read,admin topic/reply.celery.pidbox")
 		s.has("auth app shop --celery=shop", "+ allow write topic/shopev", "- allow write topic/celeryev")
 		s.fails("auth app shop --celery=a.b", exit.Usage, "--celery")
-		s.fails("auth app shop --declare", exit.Usage, "--consume")
+		s.fails("auth app mailer --declare", exit.Usage, "--consume")
 	})
 }
 

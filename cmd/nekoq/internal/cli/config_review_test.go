@@ -60,7 +60,7 @@ func TestConfigReview(t *testing.T) {
 		s.ok(t, "", "config group put shop --review=false")
 		s.ok(t, "", as(author, "config publish default/shop/color white"))
 		require.Contains(t, s.ok(t, "", "audit --action review_off").out, "switched off the review of config shop")
-		require.Contains(t, s.ok(t, "", "config group put shop --description Store").errOut, "no longer includes lib")
+		require.Contains(t, s.ok(t, "", "config group put shop --description Store").out, "group shop includes lib")
 	})
 }
 

@@ -187,7 +187,7 @@ func TestConfigAndAreaErrors(t *testing.T) {
 
 	s.has("conf publish default/shop/k one")
 	s.fails("conf rollback default/shop/k", exit.Usage, `required flag(s) "to" not set; see nekoq config rollback --help`)
-	s.fails("conf scope put office --ip 10.0.0.1", exit.Usage, `"area" not set`)
+	s.fails("conf scope put office --ip 10.0.0.1", exit.Usage, "needs --area")
 	s.fails("conf rollback default/shop/k --to 7", exit.NotFound, "no release 7")
 	s.has("conf draft default/shop/k two")
 	for _, change := range []string{"discard default/shop/k", "delete default/shop/k", "set default/shop/k --description x", "publish default/shop/k", "draft default/shop/k x"} {

@@ -71,7 +71,12 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 				require.NoError(t, f.Value.Set(text), "%s must be a syntax.DurationFlag", flag)
 				require.Equal(t, want, f.Value.String(), flag)
 			}
-			for _, text := range []string{"30", "1w", "d", ""} {
+
+			invalid := []string{"30", "1w", "d"}
+			if f.Value.Type() != "durations" { // "" clears a list
+				invalid = append(invalid, "")
+			}
+			for _, text := range invalid {
 				require.ErrorContains(t, f.Value.Set(text), "such as", "%s %q", flag, text)
 			}
 		})

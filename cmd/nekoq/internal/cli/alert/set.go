@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,9 +11,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // conditionFlag describes a flag that selects the condition of a rule.
@@ -41,11 +44,12 @@ var conditionFlags = []conditionFlag{
 var targetFlags = []string{"service", "queue", "pipeline", "host", "app"}
 
 func (a *app) set() *cobra.Command {
-	var rule api.Rule
+	var given api.Rule
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Create or replace an alert rule", Args: cobra.ExactArgs(1),
-		Long: `Create or replace an alert rule. It needs one condition, and --url, --topic or --email. Without a
-target it watches every service, queue, pipeline, host or app, and each has its own alert.`,
+		Use: "set NAME", Short: "Create an alert rule, or update the given settings", Args: cobra.ExactArgs(1),
+		Long: `Create an alert rule, or update the given settings. A new rule needs one condition, and --url,
+--topic or --email. Without a target it watches every service, queue, pipeline, host or app, and
+each has its own alert. To remove a setting, pass it empty or as 0. A new URL needs --secret again.`,
 		Example: `  nekoq alert set errors --service shop --error-rate 5% --url https://shop.example/alerts
   nekoq alert set mail --queue mail --backlog 1000 --for 5m --topic alerts
   nekoq alert set hosts --host-offline --topic alerts`,
@@ -61,31 +65,72 @@ target it watches every service, queue, pipeline, host or app, and each has its 
 	}
 	f.Lookup("dead-letters").NoOptDefVal = "0"
 	for _, name := range targetFlags {
-		f.StringVar(&rule.Target, name, "", "watch only the "+name+" with this `NAME`")
+		f.StringVar(&given.Target, name, "", "watch only the "+name+" with this `NAME`")
 	}
 	f.Lookup("app").Usage = "watch only this `APP`, as NAME or AREA/NAME"
-	f.StringVar(&rule.Operation, "operation", "", "for --error-rate and --p99: watch this operation instead of the service's requests")
-	syntax.DurationFlag(f, &rule.Window, "window", "for --error-rate and --p99: the period that is evaluated (default 5m)")
-	syntax.DurationFlag(f, &rule.For, "for", "how long the condition must hold before the alert fires")
-	f.StringVar(&rule.URL, "url", "", "webhook that receives each notification as a POST request")
-	f.StringVar(&rule.Secret, "secret", "", "Standard Webhooks signing key: whsec_ (HMAC) or whsk_ (Ed25519) plus base64, or any other text")
-	f.StringVar(&rule.Topic, "topic", "", "topic that receives each notification as a message")
+	f.StringVar(&given.Operation, "operation", "", "for --error-rate and --p99: watch this operation instead of the service's requests")
+	syntax.DurationFlag(f, &given.Window, "window", "for --error-rate and --p99: the period that is evaluated (default 5m)")
+	syntax.DurationFlag(f, &given.For, "for", "how long the condition must hold before the alert fires")
+	f.StringVar(&given.URL, "url", "", "webhook that receives each notification as a POST request")
+	f.StringVar(&given.Secret, "secret", "", "Standard Webhooks signing key: whsec_ (HMAC) or whsk_ (Ed25519) plus base64, or any other text")
+	f.StringVar(&given.Topic, "topic", "", "topic that receives each notification as a message")
 	recipients := f.StringArray("email", nil, "`ADDRESS` that receives each notification as an email (repeatable)")
-	syntax.DurationFlag(f, &rule.Repeat, "repeat", "send reminders at this interval while an alert fires")
+	syntax.DurationFlag(f, &given.Repeat, "repeat", "send reminders at this interval while an alert fires")
 
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if err := readCondition(f, &rule); err != nil {
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		stored, err := invocation.FindStored(ctx, a.State, c, &api.ListRules, &operation.Empty{},
+			func(l *api.RuleList) []api.Rule { return l.Rules },
+			func(rule api.Rule) bool { return rule.Name == args[0] })
+		if err != nil {
 			return err
 		}
+
+		rule := given
 		rule.Email = strings.Join(*recipients, ",")
-		stored, err := c.Alerts().SetRule(ctx, args[0], rule)
-		return a.PrintSaved(err, stored, "alert rule", args[0])
+		rule.IfRevision = &stored.Value.Revision
+		if err := readCondition(f, &rule, &stored.Value); err != nil {
+			return err
+		}
+		if err := keepSettings(f, &rule, &stored.Value); err != nil {
+			return err
+		}
+
+		saved, err := c.Alerts().SetRule(ctx, args[0], rule)
+		return a.PrintSaved(stored.WriteError(err, "alert rule", args[0]), saved, "alert rule", args[0])
 	})
 	return cmd
 }
 
-// readCondition sets the condition and the threshold of a rule, and checks that the target fits them.
-func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
+// keepSettings copies the settings whose flags were not given from the stored rule, as far as they apply to the
+// condition of rule.
+func keepSettings(f *pflag.FlagSet, rule, stored *api.Rule) error {
+	target := flagOf(rule.On).target
+	if target != "" && target == flagOf(stored.On).target {
+		syntax.Keep(f, target, &rule.Target, stored.Target)
+		syntax.Keep(f, "operation", &rule.Operation, stored.Operation)
+		syntax.Keep(f, "window", &rule.Window, stored.Window)
+	}
+	syntax.Keep(f, "for", &rule.For, stored.For)
+	syntax.Keep(f, "repeat", &rule.Repeat, stored.Repeat)
+
+	return destinationOf(rule).Keep(f, destinationOf(stored))
+}
+
+func destinationOf(r *api.Rule) syntax.Destination {
+	return syntax.Destination{URL: &r.URL, Topic: &r.Topic, Email: &r.Email, Secret: &r.Secret}
+}
+
+// flagOf returns the zero value for an unknown condition.
+func flagOf(condition string) conditionFlag {
+	if i := slices.IndexFunc(conditionFlags, func(c conditionFlag) bool { return c.condition == condition }); i >= 0 {
+		return conditionFlags[i]
+	}
+	return conditionFlag{}
+}
+
+// readCondition sets the condition and the threshold of a rule, and checks that the target fits them. If no flag
+// names a condition, they are those of stored.
+func readCondition(f *pflag.FlagSet, rule, stored *api.Rule) (err error) {
 	var all []string
 	var chosen []conditionFlag
 	for _, c := range conditionFlags {
@@ -93,6 +138,11 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 		if on, _ := f.GetBool(c.name); on || (c.parse != nil && f.Changed(c.name)) {
 			chosen = append(chosen, c)
 		}
+	}
+	kept := flagOf(stored.On)
+	keepsCondition := len(chosen) == 0 && kept.name != "" && !f.Changed(kept.name)
+	if keepsCondition {
+		chosen = append(chosen, kept)
 	}
 	if len(chosen) != 1 {
 		return errs.New(errs.InvalidArgument, "specify exactly one condition: %s", strings.Join(all, ", "))
@@ -108,6 +158,10 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 		}
 	}
 	rule.On = c.condition
+	if keepsCondition {
+		rule.Above = stored.Above
+		return nil
+	}
 	if c.parse == nil {
 		return nil
 	}

@@ -5,20 +5,23 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/alerts/api"
+	"nekoq/services/operation"
 )
 
 func (a *app) silence() *cobra.Command {
 	var silence api.Silence
 	cmd := &cobra.Command{
 		Use: "silence NAME", Short: "Withhold notifications for a period", Args: cobra.ExactArgs(1),
-		Long: `Create or replace the silence NAME. Alerts that still fire when it ends are sent then. Without
---rule, --target or --job it silences the rule NAME. In these flags a final * matches any ending.`,
+		Long: `Create the silence NAME, or update the given settings of one that has not expired. Alerts that still
+fire when it ends are sent then. Without --rule, --target or --job a new one silences the rule NAME.
+In these flags a final * matches any ending.`,
 		Example: `  nekoq alert silence errors --for 2h
   nekoq alert silence rack-3 --target 'db-*' --for 4h --reason 'new disks'
   nekoq alert silence migration --job 'shop/*' --for 30m`,
@@ -36,19 +39,52 @@ func (a *app) silence() *cobra.Command {
 	f.StringVar(&silence.Comment, "reason", "", "reason for the silence")
 	syntax.Alias(f, "reason", "comment")
 
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if !f.Changed("rule") && !f.Changed("target") && !f.Changed("job") {
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		stored, err := invocation.FindStored(ctx, a.State, c, &api.ListSilences, &operation.Empty{},
+			func(l *api.SilenceList) []api.Silence { return l.Silences },
+			func(s api.Silence) bool { return s.Name == args[0] && s.State != "expired" })
+		if err != nil {
+			return err
+		}
+
+		silence := silence // each attempt begins with the flags
+		silence.New = !stored.Found
+		switch {
+		case stored.Found:
+			keepSilence(f, &silence, &stored.Value)
+		case !syntax.AnyChanged(f, "rule", "target", "job"):
 			silence.Rule = args[0]
 			if _, err := c.Alerts().Rule(ctx, args[0]); err != nil { // A misspelt name would silence nothing.
 				return err
 			}
 		}
-		stored, err := c.Alerts().SetSilence(ctx, args[0], silence)
-		return a.PrintResponse(err, stored, func(t *output.Table) {
-			t.Row("saved silence " + stored.Name + ", which ends at " + output.Time(stored.Ends))
+
+		saved, err := c.Alerts().SetSilence(ctx, args[0], silence)
+		return a.PrintResponse(stored.WriteError(err, "silence", args[0]), saved, func(t *output.Table) {
+			t.Row("saved silence " + saved.Name + ", which ends at " + output.Time(saved.Ends))
 		})
 	})
 	return cmd
+}
+
+// keepSilence copies the settings whose flags were not given from the stored silence.
+func keepSilence(f *pflag.FlagSet, silence, stored *api.Silence) {
+	syntax.Keep(f, "target", &silence.Target, stored.Target)
+	syntax.Keep(f, "job", &silence.Job, stored.Job)
+	syntax.Keep(f, "reason", &silence.Comment, stored.Comment)
+
+	// The rule * is the default that came with a target. Without that target, it would silence everything.
+	if losesTarget := stored.Target != "" && silence.Target == ""; !losesTarget || stored.Rule != "*" {
+		syntax.Keep(f, "rule", &silence.Rule, stored.Rule)
+	}
+
+	// For a silence that has begun, --for counts from now.
+	if !f.Changed("for") || stored.State == "pending" {
+		syntax.Keep(f, "since", &silence.Starts, stored.Starts)
+	}
+	if !f.Changed("for") {
+		syntax.Keep(f, "until", &silence.Ends, stored.Ends)
+	}
 }
 
 func (a *app) silences() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -27,8 +28,10 @@ const appHelp = `Create a role and a service account for one application. The ap
   - register the service NAME, and send its traces and logs
   - work on the job queues NAME and NAME.*, and on all jobs in the area NAME.jobs
 
-Flags add what it shares with others. Running the command again replaces the rules, so repeat all
-flags. It changes no existing service account, and no role that was set in another way.`
+Flags add what it shares with others. When you run the command again, a flag replaces its earlier
+value, and the others are kept. To remove one, pass it empty or false, such as --publish "". A
+--rule that another flag can express counts as that flag. The command changes no existing service
+account, and no role that was set in another way.`
 
 func (a *app) authApp() *cobra.Command {
 	cmd := &cobra.Command{
@@ -57,22 +60,32 @@ func (a *app) authApp() *cobra.Command {
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		n.name = args[0]
-		rules, err := n.rules()
-		if err != nil {
+		n.extra = syntax.OrNone(n.extra)
+		if err := n.validate(); err != nil {
 			return err
 		}
 
-		plan := appPlan{Name: n.name, Rules: rules, DryRun: *dryRun}
+		plan := appPlan{Name: n.name, DryRun: *dryRun}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := plan.compareRole(ctx, c, *force); err != nil {
+			old, err := plan.findRole(ctx, c, *force)
+			if err != nil {
 				return err
 			}
+			if old != nil && old.Description == appRoleMark {
+				n.keep(f, needsOf(n.name, ownRules(old)))
+			}
+			if plan.Rules, err = n.rules(); err != nil {
+				return err
+			}
+			plan.compareRole(old)
+
 			if err := plan.findAccount(ctx, c); err != nil {
 				return err
 			}
 			if err := plan.apply(ctx, c); err != nil {
 				return err
 			}
+
 			a.warnOfRules(ctx, c, n.extra)
 			return a.printAppPlan(&plan)
 		})
@@ -101,34 +114,43 @@ type appPlan struct {
 	setRole      api.SetRoleRequest // with the condition that the role is as the plan found it
 }
 
-func (p *appPlan) compareRole(ctx context.Context, c *client.Client, force bool) error {
+// findRole returns the role that the plan replaces, or nil if there is none.
+func (p *appPlan) findRole(ctx context.Context, c *client.Client, force bool) (*api.Role, error) {
 	all, err := client.Call(ctx, c, &api.ListRoles, &operation.Empty{})
 	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(all.Roles, func(r api.Role) bool { return r.Name == p.Name })
-	if i < 0 && all.Filtered && !force {
-		return errs.New(errs.Forbidden, "cannot tell whether the role %q exists without read on auth/roles/*; --force sets it anyway", p.Name)
-	}
-	if i < 0 {
-		p.Role, p.setRole.New = created, !all.Filtered
-		return nil
+		return nil, err
 	}
 
-	old := all.Roles[i]
+	i := slices.IndexFunc(all.Roles, func(r api.Role) bool { return r.Name == p.Name })
+	if i < 0 && all.Filtered && !force {
+		return nil, errs.New(errs.Forbidden, "cannot tell whether the role %q exists without read on auth/roles/*; --force sets it anyway", p.Name)
+	}
+	if i < 0 {
+		p.setRole.New = !all.Filtered
+		return nil, nil
+	}
+
+	old := &all.Roles[i]
 	p.setRole.IfRules = &old.Rules
 	if old.BuiltIn {
-		return errs.New(errs.Conflict, "the role %q is built in; choose another name", p.Name)
+		return nil, errs.New(errs.Conflict, "the role %q is built in; choose another name", p.Name)
 	}
 	if old.Description != appRoleMark && !force {
-		return errs.New(errs.Conflict, "the role %q was not set by this command; choose another name, or replace it with --force", p.Name)
+		return nil, errs.New(errs.Conflict, "the role %q was not set by this command; choose another name, or replace it with --force", p.Name)
+	}
+	return old, nil
+}
+
+func (p *appPlan) compareRole(old *api.Role) {
+	if old == nil {
+		p.Role = created
+		return
 	}
 
 	p.Role, p.Added, p.Removed = updated, without(p.Rules, old.Rules), without(old.Rules, p.Rules)
 	if len(p.Added)+len(p.Removed) == 0 && old.Description == appRoleMark {
 		p.Role = unchanged
 	}
-	return nil
 }
 
 func without(rules, others []string) []string {

@@ -29,14 +29,19 @@ type appNeeds struct {
 }
 
 // rules validates the needs and returns the rules that meet them.
-func (n *appNeeds) rules() ([]string, error) {
-	if c := n.celery; c != "" {
-		n.publish, n.consume = append(n.publish, c, c+".pidbox", "reply."+c+".pidbox", c+"ev"), append(n.consume, c)
-		n.declare = true
-	}
+func (n appNeeds) rules() ([]string, error) {
 	if err := n.validate(); err != nil {
 		return nil, err
 	}
+	if c := n.celery; c != "" {
+		n.publish = slices.Concat(n.publish, []string{c, c + ".pidbox", "reply." + c + ".pidbox", c + "ev"})
+		n.consume = slices.Concat(n.consume, []string{c})
+		n.declare = true
+	}
+	if n.declare && !n.hasMessaging() {
+		return nil, errs.New(errs.InvalidArgument, "--declare needs --publish, --subscribe, --enqueue or --consume")
+	}
+
 	extra, err := policy.ParseAll("--rule", n.extra)
 	if err != nil {
 		return nil, err
@@ -71,6 +76,10 @@ func (n *appNeeds) rules() ([]string, error) {
 	return r, nil
 }
 
+func (n *appNeeds) hasMessaging() bool {
+	return len(n.publish)+len(n.subscribe)+len(n.enqueue)+len(n.consume) > 0
+}
+
 func (n *appNeeds) addMessaging(r *ruleList) {
 	r.allow("write topic/", n.publish...)
 	r.allow("read topic/", n.subscribe...)
@@ -103,8 +112,6 @@ func (n *appNeeds) validate() error {
 		return errs.Invalid("NAME", n.name, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	case n.name == "nekoq" || n.name == config.GlobalGroup:
 		return errs.Invalid("NAME", n.name, "a name other than nekoq (the service of the nodes) and global (the shared configuration)")
-	case n.declare && len(n.publish)+len(n.subscribe)+len(n.enqueue)+len(n.consume) == 0:
-		return errs.New(errs.InvalidArgument, "--declare needs --publish, --subscribe, --enqueue or --consume")
 	case n.celery != "" && !appName.MatchString(n.celery):
 		return errs.Invalid("--celery", n.celery, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
@@ -127,28 +128,7 @@ func (a *app) authCan() *cobra.Command {
 
 func (a *app) authRole() *cobra.Command {
 	cmd := &cobra.Command{Use: "role", Aliases: []string{"roles"}, Short: "Manage roles", Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	req := api.SetRoleRequest{}
-	set := &cobra.Command{
-		Use: "set ROLE", Short: "Create a role or replace its rules", Args: cobra.ExactArgs(1),
-		Long: `Create a role or replace its rules. A rule consists of allow or deny, actions (such as read, write
-or admin), a resource, and optionally "via LISTENERS" and "from NETWORKS". Deny takes precedence,
-and anything that no rule allows is denied.`,
-		Example: `  nekoq auth role set shop --rule 'allow read,write key/eu/shop/*' --rule 'deny read,write key/eu/shop/secret/*'
-  nekoq auth role set scraper --rule 'allow read service via http,dns from 10.0.0.0/8'
-  nekoq auth role set device --rule 'allow read,write mqtt/devices/%u/#'`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			req.Role = args[0]
-			role, err := client.Call(ctx, c, &api.SetRole, &req)
-			if err == nil {
-				a.warn(role.Warnings...)
-			}
-			return a.PrintSaved(err, role, "role", args[0])
-		}),
-	}
-	set.Flags().StringArrayVar(&req.Rules, "rule", nil, "permission rule of the role (repeatable)")
-	set.Flags().StringVar(&req.Description, "description", "", "description of the role")
-
-	cmd.AddCommand(set, &cobra.Command{
+	cmd.AddCommand(a.authRoleSet(), &cobra.Command{
 		Use: "list", Short: "List roles with their rules", Args: cobra.NoArgs,
 		RunE: invocation.RunCall(a.State, &api.ListRoles, &operation.Empty{}, func(t *output.Table, all *api.RoleList) {
 			t.Row("ROLE", "RULE")
@@ -164,3 +144,55 @@ and anything that no rule allows is denied.`,
 	})
 	return cmd
 }
+
+func (a *app) authRoleSet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set ROLE", Short: "Create a role, or update its rules or description", Args: cobra.ExactArgs(1),
+		Long: `Create a role, or update its rules or description. A rule consists of allow or deny, actions (such
+as read, write or admin), a resource, and optionally "via LISTENERS" and "from NETWORKS". Deny takes
+precedence, and anything that no rule allows is denied.`,
+		Example: `  nekoq auth role set shop --rule 'allow read,write key/eu/shop/*' --rule 'deny read,write key/eu/shop/secret/*'
+  nekoq auth role set scraper --rule 'allow read service via http,dns from 10.0.0.0/8'
+  nekoq auth role set device --rule 'allow read,write mqtt/devices/%u/#'`,
+	}
+	f := cmd.Flags()
+	rules := f.StringArray("rule", nil, `replace the rules of the role with these (repeatable); "" alone removes all`)
+	description := f.String("description", "", "description of the role")
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		req := api.SetRoleRequest{Role: args[0], Rules: syntax.OrNone(*rules), Description: *description}
+		role, err := a.setRole(ctx, c, f, req)
+		if err == nil {
+			a.warn(role.Warnings...)
+		}
+		return a.PrintSaved(err, role, "role", args[0])
+	})
+	return cmd
+}
+
+// setRole writes req with the stored settings whose flags were not given.
+func (a *app) setRole(ctx context.Context, c *client.Client, f *pflag.FlagSet, req api.SetRoleRequest) (*api.Role, error) {
+	if f.Changed("rule") && f.Changed("description") {
+		return client.Call(ctx, c, &api.SetRole, &req)
+	}
+
+	stored, err := invocation.FindStored(ctx, a.State, c, &api.ListRoles, &operation.Empty{},
+		func(l *api.RoleList) []api.Role { return l.Roles },
+		func(role api.Role) bool { return role.Name == req.Role })
+	if err != nil {
+		return nil, err
+	}
+	syntax.Keep(f, "rule", &req.Rules, ownRules(&stored.Value))
+	syntax.Keep(f, "description", &req.Description, stored.Value.Description)
+	req.New = !stored.Found
+	if stored.Found {
+		req.IfRules = &stored.Value.Rules
+	}
+
+	role, err := client.Call(ctx, c, &api.SetRole, &req)
+	return role, stored.WriteError(err, "role", req.Role)
+}
+
+// ownRules omits the permissions that were granted through the etcd API. Written back as rules, they could not be
+// revoked there.
+func ownRules(role *api.Role) []string { return role.Rules[:len(role.Rules)-role.EtcdRules] }

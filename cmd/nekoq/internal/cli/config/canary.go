@@ -1,44 +1,17 @@
 package config
 
 import (
+	"cmp"
 	"context"
-	"strings"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
+	"nekoq/warehouse/config/api"
 )
-
-// ruleFlags adds the flags that match clients to cmd. The returned function builds the rule, or returns
-// nil if none of the flags is set.
-func ruleFlags(cmd *cobra.Command) func() (*client.ConfRule, error) {
-	var rule client.ConfRule
-	var labels []string
-	cmd.Flags().StringSliceVar(&rule.IPs, "address", nil, "match clients by address or range, such as 10.0.0.0/8")
-	syntax.Alias(cmd.Flags(), "address", "ip")
-	cmd.Flags().StringSliceVar(&labels, "label", nil, "match clients by label, as NAME=VALUE; several values for one NAME match any of them")
-	cmd.Flags().Float64Var(&rule.Percent, "percent", 0, "match this percentage of clients, 0.01 to 100")
-
-	return func() (*client.ConfRule, error) {
-		for _, l := range labels {
-			name, value, ok := strings.Cut(l, "=")
-			if !ok {
-				return nil, errs.Invalid("--label", l, "NAME=VALUE")
-			}
-			if rule.Labels == nil {
-				rule.Labels = map[string][]string{}
-			}
-			rule.Labels[name] = append(rule.Labels[name], value)
-		}
-
-		if len(rule.IPs) == 0 && len(rule.Labels) == 0 && !cmd.Flags().Changed("percent") {
-			return nil, nil
-		}
-		return &rule, rule.Check("rule")
-	}
-}
 
 func (a *app) confGray() *cobra.Command {
 	var req client.ConfGray
@@ -46,24 +19,21 @@ func (a *app) confGray() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "gray ITEM NAME [CONTENT|-]", Short: "Create or update a canary (gray) release", Args: cobra.RangeArgs(2, 3),
 		Long: `Create or update a canary (gray) release, which serves different content to matching clients. A new
-one needs content and a rule; an update changes only the given fields. The rule is one field:
---label, --address or --percent replaces all of it, so repeat the conditions that you want to keep.`,
+one needs content and a rule; an update changes only the given fields. To remove a condition of the
+rule, pass its flag empty or as 0.`,
 	}
-	content, rev, rule := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), ruleFlags(cmd)
+	content, rev, rule := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), addRuleFlags(cmd.Flags())
 	secret := secretFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
 		if req.Bytes, err = content(args[2:]); err != nil {
 			return err
 		}
-		if req.Rule, err = rule(); err != nil {
-			return err
-		}
 		req.Priority = syntax.IfChanged(cmd.Flags(), "priority", &priority)
 
 		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
 			req.Address, req.Name, req.Secret = addr, args[1], secret()
-			return c.Gray(ctx, req)
+			return writeCanary(ctx, c, req, rule, rev())
 		})
 	}
 
@@ -72,6 +42,39 @@ one needs content and a rule; an update changes only the given fields. The rule 
 	cmd.Flags().IntVar(&priority, "priority", 0, "priority of the canary release; higher is matched first")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
+}
+
+// writeCanary writes req with the rule of the flags. It keeps the stored conditions that they do not name: without
+// its label, a canary release would reach clients that it was never meant for.
+func writeCanary(ctx context.Context, c client.Conf, req client.ConfGray, flags *ruleFlags, ifRevision *uint64) (client.ConfItem, error) {
+	if !flags.anyGiven() {
+		return c.Gray(ctx, req)
+	}
+
+	var stored client.ConfRule
+	if !flags.allGiven() {
+		item, err := c.Item(ctx, req.Address, "gray:"+req.Name)
+		if errs.Has(err, errs.Forbidden) {
+			return client.ConfItem{}, errs.New(errs.Forbidden,
+				`to keep the conditions that you do not give, you must be allowed to read the item; or pass all of --address, --label and --percent, `+
+					`with "" or 0 for none: %s`, errs.From(err).Message)
+		}
+		if err != nil && !errs.Has(err, errs.NotFound) {
+			return client.ConfItem{}, err
+		}
+
+		if i := slices.IndexFunc(item.Gray, func(g api.Gray) bool { return g.Name == req.Name }); i >= 0 {
+			stored = item.Gray[i].Rule
+			req.IfRevision = cmp.Or(ifRevision, &item.Revision)
+		}
+	}
+
+	rule, err := flags.over(stored)
+	if err != nil {
+		return client.ConfItem{}, err
+	}
+	req.Rule = &rule
+	return c.Gray(ctx, req)
 }
 
 // confGrayEnd returns the command called name, "gray-promote" or "gray-drop". Both end a canary release.

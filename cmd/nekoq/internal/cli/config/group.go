@@ -1,14 +1,16 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
@@ -41,34 +43,26 @@ func (a *app) confGroupPut() *cobra.Command {
 	var g client.ConfGroup
 	var review bool
 	cmd := &cobra.Command{
-		Use: "put NAME", Short: "Set the includes, description and review of a group, for all areas", Args: cobra.ExactArgs(1),
-		Long: `Set the included groups and the description of a group, for all areas.
+		Use: "put NAME", Short: "Set the includes, description or review of a group, for all areas", Args: cobra.ExactArgs(1),
+		Long: `Set the included groups, the description or the review of a group, for all areas. The settings that
+you do not give are kept.
 
-With --review, a change goes out only when a user other than its last author publishes it. That
-stays on until --review=false. With either, the settings that you do not give are kept.`,
+With --review, a change goes out only when a user other than its last author publishes it.`,
 	}
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	f := cmd.Flags()
+	f.StringSliceVar(&g.Quotes, "quote", nil, `groups to include; the group's own keys take precedence; "" removes all includes`)
+	f.StringVar(&g.Description, "description", "", "description of the group")
+	f.BoolVar(&review, "review", false, "require that a second user publishes each change; --review=false ends that, and is audited")
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
 		g.Name = args[0]
-		g.Review = syntax.IfChanged(cmd.Flags(), "review", &review)
-		if g.Review != nil {
-			if err := keepOtherSettings(ctx, c, cmd, &g); err != nil {
-				return err
-			}
-		}
+		g.Review = syntax.IfChanged(f, "review", &review)
 
-		var lost []string
-		if g.Review == nil && !cmd.Flags().Changed("quote") {
-			lost = includesOf(ctx, c, g.Name)
-		}
-
-		resp, err := c.Conf().PutGroup(ctx, g)
-		if err == nil && len(lost) > 0 {
-			a.Warn([]string{"the group no longer includes " + strings.Join(lost, ", ") + "; to keep that, repeat the command with --quote"})
-		}
+		resp, err := a.putGroup(ctx, c, f, g)
 		a.Warn(resp.Warnings)
 		return a.PrintResponse(err, resp, func(t *output.Table) {
 			if g.Review == nil || len(resp.Quotes) > 0 {
-				t.Row("group " + resp.Name + " includes " + strings.Join(resp.Quotes, ", "))
+				t.Row("group " + resp.Name + " includes " + cmp.Or(strings.Join(resp.Quotes, ", "), "no other group"))
 			}
 			if resp.RequiresReview() {
 				t.Row("group " + resp.Name + " requires review")
@@ -77,48 +71,27 @@ stays on until --review=false. With either, the settings that you do not give ar
 			}
 		})
 	})
-
-	cmd.Flags().StringSliceVar(&g.Quotes, "quote", nil, "groups to include; the group's own keys take precedence")
-	cmd.Flags().StringVar(&g.Description, "description", "", "description of the group")
-	cmd.Flags().BoolVar(&review, "review", false, "require that a second user publishes each change; --review=false ends that, and is audited")
 	return cmd
 }
 
-// includesOf returns the groups that a group includes, or nil if the caller cannot read them.
-func includesOf(ctx context.Context, c *client.Client, group string) []string {
-	all, _ := c.Conf().Groups(ctx)
-	if i := slices.IndexFunc(all, func(g client.ConfGroup) bool { return g.Name == group }); i >= 0 {
-		return all[i].Quotes
+// putGroup writes g with the stored settings whose flags were not given.
+func (a *app) putGroup(ctx context.Context, c *client.Client, f *pflag.FlagSet, g client.ConfGroup) (client.ConfGroup, error) {
+	if f.Changed("quote") && f.Changed("description") {
+		return c.Conf().PutGroup(ctx, g)
 	}
-	return nil
-}
 
-// keepOtherSettings adds to g the stored settings that have no flag, so that switching review changes no client's values.
-func keepOtherSettings(ctx context.Context, c *client.Client, cmd *cobra.Command, g *client.ConfGroup) error {
-	if cmd.Flags().Changed("quote") && cmd.Flags().Changed("description") {
-		return nil
-	}
-	all, err := c.Conf().Groups(ctx)
-	if errs.Has(err, errs.Forbidden) {
-		return errs.New(errs.Forbidden, "--review needs the permissions admin and read on all configuration (allow read,admin config): %s",
-			errs.From(err).Message)
-	}
+	stored, err := invocation.FindStored(ctx, a.State, c, &confapi.ListGroups, &confapi.ListRequest{},
+		func(l *confapi.GroupList) []client.ConfGroup { return l.Groups },
+		func(other client.ConfGroup) bool { return other.Name == g.Name })
 	if err != nil {
-		return err
+		return client.ConfGroup{}, err
 	}
+	syntax.Keep(f, "quote", &g.Quotes, stored.Value.Quotes)
+	syntax.Keep(f, "description", &g.Description, stored.Value.Description)
+	g.IfRevision = &stored.Value.Stamp.Revision
 
-	var stored client.ConfGroup
-	if i := slices.IndexFunc(all, func(other client.ConfGroup) bool { return other.Name == g.Name }); i >= 0 {
-		stored = all[i]
-	}
-	g.IfRevision = &stored.Stamp.Revision
-	if !cmd.Flags().Changed("quote") {
-		g.Quotes = stored.Quotes
-	}
-	if !cmd.Flags().Changed("description") {
-		g.Description = stored.Description
-	}
-	return nil
+	resp, err := c.Conf().PutGroup(ctx, g)
+	return resp, stored.WriteError(err, "group", g.Name)
 }
 
 func (a *app) deleteSettingsCommand(kind string, call func(client.Conf, context.Context, string) error) *cobra.Command {
@@ -136,30 +109,7 @@ func (a *app) confScope() *cobra.Command {
 		Example: "  nekoq config scope put office --address 10.0.0.0/8 --area eu",
 	}
 
-	var s client.ConfScope
-	put := &cobra.Command{Use: "put NAME", Short: "Create or replace a scope", Args: cobra.ExactArgs(1)}
-	rule := ruleFlags(put)
-	put.RunE = func(cmd *cobra.Command, args []string) error {
-		r, err := rule()
-		if err != nil {
-			return err
-		}
-		if r == nil {
-			return errs.New(errs.InvalidArgument, "a rule is required: --address, --label or --percent")
-		}
-		s.Name, s.Rule = args[0], *r
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			resp, err := c.Conf().PutScope(ctx, s)
-			return a.PrintResponse(err, resp, func(t *output.Table) {
-				t.Row(fmt.Sprintf("scope %s: clients with %s use area %s", resp.Name, formatRule(&resp.Rule), resp.Area))
-			})
-		})
-	}
-	put.Flags().StringVar(&s.Area, "area", "", "area to assign to matching clients")
-	put.Flags().IntVar(&s.Priority, "priority", 0, "priority of the scope; higher is matched first")
-	_ = put.MarkFlagRequired("area")
-
-	cmd.AddCommand(put, a.deleteSettingsCommand("scope", client.Conf.DeleteScope), &cobra.Command{
+	cmd.AddCommand(a.confScopePut(), a.deleteSettingsCommand("scope", client.Conf.DeleteScope), &cobra.Command{
 		Use: "list", Short: "List scopes in matching order", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Scopes(ctx)
@@ -170,6 +120,43 @@ func (a *app) confScope() *cobra.Command {
 				}
 			})
 		}),
+	})
+	return cmd
+}
+
+func (a *app) confScopePut() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "put NAME", Short: "Create a scope, or update the given settings", Args: cobra.ExactArgs(1),
+		Long: `Create a scope, or update the given settings. A new one needs --area and a rule. To remove a condition
+of the rule, pass its flag empty or as 0.`,
+	}
+	f := cmd.Flags()
+	rule := addRuleFlags(f)
+	area := f.String("area", "", "area to assign to matching clients")
+	priority := f.Int("priority", 0, "priority of the scope; higher is matched first")
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		stored, err := invocation.FindStored(ctx, a.State, c, &confapi.ListScopes, &confapi.ListRequest{},
+			func(l *confapi.ScopeList) []client.ConfScope { return l.Scopes },
+			func(scope client.ConfScope) bool { return scope.Name == args[0] })
+		if err != nil {
+			return err
+		}
+		if !stored.Found && (*area == "" || !rule.anyGiven()) {
+			return errs.New(errs.InvalidArgument, "a new scope needs --area, and a rule: --address, --label or --percent")
+		}
+
+		scope := client.ConfScope{Name: args[0], Area: *area, Priority: *priority, New: !stored.Found}
+		syntax.Keep(f, "area", &scope.Area, stored.Value.Area)
+		syntax.Keep(f, "priority", &scope.Priority, stored.Value.Priority)
+		if scope.Rule, err = rule.over(stored.Value.Rule); err != nil {
+			return err
+		}
+
+		saved, err := c.Conf().PutScope(ctx, scope)
+		return a.PrintResponse(stored.WriteError(err, "scope", scope.Name), saved, func(t *output.Table) {
+			t.Row(fmt.Sprintf("scope %s: clients with %s use area %s", saved.Name, formatRule(&saved.Rule), saved.Area))
+		})
 	})
 	return cmd
 }

@@ -6,10 +6,14 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/services/operation"
+	keys "nekoq/warehouse/api"
 )
 
 func (a *app) kvQuota() *cobra.Command {
@@ -33,15 +37,26 @@ func (a *app) kvQuota() *cobra.Command {
 		})
 	})
 
-	var q client.KeyQuota
-	set := &cobra.Command{Use: "set PREFIX", Short: "Set the quota of a prefix, or remove it if no limit is given", Args: cobra.ExactArgs(1)}
-	set.Flags().Uint64Var(&q.MaxBytes, "bytes", 0, "maximum bytes of keys and values")
-	set.Flags().Uint64Var(&q.MaxKeys, "keys", 0, "maximum number of keys")
-	set.Flags().Uint64Var(&q.MaxWatches, "watches", 0, "maximum open watches per node")
-	set.Flags().Uint64Var(&q.WriteRate, "write-rate", 0, "maximum puts per second")
-	set.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.AddCommand(list, a.quotaSet())
+	return cmd
+}
+
+func (a *app) quotaSet() *cobra.Command {
+	var given client.KeyQuota
+	cmd := &cobra.Command{
+		Use: "set PREFIX", Short: "Set the given limits of a prefix, or remove its quota if no limit is given", Args: cobra.ExactArgs(1),
+		Long: "Set the given limits of a prefix, and keep its others. 0 removes a limit. Without any limit, remove the quota.",
+	}
+	f := cmd.Flags()
+	f.Uint64Var(&given.MaxBytes, "bytes", 0, "maximum bytes of keys and values")
+	f.Uint64Var(&given.MaxKeys, "keys", 0, "maximum number of keys")
+	f.Uint64Var(&given.MaxWatches, "watches", 0, "maximum open watches per node")
+	f.Uint64Var(&given.WriteRate, "write-rate", 0, "maximum puts per second")
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		q := given
 		q.Prefix = args[0]
-		err := c.KV().SetQuota(ctx, q)
+		err := a.setQuota(ctx, c, f, &q)
 		return a.PrintResponse(err, q, func(t *output.Table) {
 			if q.MaxBytes+q.MaxKeys+q.MaxWatches+q.WriteRate == 0 {
 				t.Row("prefix " + output.Printable([]byte(q.Prefix), 0) + " has no quota")
@@ -50,9 +65,33 @@ func (a *app) kvQuota() *cobra.Command {
 			t.Row("quota set for prefix " + output.Printable([]byte(q.Prefix), 0))
 		})
 	})
-
-	cmd.AddCommand(list, set)
 	return cmd
+}
+
+// setQuota adds to q the stored limits whose flags were not given, and writes it. Without any flag it removes the quota.
+func (a *app) setQuota(ctx context.Context, c *client.Client, f *pflag.FlagSet, q *client.KeyQuota) error {
+	if !syntax.AnyChanged(f, "bytes", "keys", "watches", "write-rate") {
+		return c.KV().SetQuota(ctx, *q)
+	}
+
+	stored, err := invocation.FindStored(ctx, a.State, c, &keys.ListQuotas, &operation.Empty{},
+		func(l *keys.QuotaList) []keys.QuotaUse { return l.Quotas },
+		func(use keys.QuotaUse) bool { return use.Prefix == q.Prefix })
+	if err != nil {
+		return err
+	}
+	old := stored.Value
+	syntax.Keep(f, "bytes", &q.MaxBytes, old.MaxBytes)
+	syntax.Keep(f, "keys", &q.MaxKeys, old.MaxKeys)
+	syntax.Keep(f, "watches", &q.MaxWatches, old.MaxWatches)
+	syntax.Keep(f, "write-rate", &q.WriteRate, old.WriteRate)
+
+	req := *q
+	req.New = !stored.Found
+	if stored.Found {
+		req.IfLimits = &[]uint64{old.MaxBytes, old.MaxKeys, old.MaxWatches, old.WriteRate}
+	}
+	return stored.WriteError(c.KV().SetQuota(ctx, req), "the quota of", q.Prefix)
 }
 
 func (a *app) kvSpace() *cobra.Command {

@@ -86,7 +86,7 @@ func describeFlags(flags map[string]bool) string {
 	return strings.Join(slices.Sorted(maps.Keys(flags)), ", ")
 }
 
-// durationList is a flag that holds comma-separated durations, such as 1s,10s,1m.
+// durationList is a flag that holds comma-separated durations, such as 1s,10s,1m. "" is an empty list.
 type durationList []operation.Duration
 
 func (d *durationList) Type() string { return "durations" }
@@ -101,6 +101,10 @@ func (d *durationList) String() string {
 
 func (d *durationList) Set(text string) error {
 	*d = nil
+	if text == "" {
+		return nil
+	}
+
 	for part := range strings.SplitSeq(text, ",") {
 		duration, err := syntax.ParseDuration(part)
 		if err != nil {

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/rabbitpolicy"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -20,6 +22,9 @@ import (
 const policyKeysHelp = `The keys are dead-letter-exchange, dead-letter-routing-key, dead-letter-strategy, max-length,
 max-length-bytes, overflow, delivery-limit, message-ttl, expires and consumer-timeout. The last three
 take milliseconds or a duration such as 10m. A JSON object can stand for several pairs.`
+
+// policyKeys are the keys of a policy for queues or exchanges.
+var policyKeys = append(slices.Clone(rabbitpolicy.QueueKeys), "alternate-exchange")
 
 func (a *app) mqPolicies() *cobra.Command {
 	list := a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -34,26 +39,51 @@ func (a *app) mqPolicies() *cobra.Command {
 }
 
 func (a *app) policySet() *cobra.Command {
-	var req mqapi.SetPolicyRequest
+	var given mqapi.SetPolicyRequest
+	var unset []string
 	cmd := &cobra.Command{
-		Use: "set NAME PATTERN KEY=VALUE...", Short: "Create or replace a policy", Args: cobra.MinimumNArgs(3),
-		Long: "Create or replace a policy for the AMQP queues and exchanges whose names match a regular expression.\n\n" + policyKeysHelp +
-			"\nExchanges take alternate-exchange. A policy with delivery-limit or dead-letter-strategy skips classic queues.",
+		Use: "set NAME PATTERN [KEY=VALUE...]", Short: "Create a policy, or update the given keys and settings", Args: cobra.MinimumNArgs(2),
+		Long: "Create a policy for the AMQP queues and exchanges whose names match a regular expression, or update\nthe given keys and settings.\n\n" +
+			policyKeysHelp + "\nExchanges take alternate-exchange. A policy with delivery-limit or dead-letter-strategy skips classic queues.",
 		Example: "  nekoq mq policies set retire '^orders' message-ttl=1h dead-letter-exchange=failed\n  nekoq mq policies set cap '.*' max-length=100000 --operator",
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			req.VirtualHost = a.vhost
-			req.Name = args[0]
-			req.Pattern = args[1]
-			if req.Definition, err = parsePolicyKeys(args[2:], nil); err != nil {
-				return err
-			}
-			policy, err := client.Call(ctx, c, &mqapi.SetPolicy, &req)
-			return a.PrintSaved(err, policy, "policy", args[0])
-		}),
 	}
-	cmd.Flags().StringVar(&req.ApplyTo, "apply-to", "", "kind of objects: all (default), queues, classic_queues, quorum_queues or exchanges")
-	cmd.Flags().Int64Var(&req.Priority, "priority", 0, "only the matching policy with the highest priority applies")
-	cmd.Flags().BoolVar(&req.Operator, "operator", false, "set an operator policy, which caps the limits of queues and other policies")
+	f := cmd.Flags()
+	f.StringVar(&given.ApplyTo, "apply-to", "", "kind of objects: all (default), queues, classic_queues, quorum_queues or exchanges")
+	f.Int64Var(&given.Priority, "priority", 0, "only the matching policy with the highest priority applies")
+	f.BoolVar(&given.Operator, "operator", false, "set an operator policy, which caps the limits of queues and other policies")
+	f.StringSliceVar(&unset, "unset", nil, "comma-separated keys to remove")
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		req := given
+		req.VirtualHost, req.Name, req.Pattern = a.vhost, args[0], args[1]
+		if key, _, isPair := strings.Cut(req.Pattern, "="); isPair && slices.Contains(policyKeys, key) {
+			return errs.Invalid("PATTERN", req.Pattern, "a regular expression before the keys, also in an update")
+		}
+
+		stored, err := invocation.FindStored(ctx, a.State, c, &mqapi.ListPolicies, &mqapi.ListPoliciesRequest{VirtualHost: a.vhost},
+			func(l *mqapi.PolicyList) []mqapi.Policy { return l.Policies },
+			func(p mqapi.Policy) bool { return p.Name == req.Name && p.Operator == req.Operator })
+		if err != nil {
+			return err
+		}
+		syntax.Keep(f, "apply-to", &req.ApplyTo, stored.Value.ApplyTo)
+		syntax.Keep(f, "priority", &req.Priority, stored.Value.Priority)
+		req.IfRevision = &stored.Value.Revision
+
+		pairs := args[2:]
+		if stored.Found {
+			pairs = append([]string{string(stored.Value.Definition)}, pairs...)
+		}
+		if len(pairs) == 0 {
+			return errs.New(errs.InvalidArgument, "a new policy needs at least one KEY=VALUE")
+		}
+		if req.Definition, err = parsePolicyKeys(pairs, unset, policyKeys); err != nil {
+			return err
+		}
+
+		policy, err := client.Call(ctx, c, &mqapi.SetPolicy, &req)
+		return a.PrintSaved(stored.WriteError(err, "policy", req.Name), policy, "policy", req.Name)
+	})
 	return cmd
 }
 
@@ -97,7 +127,7 @@ func (a *app) queueConfigure() *cobra.Command {
 			if queue.AMQP != nil && len(queue.AMQP.Settings) > 0 {
 				pairs = append([]string{string(queue.AMQP.Settings)}, pairs...)
 			}
-			settings, err := parsePolicyKeys(pairs, unset)
+			settings, err := parsePolicyKeys(pairs, unset, rabbitpolicy.QueueKeys)
 			if err != nil {
 				return err
 			}
@@ -113,8 +143,9 @@ func (a *app) queueConfigure() *cobra.Command {
 	return cmd
 }
 
-// parsePolicyKeys merges KEY=VALUE pairs and JSON objects, and removes the keys in unset.
-func parsePolicyKeys(args, unset []string) (json.RawMessage, error) {
+// parsePolicyKeys merges KEY=VALUE pairs and JSON objects, and removes the keys in unset, each of which must be
+// present or known.
+func parsePolicyKeys(args, unset, known []string) (json.RawMessage, error) {
 	object := map[string]json.RawMessage{}
 	for _, arg := range args {
 		if !utf8.ValidString(arg) { // encoding/json would change it silently
@@ -131,8 +162,8 @@ func parsePolicyKeys(args, unset []string) (json.RawMessage, error) {
 	}
 
 	for _, key := range unset {
-		if !slices.Contains(rabbitpolicy.QueueKeys, key) {
-			return nil, errs.Invalid("--unset", key, strings.Join(rabbitpolicy.QueueKeys, " or "))
+		if _, isPresent := object[key]; !isPresent && !slices.Contains(known, key) {
+			return nil, errs.Invalid("--unset", key, strings.Join(known, " or "))
 		}
 		delete(object, key)
 	}

@@ -198,7 +198,8 @@ func (a *app) queueUpdate() *cobra.Command {
 		Example: "  nekoq mq queues update mail --rate 600 --max-unacked 5",
 	}
 	addQueueFlags(cmd.Flags(), new(client.QueueSpec))
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
 		queue, err := c.MQ().GetQueue(ctx, args[0])
 		if err != nil {
 			return err

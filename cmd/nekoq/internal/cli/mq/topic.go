@@ -164,7 +164,8 @@ until its first binding.`,
 func (a *app) topicUpdate() *cobra.Command {
 	cmd := &cobra.Command{Use: "update TOPIC", Short: "Update the given settings of a topic", Args: cobra.ExactArgs(1)}
 	addTopicFlags(cmd.Flags(), new(client.TopicSpec))
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
 		topic, err := c.MQ().GetTopic(ctx, args[0])
 		if err != nil {
 			return err

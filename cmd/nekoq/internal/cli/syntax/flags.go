@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,45 @@ func IfChanged[T any](flags *pflag.FlagSet, name string, value *T) *T {
 	return nil
 }
 
-// NameList is a flag that holds comma-separated names.
+// Keep sets value, the variable of a flag, to what the server has stored, unless the flag was given.
+func Keep[T any](flags *pflag.FlagSet, name string, value *T, stored T) {
+	if !flags.Changed(name) {
+		*value = stored
+	}
+}
+
+// AnyChanged reports whether at least one of the flags was given.
+func AnyChanged(flags *pflag.FlagSet, names ...string) bool {
+	return slices.ContainsFunc(names, flags.Changed)
+}
+
+// OrNone returns the values of a repeatable flag, or none for a single "", which clears the list. Beside other
+// values "" stays, to be rejected: it is then probably an unset shell variable, such as that of a deny rule.
+func OrNone(values []string) []string {
+	if slices.Equal(values, []string{""}) {
+		return nil
+	}
+	return values
+}
+
+// RejectEmpty rejects an empty value of the flags, which narrow a selection. It is usually an unset shell variable,
+// and would widen the selection. forAll tells how to select all.
+func RejectEmpty(flags *pflag.FlagSet, forAll string, names ...string) error {
+	for _, name := range names {
+		value := flags.Lookup(name).Value
+		isEmpty := value.String() == ""
+		if list, isList := value.(pflag.SliceValue); isList {
+			isEmpty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
+		}
+
+		if flags.Changed(name) && isEmpty {
+			return errs.Invalid("--"+name, "", "a value that is not empty; "+forAll)
+		}
+	}
+	return nil
+}
+
+// NameList is a flag that holds comma-separated names. "" is an empty list.
 type NameList []string
 
 func (n *NameList) Type() string { return "names" }
@@ -51,7 +90,10 @@ func (n *NameList) Type() string { return "names" }
 func (n *NameList) String() string { return strings.Join(*n, ",") }
 
 func (n *NameList) Set(text string) error {
-	*n = strings.Split(text, ",")
+	*n = nil
+	if text != "" {
+		*n = strings.Split(text, ",")
+	}
 	return nil
 }
 

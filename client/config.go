@@ -241,6 +241,10 @@ func (c Conf) Diff(ctx context.Context, addr ConfAddress, from, to string) (Conf
 
 // Clone copies the published items of a group to another group or area.
 func (c Conf) Clone(ctx context.Context, r ConfClone) (ConfOutcome, error) {
+	if err := r.CheckKeys(); err != nil { // the encoding omits an empty list
+		return ConfOutcome{}, err
+	}
+
 	r.Force = r.Force || c.force
 	return value(Call(ctx, c.c, &api.Clone, &r))
 }

@@ -40,8 +40,13 @@ func (k *KV) Status(ctx context.Context, opts ...KVOption) (KeyStoreStatus, erro
 	return value(Call(ctx, k.client(), &api.GetStatus, &r))
 }
 
-// Rollback restores the keys of a span to their state at rev, in one new revision. Options: DryRun.
+// Rollback restores the keys of a span to their state at rev, in one new revision. It rejects an empty prefix;
+// see [SpanAll]. Options: DryRun.
 func (k *KV) Rollback(ctx context.Context, s KeySpan, rev uint64, opts ...KVOption) (KeyRollback, error) {
+	if err := rejectEmptyPrefix(s); err != nil {
+		return KeyRollback{}, err
+	}
+
 	r := api.RollbackRequest{Span: s, Revision: rev}
 	for _, o := range opts {
 		if o.kind != optDryRun {

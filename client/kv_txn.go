@@ -33,6 +33,17 @@ func SpanOf(key string) KeySpan { return api.One([]byte(key)) }
 // SpanPrefix returns the span of all keys with a prefix.
 func SpanPrefix(prefix string) KeySpan { return api.Prefix([]byte(prefix)) }
 
+// SpanAll returns the span of all keys. A delete or a rollback needs it in place of an empty prefix.
+func SpanAll() KeySpan { return api.FromKey([]byte{0}) } // no key is empty
+
+// rejectEmptyPrefix guards a write. An empty prefix is usually a variable that was not set, and would select all keys.
+func rejectEmptyPrefix(s KeySpan) error {
+	if start, end := s.Bounds(); len(start) == 0 && end == nil {
+		return errs.Invalid("prefix", "", "a prefix or start that is not empty; for all keys, use DeleteAll or SpanAll")
+	}
+	return nil
+}
+
 // SpanRange returns the span from start up to but not including end. An empty end means no upper bound.
 func SpanRange(start, end string) KeySpan {
 	if end == "" {
@@ -58,7 +69,8 @@ func OpPut(key string, value []byte, opts ...KVOption) TxnOp {
 	return TxnOp{Put: p}
 }
 
-// OpDelete deletes a span and returns the deleted keys, so it also requires read permission.
+// OpDelete deletes a span and returns the deleted keys, so it also requires read permission. An empty
+// prefix makes the transaction fail; see [SpanAll].
 func OpDelete(s KeySpan) TxnOp { return TxnOp{Delete: &api.DeleteOp{Span: s, Prev: true}} }
 
 // OpGet reads a key.
@@ -113,7 +125,8 @@ func (t *Txn) Holding(tokens ...Token) *Txn {
 // OpTxn nests a transaction in another one.
 func OpTxn(t *Txn) TxnOp { return TxnOp{Txn: &t.req} }
 
-// validateOps rejects a zero TxnOp, which would be encoded as an empty nested transaction.
+// validateOps rejects a zero TxnOp, which would be encoded as an empty nested transaction, and the delete of
+// an empty prefix.
 func validateOps(t *api.Txn) error {
 	for _, ops := range [][]TxnOp{t.Then, t.Else} {
 		for i := range ops {
@@ -122,7 +135,11 @@ func validateOps(t *api.Txn) error {
 				if err := validateOps(o.Txn); err != nil {
 					return err
 				}
-			case o.Put == nil && o.Delete == nil && o.Range == nil:
+			case o.Delete != nil:
+				if err := rejectEmptyPrefix(o.Delete.Span); err != nil {
+					return err
+				}
+			case o.Put == nil && o.Range == nil:
 				return errs.Invalid("operation", "none",
 					"an operation built by OpPut (with no options except WithTTL or WithLease), OpDelete, OpGet, OpRange or OpTxn")
 			}
@@ -161,9 +178,24 @@ func (k *KV) Range(ctx context.Context, r RangeRequest) (RangeResult, error) {
 	return value(Call(ctx, k.client(), &call, &r))
 }
 
-// DeletePrefix deletes all keys with a prefix in one revision, and reports their number. Options: WhileHeld, DryRun.
+// DeletePrefix deletes all keys with a prefix in one revision, and reports their number. It rejects an empty
+// prefix; see [KV.DeleteAll]. Options: WhileHeld, DryRun.
 func (k *KV) DeletePrefix(ctx context.Context, prefix string, opts ...KVOption) (KeyDelete, error) {
-	r := api.DeleteOp{Span: SpanPrefix(prefix)}
+	span := SpanPrefix(prefix)
+	if err := rejectEmptyPrefix(span); err != nil {
+		return KeyDelete{}, err
+	}
+	return k.deleteSpan(ctx, "DeletePrefix", span, opts)
+}
+
+// DeleteAll deletes all keys in one revision, and reports their number. Options: WhileHeld, DryRun.
+func (k *KV) DeleteAll(ctx context.Context, opts ...KVOption) (KeyDelete, error) {
+	return k.deleteSpan(ctx, "DeleteAll", SpanAll(), opts)
+}
+
+// deleteSpan names method in the error about an unsupported option.
+func (k *KV) deleteSpan(ctx context.Context, method string, span KeySpan, opts []KVOption) (KeyDelete, error) {
+	r := api.DeleteOp{Span: span}
 	for _, o := range opts {
 		switch o.kind {
 		case optHeld:
@@ -171,7 +203,7 @@ func (k *KV) DeletePrefix(ctx context.Context, prefix string, opts ...KVOption) 
 		case optDryRun:
 			r.DryRun = true
 		default:
-			return KeyDelete{}, o.unsupportedError("DeletePrefix")
+			return KeyDelete{}, o.unsupportedError(method)
 		}
 	}
 	return value(Call(ctx, k.client(), &api.DeleteRange, &r))

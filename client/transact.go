@@ -42,6 +42,11 @@ func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
 	if r, ok := request.(*mqapi.EnqueueRequest); ok && r != nil {
 		request = r.WithTrace(Traceparent(ctx))
 	}
+	if t, ok := request.(*warehouseapi.Txn); ok && t != nil {
+		if err := validateOps(t); err != nil {
+			return api.Step{}, err
+		}
+	}
 	b, err := encodeRequest(request)
 	return api.Step{Do: s.call.Name, With: b}, err
 }

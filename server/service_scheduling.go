@@ -17,6 +17,7 @@ import (
 	namingapi "nekoq/naming/api"
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
+	"nekoq/scheduling/rest"
 	"nekoq/server/internal/hostjobs"
 	"nekoq/services/alerts"
 	"nekoq/services/auth"
@@ -53,7 +54,7 @@ var schedulingService = service{
 		})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
-			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), forms: rest.Forms(),
 			reseal: []reseal.Source{s.Reseal}, onMaintenance: w.pauseRuns(s),
 			ownWork: []ownWork{{stopTaking: s.StopTakingRuns, await: s.AwaitRuns, limit: finishLimit{timeout: 5 * time.Second}}},
 		}, nil

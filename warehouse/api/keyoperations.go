@@ -32,7 +32,7 @@ var (
 	DeleteRange = operation.Call[DeleteOp, DeleteResult]{
 		Name: "warehouse.delete_range", Long: true, Method: 0x0205,
 		Effect: operation.Write, Route: "DELETE " + route + "/kv", Summary: "Delete keys",
-		Text:  "Deletes the keys with a prefix, or from start (inclusive) to end (exclusive), in one revision. Either prefix or start is required. With dry_run, returns the number of matching keys and the first of them without deleting.",
+		Text:  "Deletes the keys with a prefix, or from start (inclusive) to end (exclusive), in one revision. One of prefix, start and all is required. With dry_run, returns the number of matching keys and the first of them without deleting.",
 		Needs: (*DeleteOp).needs,
 	}
 	Range = operation.Call[RangeRequest, RangeResult]{

@@ -424,6 +424,9 @@ func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome
 		return nil, err
 	}
 
+	if err := req.CheckKeys(); err != nil {
+		return nil, err
+	}
 	if req.FromArea == req.ToArea && req.FromGroup == req.ToGroup {
 		return nil, errs.Invalid("to_group", req.ToGroup, "a group or area that differs from the source")
 	}

@@ -17,12 +17,13 @@ import (
 	"nekoq/warehouse/api"
 )
 
-// Span selects keys by exactly one of Key, Prefix, or Start with an optional End.
+// Span selects keys by exactly one of Key, Prefix, All, or Start with an optional End.
 type Span struct {
 	Key    string `json:"key,omitempty" maxBytes:"8192" doc:"Select a single key."`
 	Prefix string `json:"prefix,omitempty" maxBytes:"8192" doc:"Select the keys with this prefix."`
 	Start  string `json:"start,omitempty" maxBytes:"8192" doc:"First key of the range (inclusive)."`
 	End    string `json:"end,omitempty" maxBytes:"8192" doc:"End of the range (exclusive). Requires start."`
+	All    bool   `json:"all,omitempty" doc:"Select all keys."`
 }
 
 // Span validates s and converts it to an api.Span. field is its name in errors.
@@ -33,10 +34,15 @@ func (s *Span) Span(field string) (api.Span, error) {
 			given++
 		}
 	}
+	if s.All {
+		given++
+	}
 	if given != 1 || (s.End != "" && s.Start == "") {
-		return api.Span{}, errs.Invalid(field, s.Key, "exactly one of key, prefix and start (with an optional end)")
+		return api.Span{}, errs.Invalid(field, s.Key, "exactly one of key, prefix and start (with an optional end), which is not empty, or all for all keys")
 	}
 	switch {
+	case s.All:
+		return api.FromKey([]byte{0}), nil
 	case s.Key != "":
 		return api.One([]byte(s.Key)), nil
 	case s.Prefix != "":

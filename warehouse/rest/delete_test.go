@@ -58,7 +58,8 @@ func TestDeleteRange(t *testing.T) {
 		t.Helper()
 		d.wantProblem("DELETE", "/v1/warehouse/kv"+query, "", http.StatusBadRequest, "invalid_argument", field, words...)
 	}
-	bad("", "prefix", "start=%00")
+	bad("", "prefix", "all=true")
+	bad("?all=true&prefix=a", "all", "either")
 	bad("?prefix=", "prefix")
 	bad("?start=", "prefix")
 	bad("?end=b", "prefix")
@@ -72,7 +73,8 @@ func TestDeleteRange(t *testing.T) {
 	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix="+strings.Repeat("a", 5000), "", http.StatusRequestEntityTooLarge, "too_large", "key", "4096")
 	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix=a&limit=1", "", http.StatusBadRequest, "unknown_field", "limit")
 	d.wantProblem("DELETE", "/v1/warehouse/kv?prefix=/_sys/", "", http.StatusForbidden, "forbidden", "key")
-	deleted("start=%00", 2)
+	deleted("start=%00&dry_run=true", 2)
+	deleted("all=true", 2)
 	d.has(d.ok("GET", "/v1/warehouse/kv?count=true", ""), map[string]any{"count": 0})
 }
 

@@ -145,12 +145,16 @@ func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.Del
 }
 
 // deleteRange deletes the keys of a prefix or range. It rejects an empty prefix or start, which a script
-// might send by mistake and which would select all keys.
+// might send by mistake and which would select all keys. That needs the parameter all.
 func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) error {
 	q := query{c: c}
 	span := q.span()
-	if len(span.Key) == 0 {
-		q.fail("prefix", "", "a non-empty prefix or start; start=%00 selects all keys")
+	_, hasEnd := q.get("end")
+	switch all := q.bool("all"); {
+	case all && (len(span.Key) > 0 || hasEnd):
+		q.fail("all", "true", "either all, or a prefix or range")
+	case !all && len(span.Key) == 0:
+		q.fail("prefix", "", "a non-empty prefix or start, or all=true to delete all keys")
 	}
 	for _, name := range []string{"If-Match", "If-None-Match"} { // these apply only to a single key
 		if v := c.GetHeader(name); v != "" {

@@ -462,12 +462,20 @@ type CloneRequest struct {
 	FromGroup string   `json:"from_group" maxBytes:"128" doc:"Group to copy from."`
 	ToArea    string   `json:"to_area" maxBytes:"128" doc:"Area to copy to."`
 	ToGroup   string   `json:"to_group,omitempty" maxBytes:"128" doc:"Group to copy to. Defaults to from_group."`
-	Keys      []string `json:"keys,omitempty" maxCount:"10000" maxBytes:"256" doc:"Copy only these keys."`
+	Keys      []string `json:"keys,omitempty" maxCount:"10000" maxBytes:"256" doc:"Copy only these keys. Omit the field to copy all; an empty list is rejected."`
 	IfExists  string   `json:"if_exists,omitempty" enum:"fail,skip,overwrite" doc:"Action for items that already exist: fail (default), skip or overwrite."`
 	Draft     bool     `json:"draft,omitempty" doc:"Save the items as drafts instead of publishing them."`
 	Force     bool     `json:"force,omitempty" doc:"Copy even if that replaces another user's draft or breaks a reference. This is audited."`
 	DryRun    bool     `json:"dry_run,omitempty" doc:"Report the changes without applying them."`
 	Comment   string   `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change."`
+}
+
+// CheckKeys rejects an empty list of keys. It is usually a computed selection that found nothing, and would copy all keys.
+func (r *CloneRequest) CheckKeys() error {
+	if r.Keys != nil && len(r.Keys) == 0 {
+		return errs.Invalid("keys", "[]", "at least one key, or no list to copy all keys")
+	}
+	return nil
 }
 
 // ImportRequest imports an archive. Area and Group, if set, override those parts of the archive's paths.

@@ -22,13 +22,22 @@ type Query struct {
 	search   *Search
 	ctx      context.Context
 	finder   *Finder
-	results  *collector
-	deadline time.Time
+	results  resultSink
+	deadline time.Time // zero if there is none
 	sliceEnd time.Time // end of the current time slice
 	hasSlot  bool
 	steps    int
 	stopped  bool // the finder had to stop early
 	lowerBuf []byte
+}
+
+// resultSink receives the results of the finders of one search.
+type resultSink interface {
+	add(f *Found)
+	// isFull reports whether a finder of contents can stop, because its kind has enough results.
+	isFull(kind string) bool
+	// noteStop records how far an unfinished finder got.
+	noteStop(position string)
 }
 
 // run calls the finder while it holds a slot.
@@ -50,13 +59,16 @@ func (q *Query) run() error {
 // acquireSlot waits for a search slot and starts a time slice. It reports false if the deadline passes or
 // the context ends first.
 func (q *Query) acquireSlot() bool {
-	timer := time.NewTimer(time.Until(q.deadline))
-	defer timer.Stop()
+	var timeout <-chan time.Time
+	if !q.deadline.IsZero() {
+		timeout = time.After(time.Until(q.deadline))
+	}
+
 	select {
 	case q.search.slots <- struct{}{}:
 		q.hasSlot, q.sliceEnd = true, time.Now().Add(timeSlice)
 		return true
-	case <-timer.C:
+	case <-timeout:
 	case <-q.ctx.Done():
 	}
 	return false
@@ -80,7 +92,8 @@ func (q *Query) Go(next []byte) bool {
 	}
 
 	now := time.Now()
-	if q.ctx.Err() != nil || now.After(q.deadline) || (q.finder.Contents && q.results.isFull(q.finder.Kind)) {
+	isLate := !q.deadline.IsZero() && now.After(q.deadline)
+	if q.ctx.Err() != nil || isLate || (q.finder.Contents && q.results.isFull(q.finder.Kind)) {
 		q.stop(next)
 		return false
 	}
@@ -104,7 +117,7 @@ func (q *Query) stop(next []byte) {
 	if len(next) > 0 {
 		position = q.finder.Kind + " up to " + cleanText(next)
 	}
-	q.results.stoppedAt = append(q.results.stoppedAt, position)
+	q.results.noteStop(position)
 }
 
 // Found adds a result, if the caller has the permissions in f.Needs.

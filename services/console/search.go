@@ -23,9 +23,11 @@ const (
 
 	maxQueryBytes  = 256
 	maxWords       = 8
-	maxResults     = 100
 	defaultResults = 20
 )
+
+// MaxRankedResults is the highest limit of a search for the best matches.
+const MaxRankedResults = 100
 
 // Finder searches one kind of resource for GET /v1/search.
 type Finder struct {
@@ -44,13 +46,18 @@ type SearchRequest struct {
 	Kinds string `json:"kinds,omitempty" maxBytes:"1024" doc:"Kinds of resources to search, separated by commas, such as keys,values."`
 	Names bool   `json:"names,omitempty" doc:"Search only names, not contents, which is much faster."`
 	Limit int    `json:"limit,omitempty" minimum:"0" maximum:"100" doc:"Maximum number of results. Defaults to 20."`
+
+	All       bool   `json:"all,omitempty" doc:"Return all results in pages of 1,000, sorted by kind, location and name, and search without a time limit."`
+	PageToken string `json:"page_token,omitempty" maxBytes:"16384" doc:"With all: the next_page_token from the previous page of the same search."`
 }
 
 // SearchResults is the response of a search.
 type SearchResults struct {
-	Results  []Found `json:"results" doc:"Results, best match first."`
+	Results  []Found `json:"results" doc:"Results, best match first unless all is set."`
 	Partial  bool    `json:"partial,omitempty" doc:"True if there may be more results, because the time or result limit was reached."`
 	LookedAt string  `json:"looked_at,omitempty" doc:"How far a partial search got, such as values up to app/x."`
+
+	NextPageToken string `json:"next_page_token,omitempty" doc:"With all: the token for the next page. Absent on the last page."`
 }
 
 // Found is a result of a search.
@@ -102,12 +109,19 @@ func (s *Search) Find(ctx context.Context, req *SearchRequest) (*SearchResults, 
 		return nil, errs.Invalid("q", req.Words[:min(len(req.Words), maxQueryBytes)],
 			"1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQueryBytes)+" bytes in total")
 	}
-	if req.Limit < 0 || req.Limit > maxResults {
-		return nil, errs.Invalid("limit", req.Limit, "0 to "+strconv.Itoa(maxResults))
+	if req.Limit < 0 || req.Limit > MaxRankedResults {
+		return nil, errs.Invalid("limit", req.Limit, "0 to "+strconv.Itoa(MaxRankedResults)+", or all for all results")
 	}
 	finders, err := s.selectFinders(req)
 	if err != nil {
 		return nil, err
+	}
+
+	if req.All {
+		return s.findPage(ctx, req, words, finders)
+	}
+	if req.PageToken != "" {
+		return nil, errs.Invalid("page_token", req.PageToken, "a token only together with all")
 	}
 
 	start := time.Now()
@@ -179,6 +193,8 @@ func (c *collector) isFull(kind string) bool {
 	}
 	return n >= c.limit
 }
+
+func (c *collector) noteStop(position string) { c.stoppedAt = append(c.stoppedAt, position) }
 
 // add keeps a result, unless its kind already has limit better results.
 func (c *collector) add(f *Found) {

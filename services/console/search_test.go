@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -166,10 +167,37 @@ func TestInvalidSearchIsRejected(t *testing.T) {
 		{Words: "a", Kinds: "keys,stars"},
 		{Words: "a", Limit: -1},
 		{Words: "a", Limit: 101},
+		{Words: "a", Limit: 1, All: true},
+		{Words: "a", PageToken: "x"},
 	} {
 		_, err := s.Find(t.Context(), &r)
 		require.True(t, errs.Has(err, errs.InvalidArgument), "%v", err)
 	}
+}
+
+func TestSearchForAllReturnsEachResultOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var names, want []string
+		for i := range 2*resultsPerPage + 1 {
+			names = append(names, fmt.Sprintf("port%04d", i))
+			want = append(want, "keys "+names[i])
+		}
+		slices.Reverse(names)
+		// Each finder takes longer than a search for the best matches may.
+		s := search(auth.AllowAll{}, namesOf("keys", time.Millisecond, names...), namesOf("keys", time.Millisecond, names...))
+
+		var got []string
+		req := SearchRequest{Words: "port", All: true}
+		for range 3 {
+			page, err := s.Find(t.Context(), &req)
+			require.NoError(t, err)
+			require.False(t, page.Partial)
+			got = append(got, formatResults(page)...)
+			req.PageToken = page.NextPageToken
+		}
+		require.Equal(t, want, got)
+		require.Empty(t, req.PageToken)
+	})
 }
 
 // A search that times out reports how far it got. A search also ends with its context.

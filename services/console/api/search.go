@@ -10,6 +10,6 @@ import (
 var Search = operation.Call[console.SearchRequest, console.SearchResults]{
 	Name: "system.search", Method: 0x0041, Effect: operation.ReadMuch, InMaintenance: true,
 	Route: "GET /v1/search", Summary: "Search keys, values, configuration and other resources",
-	Text:  "Searches names first, then contents, for at most one second. The fields partial and looked_at report how far the search got. Only resources that the caller may read are returned.",
+	Text:  "Searches names first, then contents, for at most one second unless all is set. The fields partial and looked_at report how far the search got. Only resources that the caller may read are returned.",
 	Needs: operation.OnSystem[console.SearchRequest](auth.Read, "search"),
 }

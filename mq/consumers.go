@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"time"
@@ -79,26 +80,31 @@ func (d *consumerDirectory) list(ctx context.Context, req *api.ListConsumersRequ
 		return nil, topology.NotFound("queue", req.Queue)
 	}
 
+	limit := maxListedConsumers
+	if req.All {
+		limit = math.MaxInt
+	}
+
 	list := &api.ConsumerList{}
 	set := consumerSet{}
 	if err := d.addLocal(ctx, req.Queue, set, list); err != nil {
 		return nil, err
 	}
 	if req.Node == "" {
-		d.addRemote(ctx, req.Queue, set, list)
-		if err := d.addReplicated(ctx, req.Queue, set, list); err != nil {
+		d.addRemote(ctx, req, set, list)
+		if err := d.addReplicated(ctx, req.Queue, limit, set, list); err != nil {
 			return nil, err
 		}
 	}
 
-	set.fill(list)
+	set.fill(list, limit)
 	return list, nil
 }
 
-// fill adds the consumers to list in order, up to maxListedConsumers clients.
-func (set consumerSet) fill(list *api.ConsumerList) {
+// fill adds the consumers to list in order, up to limit clients.
+func (set consumerSet) fill(list *api.ConsumerList, limit int) {
 	list.Consumers = []api.Consumer{}
-	room := maxListedConsumers
+	room := limit
 	for _, key := range slices.SortedFunc(maps.Keys(set), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
 		c := set[key]
 		slices.SortFunc(c.Clients, func(a, b api.ConsumerClient) int {
@@ -143,10 +149,10 @@ func (d *consumerDirectory) addLocal(ctx context.Context, queue string, set cons
 	return nil
 }
 
-func (d *consumerDirectory) addRemote(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) {
+func (d *consumerDirectory) addRemote(ctx context.Context, req *api.ListConsumersRequest, set consumerSet, list *api.ConsumerList) {
 	var lists []*api.ConsumerList
 	lists, list.Unreachable = askPeers(ctx, d.peers, func(ctx context.Context, node string) (*api.ConsumerList, error) {
-		return operation.CallNode(ctx, d.peers, node, &api.ListConsumers, &api.ListConsumersRequest{Queue: queue, Node: node})
+		return operation.CallNode(ctx, d.peers, node, &api.ListConsumers, &api.ListConsumersRequest{Queue: req.Queue, Node: node, All: req.All})
 	})
 
 	for _, remote := range lists {
@@ -157,7 +163,7 @@ func (d *consumerDirectory) addRemote(ctx context.Context, queue string, set con
 	}
 }
 
-func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
+func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, limit int, set consumerSet, list *api.ConsumerList) error {
 	view, err := d.view(ctx, true /* stale */)
 	if err != nil {
 		return err
@@ -171,7 +177,7 @@ func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set
 		if err != nil {
 			return err
 		}
-		if err := addAMQPConsumers(view, &g, set, list); err != nil {
+		if err := addAMQPConsumers(view, &g, limit, set, list); err != nil {
 			return err
 		}
 
@@ -182,11 +188,11 @@ func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set
 	return nil
 }
 
-func addAMQPConsumers(view *state.View, g *topology.NamedGroup, set consumerSet, list *api.ConsumerList) error {
+func addAMQPConsumers(view *state.View, g *topology.NamedGroup, limit int, set consumerSet, list *api.ConsumerList) error {
 	nodes := amqptable.ListenerNodes(view)
 	scanned := 0
 	return amqptable.ScanConsumers(view, g.Number, func(c amqptable.AMQPConsumer) bool {
-		if scanned++; scanned > maxListedConsumers {
+		if scanned++; scanned > limit {
 			list.Truncated = true
 			return false
 		}

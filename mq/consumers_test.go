@@ -3,6 +3,7 @@ package mq
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
 	"time"
 
@@ -63,6 +64,22 @@ func TestDirectoryListsAConsumerBetweenItsPolls(t *testing.T) {
 
 		time.Sleep(time.Second)
 		require.Empty(t, listed())
+	})
+}
+
+func TestDirectoryListsAllConsumersOnRequest(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := startDirectory(t)
+		for i := range maxListedConsumers + 1 {
+			d.sessions.open(groupKey{queue: "work"}, strconv.Itoa(i), origin{protocolNative, "host:1"})
+		}
+
+		for all, want := range map[bool]int{false: maxListedConsumers, true: maxListedConsumers + 1} {
+			list, err := d.list(t.Context(), &api.ListConsumersRequest{Queue: "work", All: all})
+			require.NoError(t, err)
+			require.Len(t, list.Consumers, want)
+			require.Equal(t, !all, list.Truncated)
+		}
 	})
 }
 

@@ -28,6 +28,7 @@ var (
 type ListConsumersRequest struct {
 	Queue string `json:"queue" maxBytes:"521" doc:"Queue name."`
 	Node  string `json:"node,omitempty" maxBytes:"256" doc:"List only the consumers that this node serves, and count unacknowledged messages only for each client. Default: the whole cluster."`
+	All   bool   `json:"all,omitempty" doc:"List all consumers, in place of up to 1,000."`
 }
 
 // AnsweringNode routes a request that names a node to that node.
@@ -36,7 +37,7 @@ func (r *ListConsumersRequest) AnsweringNode() string { return r.Node }
 // ConsumerList holds the consumers of all groups of a queue.
 type ConsumerList struct {
 	Consumers   []Consumer `json:"consumers" doc:"Consumers, sorted by group and name. Maximum 1,000."`
-	Truncated   bool       `json:"truncated,omitempty" doc:"The list is incomplete: there are more than 1,000 consumers or more than 100,000 unacknowledged messages."`
+	Truncated   bool       `json:"truncated,omitempty" doc:"The list is incomplete: there are more than 1,000 consumers and all is not set, or more than 100,000 unacknowledged messages."`
 	Unreachable []string   `json:"unreachable,omitempty" doc:"Nodes that did not respond. Their idle consumers are missing from the list."`
 }
 

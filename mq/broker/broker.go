@@ -233,6 +233,9 @@ func (d *Door) Stop(ctx context.Context) error {
 // Status returns the broker's address, routes and client connections.
 func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxListedConnections) }
 
+// FullStatus is Status with all connections.
+func (d *Door) FullStatus() (*api.NATS, error) { return d.status(math.MaxInt32) }
+
 func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routesPort, Connections: []api.NATSConnection{}}
 	srv := d.running.CurrentServer()
@@ -275,7 +278,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 // ClientAddresses returns the addresses of all connected clients.
 func (d *Door) ClientAddresses() map[string]bool {
 	addresses := map[string]bool{}
-	if status, err := d.status(math.MaxInt32); err == nil {
+	if status, err := d.FullStatus(); err == nil {
 		for i := range status.Connections {
 			addresses[status.Connections[i].Address] = true
 		}
@@ -287,7 +290,7 @@ func (d *Door) ClientAddresses() map[string]bool {
 // number. Clients reconnect automatically, to another node if they know one.
 func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
 	srv := d.running.CurrentServer()
-	status, err := d.status(math.MaxInt32)
+	status, err := d.FullStatus()
 	if srv == nil || err != nil {
 		return 0
 	}

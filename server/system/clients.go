@@ -25,18 +25,23 @@ type Connections interface {
 // maxRejectDuration limits how long RefuseClients can block a client. A longer block requires a setting.
 const maxRejectDuration = 24 * time.Hour
 
-// maxHTTPClients limits how many HTTP clients of one listener are listed.
-const maxHTTPClients = 1000
+// maxListedClients limits how many clients of one listener are listed, unless a request asks for all.
+const maxListedClients = 1000
 
 // ListClients returns the connected and the blocked clients: of this node if req names it, and of all
 // nodes otherwise.
 func (s *Service) ListClients(ctx context.Context, req *api.ClientsRequest) (*api.ClientList, error) {
 	list := s.localClients()
+	if !req.All {
+		truncateClients(list)
+	}
+
 	if req.Node == "" {
 		callPeers(ctx, s, &api.GetClients, func(id string) *api.ClientsRequest {
-			return &api.ClientsRequest{OnNode: operation.OnNode{Node: id}}
+			return &api.ClientsRequest{OnNode: operation.OnNode{Node: id}, All: req.All}
 		}, func(resp *api.ClientList) {
 			list.Clients, list.Refused = append(list.Clients, resp.Clients...), append(list.Refused, resp.Refused...)
+			list.Truncated = list.Truncated || resp.Truncated
 		})
 	}
 	slices.SortStableFunc(list.Clients, func(a, b api.Client) int {
@@ -65,14 +70,20 @@ func (s *Service) localClients() *api.ClientList {
 	return list
 }
 
-// httpClients returns the clients of each HTTP listener that hold the most.
+// truncateClients keeps the first maxListedClients of each listener.
+func truncateClients(list *api.ClientList) {
+	total := len(list.Clients)
+	seen := map[string]int{}
+	list.Clients = slices.DeleteFunc(list.Clients, func(c api.Client) bool {
+		seen[c.Door]++
+		return seen[c.Door] > maxListedClients
+	})
+	list.Truncated = len(list.Clients) < total
+}
+
+// httpClients returns the clients of the HTTP listeners. Those that hold the most come first.
 func (s *Service) httpClients() (clients []api.Client) {
-	listed := map[string]int{}
 	for _, c := range s.Inbound.HTTPClients() {
-		if listed[c.Listener] == maxHTTPClients {
-			continue
-		}
-		listed[c.Listener]++
 		clients = append(clients, api.Client{
 			Door: c.Listener, Name: c.Name, Address: c.Host, Since: c.Since.UTC().Truncate(time.Second),
 			Connections: c.Connections, Waiting: c.Waiting,

@@ -2,7 +2,6 @@
 package clientlist
 
 import (
-	"context"
 	"time"
 
 	mqapi "nekoq/mq/api"
@@ -11,9 +10,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/peer/api"
 )
-
-// maxClients limits how many clients of one Server are listed.
-const maxClients = 1000
 
 // Server is a listener whose protocol can ask a client to reconnect.
 type Server interface {
@@ -35,9 +31,7 @@ func (l serverClients) client(p *auth.Principal, since time.Time) api.Client {
 
 func (l serverClients) Clients() (all []api.Client) {
 	l.server.Clients(func(p auth.Principal, since time.Time) {
-		if len(all) < maxClients {
-			all = append(all, l.client(&p, since))
-		}
+		all = append(all, l.client(&p, since))
 	})
 	return all
 }
@@ -59,7 +53,7 @@ func natsClient(c *mqapi.NATSConnection) api.Client {
 }
 
 func (l natsClients) Clients() (all []api.Client) {
-	status, err := l.broker.Status(context.Background())
+	status, err := l.broker.FullStatus()
 	if err != nil {
 		return nil
 	}

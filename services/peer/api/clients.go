@@ -33,7 +33,10 @@ var (
 )
 
 // ClientsRequest selects one node, or all nodes if Node is empty.
-type ClientsRequest struct{ operation.OnNode }
+type ClientsRequest struct {
+	operation.OnNode
+	All bool `json:"all,omitempty" doc:"List all clients, in place of up to 1,000 per node and listener."`
+}
 
 // Client describes a connection, or all HTTP connections that a user has from one host.
 type Client struct {
@@ -57,8 +60,10 @@ type RefusedClient struct {
 
 // ClientList lists the connected and the blocked clients.
 type ClientList struct {
-	Clients []Client        `json:"clients" doc:"Clients, up to 1,000 per node and listener."`
+	Clients []Client        `json:"clients" doc:"Clients, up to 1,000 per node and listener unless all is set."`
 	Refused []RefusedClient `json:"refused" doc:"Temporarily blocked clients."`
+
+	Truncated bool `json:"truncated,omitempty" doc:"True if clients were left out. The parameter all lists them."`
 }
 
 // RedirectRequest selects the clients that must reconnect, on one node or on all.

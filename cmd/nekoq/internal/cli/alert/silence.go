@@ -49,6 +49,12 @@ In these flags a final * matches any ending.`,
 
 		silence := silence // each attempt begins with the flags
 		silence.New = !stored.Found
+		if !stored.Found {
+			if err := syntax.RejectEmpty(f, "* matches all", "rule", "target", "job"); err != nil {
+				return err
+			}
+		}
+
 		switch {
 		case stored.Found:
 			keepSilence(f, &silence, &stored.Value)

@@ -85,7 +85,7 @@ entries include the request ID and fingerprints of the old and new value.`,
   nekoq audit --refused`,
 	}
 	filter.register(cmd.Flags())
-	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of entries")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of entries (0 is unlimited)")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := filter.parse(cmd.Flags()); err != nil {
@@ -93,7 +93,7 @@ entries include the request ID and fingerprints of the old and new value.`,
 		}
 		req.Filter = filter.Filter
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			page, err := client.Call(ctx, c, &api.List, &req)
+			page, err := a.search(ctx, c, &req)
 			return a.PrintResponse(err, page, func(t *output.Table) {
 				for i := range page.Lines {
 					l := &page.Lines[i]
@@ -121,6 +121,21 @@ entries include the request ID and fingerprints of the old and new value.`,
 
 	cmd.AddCommand(a.auditVerify(), a.auditExport())
 	return cmd
+}
+
+// search returns the entries up to the limit of req as one page.
+func (a *app) search(ctx context.Context, c *client.Client, req *api.ListRequest) (*api.Lines, error) {
+	var last api.Lines
+	lines, next, err := invocation.ListUpTo(ctx, a.State, c, &api.List, req, &req.Page, func(page *api.Lines) ([]api.Line, string) {
+		last = *page
+		return page.Lines, page.NextPageToken
+	})
+
+	last.Lines, last.NextPageToken = lines, next
+	if len(lines) > 0 {
+		last.Actions = nil // the last page may have been empty
+	}
+	return &last, err
 }
 
 func (a *app) auditVerify() *cobra.Command {

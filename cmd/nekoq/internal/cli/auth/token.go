@@ -116,11 +116,18 @@ func (a *app) authSession() *cobra.Command {
 	req := api.SessionsRequest{}
 	list := &cobra.Command{
 		Use: "list", Short: "List sessions", Args: cobra.NoArgs,
-		RunE: invocation.RunCall(a.State, &api.ListSessions, &req, func(t *output.Table, all *api.SessionList) {
-			t.Row("ID", "USER", "METHOD", "FROM", "SINCE", "UNTIL")
-			for _, session := range all.Sessions {
-				t.Row(session.ID, session.User, session.How, session.Address, session.Created, session.Until)
-			}
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+			var all api.SessionList
+			all.Sessions, err = invocation.ListAll(ctx, c, &api.ListSessions, &req, &req.Page, func(l *api.SessionList) ([]api.SessionEntry, string) {
+				all.Part = l.Part
+				return l.Sessions, l.NextPageToken
+			})
+			return a.PrintResponse(err, all, func(t *output.Table) {
+				t.Row("ID", "USER", "METHOD", "FROM", "SINCE", "UNTIL")
+				for _, session := range all.Sessions {
+					t.Row(session.ID, session.User, session.How, session.Address, session.Created, session.Until)
+				}
+			})
 		}),
 	}
 	list.Flags().StringVar(&req.User, "who", "", "filter by user")

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/backup/extract"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -21,7 +22,7 @@ func (a *app) backupExtract() *cobra.Command {
 	var source sourceFlags
 	var at momentFlags
 	var prefix, queue, scratch string
-	var overwrite, dryRun bool
+	var allKeys, overwrite, dryRun bool
 	cmd := &cobra.Command{
 		Use: "extract URL", Short: "Bring keys or a queue back from a backup into the running cluster", Args: cobra.ExactArgs(1),
 		Long: `Bring back the keys with a prefix, or a queue with its consumer groups, bindings, webhooks and
@@ -33,6 +34,13 @@ With -o json, each item and each summary is one line.`,
 		Example: `  nekoq backup extract file:///mnt/backups --key cluster.key --at 2026-03-02T09:14:00Z --keys app/ --dry-run
   nekoq backup extract file:///mnt/backups --key cluster.key --before-revision 81234 --queue orders`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := syntax.RejectEmpty(cmd.Flags(), "--all-keys brings back all keys", "keys"); err != nil {
+				return err
+			}
+			if prefix == "" && !allKeys && !cmd.Flags().Changed("queue") {
+				return errs.New(errs.InvalidArgument, "specify --keys, --all-keys or --queue")
+			}
+
 			a.SuppressPartialListWarning = true
 			return a.WithLongTimeoutAndRetries(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.withStateAt(ctx, args[0], &source, &at, scratch, func(past *state.View, keys *seal.Keyring, moment time.Time) error {
@@ -51,12 +59,13 @@ With -o json, each item and each summary is one line.`,
 	source.register(cmd)
 	at.register(cmd)
 	cmd.Flags().StringVar(&prefix, "keys", "", "bring back the keys with this `PREFIX`; Consul's keys of another area start with .consul/dc/AREA/")
+	cmd.Flags().BoolVar(&allKeys, "all-keys", false, "bring back all keys")
 	cmd.Flags().StringVar(&queue, "queue", "", "bring back the queue with this `NAME`, or amq.vhost/HOST/NAME")
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace newer keys, settings and webhooks, and refill consumer groups that have lost no message")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only list what would be written")
 	cmd.Flags().StringVar(&scratch, "scratch", "", "directory for temporary files, with room for the state")
-	cmd.MarkFlagsOneRequired("keys", "queue")
-	cmd.MarkFlagsMutuallyExclusive("keys", "queue")
+	cmd.MarkFlagsOneRequired("keys", "all-keys", "queue")
+	cmd.MarkFlagsMutuallyExclusive("keys", "all-keys", "queue")
 	return cmd
 }
 

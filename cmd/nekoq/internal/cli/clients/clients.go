@@ -38,6 +38,10 @@ func addNodeFlag(cmd *cobra.Command, target *operation.OnNode) {
 	cmd.Flags().StringVar(&target.Node, "node", "", "apply to this node only (default: all nodes)")
 }
 
+func rejectEmptyFilter(cmd *cobra.Command, _ []string) error {
+	return syntax.RejectEmpty(cmd.Flags(), "leave the flag out to match all", "node", "name", "address")
+}
+
 func printClients(t *output.Table, list *api.ClientList) {
 	t.Row("NODE", "LISTENER", "NAME", "ADDRESS", "SINCE", "CONNECTIONS", "WAITING")
 	for _, c := range list.Clients {
@@ -60,7 +64,14 @@ func (a *app) clientsList() *cobra.Command {
 	var req api.ClientsRequest
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the clients of all listeners, and active blocks", Args: cobra.NoArgs,
-		RunE: invocation.RunCall(a.State, &api.GetClients, &req, printClients),
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			list, err := client.Call(ctx, c, &api.GetClients, &req)
+			if err == nil && list.Truncated {
+				req.All = true
+				list, err = client.Call(ctx, c, &api.GetClients, &req)
+			}
+			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })
+		}),
 	}
 	addNodeFlag(cmd, &req.OnNode)
 	return cmd
@@ -70,6 +81,7 @@ func (a *app) clientsRedirect() *cobra.Command {
 	var req api.RedirectRequest
 	cmd := &cobra.Command{
 		Use: "redirect", Short: "Make clients reconnect, to another node if they know one", Args: cobra.NoArgs,
+		PreRunE: rejectEmptyFilter,
 		RunE: invocation.RunCall(a.State, &api.RedirectClients, &req, func(t *output.Table, resp *api.Redirected) {
 			t.Row(output.Count(resp.Clients, "client") + " asked to reconnect")
 		}),
@@ -87,6 +99,7 @@ func (a *app) clientsRefuse() *cobra.Command {
 		Long: `Reject all requests from a user or an address on every listener for a limited time, and end its
 connections and waiting requests. Commands that root runs are exempt. --for 0s lifts the block, and
 a node forgets it on restart. For a permanent block, disable the user or set limits.rules.`,
+		PreRunE: rejectEmptyFilter,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if req.Name == "" && req.Address == "" {
 				return errs.New(errs.InvalidArgument, "specify the clients to block with --name or --address")

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -112,6 +113,9 @@ of them in memory, wherever its standard error goes.`,
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				log, err := client.Call(ctx, c, &api.GetLog, &req)
+				if err == nil && len(log.Lines) == cmp.Or(req.Limit, defaultLogLines) {
+					a.Notef("showing the newest %s; raise --limit for older ones", output.Count(len(log.Lines), "line"))
+				}
 				return a.PrintResponse(err, log, func(*output.Table) {
 					for i := range log.Lines {
 						a.printLogLine(&log.Lines[i])
@@ -129,6 +133,9 @@ of them in memory, wherever its standard error goes.`,
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new lines until interrupted")
 	return cmd
 }
+
+// defaultLogLines is the number of lines that a node returns without a limit.
+const defaultLogLines = 200
 
 // followLog prints a node's log lines as they arrive, and resumes after a reconnect.
 func (a *app) followLog(ctx context.Context, c *client.Client, req api.LogRequest) error {

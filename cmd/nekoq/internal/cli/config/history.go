@@ -7,8 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/warehouse/config/api"
 )
 
 func (a *app) confHistory() *cobra.Command {
@@ -25,7 +28,9 @@ func (a *app) confHistory() *cobra.Command {
 			}
 
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				all, err := c.Conf().History(ctx, addr, limit)
+				req := api.HistoryRequest{Page: operation.Page{Limit: limit}, Address: addr}
+				all, _, err := invocation.ListUpTo(ctx, a.State, c, &api.ListReleases, &req, &req.Page,
+					func(l *api.HistoryList) ([]client.ConfRelease, string) { return l.Releases, l.NextPageToken })
 				return a.PrintResponse(err, map[string]any{"releases": all}, func(t *output.Table) {
 					t.Row("NUMBER", "ACTION", "TYPE", "BYTES", "TIME", "BY", "COMMENT")
 					for i := range all {

@@ -67,15 +67,20 @@ func (a *app) history() *cobra.Command {
 		Use: "history [HOST]", Short: "List the commands of the last 7 days, newest first", Args: cobra.MaximumNArgs(1),
 		Example: "  nekoq host history\n  nekoq host history web1 -n 100",
 	}
-	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of commands")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of commands (0 is unlimited)")
 	syntax.Alias(cmd.Flags(), "limit", "number")
 
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		if len(args) > 0 {
 			req.Host = args[0]
 		}
 
-		page, err := client.Call(ctx, c, &api.ListCommands, &req)
+		page := &api.CommandList{}
+		page.Commands, page.NextPageToken, err = invocation.ListUpTo(ctx, a.State, c, &api.ListCommands, &req, &req.Page,
+			func(l *api.CommandList) ([]api.Command, string) {
+				page.Part = l.Part
+				return l.Commands, l.NextPageToken
+			})
 		return a.PrintResponse(err, page, func(t *output.Table) {
 			t.Row("ID", "STARTED", "BY", "COMMAND", "HOSTS")
 			for i := range page.Commands {

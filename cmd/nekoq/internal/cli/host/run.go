@@ -68,7 +68,7 @@ func (d *dispatchFlags) check() error {
 	// An empty value is usually an unset shell variable, and must not widen the selection.
 	for _, name := range []string{"hosts", "area", "batch"} {
 		if value := d.cmd.Flag(name).Value.String(); changed(name) && (value == "" || value == "[]") {
-			return errs.Invalid("--"+name, "", "a value, or no such flag")
+			return errs.Invalid("--"+name, "", "a value, or no such flag; --all selects all hosts")
 		}
 	}
 	switch {

@@ -54,6 +54,45 @@ func ListAll[Q, A, T any](
 	return operation.AppendPages([]T{}, page, func() (*A, error) { return client.Call(ctx, c, op, req) }, split)
 }
 
+// ListUpTo is ListAll for a command with --limit, where 0 is unlimited. It reads on after a short page, which a search
+// returns when it has examined its share. If items may remain, it says so, and returns the token of their page.
+func ListUpTo[Q, A, T any](
+	ctx context.Context, s *State, c *client.Client, op *operation.Call[Q, A], req *Q, page *operation.Page, split func(*A) ([]T, string),
+) (items []T, next string, err error) {
+	limit := page.Limit
+	if limit < 0 {
+		return nil, "", errs.Invalid("--limit", limit, "0 (all) or more")
+	}
+
+	items = []T{}
+	for {
+		page.Limit = NextPageSize(limit, len(items))
+		resp, err := client.Call(ctx, c, op, req)
+		if err != nil {
+			return nil, "", err
+		}
+
+		found, next := split(resp)
+		items = append(items, found...)
+		if next == "" {
+			return items, "", nil
+		}
+		if limit > 0 && len(items) >= limit {
+			s.NoteLimit(limit)
+			return items, next, nil
+		}
+		page.PageToken = next
+	}
+}
+
+// NextPageSize returns the number of items to request next, given --limit and the number already fetched.
+func NextPageSize(limit, fetched int) int {
+	if limit > 0 {
+		return min(PageSize, limit-fetched)
+	}
+	return PageSize
+}
+
 // ReadStream calls visit for each message of a stream, until the server ends it. request is as for client.Watch.
 func ReadStream[Q, M any](ctx context.Context, c *client.Client, op *operation.Stream[Q, M], request func() *Q, visit func(*M) error) error {
 	messages, err := client.Watch(ctx, c, op, request)

@@ -61,6 +61,11 @@ func (s *State) WarnIfFiltered(filtered bool) {
 	}
 }
 
+// NoteLimit says that --limit has ended a list early.
+func (s *State) NoteLimit(limit int) {
+	s.Notef("the list ends at --limit %d, and there may be more; --limit 0 lists all", limit)
+}
+
 // RetryDenials makes a denial of background work a warning. A slip in a role must not stop a service.
 func (s *State) RetryDenials() {
 	warnings := rate.Sometimes{Interval: time.Minute}

@@ -40,6 +40,9 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := checkSelector(f); err != nil {
+			return err
+		}
 		if !*doPrune && (*all || !isEmpty(&prune)) {
 			return errs.New(errs.InvalidArgument,
 				"--area, --label, --prefix and --all select the jobs for --prune and require it; the area of a job is set in its file")

@@ -85,6 +85,11 @@ func addSelectorFlags(f *pflag.FlagSet, c *api.Choice) {
 	syntax.Alias(f, "prefix", "begins")
 }
 
+// checkSelector rejects the empty value of a selector flag, for a command that changes the selected jobs.
+func checkSelector(f *pflag.FlagSet) error {
+	return syntax.RejectEmpty(f, "--all selects all jobs", "area", "label", "prefix")
+}
+
 func isEmpty(c *api.Choice) bool { return c.Area == "" && c.Prefix == "" && len(c.Labels) == 0 }
 
 // keyValueFlag is a repeatable flag of NAME=VALUE pairs, such as day=monday.
@@ -290,11 +295,17 @@ func (a *app) jobPauseOrResume(verb string, paused bool) *cobra.Command {
 	cmd.Flags().BoolVar(&req.Below, "below", false, "include all downstream jobs")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := checkSelector(cmd.Flags()); err != nil {
+			return err
+		}
 		if len(args) == 0 && isEmpty(&req.Choice) && !*all {
 			return errs.New(errs.InvalidArgument, "no job selected: specify JOB, a filter such as --label, or --all")
 		}
 		if len(args) > 0 {
 			area, name := splitJob(args[0])
+			if name == "" {
+				return errs.Invalid("JOB", args[0], "the name of a job; --area selects those of an area, and --all all jobs")
+			}
 			req.Area, req.Job = cmp.Or(area, req.Area), name
 		}
 

@@ -120,6 +120,9 @@ func describeRun(run *api.Run) string {
 	return text
 }
 
+// maxLogLines is the number of lines that a node returns of a run's log.
+const maxLogLines = 10_000
+
 func (a *app) jobLogs() *cobra.Command {
 	req := api.LogRequest{}
 	cmd := &cobra.Command{
@@ -149,6 +152,9 @@ func (a *app) jobLogs() *cobra.Command {
 			if err := a.printLogLine(&log.Lines[i]); err != nil {
 				return err
 			}
+		}
+		if req.Tail == 0 && len(log.Lines) >= maxLogLines {
+			a.Notef("only the last %d lines of a log can be read", maxLogLines)
 		}
 		if log.Gone {
 			a.Notef("some lines have expired or are on an unreachable node")
@@ -198,7 +204,7 @@ func (a *app) jobHistory() *cobra.Command {
 	failed := f.Bool("failed", false, "only runs that failed, were lost or timed out")
 	f.Var((*syntax.NameList)(&req.States), "state", "filter by comma-separated run states, such as skipped")
 	f.StringVar(&since, "since", "", "only runs scheduled since this time, date or duration ago")
-	f.IntVarP(&req.Limit, "limit", "n", 20, "maximum number of runs")
+	f.IntVarP(&req.Limit, "limit", "n", 20, "maximum number of runs (0 is unlimited)")
 	syntax.Alias(f, "limit", "number")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
@@ -212,7 +218,12 @@ func (a *app) jobHistory() *cobra.Command {
 			return err
 		}
 
-		page, err := client.Call(ctx, c, &api.ListRuns, &req)
+		page := &api.RunList{}
+		page.Runs, page.NextPageToken, err = invocation.ListUpTo(ctx, a.State, c, &api.ListRuns, &req, &req.Page,
+			func(l *api.RunList) ([]api.Run, string) {
+				page.Part = l.Part
+				return l.Runs, l.NextPageToken
+			})
 		return a.PrintResponse(err, page, func(t *output.Table) {
 			t.Row("RUN", "JOB", "SCHEDULED", "DELAY", "DURATION", "OUTCOME", "BY")
 			for i := range page.Runs {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
@@ -18,10 +19,13 @@ func (a *app) jobVersions() *cobra.Command {
 		Use: "versions JOB", Short: "List the versions of a job and their changes", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			area, name := splitJob(args[0])
-			page, err := client.Call(ctx, c, &api.ListVersions, &api.VersionsRequest{Area: area, Job: name})
-			return a.PrintResponse(err, page, func(t *output.Table) {
-				for i := range page.Versions {
-					v := &page.Versions[i]
+			req := api.VersionsRequest{Area: area, Job: name}
+			versions, err := invocation.ListAll(ctx, c, &api.ListVersions, &req, &req.Page, func(l *api.VersionList) ([]api.Version, string) {
+				return l.Versions, l.NextPageToken
+			})
+			return a.PrintResponse(err, api.VersionList{Versions: versions}, func(t *output.Table) {
+				for i := range versions {
+					v := &versions[i]
 					t.Text(fmt.Sprintf("version %d, %s, by %s\n", v.Version, output.Time(v.Updated), output.OrDash(v.Actor)))
 					showDiff(t, v.Diff)
 				}

@@ -1,14 +1,17 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/services/errs"
 	keys "nekoq/warehouse/api"
@@ -38,11 +41,11 @@ func (a *app) kvDiff() *cobra.Command {
 	span := addPrefixFlag(cmd)
 	cmd.Flags().Uint64Var(&from, "from", 0, "old revision")
 	cmd.Flags().Uint64Var(&to, "to", 0, "new revision (default: the latest)")
-	cmd.Flags().IntVarP(&limit, "limit", "n", 0, "maximum number of keys (default: set by the server)")
+	cmd.Flags().IntVarP(&limit, "limit", "n", 0, "maximum number of keys (0 is unlimited)")
 	_ = cmd.MarkFlagRequired("from") // the flag exists
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		res, err := c.KV().Diff(ctx, span(args[0]), from, to, limit)
+		res, err := a.readDiff(ctx, c.KV(), span(args[0]), from, to, limit)
 		return a.PrintResponse(err, form.DifferencesOf(&res), func(t *output.Table) {
 			t.Row("KEY", "FROM", "TO")
 			for _, d := range res.Differences {
@@ -56,6 +59,35 @@ func (a *app) kvDiff() *cobra.Command {
 	return cmd
 }
 
+// readDiff returns up to limit differences. A limit of 0 is unlimited.
+func (a *app) readDiff(ctx context.Context, kv *client.KV, span client.KeySpan, from, to uint64, limit int) (all keys.Differences, err error) {
+	if limit < 0 {
+		return all, errs.Invalid("--limit", limit, "0 (all) or more")
+	}
+
+	for {
+		page, err := kv.Diff(ctx, span, from, to, invocation.NextPageSize(limit, len(all.Differences)))
+		if err != nil {
+			return all, err
+		}
+		page.Differences = append(all.Differences, page.Differences...)
+		all = page
+
+		if !all.More {
+			return all, nil
+		}
+		if limit > 0 && len(all.Differences) >= limit {
+			a.NoteLimit(limit)
+			return all, nil
+		}
+
+		// The next page begins just after the last key, and compares the same two revisions.
+		last := all.Differences[len(all.Differences)-1].Key
+		span.Key = append(slices.Clip(last), 0)
+		to = cmp.Or(to, all.Revision)
+	}
+}
+
 func valueOrDash(kv *client.KeyValue) string {
 	if kv == nil {
 		return "-"
@@ -66,11 +98,12 @@ func valueOrDash(kv *client.KeyValue) string {
 func (a *app) kvRollback() *cobra.Command {
 	var req keys.RollbackRequest
 	cmd := &cobra.Command{
-		Use: "rollback KEY", Short: "Restore keys to an earlier revision, atomically", Args: cobra.ExactArgs(1),
+		Use: "rollback KEY", Short: "Restore keys to an earlier revision, atomically", Args: keyOrAll,
 		Example: "  nekoq kv rollback --prefix app/ --key-revision 120 --dry-run\n  nekoq kv rollback app/db --store-revision 4711",
 	}
 
 	span := addPrefixFlag(cmd)
+	all := addAllFlag(cmd, "restore all keys, in place of KEY")
 	cmd.Flags().Uint64Var(&req.Revision, "key-revision", 0, `key revision to restore, as in "nekoq kv history"`)
 	cmd.Flags().Uint64Var(&req.StoreRevision, "store-revision", 0, "store revision to restore, which counts the changes of all services")
 	cmd.Flags().Uint64Var(&req.Revision, "revision", 0, "like --key-revision, but fails if the number has an effect only as a store revision")
@@ -79,7 +112,12 @@ func (a *app) kvRollback() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("key-revision", "store-revision", "revision")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		req.Span = span(args[0])
+		key := strings.Join(args, "")
+		req.Span = span(key)
+		if *all {
+			req.Span = client.SpanAll()
+		}
+
 		res, err := client.Call(ctx, c, &keys.RollBack, &req)
 		if errs.Has(err, errs.FutureRevision) && req.Revision != 0 {
 			a.Notef("if %d is a store revision, pass it as --store-revision", req.Revision)
@@ -89,7 +127,7 @@ func (a *app) kvRollback() *cobra.Command {
 		}
 		if cmd.Flags().Changed("revision") && res.Put+res.Deleted == 0 && mayBeStoreRevision(ctx, c, req.Span, req.Revision) {
 			return errs.New(errs.InvalidArgument, "--revision: %q has not changed since key revision %d, but it has since store revision %[2]d; "+
-				"pass the number as --store-revision or --key-revision", args[0], req.Revision)
+				"pass the number as --store-revision or --key-revision", key, req.Revision)
 		}
 
 		if req.DryRun {
@@ -119,7 +157,7 @@ func (a *app) kvHistory() *cobra.Command {
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			versions, compacted, err := readHistory(ctx, c, args[0], options(), *limit)
+			versions, compacted, err := a.readHistory(ctx, c, args[0], options(), *limit)
 			return a.PrintResponse(err, map[string]any{
 				"key":              args[0],
 				"compact_revision": compacted,
@@ -141,18 +179,22 @@ func (a *app) kvHistory() *cobra.Command {
 
 // readHistory returns up to limit versions of key, newest first, and the compaction revision. A limit of
 // 0 is unlimited.
-func readHistory(
+func (a *app) readHistory(
 	ctx context.Context, c *client.Client, key string, opts []client.KVOption, limit int,
 ) (versions []keys.KV, compacted uint64, err error) {
 	versions = []keys.KV{}
 	for before := uint64(0); ; before = versions[len(versions)-1].ModRevision {
 		page, err := c.KV().History(ctx, key,
-			append(slices.Clip(opts), client.WithLimit(pageSize(limit, len(versions))), client.BeforeRevision(before))...)
+			append(slices.Clip(opts), client.WithLimit(invocation.NextPageSize(limit, len(versions))), client.BeforeRevision(before))...)
 		if err != nil {
 			return nil, 0, err
 		}
 		versions = append(versions, page.Items...)
-		if !page.More || len(page.Items) == 0 || (limit > 0 && len(versions) >= limit) {
+		if !page.More || len(page.Items) == 0 {
+			return versions, page.CompactRevision, nil
+		}
+		if limit > 0 && len(versions) >= limit {
+			a.NoteLimit(limit)
 			return versions, page.CompactRevision, nil
 		}
 	}

@@ -214,7 +214,7 @@ func showKey(t *output.Table, kv keys.KV) {
 
 func (a *app) kvDel() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete KEY", Short: "Delete a key or a prefix", Args: cobra.ExactArgs(1),
+		Use: "delete KEY", Short: "Delete a key, a prefix or all keys", Args: keyOrAll,
 		Long: `Delete a key, or atomically all keys with a prefix. A missing key is not an error unless
 --if-revision requires it to exist.`,
 		Example: "  nekoq kv delete app/db --if-revision 17\n  nekoq kv delete --prefix app/old/ --dry-run\n  nekoq kv delete --prefix app/old/\n  nekoq kv delete app/leader --holding election:app=42",
@@ -222,24 +222,25 @@ func (a *app) kvDel() *cobra.Command {
 
 	options := addConditionFlags(cmd)
 	prefix := cmd.Flags().Bool("prefix", false, "treat KEY as a prefix")
-	dryRun := cmd.Flags().Bool("dry-run", false, "with --prefix, show the number of keys and the first few, without deleting them")
+	all := addAllFlag(cmd, "delete all keys, in place of KEY")
+	dryRun := cmd.Flags().Bool("dry-run", false, "with --prefix or --all, show the number of keys and the first few, without deleting them")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		opts, err := options()
 		if err != nil {
 			return err
 		}
-		if *prefix {
+		if *prefix || *all {
 			if cmd.Flags().Changed("if-revision") {
-				return errs.New(errs.InvalidArgument, "--if-revision applies to a single key and cannot be combined with --prefix")
+				return errs.New(errs.InvalidArgument, "--if-revision applies to a single key and cannot be combined with --prefix or --all")
 			}
 			if *dryRun {
 				opts = append(opts, client.DryRun())
 			}
-			return a.deletePrefix(cmd, args[0], *dryRun, opts)
+			return a.deleteMany(cmd, args, *dryRun, opts)
 		}
 		if *dryRun {
-			return errs.New(errs.InvalidArgument, "--dry-run requires --prefix")
+			return errs.New(errs.InvalidArgument, "--dry-run requires --prefix or --all")
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -258,9 +259,38 @@ func (a *app) kvDel() *cobra.Command {
 	return cmd
 }
 
-func (a *app) deletePrefix(cmd *cobra.Command, prefix string, dryRun bool, opts []client.KVOption) error {
+// addAllFlag adds --all to a command that changes keys, has --prefix, and checks its arguments with keyOrAll.
+func addAllFlag(cmd *cobra.Command, usage string) *bool {
+	all := cmd.Flags().Bool("all", false, usage)
+	cmd.MarkFlagsMutuallyExclusive("prefix", "all")
+	return all
+}
+
+// keyOrAll accepts either KEY or --all. An empty KEY is usually an unset shell variable, and as a prefix it would
+// select all keys.
+func keyOrAll(cmd *cobra.Command, args []string) error {
+	all, _ := cmd.Flags().GetBool("all")
+	switch {
+	case all && len(args) > 0:
+		return errs.Invalid("KEY", args[0], "either KEY or --all")
+	case all:
+		return nil
+	case len(args) == 1 && args[0] == "":
+		return errs.Invalid("KEY", "", "a key or prefix that is not empty, or --all for all keys")
+	}
+	return cobra.ExactArgs(1)(cmd, args)
+}
+
+// deleteMany deletes the keys with the prefix in args, or all keys if there is no argument.
+func (a *app) deleteMany(cmd *cobra.Command, args []string, dryRun bool, opts []client.KVOption) error {
 	return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
-		d, err := c.KV().DeletePrefix(ctx, prefix, opts...)
+		var d client.KeyDelete
+		var err error
+		if len(args) == 0 {
+			d, err = c.KV().DeleteAll(ctx, opts...)
+		} else {
+			d, err = c.KV().DeletePrefix(ctx, args[0], opts...)
+		}
 		if err != nil {
 			return err
 		}
@@ -308,7 +338,7 @@ func (a *app) kvList() *cobra.Command {
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			all, revision, err := listAll(ctx, c, span, opts, *limit)
+			all, revision, err := a.listAll(ctx, c, span, opts, *limit)
 			return a.PrintResponse(err, map[string]any{"revision": revision, "items": form.VersionsOf(all, !*keysOnly)}, func(t *output.Table) {
 				showKeys(t, all, *keysOnly)
 			})
@@ -318,28 +348,23 @@ func (a *app) kvList() *cobra.Command {
 }
 
 // listAll returns up to limit keys in span, and the revision at which they were read. A limit of 0 is unlimited.
-func listAll(
+func (a *app) listAll(
 	ctx context.Context, c *client.Client, span client.KeySpan, opts []client.KVOption, limit int,
 ) (all []keys.KV, revision uint64, err error) {
-	for page, err := range c.KV().Pages(ctx, span, append(slices.Clip(opts), client.WithLimit(pageSize(limit, 0)))...) {
+	for page, err := range c.KV().Pages(ctx, span, append(slices.Clip(opts), client.WithLimit(invocation.NextPageSize(limit, 0)))...) {
 		if err != nil {
 			return nil, 0, err
 		}
 		all, revision = append(all, page.Items...), page.Revision
 		if limit > 0 && len(all) >= limit {
+			if len(all) > limit || page.More {
+				a.NoteLimit(limit)
+			}
 			all = all[:limit]
 			break
 		}
 	}
 	return all, revision, nil
-}
-
-// pageSize returns the number of items to request next, given the overall limit and the number already fetched.
-func pageSize(limit, fetched int) int {
-	if limit > 0 {
-		return min(invocation.PageSize, limit-fetched)
-	}
-	return invocation.PageSize
 }
 
 func showKeys(t *output.Table, all []keys.KV, keysOnly bool) {

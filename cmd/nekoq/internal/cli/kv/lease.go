@@ -82,9 +82,11 @@ func (a *app) printLeaseDetails(ctx context.Context, c *client.Client, limit int
 		if err != nil {
 			return err
 		}
-		if out = append(out, d); len(out) == limit {
+		if limit > 0 && len(out) == limit {
+			a.NoteLimit(limit)
 			break
 		}
+		out = append(out, d)
 	}
 	return a.Print(map[string]any{"leases": out}, func(t *output.Table) {
 		t.Row("LEASE", "TTL", "REMAINING", "KEYS", "LOCKS", "ELECTIONS")
@@ -117,9 +119,11 @@ omitted.`,
 				if err != nil {
 					return err
 				}
-				if out = append(out, form.LeaseText(id)); len(out) == *limit {
+				if *limit > 0 && len(out) == *limit {
+					a.NoteLimit(*limit)
 					break
 				}
+				out = append(out, form.LeaseText(id))
 			}
 			return a.Print(map[string]any{"leases": out}, func(t *output.Table) {
 				for _, id := range out {

@@ -31,6 +31,7 @@ The time it takes does not depend on the number of keys.`,
 				return err
 			}
 			if level.More = *limit > 0 && len(level.Children) == *limit; level.More {
+				a.NoteLimit(*limit)
 				break
 			}
 			level.Children = append(level.Children, child)

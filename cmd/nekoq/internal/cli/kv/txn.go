@@ -29,6 +29,7 @@ Operations:
     put KEY VALUE [--ttl 30s] [--lease ID] [--prev]
     get KEY [END] [--prefix] [--limit N] [--revision N] [--keys-only] [--count]
     del KEY [END] [--prefix] [--prev]
+    del --all [--prev]           all keys
     txn JSON                     nested transaction
 
 Put keys and values with spaces in single quotes, or in double quotes with Go escapes (\n, \x00).

@@ -281,6 +281,7 @@ func parseOperation(flag, line string) (op form.Operation, err error) {
 	case "del", "delete":
 		d := &form.DeleteOperation{}
 		f.BoolVar(&d.Prev, "prev", false, "")
+		f.BoolVar(&span.All, "all", false, "")
 		op.Delete = d
 		fill = func([]string) { d.Span = span }
 	default:
@@ -297,11 +298,15 @@ func parseOperation(flag, line string) (op form.Operation, err error) {
 	}
 
 	args := f.Args()
+	if span.All {
+		minArgs, maxArgs = 0, 0
+	}
 	if len(args) < minArgs || len(args) > maxArgs || (prefix && len(args) > 1) {
 		return op, errs.Invalid(flag, line, operationSyntax)
 	}
 
 	switch {
+	case span.All:
 	case prefix:
 		span.Prefix = args[0]
 	case len(args) == 2:

@@ -84,6 +84,9 @@ messages of a consumer that has left, or whose node did not respond.`,
 	}
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		list, err := client.Call(ctx, c, &mqapi.ListConsumers, &mqapi.ListConsumersRequest{Queue: args[0]})
+		if err == nil && list.Truncated {
+			list, err = client.Call(ctx, c, &mqapi.ListConsumers, &mqapi.ListConsumersRequest{Queue: args[0], All: true})
+		}
 		if err != nil {
 			return err
 		}
@@ -92,7 +95,7 @@ messages of a consumer that has left, or whose node did not respond.`,
 			cmd.PrintErrf("Consumers on %s may be missing: no response.\n", strings.Join(list.Unreachable, ", "))
 		}
 		if list.Truncated {
-			cmd.PrintErrln("The list is incomplete: the queue has too many consumers or unacknowledged messages.")
+			cmd.PrintErrln("The queue has too many unacknowledged messages to count them all.")
 		}
 		return a.PrintResponse(nil, list, func(t *output.Table) { showConsumers(t, list.Consumers) })
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -43,7 +44,7 @@ func (a *app) mqDelayed() *cobra.Command {
 }
 
 func (a *app) listDelayed(ctx context.Context, c *client.Client, name string, isQueue bool) error {
-	req := &mqapi.DelayedRequest{VirtualHost: a.vhost, Page: operation.Page{Limit: 100}}
+	req := &mqapi.DelayedRequest{VirtualHost: a.vhost, Page: operation.Page{Limit: invocation.PageSize}}
 	switch {
 	case isQueue && name == "":
 		return errs.New(errs.InvalidArgument, "--queue needs the name of a queue")
@@ -53,6 +54,8 @@ func (a *app) listDelayed(ctx context.Context, c *client.Client, name string, is
 		req.Topic = name
 	}
 
-	list, err := client.Call(ctx, c, &mqapi.ListDelayed, req)
-	return a.printMessages(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
+	messages, err := invocation.ListAll(ctx, c, &mqapi.ListDelayed, req, &req.Page, func(l *mqapi.MessageList) ([]client.Message, string) {
+		return l.Messages, l.NextPageToken
+	})
+	return a.printMessages(err, &mqapi.MessageList{Messages: messages}, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
 }

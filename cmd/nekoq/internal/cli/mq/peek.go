@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -37,7 +38,7 @@ message in any state, with its failed deliveries.`,
 		Args: cobra.RangeArgs(1, 2), ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	group := addGroupFlag(cmd)
-	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages (0 is unlimited)")
 	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the IDs, key, headers, content or last error")
 	cmd.Flags().StringVar(&req.State, "state", "", "filter by state: ready, running, retrying, blocked, delayed, dead, or all")
 
@@ -52,12 +53,10 @@ message in any state, with its failed deliveries.`,
 	return cmd
 }
 
-func (a *app) peekMany(ctx context.Context, c *client.Client, req *mqapi.PeekRequest) error {
-	list, err := client.Call(ctx, c, &mqapi.Peek, req)
-	for err == nil && len(list.Messages) == 0 && list.NextPageToken != "" { // a page examines only a part of a long queue
-		req.PageToken = list.NextPageToken
-		list, err = client.Call(ctx, c, &mqapi.Peek, req)
-	}
+func (a *app) peekMany(ctx context.Context, c *client.Client, req *mqapi.PeekRequest) (err error) {
+	list := &mqapi.MessageList{}
+	list.Messages, list.NextPageToken, err = invocation.ListUpTo(ctx, a.State, c, &mqapi.Peek, req, &req.Page,
+		func(l *mqapi.MessageList) ([]client.Message, string) { return l.Messages, l.NextPageToken })
 
 	isTable := false
 	err = a.PrintResponse(err, list, func(t *output.Table) {

@@ -133,6 +133,9 @@ Without a service, it searches all that you may read.`,
 
 		list, err := traces.Find(ctx, req)
 		a.warnIfIncomplete(list.Coverage, list.Incomplete)
+		if len(list.Traces) == req.Limit {
+			a.Notef("the list ends at --limit %d, and there may be more; raise it, or go on with --until", req.Limit)
+		}
 		return a.PrintResponse(err, list, func(t *output.Table) { showMatches(t, list.Traces, req.Service == "") })
 	})
 	return cmd

@@ -19,6 +19,19 @@ import (
 
 // List returns the firing and the resolved alerts of the rules that the caller may read.
 func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList, error) {
+	visible := auth.SightOf(ctx, "alerts", "alert")
+	return s.listAlerts(ctx, visible.Shows)
+}
+
+// ListOfRule returns the alerts of one rule. A rule has too few for the list to be truncated.
+func (s *Service) ListOfRule(ctx context.Context, req *api.Ref) (*api.AlertList, error) {
+	if _, err := s.GetRule(ctx, req); err != nil { // a misspelt name would look like a rule without alerts
+		return nil, err
+	}
+	return s.listAlerts(ctx, func(rule string) bool { return rule == req.Name })
+}
+
+func (s *Service) listAlerts(ctx context.Context, includes func(rule string) bool) (*api.AlertList, error) {
 	var firing, resolved []table.Alert
 	var silences table.ActiveSilences
 	var retrying map[table.Sequence]string
@@ -41,9 +54,9 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 	slices.SortStableFunc(firing, func(a, b table.Alert) int { return cmp.Compare(b.ID.Revision, a.ID.Revision) })
 	slices.Reverse(resolved)
 
-	list, visible := &api.AlertList{Alerts: []api.Alert{}}, auth.SightOf(ctx, "alerts", "alert")
+	list := &api.AlertList{Alerts: []api.Alert{}}
 	for _, a := range append(firing, resolved...) {
-		if !visible.Shows(a.Rule) {
+		if !includes(a.Rule) {
 			continue
 		}
 		if list.Truncated = len(list.Alerts) == api.MaxListed; list.Truncated {

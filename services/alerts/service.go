@@ -105,7 +105,8 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.SetRule.Do(s.SetRule), api.GetRule.Do(s.GetRule), api.ListRules.Do(s.ListRules),
-		api.DeleteRule.Do(s.DeleteRule), api.TestRule.Do(s.TestRule), api.List.Do(s.List),
+		api.DeleteRule.Do(s.DeleteRule), api.TestRule.Do(s.TestRule),
+		api.List.Do(s.List), api.ListOfRule.Do(s.ListOfRule),
 		api.SetSilence.Do(s.SetSilence), api.ListSilences.Do(s.ListSilences), api.DeleteSilence.Do(s.DeleteSilence),
 	}
 }

@@ -41,6 +41,12 @@ var (
 		Name: "alerts.list", Method: 0x0b05, Route: "GET " + route,
 		Summary: "List firing and recently resolved alerts", Partial: true, Needs: readAll,
 	}
+	ListOfRule = operation.Call[Ref, AlertList]{
+		Name: "alerts.rule_alerts", Method: 0x0b09, Route: "GET " + route + "/rules/{name}/alerts",
+		Summary: "List the alerts of one rule",
+		Text:    "The list is always complete, also when that of all rules is truncated.",
+		Needs:   func(r *Ref) []auth.Demand { return need(auth.Read, r.Name) },
+	}
 )
 
 // RuleResource is the permission resource alert/NAME. Without a name it covers all rules.
@@ -135,7 +141,7 @@ type Alert struct {
 	DeliveryError string    `json:"delivery_error,omitempty" doc:"Why a notification has not been delivered."`
 }
 
-// AlertList is the response to List.
+// AlertList is the response to List and ListOfRule.
 type AlertList struct {
 	Alerts    []Alert `json:"alerts" doc:"Firing alerts and then resolved ones, newest first."`
 	Truncated bool    `json:"truncated,omitempty" doc:"True if there are more than the 2,000 alerts that are listed."`

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
+	alerts "nekoq/services/alerts/api"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -28,6 +30,7 @@ func TestEmptySelectionDoesNotMeanAll(t *testing.T) {
 			{"job", "apply", "-f", "-", "--prune", "--area", "", "--prefix", "a"},
 			{"config", "clone", "default/a", "default/b", "--key", ""},
 			{"host", "run", "--hosts", "", "uptime"},
+			{"alert", "silence", "s", "--rule", "*", "--target", "", "--for", "1h"},
 			{"clients", "redirect", "--name", ""},
 			{"backup", "extract", "file:///none", "--keys", ""},
 		} {
@@ -76,5 +79,24 @@ func TestListsAreCompleteOrSayThatTheyAreCut(t *testing.T) {
 			assert.Equal(t, 3, strings.Count(cut.out, item), line)
 			assert.Contains(t, cut.errOut, "--limit 0 lists all", line)
 		}
+	})
+}
+
+func TestAlertListIsCompleteBeyondOneResponse(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const rules = alerts.MaxListed/alerts.MaxFiring + 1
+		s := newTerminal(t)
+		s.ok(t, "", "mq topics create alerts --keep-age 1h")
+		for i := range alerts.MaxFiring {
+			s.ok(t, "", fmt.Sprintf("mq queues create q%d", i))
+			s.ok(t, "", fmt.Sprintf("mq pub --queue q%d hello", i))
+		}
+		for i := range rules {
+			s.ok(t, "", fmt.Sprintf("alert set r%d --backlog 0 --topic alerts", i))
+		}
+		time.Sleep(time.Minute)
+
+		assert.Equal(t, rules*alerts.MaxFiring, strings.Count(s.ok(t, "", "alert list -o json").out, `"firing"`))
+		assert.Equal(t, alerts.MaxFiring, strings.Count(s.ok(t, "", "alert show r0 -o json").out, `"firing"`))
 	})
 }

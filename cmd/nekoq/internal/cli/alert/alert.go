@@ -16,6 +16,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/alerts/api"
+	"nekoq/services/errs"
 )
 
 // app builds the commands of this package for one invocation.
@@ -52,19 +53,46 @@ func (a *app) list() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List firing and recently resolved alerts", Args: cobra.NoArgs}
 	onlyFiring := cmd.Flags().Bool("firing", false, "omit resolved alerts")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		list, err := a.listAlerts(ctx, c, func(alert api.Alert) bool { return !*onlyFiring || alert.State == api.Firing })
+		list, err := listAlerts(ctx, c)
+		list.Alerts = slices.DeleteFunc(list.Alerts, func(alert api.Alert) bool { return *onlyFiring && alert.State != api.Firing })
 		return a.PrintResponse(err, list, func(t *output.Table) { printAlerts(t, list.Alerts) })
 	})
 	return cmd
 }
 
-func (a *app) listAlerts(ctx context.Context, c *client.Client, keep func(api.Alert) bool) (api.AlertList, error) {
+// listAlerts returns all alerts. If they exceed one response, it reads the rest rule by rule.
+func listAlerts(ctx context.Context, c *client.Client) (api.AlertList, error) {
 	list, err := c.Alerts().List(ctx)
-	if list.Truncated {
-		a.Notef("only the newest %d alerts are listed", api.MaxListed)
+	if err != nil || !list.Truncated {
+		return list, err
 	}
-	list.Alerts = slices.DeleteFunc(list.Alerts, func(alert api.Alert) bool { return !keep(alert) })
-	return list, err
+
+	rules, err := c.Alerts().Rules(ctx)
+	if err != nil {
+		return list, err
+	}
+
+	isListed := map[string]bool{}
+	for i := range list.Alerts {
+		isListed[list.Alerts[i].ID] = true
+	}
+	for i := range rules {
+		ofRule, err := client.Call(ctx, c, &api.ListOfRule, &rules[i].Ref)
+		if errs.Has(err, errs.NotFound) { // it has just been deleted
+			continue
+		}
+		if err != nil {
+			return list, err
+		}
+		list.Alerts = append(list.Alerts, slices.DeleteFunc(ofRule.Alerts, func(alert api.Alert) bool { return isListed[alert.ID] })...)
+	}
+
+	// Firing alerts come first, because "firing" sorts before "resolved". Then the newest come first.
+	slices.SortStableFunc(list.Alerts, func(a, b api.Alert) int {
+		return cmp.Or(cmp.Compare(a.State, b.State), b.Ended.Compare(a.Ended), b.Started.Compare(a.Started))
+	})
+	list.Truncated = false
+	return list, nil
 }
 
 func (a *app) rules() *cobra.Command {
@@ -85,7 +113,8 @@ func (a *app) show() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list, err := a.listAlerts(ctx, c, func(alert api.Alert) bool { return alert.Rule == rule.Name })
+			list, err := listAlerts(ctx, c)
+			list.Alerts = slices.DeleteFunc(list.Alerts, func(alert api.Alert) bool { return alert.Rule != rule.Name })
 
 			return a.PrintResponse(err, map[string]any{"rule": rule, "alerts": list.Alerts}, func(t *output.Table) {
 				printRules(t, rule)

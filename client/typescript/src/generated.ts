@@ -696,6 +696,8 @@ export interface ApplyManifestRequest {
 }
 
 export interface ApplyRequest {
+  /** Let a prune without fields select all jobs. */
+  all?: boolean;
   /** Report the changes without applying them. */
   dry_run?: boolean;
   /** Job definitions in any order. Maximum 1000. */
@@ -1382,10 +1384,12 @@ export interface Client {
 }
 
 export interface ClientList {
-  /** Clients, up to 1,000 per node and listener. */
+  /** Clients, up to 1,000 per node and listener unless all is set. */
   clients: Client[];
   /** Temporarily blocked clients. */
   refused: RefusedClient[];
+  /** True if clients were left out. The parameter all lists them. */
+  truncated?: boolean;
 }
 
 export interface CloneRequest {
@@ -1403,7 +1407,7 @@ export interface CloneRequest {
   from_group: string;
   /** Action for items that already exist: fail (default), skip or overwrite. */
   if_exists?: "fail" | "skip" | "overwrite";
-  /** Copy only these keys. */
+  /** Copy only these keys. Omit the field to copy all; an empty list is rejected. */
   keys?: string[];
   /** Area to copy to. */
   to_area: string;
@@ -1530,6 +1534,8 @@ export interface Comparison {
 }
 
 export interface Condition {
+  /** Select all keys. */
+  all?: boolean;
   /** End of the range (exclusive). Requires start. */
   end?: string;
   /** Comparison operator. */
@@ -1715,7 +1721,7 @@ export interface ConsumerClient {
 export interface ConsumerList {
   /** Consumers, sorted by group and name. Maximum 1,000. */
   consumers: Consumer[];
-  /** The list is incomplete: there are more than 1,000 consumers or more than 100,000 unacknowledged messages. */
+  /** The list is incomplete: there are more than 1,000 consumers and all is not set, or more than 100,000 unacknowledged messages. */
   truncated?: boolean;
   /** Nodes that did not respond. Their idle consumers are missing from the list. */
   unreachable?: string[];
@@ -1961,6 +1967,8 @@ export interface DeleteAnswer {
 }
 
 export interface DeleteOperation {
+  /** Select all keys. */
+  all?: boolean;
   /** End of the range (exclusive). Requires start. */
   end?: string;
   /** Select a single key. */
@@ -6158,6 +6166,8 @@ export interface RangeAnswer {
 }
 
 export interface RangeOperation {
+  /** Select all keys. */
+  all?: boolean;
   /** Return only the number of keys. */
   count_only?: boolean;
   /** End of the range (exclusive). Requires start. */
@@ -6507,6 +6517,8 @@ export interface Role {
   built_in?: boolean;
   /** Description of the role. */
   description?: string;
+  /** Number of entries at the end of rules that were granted through the etcd API. */
+  etcd_rules?: number;
   /** Role name. */
   name: string;
   /** The role's rules, including permissions granted through the etcd API. */
@@ -6548,6 +6560,8 @@ export interface Rollback {
 }
 
 export interface RollbackRequest {
+  /** Select all keys. */
+  all?: boolean;
   /** Return the number of keys that would change, and the first of them, without changing anything. */
   dry_run?: boolean;
   /** End of the range (exclusive). Requires start. */
@@ -7118,9 +7132,11 @@ export interface ScopeList {
 export interface SearchResults {
   /** How far a partial search got, such as values up to app/x. */
   looked_at?: string;
+  /** With all: the token for the next page. Absent on the last page. */
+  next_page_token?: string;
   /** True if there may be more results, because the time or result limit was reached. */
   partial?: boolean;
-  /** Results, best match first. */
+  /** Results, best match first unless all is set. */
   results: Found[];
 }
 
@@ -8647,6 +8663,14 @@ export type AlertsListInput = Record<string, never>;
 
 export type AlertsListOutput = AlertList;
 
+/** List the alerts of one rule. */
+export interface AlertsRuleAlertsInput {
+  /** Name of the alert rule. */
+  name: string;
+}
+
+export type AlertsRuleAlertsOutput = AlertList;
+
 /** Delete an alert rule. */
 export interface AlertsRuleDeleteInput {
   /** Name of the alert rule. */
@@ -9568,7 +9592,7 @@ export interface ConfigCloneInput {
   from_group: string;
   /** Action for items that already exist: fail (default), skip or overwrite. */
   if_exists?: "fail" | "skip" | "overwrite";
-  /** Copy only these keys. */
+  /** Copy only these keys. Omit the field to copy all; an empty list is rejected. */
   keys?: string[];
   /** Area to copy to. */
   to_area: string;
@@ -10619,6 +10643,8 @@ export interface MqConsumerListInput {
   queue: string;
   /** List only the consumers that this node serves, and count unacknowledged messages only for each client. Default: the whole cluster. */
   node?: string;
+  /** List all consumers, in place of up to 1,000. */
+  all?: boolean;
 }
 
 export type MqConsumerListOutput = ConsumerList;
@@ -12440,6 +12466,8 @@ export type SchedulingAlarmSetOutput = Alarm;
 
 /** Create or update several jobs. */
 export interface SchedulingApplyInput {
+  /** Let a prune without fields select all jobs. */
+  all?: boolean;
   /** Report the changes without applying them. */
   dry_run?: boolean;
   /** Job definitions in any order. Maximum 1000. */
@@ -13006,6 +13034,8 @@ export type SystemAttentionOutput = Attention;
 export interface SystemClientsInput {
   /** ID of the node that should respond. Defaults to the node that receives the request. */
   node?: string;
+  /** List all clients, in place of up to 1,000 per node and listener. */
+  all?: boolean;
 }
 
 export type SystemClientsOutput = ClientList;
@@ -13189,6 +13219,10 @@ export interface SystemSearchInput {
   names?: boolean;
   /** Maximum number of results. Defaults to 20. */
   limit?: number;
+  /** Return all results in pages of 1,000, sorted by kind, location and name, and search without a time limit. */
+  all?: boolean;
+  /** With all: the next_page_token from the previous page of the same search. */
+  page_token?: string;
 }
 
 export type SystemSearchOutput = SearchResults;
@@ -13469,6 +13503,8 @@ export interface WarehouseDeleteRangeInput {
   start?: string;
   /** End of the range (exclusive). If omitted, the range extends to the last key. Cannot be combined with prefix. */
   end?: string;
+  /** Delete all keys, in place of a prefix or range. */
+  all?: boolean;
   /** Return the number of matching keys, and the first of them, without deleting anything. */
   dry_run?: boolean;
   /** Apply only while this lock is held with the given token. */
@@ -13491,6 +13527,8 @@ export interface WarehouseDiffInput {
   start?: string;
   /** End of the range (exclusive). Requires start. */
   end?: string;
+  /** Select all keys. */
+  all?: boolean;
   /** Older revision to compare. */
   from: number;
   /** Newer revision to compare. Defaults to the latest. */
@@ -13839,6 +13877,8 @@ export type WarehouseRangeOutput = KeyList;
 
 /** Roll back a key or a prefix. */
 export interface WarehouseRollbackInput {
+  /** Select all keys. */
+  all?: boolean;
   /** Return the number of keys that would change, and the first of them, without changing anything. */
   dry_run?: boolean;
   /** End of the range (exclusive). Requires start. */
@@ -13931,6 +13971,7 @@ export type WarehouseWatchOutput = KeyEvents;
 /** The request and the response of each operation. */
 export interface Operations {
   "alerts-list": { request: AlertsListInput; response: AlertsListOutput };
+  "alerts-rule-alerts": { request: AlertsRuleAlertsInput; response: AlertsRuleAlertsOutput };
   "alerts-rule-delete": { request: AlertsRuleDeleteInput; response: AlertsRuleDeleteOutput };
   "alerts-rule-get": { request: AlertsRuleGetInput; response: AlertsRuleGetOutput };
   "alerts-rule-list": { request: AlertsRuleListInput; response: AlertsRuleListOutput };
@@ -14314,6 +14355,7 @@ export interface Operations {
 
 export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "alerts-list": { method: "GET", path: "/v1/alerts", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "alerts-rule-alerts": { method: "GET", path: "/v1/alerts/rules/{name}/alerts", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-rule-delete": { method: "DELETE", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-rule-get": { method: "GET", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-rule-list": { method: "GET", path: "/v1/alerts/rules", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -14459,7 +14501,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-call": { method: "POST", path: "/v1/mq/topics/{topic}/call", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-cancel": { method: "DELETE", path: "/v1/mq/topics/{topic}/delayed/{id}", pathParams: ["topic", "id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "mq-cancel-enqueued": { method: "DELETE", path: "/v1/mq/queues/{queue}/delayed/{id}", pathParams: ["queue", "id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "mq-consumer-list": { method: "GET", path: "/v1/mq/queues/{queue}/consumers", pathParams: ["queue"], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
+  "mq-consumer-list": { method: "GET", path: "/v1/mq/queues/{queue}/consumers", pathParams: ["queue"], queryParams: ["node", "all"], body: null, idempotencyKey: false, streams: false },
   "mq-dead-delete": { method: "POST", path: "/v1/mq/queues/{queue}/dead/delete", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-dead-list": { method: "GET", path: "/v1/mq/queues/{queue}/dead", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-definitions-export": { method: "GET", path: "/v1/mq/definitions", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
@@ -14617,7 +14659,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "scheduling-worker-register": { method: "POST", path: "/v1/scheduling/workers", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-apply": { method: "POST", path: "/v1/apply", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-attention": { method: "GET", path: "/v1/system/attention", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
-  "system-clients": { method: "GET", path: "/v1/system/clients", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
+  "system-clients": { method: "GET", path: "/v1/system/clients", pathParams: [], queryParams: ["node", "all"], body: null, idempotencyKey: false, streams: false },
   "system-clients-redirect": { method: "POST", path: "/v1/system/clients/redirect", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-clients-refuse": { method: "POST", path: "/v1/system/clients/refuse", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-cluster": { method: "GET", path: "/v1/system/cluster", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -14635,7 +14677,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-member-remove": { method: "DELETE", path: "/v1/system/cluster/members/{id}", pathParams: ["id"], queryParams: ["force"], body: null, idempotencyKey: true, streams: false },
   "system-node": { method: "GET", path: "/v1/system/node", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-resume": { method: "POST", path: "/v1/system/cluster/resume", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "system-search": { method: "GET", path: "/v1/search", pathParams: [], queryParams: ["q", "kinds", "names", "limit"], body: null, idempotencyKey: false, streams: false },
+  "system-search": { method: "GET", path: "/v1/search", pathParams: [], queryParams: ["q", "kinds", "names", "limit", "all", "page_token"], body: null, idempotencyKey: false, streams: false },
   "system-security": { method: "GET", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-security-change": { method: "POST", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-services": { method: "GET", path: "/v1/system/services", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
@@ -14661,8 +14703,8 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "warehouse-copy": { method: "POST", path: "/v1/warehouse/copy", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "warehouse-defrag": { method: "POST", path: "/v1/warehouse/defrag", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "warehouse-delete": { method: "DELETE", path: "/v1/warehouse/kv/{key}", pathParams: ["key"], queryParams: ["if_revision", "if_lock", "if_election", "token"], body: null, idempotencyKey: true, streams: false },
-  "warehouse-delete-range": { method: "DELETE", path: "/v1/warehouse/kv", pathParams: [], queryParams: ["prefix", "start", "end", "dry_run", "if_lock", "if_election", "token"], body: null, idempotencyKey: true, streams: false },
-  "warehouse-diff": { method: "GET", path: "/v1/warehouse/diff", pathParams: [], queryParams: ["key", "prefix", "start", "end", "from", "to", "limit"], body: null, idempotencyKey: false, streams: false },
+  "warehouse-delete-range": { method: "DELETE", path: "/v1/warehouse/kv", pathParams: [], queryParams: ["prefix", "start", "end", "all", "dry_run", "if_lock", "if_election", "token"], body: null, idempotencyKey: true, streams: false },
+  "warehouse-diff": { method: "GET", path: "/v1/warehouse/diff", pathParams: [], queryParams: ["key", "prefix", "start", "end", "all", "from", "to", "limit"], body: null, idempotencyKey: false, streams: false },
   "warehouse-election-acquire": { method: "PUT", path: "/v1/warehouse/elections/{name}", pathParams: ["name"], queryParams: ["wait"], body: "json", idempotencyKey: true, streams: false },
   "warehouse-election-get": { method: "GET", path: "/v1/warehouse/elections/{name}", pathParams: ["name"], queryParams: ["stale", "token", "wait", "consistency"], body: null, idempotencyKey: false, streams: true },
   "warehouse-election-list": { method: "GET", path: "/v1/warehouse/elections", pathParams: [], queryParams: ["stale", "limit", "page_token", "consistency"], body: null, idempotencyKey: false, streams: false },
@@ -14701,6 +14743,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
  */
 export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "alerts-list": {  },
+  "alerts-rule-alerts": { "name": "" },
   "alerts-rule-delete": { "name": "" },
   "alerts-rule-get": { "name": "" },
   "alerts-rule-list": {  },
@@ -14863,7 +14906,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-call": { "topic": "", "answers": "", "data": "", "headers": "", "key": "", "text": "", "timeout": "" },
   "mq-cancel": { "topic": "", "id": "" },
   "mq-cancel-enqueued": { "queue": "", "id": "" },
-  "mq-consumer-list": { "queue": "", "node": "" },
+  "mq-consumer-list": { "queue": "", "node": "", "all": "" },
   "mq-dead-delete": { "queue": "", "group": "", "ids": "" },
   "mq-dead-list": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "stale": "", "consistency": "" },
   "mq-definitions-export": { "vhost": "" },
@@ -15030,7 +15073,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Target": { "command": "CommandTarget", "hosts": "HostsTarget", "http": "HTTPTarget", "message": "MessageTarget", "worker": "WorkerTarget" },
   "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "start_within": "", "target": "Target", "timeout": "" },
   "Choice": { "area": "", "labels": "", "prefix": "" },
-  "scheduling-apply": { "dry_run": "", "jobs": "NamedSpec", "prune": "Choice" },
+  "scheduling-apply": { "all": "", "dry_run": "", "jobs": "NamedSpec", "prune": "Choice" },
   "scheduling-backfill": { "area": "", "job": "", "dry_run": "", "from": "", "params": "", "until": "" },
   "scheduling-calendar-delete": { "calendar": "" },
   "scheduling-calendar-list": {  },
@@ -15088,7 +15131,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "queue_paused": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
   "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "check": "", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "instances": "InstanceItem", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "quotas": "QuotaItem", "redeploy": "", "repository": "", "roles": "RoleItem", "sampling": "SamplingItem", "scopes": "ScopeItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "user_groups": "UserGroupItem", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },
-  "system-clients": { "node": "" },
+  "system-clients": { "node": "", "all": "" },
   "system-clients-redirect": { "address": "", "name": "", "node": "" },
   "system-clients-refuse": { "address": "", "for": "", "name": "", "node": "" },
   "system-cluster": {  },
@@ -15106,7 +15149,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-member-remove": { "id": "", "force": "" },
   "system-node": { "node": "" },
   "system-resume": {  },
-  "system-search": { "q": "", "kinds": "", "names": "", "limit": "" },
+  "system-search": { "q": "", "kinds": "", "names": "", "limit": "", "all": "", "page_token": "" },
   "system-security": {  },
   "system-security-change": { "by_hand": "", "certificate": "", "change": "", "keep_old": "", "key": "", "self_signed": "" },
   "system-services": { "node": "" },
@@ -15133,8 +15176,8 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "warehouse-copy": { "dry_run": "", "from": "", "if_exists": "", "if_unchanged_since": "", "move": "", "to": "" },
   "warehouse-defrag": {  },
   "warehouse-delete": { "key": "", "if_revision": "", "if_lock": "", "if_election": "", "token": "" },
-  "warehouse-delete-range": { "prefix": "", "start": "", "end": "", "dry_run": "", "if_lock": "", "if_election": "", "token": "" },
-  "warehouse-diff": { "key": "", "prefix": "", "start": "", "end": "", "from": "", "to": "", "limit": "" },
+  "warehouse-delete-range": { "prefix": "", "start": "", "end": "", "all": "", "dry_run": "", "if_lock": "", "if_election": "", "token": "" },
+  "warehouse-diff": { "key": "", "prefix": "", "start": "", "end": "", "all": "", "from": "", "to": "", "limit": "" },
   "warehouse-election-acquire": { "name": "", "wait": "", "holder": "", "lease": "", "stay": "", "ttl": "" },
   "warehouse-election-get": { "name": "", "stale": "", "token": "", "wait": "", "consistency": "" },
   "warehouse-election-list": { "stale": "", "limit": "", "page_token": "", "consistency": "" },
@@ -15161,14 +15204,14 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "warehouse-quota-list": {  },
   "warehouse-quota-set": { "new": "", "if_limits": "", "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },
   "warehouse-range": { "prefix": "", "start": "", "end": "", "revision": "", "stale": "", "keys_only": "", "count": "", "limit": "", "page_token": "", "consistency": "" },
-  "warehouse-rollback": { "dry_run": "", "end": "", "if_unchanged_since": "", "key": "", "prefix": "", "revision": "", "start": "", "store_revision": "" },
+  "warehouse-rollback": { "all": "", "dry_run": "", "end": "", "if_unchanged_since": "", "key": "", "prefix": "", "revision": "", "start": "", "store_revision": "" },
   "warehouse-space": {  },
   "warehouse-status": { "stale": "", "consistency": "" },
   "warehouse-tree": { "prefix": "", "delimiter": "", "after": "", "limit": "", "stale": "", "consistency": "" },
-  "DeleteOperation": { "end": "", "key": "", "prefix": "", "prev": "", "start": "" },
+  "DeleteOperation": { "all": "", "end": "", "key": "", "prefix": "", "prev": "", "start": "" },
   "PutOperation": { "ignore_lease": "", "ignore_value": "", "key": "", "lease": "", "prev": "", "text": "", "ttl": "", "value": "" },
-  "RangeOperation": { "count_only": "", "end": "", "key": "", "keys_only": "", "limit": "", "order": "", "prefix": "", "revision": "", "sort_by": "", "start": "" },
-  "Condition": { "end": "", "is": "", "key": "", "lease": "", "number": "", "prefix": "", "start": "", "target": "", "text": "", "value": "" },
+  "RangeOperation": { "all": "", "count_only": "", "end": "", "key": "", "keys_only": "", "limit": "", "order": "", "prefix": "", "revision": "", "sort_by": "", "start": "" },
+  "Condition": { "all": "", "end": "", "is": "", "key": "", "lease": "", "number": "", "prefix": "", "start": "", "target": "", "text": "", "value": "" },
   "Held": { "election": "", "key": "", "lock": "", "token": "" },
   "Txn": { "else": "Operation", "if": "Condition", "if_holding": "Held", "then": "Operation" },
   "Operation": { "delete": "DeleteOperation", "put": "PutOperation", "range": "RangeOperation", "txn": "Txn" },

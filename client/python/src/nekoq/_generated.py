@@ -677,6 +677,8 @@ class ApplyManifestRequest(TypedDict):
 
 
 class ApplyRequest(TypedDict):
+    all: NotRequired[bool]
+    """Let a prune without fields select all jobs."""
     dry_run: NotRequired[bool]
     """Report the changes without applying them."""
     jobs: list[NamedSpec]
@@ -1329,9 +1331,11 @@ class Client(TypedDict):
 
 class ClientList(TypedDict):
     clients: list[Client]
-    """Clients, up to 1,000 per node and listener."""
+    """Clients, up to 1,000 per node and listener unless all is set."""
     refused: list[RefusedClient]
     """Temporarily blocked clients."""
+    truncated: NotRequired[bool]
+    """True if clients were left out. The parameter all lists them."""
 
 
 class CloneRequest(TypedDict):
@@ -1350,7 +1354,7 @@ class CloneRequest(TypedDict):
     if_exists: NotRequired[Literal["fail", "skip", "overwrite"]]
     """Action for items that already exist: fail (default), skip or overwrite."""
     keys: NotRequired[list[str]]
-    """Copy only these keys."""
+    """Copy only these keys. Omit the field to copy all; an empty list is rejected."""
     to_area: str
     """Area to copy to."""
     to_group: NotRequired[str]
@@ -1476,6 +1480,7 @@ class Comparison(TypedDict):
 
 
 Condition = TypedDict("Condition", {  # noqa: RUF100, UP013
+    "all": "NotRequired[bool]",
     "end": "NotRequired[str]",
     "is": "NotRequired[Literal['equal', 'not_equal', 'greater', 'less']]",
     "key": "NotRequired[str]",
@@ -1653,7 +1658,7 @@ class ConsumerList(TypedDict):
     consumers: list[Consumer]
     """Consumers, sorted by group and name. Maximum 1,000."""
     truncated: NotRequired[bool]
-    """The list is incomplete: there are more than 1,000 consumers or more than 100,000 unacknowledged messages."""
+    """The list is incomplete: there are more than 1,000 consumers and all is not set, or more than 100,000 unacknowledged messages."""
     unreachable: NotRequired[list[str]]
     """Nodes that did not respond. Their idle consumers are missing from the list."""
 
@@ -1894,6 +1899,8 @@ class DeleteAnswer(TypedDict):
 
 
 class DeleteOperation(TypedDict):
+    all: NotRequired[bool]
+    """Select all keys."""
     end: NotRequired[str]
     """End of the range (exclusive). Requires start."""
     key: NotRequired[str]
@@ -4679,6 +4686,25 @@ class MqQueueSetBody(TypedDict):
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
 
+class MqQueueChanges(TypedDict, total=False):
+    """Changes to the fields of MqQueueSetBody. None restores a default."""
+    ack_wait: Duration | None
+    back_off: Sequence[Duration] | None
+    dead_letters: Literal["keep", "drop"] | None
+    dead_max_bytes: int | None
+    dead_max_messages: int | None
+    dead_retention: Duration | None
+    dedupe_window: Duration | None
+    description: str | None
+    max_bytes: int | None
+    max_deliveries: int | None
+    max_messages: int | None
+    max_unacked: int | None
+    rate: int | None
+    ttl: Duration | None
+    when_full: Literal["refuse", "drop_oldest"] | None
+
+
 class MqRedriveBody(TypedDict):
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
@@ -4772,6 +4798,21 @@ class MqTopicSetBody(TypedDict):
     """Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."""
     producers: NotRequired[list[str]]
     """Producer groups allowed to publish. Empty allows all."""
+
+
+class MqTopicChanges(TypedDict, total=False):
+    """Changes to the fields of MqTopicSetBody. None restores a default."""
+    alternate: str | None
+    dedupe_window: Duration | None
+    description: str | None
+    keep_age: Duration | None
+    keep_bytes: int | None
+    keep_messages: int | None
+    kind: Literal["queue", "log"] | None
+    level: Literal["at_least_once", "at_most_once", "exactly_once"] | None
+    max_message_bytes: int | None
+    order_by: str | None
+    producers: list[str] | None
 
 
 class MqVhostSetBody(TypedDict):
@@ -5978,6 +6019,8 @@ class RangeAnswer(TypedDict):
 
 
 class RangeOperation(TypedDict):
+    all: NotRequired[bool]
+    """Select all keys."""
     count_only: NotRequired[bool]
     """Return only the number of keys."""
     end: NotRequired[str]
@@ -6301,6 +6344,8 @@ class Role(TypedDict):
     """Whether the role is built in and so cannot be changed."""
     description: NotRequired[str]
     """Description of the role."""
+    etcd_rules: NotRequired[int]
+    """Number of entries at the end of rules that were granted through the etcd API."""
     name: str
     """Role name."""
     rules: list[str]
@@ -6342,6 +6387,8 @@ class Rollback(TypedDict):
 
 
 class RollbackRequest(TypedDict):
+    all: NotRequired[bool]
+    """Select all keys."""
     dry_run: NotRequired[bool]
     """Return the number of keys that would change, and the first of them, without changing anything."""
     end: NotRequired[str]
@@ -6736,6 +6783,28 @@ class SchedulingJobSetBody(TypedDict):
     """Timeout of one attempt. Default 1h. The maximum, 876000h, means no timeout."""
 
 
+class SchedulingJobChanges(TypedDict, total=False):
+    """Changes to the fields of SchedulingJobSetBody. None restores a default."""
+    after: list[Dependency] | None
+    concurrency: Literal["allow", "forbid", "replace", "queue"] | None
+    description: str | None
+    email: Email | None
+    keep_runs: int | None
+    labels: dict[str, str] | None
+    late_after: Duration | None
+    limits: list[str] | None
+    misfire: Misfire | None
+    on_lost: Literal["retry", "fail"] | None
+    params: dict[str, str] | None
+    queue_most: int | None
+    retry: Retry | None
+    routing: Routing | None
+    schedule: Schedule | None
+    start_within: Duration | None
+    target: Target | None
+    timeout: Duration | None
+
+
 class SchedulingLimitSetBody(TypedDict):
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
@@ -6909,10 +6978,12 @@ class ScopeList(TypedDict):
 class SearchResults(TypedDict):
     looked_at: NotRequired[str]
     """How far a partial search got, such as values up to app/x."""
+    next_page_token: NotRequired[str]
+    """With all: the token for the next page. Absent on the last page."""
     partial: NotRequired[bool]
     """True if there may be more results, because the time or result limit was reached."""
     results: list[Found]
-    """Results, best match first."""
+    """Results, best match first unless all is set."""
 
 
 class Security(TypedDict):
@@ -8416,6 +8487,15 @@ class AlertsListInput(TypedDict):
 AlertsListOutput: TypeAlias = AlertList
 
 
+class AlertsRuleAlertsInput(TypedDict):
+    """List the alerts of one rule."""
+    name: str
+    """Name of the alert rule."""
+
+
+AlertsRuleAlertsOutput: TypeAlias = AlertList
+
+
 class AlertsRuleDeleteInput(TypedDict):
     """Delete an alert rule."""
     name: str
@@ -9362,7 +9442,7 @@ class ConfigCloneInput(TypedDict):
     if_exists: NotRequired[Literal["fail", "skip", "overwrite"]]
     """Action for items that already exist: fail (default), skip or overwrite."""
     keys: NotRequired[list[str]]
-    """Copy only these keys."""
+    """Copy only these keys. Omit the field to copy all; an empty list is rejected."""
     to_area: str
     """Area to copy to."""
     to_group: NotRequired[str]
@@ -10466,6 +10546,8 @@ class MqConsumerListInput(TypedDict):
     """Queue name."""
     node: NotRequired[str]
     """List only the consumers that this node serves, and count unacknowledged messages only for each client. Default: the whole cluster."""
+    all: NotRequired[bool]
+    """List all consumers, in place of up to 1,000."""
 
 
 MqConsumerListOutput: TypeAlias = ConsumerList
@@ -12404,6 +12486,8 @@ SchedulingAlarmSetOutput: TypeAlias = Alarm
 
 class SchedulingApplyInput(TypedDict):
     """Create or update several jobs."""
+    all: NotRequired[bool]
+    """Let a prune without fields select all jobs."""
     dry_run: NotRequired[bool]
     """Report the changes without applying them."""
     jobs: list[NamedSpec]
@@ -12991,6 +13075,8 @@ class SystemClientsInput(TypedDict):
     """List connected and blocked clients."""
     node: NotRequired[str]
     """ID of the node that should respond. Defaults to the node that receives the request."""
+    all: NotRequired[bool]
+    """List all clients, in place of up to 1,000 per node and listener."""
 
 
 SystemClientsOutput: TypeAlias = ClientList
@@ -13191,6 +13277,10 @@ class SystemSearchInput(TypedDict):
     """Search only names, not contents, which is much faster."""
     limit: NotRequired[int]
     """Maximum number of results. Defaults to 20."""
+    all: NotRequired[bool]
+    """Return all results in pages of 1,000, sorted by kind, location and name, and search without a time limit."""
+    page_token: NotRequired[str]
+    """With all: the next_page_token from the previous page of the same search."""
 
 
 SystemSearchOutput: TypeAlias = SearchResults
@@ -13468,6 +13558,8 @@ class WarehouseDeleteRangeInput(TypedDict):
     """First key of the range (inclusive). Cannot be combined with prefix."""
     end: NotRequired[str]
     """End of the range (exclusive). If omitted, the range extends to the last key. Cannot be combined with prefix."""
+    all: NotRequired[bool]
+    """Delete all keys, in place of a prefix or range."""
     dry_run: NotRequired[bool]
     """Return the number of matching keys, and the first of them, without deleting anything."""
     if_lock: NotRequired[str]
@@ -13486,6 +13578,7 @@ WarehouseDiffInput = TypedDict("WarehouseDiffInput", {  # noqa: RUF100, UP013
     "prefix": "NotRequired[str]",
     "start": "NotRequired[str]",
     "end": "NotRequired[str]",
+    "all": "NotRequired[bool]",
     "from": "int",
     "to": "NotRequired[int]",
     "limit": "NotRequired[int]",
@@ -13858,6 +13951,8 @@ WarehouseRangeOutput: TypeAlias = KeyList
 
 class WarehouseRollbackInput(TypedDict):
     """Roll back a key or a prefix."""
+    all: NotRequired[bool]
+    """Select all keys."""
     dry_run: NotRequired[bool]
     """Return the number of keys that would change, and the first of them, without changing anything."""
     end: NotRequired[str]
@@ -13952,6 +14047,7 @@ WarehouseWatchOutput: TypeAlias = KeyEvents
 
 OPERATIONS: dict[str, OperationInfo] = {
     "alerts-list": OperationInfo("GET", "/v1/alerts", (), (), None, False, False),
+    "alerts-rule-alerts": OperationInfo("GET", "/v1/alerts/rules/{name}/alerts", ("name",), (), None, False, False),
     "alerts-rule-delete": OperationInfo("DELETE", "/v1/alerts/rules/{name}", ("name",), (), None, True, False),
     "alerts-rule-get": OperationInfo("GET", "/v1/alerts/rules/{name}", ("name",), (), None, False, False),
     "alerts-rule-list": OperationInfo("GET", "/v1/alerts/rules", (), (), None, False, False),
@@ -14097,7 +14193,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-call": OperationInfo("POST", "/v1/mq/topics/{topic}/call", ("topic",), (), "json", True, False),
     "mq-cancel": OperationInfo("DELETE", "/v1/mq/topics/{topic}/delayed/{id}", ("topic", "id"), (), None, True, False),
     "mq-cancel-enqueued": OperationInfo("DELETE", "/v1/mq/queues/{queue}/delayed/{id}", ("queue", "id"), (), None, True, False),
-    "mq-consumer-list": OperationInfo("GET", "/v1/mq/queues/{queue}/consumers", ("queue",), ("node",), None, False, False),
+    "mq-consumer-list": OperationInfo("GET", "/v1/mq/queues/{queue}/consumers", ("queue",), ("node", "all"), None, False, False),
     "mq-dead-delete": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/delete", ("queue",), (), "json", True, False),
     "mq-dead-list": OperationInfo("GET", "/v1/mq/queues/{queue}/dead", ("queue",), ("limit", "page_token", "group", "q", "stale", "consistency"), None, False, False),
     "mq-definitions-export": OperationInfo("GET", "/v1/mq/definitions", (), ("vhost",), None, False, False),
@@ -14255,7 +14351,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "scheduling-worker-register": OperationInfo("POST", "/v1/scheduling/workers", (), (), "json", True, False),
     "system-apply": OperationInfo("POST", "/v1/apply", (), (), "json", True, False),
     "system-attention": OperationInfo("GET", "/v1/system/attention", (), ("node",), None, False, False),
-    "system-clients": OperationInfo("GET", "/v1/system/clients", (), ("node",), None, False, False),
+    "system-clients": OperationInfo("GET", "/v1/system/clients", (), ("node", "all"), None, False, False),
     "system-clients-redirect": OperationInfo("POST", "/v1/system/clients/redirect", (), (), "json", True, False),
     "system-clients-refuse": OperationInfo("POST", "/v1/system/clients/refuse", (), (), "json", True, False),
     "system-cluster": OperationInfo("GET", "/v1/system/cluster", (), (), None, False, False),
@@ -14273,7 +14369,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-member-remove": OperationInfo("DELETE", "/v1/system/cluster/members/{id}", ("id",), ("force",), None, True, False),
     "system-node": OperationInfo("GET", "/v1/system/node", (), ("node",), None, False, False),
     "system-resume": OperationInfo("POST", "/v1/system/cluster/resume", (), (), None, True, False),
-    "system-search": OperationInfo("GET", "/v1/search", (), ("q", "kinds", "names", "limit"), None, False, False),
+    "system-search": OperationInfo("GET", "/v1/search", (), ("q", "kinds", "names", "limit", "all", "page_token"), None, False, False),
     "system-security": OperationInfo("GET", "/v1/system/cluster/security", (), (), None, False, False),
     "system-security-change": OperationInfo("POST", "/v1/system/cluster/security", (), (), "json", True, False),
     "system-services": OperationInfo("GET", "/v1/system/services", (), ("node",), None, False, False),
@@ -14299,8 +14395,8 @@ OPERATIONS: dict[str, OperationInfo] = {
     "warehouse-copy": OperationInfo("POST", "/v1/warehouse/copy", (), (), "json", True, False),
     "warehouse-defrag": OperationInfo("POST", "/v1/warehouse/defrag", (), (), None, True, False),
     "warehouse-delete": OperationInfo("DELETE", "/v1/warehouse/kv/{key}", ("key",), ("if_revision", "if_lock", "if_election", "token"), None, True, False),
-    "warehouse-delete-range": OperationInfo("DELETE", "/v1/warehouse/kv", (), ("prefix", "start", "end", "dry_run", "if_lock", "if_election", "token"), None, True, False),
-    "warehouse-diff": OperationInfo("GET", "/v1/warehouse/diff", (), ("key", "prefix", "start", "end", "from", "to", "limit"), None, False, False),
+    "warehouse-delete-range": OperationInfo("DELETE", "/v1/warehouse/kv", (), ("prefix", "start", "end", "all", "dry_run", "if_lock", "if_election", "token"), None, True, False),
+    "warehouse-diff": OperationInfo("GET", "/v1/warehouse/diff", (), ("key", "prefix", "start", "end", "all", "from", "to", "limit"), None, False, False),
     "warehouse-election-acquire": OperationInfo("PUT", "/v1/warehouse/elections/{name}", ("name",), ("wait",), "json", True, False),
     "warehouse-election-get": OperationInfo("GET", "/v1/warehouse/elections/{name}", ("name",), ("stale", "token", "wait", "consistency"), None, False, True),
     "warehouse-election-list": OperationInfo("GET", "/v1/warehouse/elections", (), ("stale", "limit", "page_token", "consistency"), None, False, False),

@@ -14,13 +14,13 @@ func TestJobWithQuartz(t *testing.T) {
 	page := server.Open("/portal/jobs")
 	page.Expect("400") // of the preview, for a text that is not finished
 	page.Click("close")
-	waitIn(page, ".note.warn", "all times of the Quartz expression have passed")
+	waitIn(page, ".note.warn", "All times of the Quartz expression have passed")
 
 	page.Click("Definition")
 	waitIn(page, ".preview .note.warn", "change its year")
 	page.Choose("Schedule type", "cron expression")
 	page.Fill("Cron", "0 0 2 ? * 6L")
-	waitIn(page, ".preview", "use quartz instead of cron")
+	page.WaitText("use quartz instead of cron")
 	page.Choose("Schedule type", "Quartz expression")
 	page.WaitText("At 02:00 on the last Friday of the month (UTC time)")
 	page.Fill("Quartz", "0 0 2 ? * 6L 2150")

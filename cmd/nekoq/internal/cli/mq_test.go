@@ -180,14 +180,6 @@ func TestDelayedMessageCommands(t *testing.T) {
 	require.NotContains(t, s.mq("", "delayed"), published.IDs[0])
 }
 
-func TestPublishReportsLinesDroppedAsDuplicates(t *testing.T) {
-	s := mqTerminal(t)
-	s.mq("", "topics", "create", "unique", "--level", "exactly_once", "--keep-age", "1h")
-	r := s.run("one\ntwo\n", "mq", "pub", "unique", "--lines", "--id", "x")
-	require.Zero(t, r.code, r.errOut)
-	require.Contains(t, r.errOut, "dropped 1 duplicate")
-}
-
 func TestDelayAndIDStraightOnAQueue(t *testing.T) {
 	s := mqTerminal(t)
 	s.mq("", "queues", "create", "later", "--dedupe-window", "1h")

@@ -192,8 +192,22 @@ func omissionsOfQueue(q *mq.Queue) []omission {
 	return []omission{{"messages", messages}, oneIf(q.Paused, "pauses"), {"pauses of consumer groups", paused}}
 }
 
+// withPinnedDeadLimits returns the definition of a queue, with the dead-letter limits that an upgrade has given it.
+// The manifest is older than those, and the queue might reject publishes without them.
+func withPinnedDeadLimits(p *plan, q *api.QueueItem, old *object) mq.QueueSpec {
+	spec := q.QueueSpec
+	was, exists := old.item.(*api.QueueItem)
+	if exists && peek(p.draft, func(v *state.View) bool { return mqservice.OmitsPinnedDeadLimits(v, q.Name, &spec) }) {
+		spec.DeadMaxMessages = was.DeadMaxMessages
+		spec.DeadMaxBytes = was.DeadMaxBytes
+		spec.DeadRetention = was.DeadRetention
+	}
+	return spec
+}
+
 func putQueue(p *plan, q *api.QueueItem, old *object) error {
-	if err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision}); err != nil {
+	spec := withPinnedDeadLimits(p, q, old)
+	if err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: spec, IfRevision: &old.revision}); err != nil {
 		return err
 	}
 

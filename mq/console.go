@@ -9,11 +9,13 @@ import (
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
+	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -111,7 +113,7 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 				return false
 			}
 
-			if snippet, ok := q.MatchContent(w.Message); ok {
+			if snippet, ok := matchMessage(q, w.Message); ok {
 				q.Found(console.Found{
 					Name: formatID(w.ID), Where: "queue " + g.Queue, Snippet: snippet, Rank: console.InContents,
 					Link: portalLink("queues", g.Queue), Needs: api.Peek.Needs(&api.PeekRequest{Queue: g.Queue}),
@@ -122,6 +124,23 @@ func (s *Service) findMessages(ctx context.Context, q *console.Query) error {
 		return more && err == nil
 	})
 	return err
+}
+
+// matchMessage searches a stored message, and then its headers in the form NAME=VALUE, in which they are not stored.
+func matchMessage(q *console.Query, encoded []byte) (snippet string, ok bool) {
+	if snippet, ok := q.MatchContent(encoded); ok {
+		return snippet, true
+	}
+	m, err := stored.DecodeMessage(encoded)
+	if err != nil {
+		return "", false
+	}
+
+	var headers []byte
+	for _, h := range m.TextHeaders() {
+		headers = fmt.Appendf(headers, "%s=%s ", h.Name, h.Value)
+	}
+	return q.MatchContent(headers)
 }
 
 // nearlyFullRatio is the fraction of a queue's limit at which the console warns.
@@ -136,6 +155,8 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "limit_nearly_reached", Judge: s.limiter.notices},
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
 		{Code: "prepared_undecided", Judge: s.undecidedNotices},
+		{Code: "dead_letters_half_full", Judge: s.deadBudgetNotices},
+		{Code: "dead_letter_limits_pinned", Judge: s.pinnedDeadLimitNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
 		{Code: "definitions_failed", Judge: s.startup.notices},
 		{Code: owner.Code, Judge: s.webhooks.blockedNotices},
@@ -257,6 +278,10 @@ func (s *Service) forEachNonEmptyGroup(ctx context.Context, fn func(g topology.N
 		return
 	}
 	defer view.Release()
+	forEachNonEmptyGroup(view, fn)
+}
+
+func forEachNonEmptyGroup(view *state.View, fn func(g topology.NamedGroup, queue topology.Queue, count queuetable.Count)) {
 	topo := topology.Read(view)
 	for _, number := range queuetable.ListNonEmptyGroups(view) {
 		if g, ok := topo.GetGroupByNumber(number); ok {

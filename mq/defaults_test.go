@@ -12,5 +12,6 @@ import (
 
 func TestAPIShowsTheDeadLetterDefaultsOfTheTable(t *testing.T) {
 	require.Equal(t, queuetable.DefaultDeadMessages, api.DefaultDeadMessages)
+	require.Equal(t, queuetable.DefaultDeadBytes, api.DefaultDeadBytes)
 	require.Equal(t, queuetable.DefaultDeadRetention*time.Millisecond, api.DefaultDeadRetention)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"nekoq/internal/statetable"
+	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -27,6 +28,14 @@ func DeclaredBy(v *state.View, topic, queue string) (amqp, jetStream bool) {
 	onlyConsumers := len(groups) > 0 && !slices.ContainsFunc(groups, func(g topology.NamedGroup) bool { return g.Consumer == nil })
 	onlyConfigured := q.AMQP != nil && len(q.AMQP.Arguments) == 0 && q.AMQP.MaxPriority == stored.MaxPriority // see ConfigureQueue
 	return t.Exchange != nil || (q.AMQP != nil && !onlyConfigured), t.Stream != nil || onlyConsumers
+}
+
+// OmitsPinnedDeadLimits reports whether a queue has dead-letter limits from an upgrade, and spec differs from them only by
+// leaving some out.
+func OmitsPinnedDeadLimits(v *state.View, queue string, spec *api.QueueSpec) bool {
+	q, _ := topology.Read(v).GetQueue(queue)
+	given := deadLimitsOf(spec)
+	return q.WithPinnedDeadLimits(given) != given
 }
 
 // VirtualHostNames returns the virtual hosts that are not being deleted.

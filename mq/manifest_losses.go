@@ -144,7 +144,7 @@ func (c Change) countWebhooks(queue string) int {
 func (c Change) excessOf(name string, queue *topology.Queue) (live, dead queuetable.Excess) {
 	for group := range topology.Read(c.Before).EachGroup(name) {
 		live.Add(queuetable.ExcessMessages(c.Before, queue, group.Number))
-		dead.Add(queuetable.ExcessDeadLetters(c.Before, queue, group.Number, c.millis()))
+		dead.Add(queuetable.ExcessDeadLetters(c.Before, queue, &group.Group, c.millis()))
 	}
 	return live, dead
 }

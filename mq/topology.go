@@ -315,12 +315,7 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, queuetable.MaxDeliveries)),
 		DropDead:      req.DeadLetters == "drop", Description: req.Description,
 	}
-	spec.DeadMaxMessages = uint64(req.DeadMaxMessages)
-	spec.DeadMaxBytes = uint64(req.DeadMaxBytes)
-	spec.DeadRetention = queuetable.Forever
-	if req.DeadRetention >= 0 {
-		spec.DeadRetention = record.Millis(time.Duration(req.DeadRetention))
-	}
+	spec.QueueOptions = deadLimitsOf(&req.QueueSpec)
 	for _, pause := range req.BackOff {
 		if pause <= 0 {
 			return spec, errs.Invalid("back_off", pause, "positive durations")
@@ -328,6 +323,18 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 		spec.BackOff = append(spec.BackOff, record.Millis(time.Duration(pause)))
 	}
 	return spec, nil
+}
+
+func deadLimitsOf(spec *api.QueueSpec) topology.QueueOptions {
+	limits := topology.QueueOptions{
+		DeadMaxMessages: uint64(spec.DeadMaxMessages),
+		DeadMaxBytes:    uint64(spec.DeadMaxBytes),
+		DeadRetention:   queuetable.Forever,
+	}
+	if spec.DeadRetention >= 0 {
+		limits.DeadRetention = record.Millis(time.Duration(spec.DeadRetention))
+	}
+	return limits
 }
 
 func checkQueueLimits(spec *api.QueueSpec) error {
@@ -422,6 +429,9 @@ func describeGroup(view *state.View, g *topology.NamedGroup, now time.Time) *api
 		group.OldestDue = new(fromUnixMillis(due))
 	}
 	group.Drops = describeDrops(&count.Drops)
+
+	queue, _ := topology.Read(view).GetQueue(g.Queue)
+	group.KeepsDeadLetters = queuetable.KeepsDeadLetters(view, &queue, &g.Group)
 	return group
 }
 

@@ -156,7 +156,7 @@ var lossCases = []lossCase{
 		id: "queues/q", warning: "its new limit drops messages (2)",
 	},
 	{
-		name: "a limit that dead letters inherit", first: aQueue, use: rejectThree, second: "queues: [{name: q, max_messages: 2}]",
+		name: "a limit that dead letters inherit", first: aQueue, use: rejectThree, second: "queues: [{name: q, max_messages: 2, when_full: drop_oldest}]",
 		id: "queues/q", warning: "its new limit drops dead letters (1)",
 	},
 	{

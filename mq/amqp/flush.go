@@ -150,7 +150,7 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 			ch.conn.listener.metrics.dropped.Inc() // closing the channel would starve the other queues
 		}
 		if outcome == queuetable.OutcomeFull && ch.publishing.mode != modeConfirm {
-			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
+			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, raise its max_messages or max_bytes, or clear its dead letters",
 				topology.Describe("queue", result.FullQueue))
 		}
 		if outcome == queuetable.OutcomeHostFull && ch.publishing.mode != modeConfirm {

@@ -154,9 +154,9 @@ type QueueSpec struct {
 	DeadLetters   string               `json:"dead_letters,omitempty" enum:"keep,drop" doc:"Whether dead letters are kept or dropped. Default keep."`
 	Description   string               `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 
-	DeadMaxMessages int64              `json:"dead_max_messages,omitempty" doc:"Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."`
-	DeadMaxBytes    int64              `json:"dead_max_bytes,omitempty" doc:"Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."`
-	DeadRetention   operation.Duration `json:"dead_retention,omitempty" doc:"Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."`
+	DeadMaxMessages int64              `json:"dead_max_messages,omitempty" doc:"Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."`
+	DeadMaxBytes    int64              `json:"dead_max_bytes,omitempty" doc:"Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."`
+	DeadRetention   operation.Duration `json:"dead_retention,omitempty" doc:"Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."`
 
 	Rate       int64 `json:"rate,omitempty" doc:"Maximum deliveries per minute to each consumer group, including redeliveries, up to 6,000,000. They are spread evenly. Default 0 (no limit)."`
 	MaxUnacked int64 `json:"max_unacked,omitempty" doc:"Maximum messages that the consumers of each group have at a time, up to 100,000. Messages that wait for a retry do not count. Default 0 (no limit)."`
@@ -164,10 +164,11 @@ type QueueSpec struct {
 	DedupeWindow operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."`
 }
 
-// Default limits for dead letters.
+// Defaults for dead letters.
 const (
-	DefaultDeadMessages  = 1_000_000 // in a queue without MaxMessages
-	DefaultDeadRetention = 14 * 24 * time.Hour
+	DefaultDeadMessages  = 1_000_000           // the budget, and the limit of TrimLimits in a queue without MaxMessages
+	DefaultDeadBytes     = 1 << 30             // the budget
+	DefaultDeadRetention = 14 * 24 * time.Hour // in TrimLimits
 )
 
 // DeadLimits holds the dead-letter limits of each consumer group of a queue.
@@ -176,12 +177,28 @@ type DeadLimits struct {
 	Retention             time.Duration // negative means forever
 }
 
-// DeadLimits returns the effective dead-letter limits. s must come from a server response, in which the
-// default of MaxBytes is filled in.
+// DeadLimits returns the effective limits for the dead letters of failed messages. Beyond a limit that s sets, the
+// oldest are dropped. Any other is the budget, at which the queue rejects publishes. A drop_oldest queue has
+// [QueueSpec.TrimLimits] instead. s must come from a server response.
 func (s *QueueSpec) DeadLimits() DeadLimits {
+	if s.WhenFull == "drop_oldest" {
+		return s.TrimLimits()
+	}
 	return DeadLimits{
-		MaxMessages: cmp.Or(s.DeadMaxMessages, s.MaxMessages, DefaultDeadMessages), MaxBytes: cmp.Or(s.DeadMaxBytes, s.MaxBytes),
-		Retention: cmp.Or(time.Duration(s.DeadRetention), DefaultDeadRetention),
+		MaxMessages: cmp.Or(s.DeadMaxMessages, DefaultDeadMessages),
+		MaxBytes:    cmp.Or(s.DeadMaxBytes, DefaultDeadBytes),
+		Retention:   cmp.Or(time.Duration(s.DeadRetention), -time.Second),
+	}
+}
+
+// TrimLimits returns the limits beyond which the oldest dead letters of expired messages are dropped. They apply to all
+// dead letters of a [Group] without KeepsDeadLetters. s must come from a server response, in which the default of
+// MaxBytes is filled in.
+func (s *QueueSpec) TrimLimits() DeadLimits {
+	return DeadLimits{
+		MaxMessages: cmp.Or(s.DeadMaxMessages, s.MaxMessages, DefaultDeadMessages),
+		MaxBytes:    cmp.Or(s.DeadMaxBytes, s.MaxBytes),
+		Retention:   cmp.Or(time.Duration(s.DeadRetention), DefaultDeadRetention),
 	}
 }
 
@@ -211,6 +228,8 @@ type Group struct {
 	OldestDue *time.Time `json:"oldest_due,omitempty" doc:"Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Running, retrying and blocked messages count, and dead letters do not."`
 
 	Drops *Drops `json:"drops,omitempty" doc:"Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason."`
+
+	KeepsDeadLetters bool `json:"keeps_dead_letters,omitempty" doc:"Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or before cluster version 7."`
 }
 
 // Drops explains the counter Dropped of a consumer group.

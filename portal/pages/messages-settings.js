@@ -10,8 +10,8 @@ const fields = () => [
 	['ack_wait', t`Acknowledgement timeout`, '5s'], ['max_deliveries', t`Maximum delivery attempts`, '16'],
 	['ttl', t`Message TTL`, t`never`], ['max_messages', t`Maximum messages`, t`no limit`], ['max_bytes', t`Maximum bytes`, '1073741824'],
 	['rate', t`Maximum deliveries per minute`, t`no limit`], ['max_unacked', t`Maximum unacknowledged messages`, t`no limit`],
-	['dead_max_messages', t`Maximum dead letters`, t`same as maximum messages, or 1000000`], ['dead_max_bytes', t`Maximum bytes of dead letters`, t`same as maximum bytes`],
-	['dead_retention', t`Dead letter retention`, '336h'], ['dedupe_window', t`Deduplication window`, '2m'],
+	['dead_max_messages', t`Maximum dead letters`, t`reject publishes at 1000000`], ['dead_max_bytes', t`Maximum bytes of dead letters`, t`reject publishes at 1 GiB`],
+	['dead_retention', t`Dead letter retention`, t`no limit; 336h if expired`], ['dedupe_window', t`Deduplication window`, '2m'],
 	['description', t`Description`, ''],
 ];
 const numbers = ['max_deliveries', 'max_messages', 'max_bytes', 'rate', 'max_unacked', 'dead_max_messages', 'dead_max_bytes'];

@@ -34,6 +34,7 @@ export function Attention({notices}) {
 // server says: limit_nearly_reached, limit_reached, config_schedule_conflict
 // server says: clock_off, clock_behind_ids, versions_differ, insecure, certificate_ends, node_certificate_ends, doors_open
 // server says: owner_not_permitted, jobs_failing, no_worker, service_down, service_protected, naming_not_ready
+// server says: dead_letters_half_full, dead_letters_full, dead_limits_pinned
 // server says: dead_letters, webhook_failing, queue_nearly_full, queue_full, backup_failed, maintenance
 // server says: no_backup, backup_forked, backup_lagging, backup_gap, backup_lost, backup_overdue, cluster_held, cluster_handed_over
 // server says: old_site_not_fenced, promoted_twice, promotion_unchecked, ids_ahead_of_restore, ids_run_out, ids_waiting

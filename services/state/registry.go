@@ -13,7 +13,8 @@ import (
 // TableID identifies a table, which is stored as a bbolt bucket. IDs are only ever added. The ranges
 // start at 1 for state, 0x10 for peer, lease and maintenance, 0x20 for access, 0x38 for audit and reseal,
 // 0x40 for numgen, 0x80 for warehouse, 0xc0 for naming, 0x100 for scheduling, 0x140 for mq, 0x180 for
-// hosts, 0x1a0 for pipelines, 0x1c0 for traces, 0x1d0 for alerts, 0x1e0 for migrations and 0x1f0 for manifests.
+// hosts, 0x1a0 for pipelines, 0x1c0 for traces, 0x1d0 for alerts, 0x1e0 for migrations, 0x1f0 for manifests
+// and 0x200 for mq again.
 type TableID uint16
 
 // maxTableID bounds the length of Registry.slots.

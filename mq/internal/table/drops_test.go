@@ -32,12 +32,12 @@ func TestDropsHaveTheirReasons(t *testing.T) {
 			b.drain()
 		}},
 		"dead_letters_off": {topology.QueueSpec{DropDead: true}, reject},
-		"dead_letter_limit": {topology.QueueSpec{MaxMessages: 1}, func(b *broker) {
+		"dead_letter_limit": {topology.QueueSpec{MaxMessages: 1, DropOldest: true}, func(b *broker) {
 			reject(b)
 			publish(b, 0)
 			reject(b)
 		}},
-		"dead_letter_retention": {drop: func(b *broker) {
+		"dead_letter_retention": {topology.QueueSpec{DropOldest: true}, func(b *broker) {
 			reject(b)
 			b.Now += queuetable.DefaultDeadRetention
 			b.drain()

@@ -104,7 +104,19 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
 		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples(),
-		firstBindingSamples()))
+		firstBindingSamples(), keptDeadLetterSamples()))
+}
+
+// keptDeadLetterSamples leave an expendable dead letter.
+func keptDeadLetterSamples() []formats.Command {
+	publish := queuetable.Publish{Topic: "fleeting", Messages: [][]byte{stored.EncodeMessage(&stored.Message{Data: []byte("a")})}}
+	return []formats.Command{
+		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "fleeting"})},
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "fleeting", Spec: topology.QueueSpec{TTL: 1}})},
+		{Kind: topology.KindBind, Payload: record.Encode(&topology.Binding{Topic: "fleeting", Queue: "fleeting"})},
+		{Kind: queuetable.KindPublish, Payload: publish.Encode()},
+		{Kind: queuetable.KindTake, Payload: record.Encode(&queuetable.Take{Queue: "fleeting", Workers: []queuetable.Worker{{MaxMessages: 1}}})},
+	}
 }
 
 // hostLimitSamples include a dead letter that is retried, and counts toward its virtual host.

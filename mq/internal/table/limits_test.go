@@ -13,7 +13,7 @@ import (
 )
 
 func TestUpgradeDeletesNoDeadLetters(t *testing.T) {
-	b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{MaxMessages: 2}, 1)
+	b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{MaxMessages: 2, DropOldest: true}, 1)
 	bury := func(messages int) {
 		for range messages {
 			b.send(queuetable.KindPublish, 1, 10, 0)
@@ -25,7 +25,7 @@ func TestUpgradeDeletesNoDeadLetters(t *testing.T) {
 	b.Upgrade()
 
 	bury(3)
-	b.do(topology.KindSetQueue, &topology.SetQueue{Name: "q", Change: true, Spec: topology.QueueSpec{MaxMessages: 2, Description: "changed"}})
+	b.do(topology.KindSetQueue, &topology.SetQueue{Name: "q", Change: true, Spec: topology.QueueSpec{MaxMessages: 2, DropOldest: true, Description: "changed"}})
 	b.drain()
 	require.Len(t, b.deadLetters("0"), 5+2)
 

@@ -39,7 +39,8 @@ type modelMessage struct {
 
 type modelLetter struct {
 	sample
-	died uint64
+	died    uint64
+	expired bool
 }
 
 type modelQueue struct {
@@ -100,6 +101,10 @@ func (q *modelQueue) count() queuetable.Count {
 		c.Dead++
 		c.DeadListed++
 		c.DeadBytes += letter.size()
+		if letter.expired {
+			c.Expendable++
+			c.ExpendableBytes += letter.size()
+		}
 	}
 	return c
 }
@@ -181,18 +186,45 @@ func (q *modelQueue) bury(m *modelMessage) {
 		q.totals.Dropped++
 	}
 	if !q.DropDead {
-		q.dead[m.id] = modelLetter{m.sample, *q.now}
+		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now}
 	}
 }
 
-// trimDead drops the dead letters that died first, while they are too many or too old.
+func (q *modelQueue) expire(m *modelMessage) {
+	q.totals.Expired++
+	q.bury(m)
+	if !q.DropDead {
+		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now, expired: true}
+	}
+}
+
+// trimDead applies the default limits to expired messages, and to failed ones only in a drop_oldest queue.
 func (q *modelQueue) trimDead() {
-	ids := sortedIDs(q.dead)
+	defaults := topology.QueueOptions{
+		DeadMaxMessages: cmp.Or(q.DeadMaxMessages, q.MaxMessages),
+		DeadMaxBytes:    cmp.Or(q.DeadMaxBytes, q.MaxBytes),
+		DeadRetention:   cmp.Or(q.DeadRetention, queuetable.DefaultDeadRetention),
+	}
+	q.trimDeadTo(defaults, true /* onlyExpired */)
+	if q.DropOldest {
+		q.trimDeadTo(defaults, false /* onlyExpired */)
+	} else {
+		q.trimDeadTo(q.QueueOptions, false /* onlyExpired */)
+	}
+}
+
+// trimDeadTo drops the dead letters that died first, while they are too many or too old.
+func (q *modelQueue) trimDeadTo(limits topology.QueueOptions, onlyExpired bool) {
+	ids := slices.DeleteFunc(sortedIDs(q.dead), func(id stored.ID) bool { return onlyExpired && !q.dead[id].expired })
 	slices.SortStableFunc(ids, func(a, b stored.ID) int { return cmp.Compare(q.dead[a].died, q.dead[b].died) })
 	for _, id := range ids {
 		c := q.count()
-		fits := c.Dead <= cmp.Or(q.DeadMaxMessages, q.MaxMessages, queuetable.DefaultDeadMessages) && c.DeadBytes <= cmp.Or(q.DeadMaxBytes, q.MaxBytes)
-		if fits && *q.now-q.dead[id].died < cmp.Or(q.DeadRetention, queuetable.DefaultDeadRetention) {
+		letters, bytes := c.Dead, c.DeadBytes
+		if onlyExpired {
+			letters, bytes = c.Expendable, c.ExpendableBytes
+		}
+		fits := letters <= cmp.Or(limits.DeadMaxMessages, letters) && bytes <= cmp.Or(limits.DeadMaxBytes, bytes)
+		if fits && *q.now-q.dead[id].died < cmp.Or(limits.DeadRetention, queuetable.Forever) {
 			return
 		}
 		delete(q.dead, id)
@@ -209,8 +241,7 @@ func (q *modelQueue) catchUp() {
 			q.startTTL(m)
 		}
 		if m.expires != 0 && m.expires <= *q.now && !q.inFlight(m) && !q.final(m) {
-			q.totals.Expired++
-			q.bury(m)
+			q.expire(m)
 		}
 	}
 	q.trimDead()

@@ -85,6 +85,15 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		return true
 	})
 
+	view.Scan(queuetable.DeadExpendable, nil, nil, func(k, row []byte) bool {
+		_, listed := view.Get(queuetable.DeadOrder, k)
+		require.True(t, listed, "the expendable dead letter %x is missing in DeadOrder", k)
+		size, _ := binary.Uvarint(row)
+		of(stored.ReadGroup(k)).Expendable++
+		of(stored.ReadGroup(k)).ExpendableBytes += size
+		return true
+	})
+
 	check := func(owner uint64, name string) bool {
 		got := queuetable.StoredCount(view, owner)
 		got.Published, got.Taken, got.Acked, got.Expired, got.Dropped, got.DeadDropped, got.DeadDue, got.Forwarded = 0, 0, 0, 0, 0, 0, 0, 0

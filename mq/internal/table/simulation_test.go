@@ -490,7 +490,7 @@ func (s *simulation) deleteAll(t *rapid.T) {
 	s.Now += queuetable.PreparedFor
 	s.lead(t)
 
-	for _, table := range []state.TableID{queuetable.Messages, queuetable.Held, queuetable.Bodies, queuetable.Refs, queuetable.Counts, queuetable.Due, queuetable.Delayed, queuetable.DelayedFor, queuetable.Prepared, queuetable.PreparedIDs, queuetable.Aliases, queuetable.Dead, queuetable.DeadOrder, queuetable.Seen, queuetable.Logs} {
+	for _, table := range []state.TableID{queuetable.Messages, queuetable.Held, queuetable.Bodies, queuetable.Refs, queuetable.Counts, queuetable.Due, queuetable.Delayed, queuetable.DelayedFor, queuetable.Prepared, queuetable.PreparedIDs, queuetable.Aliases, queuetable.Dead, queuetable.DeadExpendable, queuetable.DeadOrder, queuetable.Seen, queuetable.Logs} {
 		require.Zero(t, s.Rows(table), "rows of table %#x", table)
 	}
 }

@@ -26,6 +26,8 @@ type Count struct {
 	RetriedBytes uint64 // sum of DeadLetter.RetriedBytes
 
 	Drops Drops
+
+	Expendable, ExpendableBytes uint64 // rows of DeadExpendable; included in DeadListed and DeadBytes
 }
 
 // Unconsumed returns how many messages have left the group without an acknowledgement.
@@ -58,6 +60,9 @@ func (c *Count) decode(row []byte) error {
 	}
 	if r.Len() > 0 {
 		c.Drops.decode(&r)
+	}
+	if r.Len() > 0 {
+		r.Uints(&c.Expendable, &c.ExpendableBytes)
 	}
 	return r.Err("the counters of a consumer group")
 }
@@ -116,7 +121,8 @@ func (c *Count) write(tx *state.Tx, group uint64) {
 	c.chargeHost(tx, group)
 
 	// The row ends with its last part that is not zero.
-	hasDrops := c.Drops != Drops{}
+	hasExpendable := c.Expendable != 0
+	hasDrops := c.Drops != Drops{} || hasExpendable
 	hasRetriedBytes := c.RetriedBytes != 0 || hasDrops
 	hasForwarded := c.Forwarded != 0 || hasRetriedBytes
 	hasDataBytes := c.DataBytes != 0 || hasForwarded
@@ -137,6 +143,9 @@ func (c *Count) write(tx *state.Tx, group uint64) {
 	}
 	if hasDrops {
 		row = c.Drops.append(row)
+	}
+	if hasExpendable {
+		row = record.AppendUints(row, c.Expendable, c.ExpendableBytes)
 	}
 	tx.Put(Counts, stored.GroupPrefix(group), row)
 }

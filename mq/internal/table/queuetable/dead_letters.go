@@ -31,6 +31,11 @@ type DeadLetter struct {
 	Owed  []uint64 // see republish
 
 	RetriedBytes uint64 // its size, if it has a Cause and was stored in cluster version 5 or later
+
+	// Expendable says that no delivery has ended the message, but its TTL or the queue's length limit.
+	Expendable bool
+	// Revision is the store revision after which it became a dead letter, or 0 before cluster version 7.
+	Revision uint64
 }
 
 // Fields defines the stored encoding.
@@ -57,6 +62,16 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	if c.More(d.RetriedBytes != 0) {
 		c.Uint(&d.RetriedBytes)
 	}
+	record.Tagged(c, 120, clusterversion.KeptDeadLetters, &d.Expendable, (*record.Codec).Bool)
+	record.Tagged(c, 121, clusterversion.RedriveOnce, &d.Revision, (*record.Codec).Uint)
+}
+
+// put writes the row of a new dead letter.
+func (d *DeadLetter) put(tx *state.Tx, group uint64, id stored.ID) {
+	if tx.AtLeastVersion(clusterversion.RedriveOnce) {
+		d.Revision = tx.Revision()
+	}
+	tx.Put(Dead, deadKey(group, id), record.Encode(d))
 }
 
 // load sets Message if the dead letter refers to a body. It copies nothing.
@@ -85,6 +100,21 @@ func ScanDead(r state.Reader, group uint64, from stored.ID, fn func(id stored.ID
 	return cmp.Or(scanErr, err)
 }
 
+// ScanDeadIDs calls fn for the ID of each dead letter that a group has had since a store revision, starting at from,
+// until fn returns false.
+func ScanDeadIDs(r state.Reader, group, revision uint64, from stored.ID, fn func(id stored.ID) bool) error {
+	end := deadKey(group, stored.ID{Revision: revision + 1})
+	return statetable.Scan(r, Dead, deadKey(group, from), end, func(k []byte, letter DeadLetter) bool {
+		return letter.Revision > revision || fn(stored.ReadID(k[stored.PrefixBytes:]))
+	})
+}
+
+// IsDeadSince reports whether a group has had a dead letter since a store revision.
+func IsDeadSince(r state.Reader, group, revision uint64, id stored.ID) (bool, error) {
+	letter, present, err := statetable.Read[DeadLetter](r, Dead, deadKey(group, id))
+	return present && letter.Revision <= revision, err
+}
+
 // GetDead returns a dead letter with its message loaded, and reports whether it exists.
 func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, error) {
 	letter, present, err := statetable.Read[DeadLetter](r, Dead, deadKey(group, id))
@@ -94,16 +124,37 @@ func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, erro
 	return letter, present, err
 }
 
+// death says why a message becomes a dead letter. The reason alone cannot tell that, because a consumer may reject
+// a message with the reason "expired".
+type death struct {
+	reason     string
+	expendable bool // see DeadLetter
+}
+
+var (
+	deathByTTL    = death{reason: reasonExpired, expendable: true}
+	deathByLength = death{reason: reasonMaxLength, expendable: true}
+)
+
+// newLetter returns a dead letter without its message and history.
+func (d death) newLetter(tx *state.Tx, wall uint64) DeadLetter {
+	return DeadLetter{
+		Reason:     d.reason,
+		Time:       wall,
+		Expendable: d.expendable && tx.AtLeastVersion(clusterversion.KeptDeadLetters),
+	}
+}
+
 // deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
 // drops or forwards dead letters. The caller must already have removed the message's timer from the work index.
-func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
+func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, at slot, entry *Entry, why death, wall uint64) error {
 	key := at.key(group)
 	hold, held, err := statetable.Read[Hold](tx, Held, key)
 	if err != nil {
 		return err
 	}
 
-	cause := causeOfDeath(reason, &hold)
+	cause := causeOfDeath(why.reason, &hold)
 	if cause == reasonDeliveryLimit {
 		tx.Emit(TopicExhausted, nil, Exhausted{Topic: entry.Topic, Group: group, ID: at.ID, Deliveries: hold.Attempts})
 	}
@@ -113,12 +164,15 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 	if queue.DropDead && !queue.Forwards() && !keep {
 		count.drop(tx, dropReasonOf(cause))
 	} else {
-		letter := DeadLetter{
-			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: at.priority(), Topic: entry.Topic,
-			Sent: entry.Time,
-		}
+		letter := why.newLetter(tx, wall)
+		letter.Attempts = hold.Attempts
+		letter.History = hold.History
+		letter.Priority = at.priority()
+		letter.Topic = entry.Topic
+		letter.Sent = entry.Time
+
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
-			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
+			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: why.reason})
 		}
 		if cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
 			letter.FirstToken = cmp.Or(hold.FirstToken, hold.Token)
@@ -168,14 +222,14 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	}
 
 	letter.countIfRetried(tx, count, entry.Bytes)
-	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
+	letter.put(tx, group, id)
 	if replaces && tx.AtLeastVersion(clusterversion.BalancedCounters) {
 		count.drop(tx, DropReplayed)
 	}
 	if letter.Cause != "" {
 		letter.scheduleRetry(tx, group, id, stored.WallOf(tx))
 	} else if tx.AtLeastVersion(clusterversion.DeadLetterIndex) {
-		indexDead(tx, group, count, id, letter.Time, entry.Bytes)
+		indexDead(tx, group, count, id, letter, entry.Bytes)
 	}
 	return nil
 }

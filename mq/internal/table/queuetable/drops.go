@@ -95,7 +95,7 @@ func (d *Drops) append(row []byte) []byte {
 func (d *Drops) decode(r *record.Reader) {
 	var lastReason, counters uint64
 	r.Uints(&lastReason, &d.LastTime, &counters)
-	if lastReason >= counters || counters > uint64(DropReasonCount) {
+	if lastReason >= max(counters, 1) || counters > uint64(DropReasonCount) {
 		r.Fail("unknown reason for a drop")
 		return
 	}

@@ -225,6 +225,8 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 	case dueMeasure:
 		r.measure(key)
 		return true, nil
+	case dueClassify:
+		return true, r.classifyDead(key)
 	case dueResume:
 		r.resume(key)
 		return true, nil

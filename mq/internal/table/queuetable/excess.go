@@ -2,7 +2,6 @@ package queuetable
 
 import (
 	"cmp"
-	"encoding/binary"
 
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -59,26 +58,34 @@ func ExcessMessages(r state.Reader, queue *topology.Queue, group uint64) (e Exce
 
 // ExcessDeadLetters returns the dead letters that a group of a queue with this definition would drop. now is in
 // Unix milliseconds.
-func ExcessDeadLetters(r state.Reader, queue *topology.Queue, group, now uint64) (e Excess) {
-	count := StoredCount(r, group)
-	maxLetters, maxBytes := deadLimits(queue)
-	e.ByCount = beyond(count.DeadListed, maxLetters)
-	e.BySize = beyond(count.DeadBytes, maxBytes)
-	if queue.DeadRetention == Forever {
-		return e
+func ExcessDeadLetters(v *state.View, queue *topology.Queue, group *topology.Group, now uint64) (e Excess) {
+	count := StoredCount(v, group.Number)
+	rules := newDeadRules(v, queue, group)
+	for _, limit := range rules.limits() {
+		letters, bytes := limit.usage(&count)
+		e.ByCount = max(e.ByCount, beyond(letters, limit.maxLetters))
+		e.BySize = max(e.BySize, beyond(bytes, limit.maxBytes))
+		e.ByAge = max(e.ByAge, limit.countTooOld(v, group.Number, now))
+	}
+	return e
+}
+
+// countTooOld returns how many dead letters are beyond the retention, up to MaxCountedByAge.
+func (l deadLimit) countTooOld(r state.Reader, group, now uint64) (letters uint64) {
+	if l.retention == Forever {
+		return 0
 	}
 
-	retention := cmp.Or(queue.DeadRetention, DefaultDeadRetention)
 	prefix := stored.GroupPrefix(group)
-	r.Scan(DeadOrder, prefix, stored.PrefixEnd(prefix), func(key, _ []byte) bool {
-		deadSince := binary.BigEndian.Uint64(key[stored.PrefixBytes:])
-		if deadSince+retention > now {
+	r.Scan(l.index, prefix, stored.PrefixEnd(prefix), func(key, _ []byte) bool {
+		deadSince, _ := splitDeadOrderKey(key)
+		if deadSince+l.retention > now {
 			return false
 		}
-		e.ByAge++
-		return e.ByAge < MaxCountedByAge
+		letters++
+		return letters < MaxCountedByAge
 	})
-	return e
+	return letters
 }
 
 // ExcessRetained returns the retained messages that a topic with this definition would drop. now is in Unix

@@ -51,7 +51,7 @@ func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
 
 	count := p.counts.get(p.tx, to.group)
 	count.Expired++
-	err := deadLetterMessage(p.tx, to.queue, to.group, count, at, entry, reasonExpired, p.wall)
+	err := deadLetterMessage(p.tx, to.queue, to.group, count, at, entry, deathByTTL, p.wall)
 	if err == nil {
 		err = limitDead(p.tx, to.group, count)
 	}
@@ -118,5 +118,5 @@ func (r *dueRunner) expire(key []byte) error {
 	queue := topology.QueueOf(r.tx, at.group)
 	count := r.counts.get(r.tx, at.group)
 	count.Expired++
-	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, reasonExpired, r.now)
+	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, deathByTTL, r.now)
 }

@@ -43,7 +43,12 @@ func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 // checkCapacity is like the function of the same name, but also limits the prepared messages of a
 // drop_oldest queue. They cannot be evicted, since their commit must succeed, and must not evict others,
 // since they may be rolled back. The queue's limits therefore apply to them separately.
+//
+// Only publishes are checked against the budget of dead letters. A redrive is a way back into it.
 func (p *publishPlan) checkCapacity(to target, count *Count, size uint64) error {
+	if err := checkDeadBudget(p.tx, to, count); err != nil {
+		return err
+	}
 	if p.phase.prepare && to.queue.DropOldest && p.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return checkFits(p.tx, to, count.Prepared+1, count.PreparedBytes+size)
 	}

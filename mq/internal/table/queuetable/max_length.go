@@ -199,14 +199,16 @@ func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Ent
 	count := p.counts.get(p.tx, to.group)
 	count.Published++
 
-	priority := slotOf(to.queue, &m.message, m.id).priority()
-	letter := DeadLetter{Reason: reasonMaxLength, Time: p.wall, Priority: priority, Topic: entry.Topic, Sent: p.wall}
+	letter := deathByLength.newLetter(p.tx, p.wall)
+	letter.Priority = slotOf(to.queue, &m.message, m.id).priority()
+	letter.Topic = entry.Topic
+	letter.Sent = p.wall
 	if err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength); err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
 
 	// Trimming now could delete the shared body before the next group has retained it.
-	if deadOverLimit(to.queue, count) {
+	if deadRulesOf(p.tx, to.queue, to.group).areExceeded(count) {
 		count.scheduleDead(p.tx, to.group, p.wall)
 	}
 }
@@ -249,15 +251,15 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 			return false
 		}
 
-		reason := reasonMaxLength
+		why := deathByLength
 		if entry.Expires != 0 && entry.Expires <= e.now {
-			reason = reasonExpired
+			why = deathByTTL
 			count.Expired++
 		}
 		if hold != nil {
 			workIndexOf(tx).dropTimer(location{group, at}, hold)
 		}
-		err = deadLetterMessage(tx, queue, group, &count, at, entry, reason, e.now)
+		err = deadLetterMessage(tx, queue, group, &count, at, entry, why, e.now)
 		e.dropped++
 		l.messages--
 		l.bytes -= entry.DataBytes

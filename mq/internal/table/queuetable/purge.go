@@ -207,7 +207,7 @@ func trim(tx *state.Tx, number uint64) (done bool, err error) {
 			return false, err
 		}
 	}
-	for _, t := range []state.TableID{Seen, DeadOrder, SubjectCounts} {
+	for _, t := range []state.TableID{Seen, DeadOrder, DeadExpendable, SubjectCounts} {
 		done = done && stored.DeleteRows(tx, t, prefix, end, MaxRowsPerCommand)
 	}
 	if done && count.Delayed > 0 && tx.AtLeastVersion(clusterversion.AMQPManagement) {

@@ -36,6 +36,11 @@ func applySetQueueV2(tx *state.Tx, cmd *command.Command, p topology.SetQueueV2) 
 		p.DedupeWindow = 0
 	}
 
+	// Nor do programs know the limits that the upgrade has given their queue.
+	if !p.Change {
+		p.Spec.QueueOptions = queue.WithPinnedDeadLimits(p.Spec.QueueOptions)
+	}
+
 	if exists {
 		isEqual := reflect.DeepEqual(queue.QueueSpec, p.Spec) && !changesLimits && queue.DedupeWindow == p.DedupeWindow
 		if err := topology.CheckChange("queue", p.Name, queue.Revision, isEqual, p.Change, p.IfRevision); err != nil {
@@ -53,6 +58,7 @@ func applySetQueueV2(tx *state.Tx, cmd *command.Command, p topology.SetQueueV2) 
 		return nil, err
 	}
 
+	queue.PinnedDeadLimits = queue.PinnedDeadLimits && queue.QueueOptions == p.Spec.QueueOptions
 	queue.QueueSpec = p.Spec
 	queue.Limits = p.Limits
 	queue.DedupeWindow = p.DedupeWindow

@@ -27,7 +27,7 @@
 // # Limits
 //
 // Ready, unacknowledged, delayed and prepared messages count toward the limits of their queue
-// (limits.go). Dead letters have limits of their own (dead_letters.go). All of these, and the messages
+// (limits.go). Dead letters have limits of their own (dead_limits.go). All of these, and the messages
 // that topics retain, count toward the limit of their virtual host (host_bytes.go). A queue can also limit
 // its deliveries (throttle.go).
 //
@@ -89,6 +89,9 @@ const (
 
 	// Since cluster version 4.
 	Restores state.TableID = 0x157 // group, list → store revision of a backup, messages of the list that it has covered
+
+	// Since cluster version 7.
+	DeadExpendable state.TableID = 0x204 // as DeadOrder, for those of its dead letters that are Expendable
 )
 
 // The commands.
@@ -154,6 +157,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(Seen, "mq_seen")
 	reg.Table(Logs, "mq_logs")
 	reg.Table(DeadOrder, "mq_dead_order")
+	reg.Table(DeadExpendable, "mq_dead_expendable")
 	reg.Table(DelayedFor, "mq_delayed_for")
 	reg.Table(PreparedIDs, "mq_prepared_ids")
 	reg.Table(Aliases, "mq_aliases")
@@ -170,6 +174,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(Paces, "mq_paces")
 	reg.AddIndex(IndexWork, []state.TableID{Messages, Held}, newWorkIndex)
 	reg.OnClockBack(onClockBack)
+	reg.OnUpgrade(clusterversion.KeptDeadLetters, onKeptDeadLetters)
 
 	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, statetable.WithCommand(applySetQueue))
 	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", clusterversion.QueueOptions, statetable.WithCommand(applySetQueueV2))

@@ -466,18 +466,20 @@ func (r *restorer) putDead(past *PastMessage) (fits bool) {
 	}
 
 	size := uint64(len(past.Message))
+	past.Expendable = r.tx.AtLeastVersion(clusterversion.KeptDeadLetters) && past.seemsExpendable()
+	rules := deadRulesOf(r.tx, r.to.queue, r.to.group)
+
 	withLetter := r.count
-	withLetter.DeadListed++
-	withLetter.DeadBytes += size
-	if deadOverLimit(r.to.queue, &withLetter) {
+	withLetter.addDead(size, past.Expendable)
+	if rules.areExceeded(&withLetter) {
 		return false
 	}
 
-	if deadExpires(r.tx, r.to.queue, past.Time, now) <= now {
+	if rules.expires(r.tx, &past.DeadLetter, now) <= now {
 		past.Time = now
 	}
-	r.tx.Put(Dead, deadKey(r.to.group, past.ID), record.Encode(&past.DeadLetter))
-	indexDead(r.tx, r.to.group, &r.count, past.ID, past.Time, size)
+	past.put(r.tx, r.to.group, past.ID)
+	indexDead(r.tx, r.to.group, &r.count, past.ID, &past.DeadLetter, size)
 	r.count.Dead++
 	return true
 }
@@ -488,6 +490,6 @@ func (r *restorer) putRetried(past *PastMessage, reason string, now uint64) {
 	past.Cause = causeOfDeath(reason, &Hold{})
 	past.countIfRetried(r.tx, &r.count, uint64(len(past.Message)))
 	past.scheduleRetry(r.tx, r.to.group, past.ID, now)
-	r.tx.Put(Dead, deadKey(r.to.group, past.ID), record.Encode(&past.DeadLetter))
+	past.put(r.tx, r.to.group, past.ID)
 	r.count.Dead++
 }

@@ -351,14 +351,14 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 }
 
 func (s *settleOp) reject(at location, entry *Entry) error {
-	err := s.deadLetter(at, entry, cmp.Or(s.p.Reason, "rejected"))
+	err := s.deadLetter(at, entry, death{reason: cmp.Or(s.p.Reason, "rejected")})
 	applyRetention(s.tx, entry, topology.RetainWorkQueue)
 	return err
 }
 
-func (s *settleOp) deadLetter(at location, entry *Entry, reason string) error {
+func (s *settleOp) deadLetter(at location, entry *Entry, why death) error {
 	queue := topology.QueueOf(s.tx, at.group)
-	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, reason, s.wall)
+	return deadLetterMessage(s.tx, &queue, at.group, s.count(at.group), at.slot, entry, why, s.wall)
 }
 
 func (s *settleOp) extend(at location, key []byte, hold *Hold) {
@@ -397,12 +397,12 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 		if hold.Lease != 0 {
 			reason = "delivered too often"
 		}
-		return s.deadLetter(at, entry, reason)
+		return s.deadLetter(at, entry, death{reason: reason})
 	}
 
 	if hold.Lease != 0 && entry.isExpired(s.tx, at.group, s.wall) && topology.GroupExists(s.tx, at.group) {
 		s.count(at.group).Expired++ // at once, because AMQP clients expect exact message counts
-		return s.deadLetter(at, entry, reasonExpired)
+		return s.deadLetter(at, entry, deathByTTL)
 	}
 
 	delay := s.p.Delay

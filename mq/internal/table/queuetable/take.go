@@ -541,7 +541,7 @@ func (t *takeOp) end() {
 // expire dead-letters a message whose TTL has passed.
 func (t *takeOp) expire(at slot, entry *Entry) error {
 	t.count.Expired++
-	if err := t.deadLetter(at, entry, "expired"); err != nil {
+	if err := t.deadLetter(at, entry, deathByTTL); err != nil {
 		return err
 	}
 	if t.workerKeys[entry.Order] {
@@ -560,12 +560,12 @@ func (t *takeOp) deadLetterExhausted(at location) error {
 	if err != nil {
 		return err
 	}
-	return t.deadLetter(at.slot, &entry, "delivered too often")
+	return t.deadLetter(at.slot, &entry, death{reason: "delivered too often"})
 }
 
 // deadLetter calls deadLetterMessage and counts the row toward the command's budget. The message's timer
 // must already be out of the index.
-func (t *takeOp) deadLetter(at slot, entry *Entry, reason string) error {
+func (t *takeOp) deadLetter(at slot, entry *Entry, why death) error {
 	t.deadLettered++
-	return deadLetterMessage(t.tx, &t.queue, t.group, &t.count, at, entry, reason, t.wall)
+	return deadLetterMessage(t.tx, &t.queue, t.group, &t.count, at, entry, why, t.wall)
 }

@@ -60,7 +60,7 @@ const (
 	OutcomeRouted     Outcome = iota
 	OutcomeUnrouted           // no queue matched
 	OutcomeOverflow           // a queue rejected the message, as its x-overflow asks
-	OutcomeFull               // a queue rejected the message at its max_messages or max_bytes
+	OutcomeFull               // a queue rejected the message at its max_messages or max_bytes, or for its dead letters
 	OutcomePartlyFull         // like OutcomeFull, but another queue took the message
 	OutcomeHostFull           // no queue took the message, because the virtual host is at its max_bytes
 )

@@ -147,6 +147,22 @@ type Queue struct {
 	// DedupeWindow is in milliseconds, 0 for the default, or NoDedupeWindow. It is no part of QueueSpec, so that the
 	// declarations of AMQP and JetStream clients keep it.
 	DedupeWindow uint64
+
+	// PinnedDeadLimits says that the upgrade to cluster version 7 has filled in QueueOptions, and nobody has changed them since.
+	PinnedDeadLimits bool
+}
+
+// WithPinnedDeadLimits returns the pinned limits if they only fill in what given leaves out, and otherwise given.
+func (q *Queue) WithPinnedDeadLimits(given QueueOptions) QueueOptions {
+	filled := QueueOptions{
+		DeadMaxMessages: cmp.Or(given.DeadMaxMessages, q.DeadMaxMessages),
+		DeadMaxBytes:    cmp.Or(given.DeadMaxBytes, q.DeadMaxBytes),
+		DeadRetention:   cmp.Or(given.DeadRetention, q.DeadRetention),
+	}
+	if q.PinnedDeadLimits && filled == q.QueueOptions {
+		return filled
+	}
+	return given
 }
 
 // QueueSpec is the user's definition of a queue. Durations are in milliseconds, and 0 means none.
@@ -212,6 +228,7 @@ func (q *Queue) Fields(c *record.Codec) {
 		q.ThrottleFields(c)
 	}
 	record.Tagged(c, 20, clusterversion.QueueDeduplication, &q.DedupeWindow, (*record.Codec).Uint)
+	record.Tagged(c, 122, clusterversion.KeptDeadLetters, &q.PinnedDeadLimits, (*record.Codec).Bool)
 }
 
 // RetryDelay returns the milliseconds between a failed attempt and the next one, which is also the

@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -30,9 +31,11 @@ func addQueueFlags(f *pflag.FlagSet, s *client.QueueSpec) {
 	f.Int64Var(&s.MaxDeliveries, "max-deliveries", s.MaxDeliveries, "deliveries after which a message becomes a dead letter (default 16)")
 	f.StringVar(&s.DeadLetters, "dead-letters", s.DeadLetters, "policy for dead letters: keep (default) or drop")
 	f.Int64Var(&s.DeadMaxMessages, "dead-max-messages", s.DeadMaxMessages,
-		"maximum dead letters per consumer group (default --max-messages, or 1000000)")
-	f.Int64Var(&s.DeadMaxBytes, "dead-max-bytes", s.DeadMaxBytes, "maximum bytes of dead letters per consumer group (default --max-bytes)")
-	syntax.DurationFlag(f, &s.DeadRetention, "dead-retention", "how long a dead letter is kept; a negative value is forever (default 336h)")
+		"maximum dead letters per consumer group; the oldest are dropped (default: failed messages stay, and publishes are rejected at 1000000)")
+	f.Int64Var(&s.DeadMaxBytes, "dead-max-bytes", s.DeadMaxBytes,
+		"maximum bytes of dead letters per consumer group; the oldest are dropped (default: failed messages stay, and publishes are rejected at 1 GiB)")
+	syntax.DurationFlag(f, &s.DeadRetention, "dead-retention",
+		"how long a dead letter is kept; a negative value is forever (default: forever for failed messages, and 336h for expired ones)")
 	f.Int64Var(&s.Rate, "rate", s.Rate, "maximum deliveries per minute to each consumer group; 0 is no limit")
 	f.Int64Var(&s.MaxUnacked, "max-unacked", s.MaxUnacked, "maximum messages that the consumers of each group have at a time; 0 is no limit")
 	syntax.DurationFlag(f, &s.DedupeWindow, "dedupe-window", "time during which a repeated message ID in a publish straight to the queue is a duplicate; a negative value turns that off (default 2m)")
@@ -114,7 +117,7 @@ func (a *app) showQueue(q client.Queue, err error) error {
 			t.Row("back-off", (*durationList)(&q.BackOff))
 		}
 		t.Row("dead letters", describeDeadLetters(&q))
-		t.Row("dead letter limits", describeDeadLetterLimits(&q.QueueSpec))
+		showDeadLetterLimits(t, &q)
 		if q.AMQP != nil {
 			showAMQPQueue(t, q.AMQP)
 		}
@@ -168,9 +171,43 @@ func describeDeadLetters(q *client.Queue) string {
 	return fmt.Sprintf("after %s: %s", output.Count(q.MaxDeliveries, "delivery"), action)
 }
 
-// describeDeadLetterLimits formats a queue's dead-letter limits, with defaults filled in.
-func describeDeadLetterLimits(s *client.QueueSpec) string {
-	limits := s.DeadLimits()
+// showDeadLetterLimits shows a queue's dead-letter limits, with defaults filled in.
+func showDeadLetterLimits(t *output.Table, q *client.Queue) {
+	var trimming []string
+	for _, g := range q.Groups {
+		if !g.KeepsDeadLetters {
+			trimming = append(trimming, cmp.Or(g.Name, "(default)"))
+		}
+	}
+	trimLimits := describeDeadLetterLimits(q.TrimLimits())
+	if len(trimming) == len(q.Groups) {
+		t.Row("dead letter limits", trimLimits)
+		return
+	}
+
+	t.Row("dead letter limits", describeDeadLetterLimits(q.DeadLimits())+"; "+describeDeadLetterOverflow(&q.QueueSpec))
+	if q.TTL > 0 {
+		t.Row("  of expired messages", trimLimits)
+	}
+	for _, group := range trimming {
+		t.Row("  of group "+group, trimLimits)
+	}
+}
+
+// describeDeadLetterOverflow says what happens at the limits. Only one that the queue sets drops dead letters.
+func describeDeadLetterOverflow(s *client.QueueSpec) string {
+	switch {
+	case s.DeadMaxMessages == 0 && s.DeadMaxBytes == 0:
+		return "when full: reject publishes"
+	case s.DeadMaxMessages == 0:
+		return "at that size: drop the oldest; at that number: reject publishes"
+	case s.DeadMaxBytes == 0:
+		return "at that number: drop the oldest; at that size: reject publishes"
+	}
+	return "when full: drop the oldest"
+}
+
+func describeDeadLetterLimits(limits mqapi.DeadLimits) string {
 	age := "kept forever"
 	if limits.Retention > 0 {
 		age = "kept for " + limits.Retention.String()

@@ -246,8 +246,13 @@ func (m MQ) Seek(ctx context.Context, r SeekMessages) (uint64, error) {
 	return moved.Messages, err
 }
 
-// Redrive delivers dead letters again, and returns their number.
+// Redrive delivers dead letters again, and returns their number. r needs either IDs or All, so an empty list of IDs
+// is an error. Each dead letter is redriven once, even if it fails again while the call runs.
 func (m MQ) Redrive(ctx context.Context, r RedriveMessages) (uint64, error) {
+	if err := api.CheckSelection(r.IDs, r.All); err != nil {
+		return 0, err
+	}
+
 	moved, err := value(Call(ctx, m.c, &api.Redrive, &r))
 	return moved.Messages, err
 }

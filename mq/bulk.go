@@ -2,10 +2,7 @@ package mq
 
 import (
 	"context"
-	"slices"
-	"time"
 
-	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -13,22 +10,15 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
-// submitInBatches submits commands until one reports that no work remains, or payload returns nil.
-// payload gets the number of messages handled so far. Each command handles one batch, so that other
-// writes can run in between. verb describes the action in errors, and pause is the delay between batches.
-func (s *Service) submitInBatches(
-	ctx context.Context, kind command.Kind, verb string, payload func(done uint64) record.Fields, pause time.Duration,
-) (*api.Moved, error) {
+// submitInBatches repeats a command until it reports that no work remains. Each command handles one batch, so that
+// other writes can run in between. verb describes the action in errors.
+func (s *Service) submitInBatches(ctx context.Context, kind command.Kind, verb string, payload record.Fields) (*api.Moved, error) {
 	moved := &api.Moved{}
 	for {
-		next := payload(moved.Messages)
-		if next == nil {
-			return moved, nil
-		}
-
-		part, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, kind, next)
+		part, _, err := replica.SubmitFor[queuetable.BatchResult](ctx, s.replica, kind, payload)
 		if err != nil {
 			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
 		}
@@ -37,10 +27,6 @@ func (s *Service) submitInBatches(
 			return moved, nil
 		}
 		ctx = replica.Continued(ctx)
-
-		if pause > 0 && !sleep.For(ctx, pause) {
-			return nil, withProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
-		}
 	}
 }
 
@@ -52,11 +38,15 @@ func withProgress(err error, done uint64, verb, remedy string) error {
 	return replica.Partial(err, "%d messages were %s (%s)", done, verb, remedy)
 }
 
-// Purge deletes the ready, retrying and blocked messages of a group.
+// Purge deletes the ready, retrying and blocked messages of a group. It spares those that are published meanwhile.
 func (s *Service) Purge(ctx context.Context, req *api.PurgeRequest) (*api.Moved, error) {
-	return s.submitInBatches(ctx, queuetable.KindPurge, "deleted", func(uint64) record.Fields {
-		return &queuetable.Purge{Queue: req.Queue, Group: req.Group}
-	}, 0)
+	revision, err := replica.Read(ctx, s.replica, replica.Linearizable, (*state.View).Revision)
+	if err != nil {
+		return nil, err
+	}
+
+	purge := &queuetable.Purge{Queue: req.Queue, Group: req.Group, Before: stored.ID{Revision: revision + 1}}
+	return s.submitInBatches(ctx, queuetable.KindPurge, "deleted", purge)
 }
 
 // Seek replays a topic's retained messages into a group, from an ID or a time. With req.Skip, it first deletes the
@@ -121,107 +111,9 @@ func (s *Service) skipTo(ctx context.Context, seek *queuetable.Seek) (uint64, er
 	}
 
 	purge := &queuetable.Purge{Queue: seek.Queue, Group: seek.Group, Topic: seek.Topic, Before: seek.From, Time: seek.Time}
-	purged, err := s.submitInBatches(replica.Continued(ctx), queuetable.KindPurge, "skipped", func(uint64) record.Fields { return purge }, 0)
+	purged, err := s.submitInBatches(replica.Continued(ctx), queuetable.KindPurge, "skipped", purge)
 	if err != nil {
 		return 0, err
 	}
 	return purged.Messages, nil
-}
-
-// Redrive delivers dead letters again.
-func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Moved, error) {
-	redrive := queuetable.Redrive{Queue: req.Queue, Group: req.Group, Limit: queuetable.MaxPublish}
-	if req.Message != nil {
-		if len(req.IDs) != 1 {
-			return nil, errs.New(errs.InvalidArgument, "message: a replacement applies to a single dead letter; specify exactly one ID").
-				With(errs.Detail{Field: "message"})
-		}
-		message, err := encodeReplacement(ctx, s, req)
-		if err != nil {
-			return nil, err
-		}
-		if maxBytes := s.cfg.Load().MaxMessageBytes; int64(len(message)) > maxBytes {
-			return nil, errs.New(errs.TooLarge, "message: the replacement has %d bytes including its key and headers, but mq.max_message_bytes is %d", len(message), maxBytes).
-				With(errs.Detail{Field: "message"})
-		}
-		redrive.Message = message
-	}
-	if req.Rate < 0 {
-		return nil, errs.Invalid("rate", req.Rate, "0 or more messages per second")
-	}
-
-	var pause time.Duration
-	if req.Rate > 0 { // ten batches per second, or single messages at lower rates
-		redrive.Limit = uint64(max(req.Rate/10, 1))
-		pause = time.Duration(float64(redrive.Limit) / req.Rate * float64(time.Second))
-	}
-	return s.moveDead(ctx, &redrive, req.IDs, pause)
-}
-
-// DropDead deletes dead letters.
-func (s *Service) DropDead(ctx context.Context, req *api.DropDeadRequest) (*api.Moved, error) {
-	return s.moveDead(ctx, &queuetable.Redrive{Queue: req.Queue, Group: req.Group, Limit: queuetable.MaxPublish, Drop: true}, req.IDs, 0)
-}
-
-// moveDead redrives or deletes the dead letters with the given IDs. Without IDs it handles all current
-// dead letters.
-func (s *Service) moveDead(ctx context.Context, redrive *queuetable.Redrive, rawIDs []string, pause time.Duration) (*api.Moved, error) {
-	ids, err := parseIDs(rawIDs, queuetable.MaxPublish)
-	if err != nil {
-		return nil, err
-	}
-	verb := "requeued"
-	if redrive.Drop {
-		verb = "deleted"
-	}
-
-	if len(ids) > 0 {
-		return s.moveDeadByID(ctx, redrive, ids, verb, pause)
-	}
-
-	queue, err := s.GetQueue(ctx, &api.GetQueueRequest{Queue: redrive.Queue})
-	if err != nil {
-		return nil, err
-	}
-	// The total is fixed now, so that new dead letters cannot prolong the loop. For a missing group, the first command fails.
-	total := uint64(1)
-	for _, g := range queue.Groups {
-		if g.Name == redrive.Group {
-			total = g.Dead
-		}
-	}
-	batchSize := redrive.Limit
-	return s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
-		if done >= total {
-			return nil
-		}
-		redrive.Limit = min(batchSize, total-done)
-		return redrive
-	}, pause)
-}
-
-// moveDeadByID handles the given dead letters, redrive.Limit at a time.
-func (s *Service) moveDeadByID(ctx context.Context, redrive *queuetable.Redrive, ids []stored.ID, verb string, pause time.Duration) (*api.Moved, error) {
-	moved := &api.Moved{}
-	for batch := range slices.Chunk(ids, int(min(redrive.Limit, queuetable.MaxPublish))) {
-		if redrive.IDs != nil && !sleep.For(ctx, pause) {
-			return nil, withProgress(ctx.Err(), moved.Messages, verb, "repeat the request for the rest")
-		}
-
-		// Each command skips the IDs that are no longer dead letters. The count ends the loop even if
-		// redriven messages are dead-lettered again.
-		redrive.IDs = batch
-		part, err := s.submitInBatches(ctx, queuetable.KindRedrive, verb, func(done uint64) record.Fields {
-			if done >= uint64(len(batch)) {
-				return nil
-			}
-			return redrive
-		}, 0)
-		if err != nil {
-			return nil, withProgress(err, moved.Messages, verb, "repeat the request for the rest")
-		}
-		moved.Messages += part.Messages
-		ctx = replica.Continued(ctx)
-	}
-	return moved, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -289,7 +290,7 @@ type PeekRequest struct {
 	operation.Page
 	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their IDs, key, headers, body or last error."`
+	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their IDs, key, headers, body or last error. NAME=VALUE finds a header."`
 	Held  *bool  `json:"held,omitempty" doc:"If true, return only running and retrying messages; if false, only the others."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 
@@ -357,7 +358,7 @@ type DeadRequest struct {
 	operation.Page
 	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only dead letters that contain all of these words in their reason, key, headers or body."`
+	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only dead letters that contain all of these words in their reason, key, headers or body. NAME=VALUE finds a header."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
@@ -365,16 +366,33 @@ type DeadRequest struct {
 type RedriveRequest struct {
 	Queue   string      `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group   string      `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	IDs     []string    `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to redeliver. Empty selects all."`
+	IDs     []string    `json:"ids,omitzero" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to redeliver, from 1 to 1,000. A request without this field selects all, and an empty list is rejected."`
 	Rate    float64     `json:"rate,omitempty" doc:"Maximum messages per second. 0 means no limit."`
 	Message *NewMessage `json:"message,omitempty" doc:"Replacement message. Requires exactly one ID."`
+
+	All bool `json:"all,omitempty" doc:"Redeliver all dead letters that the group has when the request begins. Excludes ids."`
 }
 
 // DropDeadRequest deletes dead letters.
 type DropDeadRequest struct {
 	Queue string   `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string   `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	IDs   []string `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to delete. Empty selects all."`
+	IDs   []string `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to delete, from 1 to 1,000. Required unless all is set."`
+
+	All bool `json:"all,omitempty" doc:"Delete all dead letters that the group has when the request begins. Excludes ids."`
+}
+
+// CheckSelection rejects a selection of dead letters unless it has either IDs or all. A list that a program has
+// computed may turn out to be empty, and must then not select everything.
+func CheckSelection(ids []string, all bool) error {
+	switch {
+	case all && len(ids) > 0:
+		return errs.New(errs.InvalidArgument, "ids, all: specify only one of them").With(errs.Detail{Field: "all"})
+	case !all && len(ids) == 0:
+		return errs.New(errs.InvalidArgument, "ids: no dead letter is selected; give their IDs, or set all to select every one").
+			With(errs.Detail{Field: "ids"})
+	}
+	return nil
 }
 
 // DelayedRequest lists delayed messages.

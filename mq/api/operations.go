@@ -184,7 +184,7 @@ var (
 	Purge = operation.Call[PurgeRequest, Moved]{
 		Name: "mq.purge", Method: 0x0514, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/purge", Summary: "Purge a consumer group",
-		Text:  "Deletes the group's ready, retrying and blocked messages. Running messages, delayed messages and dead letters stay.",
+		Text:  "Deletes the group's ready, retrying and blocked messages. Running messages, delayed messages and dead letters stay, and so do messages that are published meanwhile.",
 		Needs: func(r *PurgeRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	Seek = operation.Call[SeekRequest, Moved]{
@@ -201,12 +201,13 @@ var (
 	Redrive = operation.Call[RedriveRequest, Moved]{
 		Name: "mq.redrive", Method: 0x0517, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redrive dead letters",
-		Text:  "Redelivers the listed dead letters, or all of them, optionally at a limited rate. A single dead letter can be given new content.",
+		Text:  "Redelivers the listed dead letters, or all of them, optionally at a limited rate. Each is redelivered once, even if it fails again meanwhile. A single dead letter can be given new content.",
 		Needs: func(r *RedriveRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
 	}
 	DropDead = operation.Call[DropDeadRequest, Moved]{
 		Name: "mq.dead_delete", Method: 0x0518, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/dead/delete", Summary: "Delete dead letters",
+		Text:  "Deletes the listed dead letters, or with all every one that the group has when the request begins.",
 		Needs: func(r *DropDeadRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
 	}
 	ListDelayed = operation.Call[DelayedRequest, MessageList]{

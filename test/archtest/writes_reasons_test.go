@@ -53,7 +53,7 @@ var writesTwice = map[string]string{
 	"server/consul.Door.reportCheck":                    "the first write only marks an imported instance as used",
 	"mq.Service.Seek":                                   inParts,
 	"mq.Service.commitParts":                            inParts,
-	"mq.Service.moveDeadByID":                           inParts,
+	"mq.Service.moveDead":                               inParts,
 	"mq.Service.submitByID":                             inParts,
 	"mq.Service.submitInBatches":                        inParts,
 	"mq/broker/internal/jsapi.API.deleteAll":            inParts,

@@ -31,7 +31,28 @@ func TestLimitsOfDeadLettersCanBeSet(t *testing.T) {
 
 		requireRejected(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other", QueueSpec: api.QueueSpec{DeadMaxBytes: -1}}, errs.InvalidArgument)
 		defaults := api.DeadLimits{MaxMessages: api.DefaultDeadMessages, MaxBytes: 1 << 30, Retention: api.DefaultDeadRetention}
-		require.Equal(t, defaults, call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other"}).DeadLimits())
+		other := call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "other"})
+		require.Equal(t, defaults, other.TrimLimits())
+		defaults.Retention = -time.Second
+		require.Equal(t, defaults, other.DeadLimits())
+	})
+}
+
+func TestEmptySelectionOfDeadLettersIsRejected(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		w := startQueue(t, api.TopicSpec{}, api.QueueSpec{AckWait: operation.Duration(time.Hour)})
+		w.publish("a", "b")
+		w.settle(api.Reject, w.take(2)...)
+
+		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", IDs: []string{}}, errs.InvalidArgument)
+		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", IDs: []string{"1-0"}, All: true}, errs.InvalidArgument)
+		requireRejected(w, &api.DropDead, &api.DropDeadRequest{Queue: "work"}, errs.InvalidArgument)
+		_, err := w.root.MQ().Redrive(t.Context(), client.RedriveMessages{Queue: "work"})
+		require.ErrorContains(t, err, "set all")
+
+		redriven, err := w.root.MQ().Redrive(t.Context(), client.RedriveMessages{Queue: "work", All: true})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, redriven)
 	})
 }
 

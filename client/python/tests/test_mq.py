@@ -411,6 +411,10 @@ def test_peek_retry_reject_and_redrive(client: nekoq.Client, name: str) -> None:
     assert client.mq.retry(name) == 0
     assert client.mq.redrive(name, later) == 1
     assert [message.state for message in client.mq.peek(name)] == ["ready", "dead"]
-    assert client.mq.redrive(name) == 1
+    with pytest.raises(ValueError, match="all=True"):
+        client.mq.redrive(name, *[])
+    with pytest.raises(ValueError, match="not both"):
+        client.mq.redrive(name, later, all=True)
+    assert client.mq.redrive(name, all=True) == 1
     with pytest.raises(nekoq.NotFoundError):
         client.mq.retry(name, "1-0")

@@ -230,11 +230,14 @@ export class MQ {
     return (await this.#supervisor.transport.call("mq-reject", input, { signal })).messages;
   }
 
-  /** Delivers the given dead letters again, or all if `ids` is omitted, and returns their number. */
-  async redrive(queue: string, ids?: string | readonly string[], options: GroupOptions = {}): Promise<number> {
+  /**
+   * Delivers dead letters again, each of them once, and returns their number. `ids` is their IDs, or the word "all".
+   * An empty list is an error.
+   */
+  async redrive(queue: string, ids: string | readonly string[], options: GroupOptions = {}): Promise<number> {
     const { group, signal } = checkOptions(options, ["group", "signal"]);
-    const input = { queue, group, ids: ids === undefined ? undefined : [ids].flat() };
-    if (input.ids?.length === 0) return 0; // the server would take an empty list for all
+    const input = { queue, group, ids: ids === "all" ? undefined : [ids ?? []].flat() };
+    if (input.ids?.length === 0) throw new TypeError('no dead letter is selected; give their IDs, or "all"');
     return (await this.#supervisor.transport.call("mq-redrive", input, { signal })).messages;
   }
 

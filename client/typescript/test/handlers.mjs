@@ -95,9 +95,10 @@ it("peeks at messages, and retries, rejects and redrives them by ID", async ({ c
 
   assert.equal(await client.mq.retry(name, [failing, later, "1-0"]), 2);
   assert.equal(await client.mq.reject(name, [failing, later], { reason: "given up" }), 2);
-  assert.equal(await client.mq.redrive(name, []), 0);
+  await assert.rejects(client.mq.redrive(name, []), /"all"/);
+  await assert.rejects(client.mq.redrive(name), /"all"/);
   assert.equal(await client.mq.redrive(name, later), 1);
   assert.deepEqual((await client.mq.peek(name)).map((message) => message.state), ["ready", "dead"]);
-  assert.equal(await client.mq.redrive(name), 1);
+  assert.equal(await client.mq.redrive(name, "all"), 1);
   await assert.rejects(client.mq.retry(name, "1-0"), { code: "not_found" });
 });

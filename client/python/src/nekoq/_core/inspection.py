@@ -57,7 +57,7 @@ class Inspection(Topology):
     ) -> list[QueuedMessage]:
         """Return up to `limit` messages without receiving them, by default those of every state.
 
-        `search` has words that a message or its last error must contain.
+        `search` has words that a message or its last error must contain. NAME=VALUE finds a header.
         """
         if limit < 1:
             raise ValueError(f"limit is {limit}; use 1 or more")
@@ -90,11 +90,17 @@ class Inspection(Topology):
         request = {"queue": queue, "group": group, "reason": reason}
         return await self._move("mq-reject", request, ids) if ids else 0
 
-    async def redrive(self, queue: str, *ids: str, group: str | None = None) -> int:
-        """Deliver the given dead letters again, or all without `ids`, and return their number.
+    async def redrive(
+        self, queue: str, *ids: str, group: str | None = None, all: bool = False
+    ) -> int:
+        """Deliver dead letters again, each of them once, and return their number.
 
-        For a selection that may be empty, use `retry`, which does nothing without IDs.
+        Give either their IDs or `all=True`. A call with neither raises ValueError.
         """
+        if all and ids:
+            raise ValueError("give either IDs or all=True, not both")
+        if not all and not ids:
+            raise ValueError("no dead letter is selected; give their IDs, or all=True")
         return await self._move("mq-redrive", {"queue": queue, "group": group}, ids)
 
     async def _move(self, operation: str, request: dict[str, Any], ids: Sequence[str]) -> int:
@@ -102,5 +108,7 @@ class Inspection(Topology):
             if not isinstance(id, str):
                 raise TypeError(f"an ID is a {type(id).__name__}; pass each ID as a str of its own")
 
-        moved = await self._transport.call(operation, {**request, "ids": list(ids)})
+        if ids:
+            request = {**request, "ids": list(ids)}
+        moved = await self._transport.call(operation, request)
         return int(moved["messages"])

@@ -175,7 +175,8 @@ func matchesQuery(query string, m *api.Message) bool {
 	var buf strings.Builder
 	buf.WriteString(m.ID + "\n" + m.Key + "\n" + m.UniqueID + "\n" + m.LastError + "\n")
 	for _, h := range m.Headers {
-		buf.WriteString(h.Name + ": " + h.Value + "\n")
+		buf.WriteString(h.Name + ": " + h.Value + "\n") // as it is shown
+		buf.WriteString(h.Name + "=" + h.Value + "\n")  // as the CLI publishes it
 	}
 	if m.Death != nil {
 		buf.WriteString(m.Death.Reason + "\n")

@@ -89,6 +89,10 @@ const messageColumns = () => [
 	{name: 'published', head: t`Published`, value: (m) => m.published, cell: (m) => html`<${When} at=${m.published} />`},
 ];
 
+// The filter finds a header as NAME=VALUE.
+const headerPairs = (m) => Object.entries(m.headers ?? {}).flatMap(([name, values]) => [values].flat().map((value) => `${name}=${value}`));
+const unlistedFields = [{name: 'header', value: (m) => headerPairs(m).join(' ')}];
+
 function Waiting({url, path, group, drops, reload}) {
 	const [open, show] = useState(null), [asked, ask] = useState(null), [skipped, setSkipped] = useState([]), {run} = useAction();
 	const state = url.searchParams.get('state') ?? 'all';
@@ -107,7 +111,7 @@ function Waiting({url, path, group, drops, reload}) {
 	return html`<p class="row"><select aria-label=${t`State`} value=${state} onChange=${(e) => setQuery({state: e.target.value === 'all' ? '' : e.target.value})}>
 			<option value="all">${t`All states`}</option>${Object.entries(stateNames()).map(([value, name]) => html`<option value=${value}>${name}</option>`)}</select></p>
 		${skipped.length > 0 && html`<p class="note warn" role="status">${many(skipped.length, '1 message was skipped:', '{} messages were skipped, for example:')} ${skipped[0].detail}</p>`}
-		<${List} key=${`${group} ${state}`} every=${5000} url=${url} path=${`${path}/messages?${new URLSearchParams({group, state})}`} field="messages" columns=${columns}
+		<${List} key=${`${group} ${state}`} every=${5000} url=${url} path=${`${path}/messages?${new URLSearchParams({group, state})}`} field="messages" columns=${columns} unlisted=${unlistedFields}
 			idOf=${(m) => m.id} open=${show} empty=${t`No messages.`} actions=${[
 				{name: t`Retry now`, run: (messages, done) => run(() => settle('retry', messages, done))},
 				{name: t`Reject …`, danger: true, run: (messages, done) => ask({messages, done})}]} />
@@ -127,7 +131,7 @@ function DeadLetters({url, path, group, dead}) {
 	const move = (how, messages, body = {}) => call('POST', `${path}/dead/${how}`, {group, ids: messages.map((m) => m.id), ...body})
 		.then((moved) => { setMoves((n) => n + 1); return moved; }); // the list is another one now
 	return html`${dead > 0 && html`<p data-writes class="soft">${t`Select dead letters to redrive them to their queue, or to delete them. Open one to correct its content first.`}</p>`}
-		<${List} key=${`${dead ?? 0} ${moves}`} url=${url} path=${`${path}/dead?group=${group}`} field="messages" columns=${columns} idOf=${(m) => m.id} open=${show}
+		<${List} key=${`${dead ?? 0} ${moves}`} url=${url} path=${`${path}/dead?group=${group}`} field="messages" columns=${columns} unlisted=${unlistedFields} idOf=${(m) => m.id} open=${show}
 			empty=${t`No dead letters.`} actions=${[
 				{name: t`Redrive`, run: (messages, done) => move('redrive', messages).then(done)},
 				{name: t`Delete …`, danger: true, run: (messages, done) => ask({messages, done})}]} />

@@ -128,16 +128,17 @@ function useChoice(idOf, shown) {
 //	keep(row)     false for a row that the list leaves out
 //	listsOwn      users always see their own items, so the empty text also holds for a filtered list
 //	columns       [{name, head, value(row), cell(row), num}]: value is what is filtered, sorted and compared; cell how it looks
+//	unlisted      [{name, value(row)}]: what the filter searches besides the columns
 //	idOf(row)     needed for actions
 //	open(row)     click or Enter on a row
 //	actions       [{name, run(rows, done), danger}] on the chosen rows
 //	empty         what stands there when there is nothing, with the way to make the first one
-export function List({url, path, whole, field, of, every, loaded, columns, idOf, open, actions, empty, listsOwn, name = field, keep = () => true}) {
+export function List({url, path, whole, field, of, every, loaded, columns, unlisted = [], idOf, open, actions, empty, listsOwn, name = field, keep = () => true}) {
 	const list = useRows(path, field, of, whole, every, loaded, keep), [limit, setLimit] = useState(firstRows);
 	const filter = url.searchParams.get('filter') ?? '', [order, down] = (url.searchParams.get('sort') ?? '').split(' ');
 	const column = columns.find((c) => c.name === order && c.value);
 
-	const found = useMemo(() => sortRows(filter ? list.rows.filter((row) => matches(filter, row, columns)) : list.rows, column, down),
+	const found = useMemo(() => sortRows(filter ? list.rows.filter((row) => matches(filter, row, [...columns, ...unlisted])) : list.rows, column, down),
 		[list.rows, filter, order, down]);
 	const shown = found.slice(0, limit), choice = useChoice(idOf, shown);
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -121,6 +122,25 @@ func TestCommandForEachMessage(t *testing.T) {
 	require.Regexp(t, `bad +command exited with code 65 \(1 delivery\)`, s.mq("", "dlq", "list", "mail"))
 	require.Equal(t, "1 message redriven\n", s.mq("", "dlq", "redrive", "mail"))
 	require.Regexp(t, `bad`, s.mq("", "pull", "mail"))
+}
+
+func TestDeadLettersAreSearchedListedAndDeleted(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq(strings.Repeat("other\n", 130), "pub", "--queue", "mail", "--lines")
+	s.mq("", "pub", "--queue", "mail", "invoice", "-H", "tenant=acme")
+	ids := regexp.MustCompile(`(?m)^\d+-\d+`).FindAllString(s.mq("", "peek", "mail", "--limit", "0"), -1)
+	require.Len(t, ids, 131)
+	s.mq("", append([]string{"reject", "mail"}, ids...)...)
+
+	require.Contains(t, s.mq("", "dlq", "list", "mail", "--search", "tenant=acme"), "invoice")
+	require.Contains(t, s.run("", "mq", "dlq", "list", "mail").errOut, "--limit 0")
+	require.Equal(t, 120, strings.Count(s.mq("", "dlq", "list", "mail", "--limit", "120"), "other"))
+	require.Contains(t, s.mq("", "dlq", "list", "mail", "--limit", "0"), "invoice")
+	require.Contains(t, s.mq("", "queues", "get", "mail"), "kept forever; when full: reject publishes")
+
+	require.Contains(t, s.run("", "mq", "dlq", "delete", "mail").errOut, "--all")
+	require.Contains(t, s.run("", "mq", "dlq", "delete", "mail", ids[0], "--all").errOut, "either")
+	require.Equal(t, "131 messages deleted\n", s.mq("", "dlq", "delete", "mail", "--all"))
 }
 
 func TestCommandThatExceedsItsTimeoutFails(t *testing.T) {

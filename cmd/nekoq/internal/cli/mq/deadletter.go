@@ -7,9 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	mqapi "nekoq/mq/api"
+	"nekoq/services/errs"
 )
 
 func (a *app) mqDeadLetters() *cobra.Command {
@@ -26,11 +28,14 @@ func (a *app) deadLetterList() *cobra.Command {
 	var req mqapi.DeadRequest
 	cmd := &cobra.Command{Use: "list QUEUE", Short: "List or search dead letters", Args: cobra.ExactArgs(1)}
 	group := addGroupFlag(cmd)
-	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages")
-	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the reason, key, headers or content")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages (0 is unlimited)")
+	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the reason, key, headers or content; NAME=VALUE finds a header")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Queue, req.Group = args[0], *group
-		list, err := client.Call(ctx, c, &mqapi.ListDead, &req)
+		messages, next, err := invocation.ListUpTo(ctx, a.State, c, &mqapi.ListDead, &req, &req.Page,
+			func(l *mqapi.MessageList) ([]client.Message, string) { return l.Messages, l.NextPageToken })
+
+		list := &mqapi.MessageList{Messages: messages, NextPageToken: next}
 		return a.printMessages(err, list, "REASON", func(m *client.Message) any {
 			return fmt.Sprintf("%s (%s)", m.Death.Reason, output.Count(m.Attempt, "delivery"))
 		})
@@ -43,8 +48,10 @@ func (a *app) deadLetterRedrive() *cobra.Command {
 	cmd := &cobra.Command{Use: "redrive QUEUE [ID...]", Short: "Return the given dead letters, or all, to their queue", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
 	cmd.Flags().Float64Var(&req.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
+	cmd.Flags().BoolVar(&req.All, "all", false, "redrive all dead letters, which is the default without IDs")
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
+		req.All = req.All || len(req.IDs) == 0
 		count, err := c.MQ().Redrive(ctx, req)
 		return a.printMessageCount(err, count, "redriven")
 	})
@@ -52,10 +59,17 @@ func (a *app) deadLetterRedrive() *cobra.Command {
 }
 
 func (a *app) deadLetterDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete QUEUE [ID...]", Short: "Delete the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
+	var req mqapi.DropDeadRequest
+	cmd := &cobra.Command{Use: "delete QUEUE [ID...]", Short: "Delete the given dead letters, or with --all every one", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
+	cmd.Flags().BoolVar(&req.All, "all", false, "delete all dead letters of the consumer group")
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
-		resp, err := client.Call(ctx, c, &mqapi.DropDead, &mqapi.DropDeadRequest{Queue: args[0], Group: *group, IDs: args[1:]})
+		req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
+		if hasIDs := len(req.IDs) > 0; hasIDs == req.All {
+			return errs.New(errs.InvalidArgument, "give either the IDs of the dead letters to delete, or --all to delete every one")
+		}
+
+		resp, err := client.Call(ctx, c, &mqapi.DropDead, &req)
 		if err != nil {
 			return err
 		}

@@ -39,7 +39,7 @@ message in any state, with its failed deliveries.`,
 	}
 	group := addGroupFlag(cmd)
 	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages (0 is unlimited)")
-	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the IDs, key, headers, content or last error")
+	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the IDs, key, headers, content or last error; NAME=VALUE finds a header")
 	cmd.Flags().StringVar(&req.State, "state", "", "filter by state: ready, running, retrying, blocked, delayed, dead, or all")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -156,7 +156,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
 		{Code: "prepared_undecided", Judge: s.undecidedNotices},
 		{Code: "dead_letters_half_full", Judge: s.deadBudgetNotices},
-		{Code: "dead_letter_limits_pinned", Judge: s.pinnedDeadLimitNotices},
+		{Code: "dead_limits_pinned", Judge: s.pinnedDeadLimitNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
 		{Code: "definitions_failed", Judge: s.startup.notices},
 		{Code: owner.Code, Judge: s.webhooks.blockedNotices},

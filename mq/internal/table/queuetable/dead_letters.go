@@ -34,7 +34,7 @@ type DeadLetter struct {
 
 	// Expendable says that no delivery has ended the message, but its TTL or the queue's length limit.
 	Expendable bool
-	// Revision is the store revision after which it became a dead letter, or 0 before cluster version 7.
+	// Revision is the store revision at which it became a dead letter, or 0 before cluster version 7.
 	Revision uint64
 }
 
@@ -69,7 +69,7 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 // put writes the row of a new dead letter.
 func (d *DeadLetter) put(tx *state.Tx, group uint64, id stored.ID) {
 	if tx.AtLeastVersion(clusterversion.RedriveOnce) {
-		d.Revision = tx.Revision()
+		d.Revision = tx.Next()
 	}
 	tx.Put(Dead, deadKey(group, id), record.Encode(d))
 }

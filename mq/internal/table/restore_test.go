@@ -78,7 +78,7 @@ func TestRestoreKeepsTheLimitOfDeadLetters(t *testing.T) {
 	b.transfer(plainBodies("", "q", "a", "b"))
 	b.settleFirst(2, queuetable.Reject)
 	backup := b.backUp(queuetable.ListDead)
-	b.replaceQueue(topology.QueueSpec{MaxMessages: 1})
+	b.replaceQueue(topology.QueueSpec{MaxMessages: 1, DropOldest: true})
 
 	b.expectRestore(backup, "restored", "missing")
 	_, reasons := b.contents("q")

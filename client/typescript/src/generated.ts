@@ -4611,9 +4611,11 @@ export interface MqComparison {
 }
 
 export interface MqDeadDeleteBody {
+  /** Delete all dead letters that the group has when the request begins. Excludes ids. */
+  all?: boolean;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** IDs of the dead letters to delete. Empty selects all. */
+  /** IDs of the dead letters to delete, from 1 to 1,000. Required unless all is set. */
   ids?: string[];
 }
 
@@ -4667,6 +4669,8 @@ export interface MqGroup {
   forwarded?: number;
   /** Sum of running and retrying. */
   held: number;
+  /** Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or before cluster version 7. */
+  keeps_dead_letters?: boolean;
   /** Name of the consumer group. */
   name: string;
   /** Publish time of the oldest message in the group. */
@@ -4811,11 +4815,11 @@ export interface MqQueueSetBody {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -4838,9 +4842,11 @@ export interface MqQueueSetBody {
 }
 
 export interface MqRedriveBody {
+  /** Redeliver all dead letters that the group has when the request begins. Excludes ids. */
+  all?: boolean;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** IDs of the dead letters to redeliver. Empty selects all. */
+  /** IDs of the dead letters to redeliver, from 1 to 1,000. A request without this field selects all, and an empty list is rejected. */
   ids?: string[];
   /** Replacement message. Requires exactly one ID. */
   message?: NewMessage;
@@ -5993,11 +5999,11 @@ export interface Queue {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -6036,11 +6042,11 @@ export interface QueueItem {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -6434,11 +6440,11 @@ export interface RestoreQueueRequest {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -10653,9 +10659,11 @@ export type MqConsumerListOutput = ConsumerList;
 export interface MqDeadDeleteInput {
   /** Name of the queue. */
   queue: string;
+  /** Delete all dead letters that the group has when the request begins. Excludes ids. */
+  all?: boolean;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** IDs of the dead letters to delete. Empty selects all. */
+  /** IDs of the dead letters to delete, from 1 to 1,000. Required unless all is set. */
   ids?: string[];
 }
 
@@ -10671,7 +10679,7 @@ export interface MqDeadListInput {
   queue: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** Return only dead letters that contain all of these words in their reason, key, headers or body. */
+  /** Return only dead letters that contain all of these words in their reason, key, headers or body. NAME=VALUE finds a header. */
   q?: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
@@ -10969,7 +10977,7 @@ export interface MqPeekInput {
   queue: string;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** Return only messages that contain all of these words in their IDs, key, headers, body or last error. */
+  /** Return only messages that contain all of these words in their IDs, key, headers, body or last error. NAME=VALUE finds a header. */
   q?: string;
   /** If true, return only running and retrying messages; if false, only the others. */
   held?: boolean;
@@ -11171,11 +11179,11 @@ export interface MqQueueSetInput {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -11213,9 +11221,11 @@ export type MqRatesGetOutput = Rates;
 export interface MqRedriveInput {
   /** Name of the queue. */
   queue: string;
+  /** Redeliver all dead letters that the group has when the request begins. Excludes ids. */
+  all?: boolean;
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
-  /** IDs of the dead letters to redeliver. Empty selects all. */
+  /** IDs of the dead letters to redeliver, from 1 to 1,000. A request without this field selects all, and an empty list is rejected. */
   ids?: string[];
   /** Replacement message. Requires exactly one ID. */
   message?: NewMessage;
@@ -11301,11 +11311,11 @@ export interface MqRestoreQueueInput {
   back_off?: string[];
   /** Whether dead letters are kept or dropped. Default keep. */
   dead_letters?: "keep" | "drop";
-  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes. */
   dead_max_bytes?: number;
-  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  /** Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000. */
   dead_max_messages?: number;
-  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  /** Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever. */
   dead_retention?: string;
   /** Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
   dedupe_window?: string;
@@ -14907,7 +14917,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-cancel": { "topic": "", "id": "" },
   "mq-cancel-enqueued": { "queue": "", "id": "" },
   "mq-consumer-list": { "queue": "", "node": "", "all": "" },
-  "mq-dead-delete": { "queue": "", "group": "", "ids": "" },
+  "mq-dead-delete": { "queue": "", "all": "", "group": "", "ids": "" },
   "mq-dead-list": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "stale": "", "consistency": "" },
   "mq-definitions-export": { "vhost": "" },
   "mq-definitions-import": { "file": "", "vhost": "" },
@@ -14953,7 +14963,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-queue-resume": { "queue": "" },
   "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "dedupe_window": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "max_unacked": "", "rate": "", "ttl": "", "when_full": "" },
   "mq-rates-get": { "queue": "", "group": "" },
-  "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
+  "mq-redrive": { "queue": "", "all": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
   "mq-reject": { "queue": "", "group": "", "ids": "", "reason": "" },
   "mq-reply": { "data": "", "headers": "", "reply_to": "", "text": "" },
   "mq-restore-binding": { "arguments": "", "key": "", "queue": "", "topic": "" },

@@ -4490,10 +4490,12 @@ class MqComparison(TypedDict):
 
 
 class MqDeadDeleteBody(TypedDict):
+    all: NotRequired[bool]
+    """Delete all dead letters that the group has when the request begins. Excludes ids."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     ids: NotRequired[list[str]]
-    """IDs of the dead letters to delete. Empty selects all."""
+    """IDs of the dead letters to delete, from 1 to 1,000. Required unless all is set."""
 
 
 class MqDeleted(TypedDict):
@@ -4531,6 +4533,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "expired": "NotRequired[int]",
     "forwarded": "NotRequired[int]",
     "held": "int",
+    "keeps_dead_letters": "NotRequired[bool]",
     "name": "str",
     "oldest": "NotRequired[str]",
     "oldest_due": "NotRequired[str]",
@@ -4661,11 +4664,11 @@ class MqQueueSetBody(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[Duration]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[Duration]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
@@ -4706,10 +4709,12 @@ class MqQueueChanges(TypedDict, total=False):
 
 
 class MqRedriveBody(TypedDict):
+    all: NotRequired[bool]
+    """Redeliver all dead letters that the group has when the request begins. Excludes ids."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     ids: NotRequired[list[str]]
-    """IDs of the dead letters to redeliver. Empty selects all."""
+    """IDs of the dead letters to redeliver, from 1 to 1,000. A request without this field selects all, and an empty list is rejected."""
     message: NotRequired[NewMessage]
     """Replacement message. Requires exactly one ID."""
     rate: NotRequired[float]
@@ -5857,11 +5862,11 @@ class Queue(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[str]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[str]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
@@ -5900,11 +5905,11 @@ class QueueItem(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[str]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[str]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
@@ -6262,11 +6267,11 @@ class RestoreQueueRequest(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[Duration]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[Duration]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
@@ -10557,10 +10562,12 @@ class MqDeadDeleteInput(TypedDict):
     """Delete dead letters."""
     queue: str
     """Name of the queue."""
+    all: NotRequired[bool]
+    """Delete all dead letters that the group has when the request begins. Excludes ids."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     ids: NotRequired[list[str]]
-    """IDs of the dead letters to delete. Empty selects all."""
+    """IDs of the dead letters to delete, from 1 to 1,000. Required unless all is set."""
 
 
 MqDeadDeleteOutput: TypeAlias = Moved
@@ -10577,7 +10584,7 @@ class MqDeadListInput(TypedDict):
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     q: NotRequired[str]
-    """Return only dead letters that contain all of these words in their reason, key, headers or body."""
+    """Return only dead letters that contain all of these words in their reason, key, headers or body. NAME=VALUE finds a header."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
@@ -10897,7 +10904,7 @@ class MqPeekInput(TypedDict):
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     q: NotRequired[str]
-    """Return only messages that contain all of these words in their IDs, key, headers, body or last error."""
+    """Return only messages that contain all of these words in their IDs, key, headers, body or last error. NAME=VALUE finds a header."""
     held: NotRequired[bool]
     """If true, return only running and retrying messages; if false, only the others."""
     stale: NotRequired[bool]
@@ -11113,11 +11120,11 @@ class MqQueueSetInput(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[Duration]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[Duration]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]
@@ -11156,10 +11163,12 @@ class MqRedriveInput(TypedDict):
     """Redrive dead letters."""
     queue: str
     """Name of the queue."""
+    all: NotRequired[bool]
+    """Redeliver all dead letters that the group has when the request begins. Excludes ids."""
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
     ids: NotRequired[list[str]]
-    """IDs of the dead letters to redeliver. Empty selects all."""
+    """IDs of the dead letters to redeliver, from 1 to 1,000. A request without this field selects all, and an empty list is rejected."""
     message: NotRequired[NewMessage]
     """Replacement message. Requires exactly one ID."""
     rate: NotRequired[float]
@@ -11241,11 +11250,11 @@ class MqRestoreQueueInput(TypedDict):
     dead_letters: NotRequired[Literal["keep", "drop"]]
     """Whether dead letters are kept or dropped. Default keep."""
     dead_max_bytes: NotRequired[int]
-    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1 GiB. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_bytes."""
     dead_max_messages: NotRequired[int]
-    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    """Maximum dead letters per consumer group; the oldest are dropped. By default, failed messages stay, and the queue rejects publishes at 1,000,000. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to max_messages, or to 1,000,000."""
     dead_retention: NotRequired[Duration]
-    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    """Retention period of dead letters. By default, failed messages stay. For expired messages, drop_oldest queues and the consumers of JetStream clients, it defaults to 336h (14 days). A negative value keeps all of them forever."""
     dedupe_window: NotRequired[Duration]
     """Period in which a message that is published straight to the queue with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
     description: NotRequired[str]

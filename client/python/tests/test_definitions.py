@@ -59,6 +59,10 @@ def test_update_keeps_other_settings(client: nekoq.Client, name: str) -> None:
     with pytest.raises(nekoq.ConflictError):
         mq.update_queue(name, first["revision"], rate=1)
 
+    queue = mq.update_queue(name, queue["revision"], dead_max_messages=7, dead_retention="1h")
+    queue = mq.update_queue(name, queue["revision"], dead_retention=None)
+    assert (queue["dead_max_messages"], queue.get("dead_retention")) == (7, None)
+
     headers = {"Authorization": "Bearer example"}
     client.jobs.set(
         name,

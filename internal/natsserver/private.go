@@ -53,7 +53,7 @@ func CheckFields(srv *server.Server) error {
 		privateField[net.Listener](srv, "listener") == nil || sublist == nil || plainSubs.Index == nil || queueSubs.Index == nil {
 		return errServerVersion
 	}
-	if _, found := plainSubs.Type.Elem().Elem().FieldByName("queue"); !found {
+	if _, found := plainSubs.Type.Elem().Elem().FieldByName("queue"); !found || !hasStreamFields() {
 		return errServerVersion
 	}
 	return nil

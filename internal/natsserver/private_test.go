@@ -81,8 +81,8 @@ func signatureOf(f *ast.FuncDecl) string {
 		}
 		for _, field := range list.List {
 			name := strings.Replace(types.ExprString(field.Type), "server.", "", 1)
-			if private, isPointer := strings.CutPrefix(name, "*"); isPointer && !token.IsExported(private) {
-				name = "unsafe.Pointer"
+			if container, private, isPointer := strings.Cut(name, "*"); isPointer && !token.IsExported(private) {
+				name = container + "unsafe.Pointer"
 			}
 			for range max(len(field.Names), 1) {
 				out = append(out, name)

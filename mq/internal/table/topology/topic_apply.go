@@ -46,6 +46,11 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 			return nil, err
 		}
 	}
+	if p.Spec.Alternate != topic.Alternate && tx.AtLeastVersion(clusterversion.NoLogAlternates) {
+		if err := Of(tx).checkAlternateIsNoLog(p.Spec.Alternate); err != nil {
+			return nil, err
+		}
+	}
 	if err := Of(tx).CheckAgainstAMQP(p.Name, &Topic{TopicSpec: p.Spec, Stream: topic.Stream}); err != nil {
 		return nil, err
 	}
@@ -93,6 +98,17 @@ func checkAlternates(r state.Reader, name, alternate string) error {
 		next = topic.Alternate
 	}
 	return nil
+}
+
+// checkAlternateIsNoLog rejects an event log as an alternate. No command can write to a log, so the messages
+// that match no binding would be acknowledged and stored nowhere.
+func (t *Topology) checkAlternateIsNoLog(alternate string) error {
+	if topic, _ := t.GetTopic(alternate); !topic.Log {
+		return nil
+	}
+	return errs.New(errs.FailedPrecond,
+		"alternate: %q is an event log, which cannot store the messages of another topic; use a topic of the kind queue with keep_age", alternate).
+		With(errs.Detail{Field: "alternate", Value: alternate, Limit: "a topic of kind queue"})
 }
 
 // checkAgainstStreams rejects a topic whose subjects overlap with a stream's, and a change of a stream to

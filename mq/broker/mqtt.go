@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/bridge"
+	"nekoq/mq/broker/internal/capture"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -17,9 +18,12 @@ import (
 )
 
 // ForMQTT returns what package mqtt needs of the broker.
-func (d *Door) ForMQTT() mqttlink.Broker { return mqttLink{d} }
+func (d *Door) ForMQTT() mqttlink.Broker { return mqttLink{d, &capture.Index{Running: d.running}} }
 
-type mqttLink struct{ door *Door }
+type mqttLink struct {
+	door    *Door
+	streams *capture.Index
+}
 
 func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context.Background()) }
 
@@ -28,6 +32,16 @@ func (l mqttLink) Login() nats.Option { return nats.UserInfo(embedded.InternalUs
 func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
 	l.door.access.CatchUp()
 	l.door.holds.Wait(ctx.Done(), []byte(subject))
+}
+
+func (l mqttLink) StreamOf(subject string) string { return l.streams.StreamOf(subject) }
+
+func (l mqttLink) Resend(stream string, m *nats.Msg) error {
+	if b := l.door.running.CurrentBridge(); b != nil && l.door.logs.IsExternal(stream) {
+		b.Forward(m)
+		return nil
+	}
+	return capture.Resend(l.door.running.CurrentInstance(), m)
 }
 
 func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.AttachMQTT(listener) }

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/broker/internal/bridge"
+	"nekoq/mq/broker/internal/capture"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
@@ -163,6 +164,7 @@ func (p *parts) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 		bridge.PauseSubject:          func(m *nats.Msg) { p.listener.PausePublishers(string(m.Data), bridge.PauseTime) },
 		fullSubject:                  func(m *nats.Msg) { p.supervisor.space.recordFull(string(m.Data)) },
 		liftSubject:                  func(m *nats.Msg) { p.supervisor.space.account.serveLift(srv, m) },
+		capture.ResendSubjects:       func(m *nats.Msg) { capture.ServeResend(srv, m) },
 		replicas.HoldSubject:         p.holds.Serve,
 		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
 		replicas.ConsumersSubject:    func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },

@@ -21,6 +21,10 @@ type Broker interface {
 	Login() nats.Option
 	// AwaitHold blocks while a stream that captures the subject is gaining replicas.
 	AwaitHold(ctx context.Context, subject string)
+	// StreamOf returns the stream of the embedded server that captures a subject and acknowledges it, or "".
+	StreamOf(subject string) string
+	// Resend sends a message to its stream, but not to the subscribers of its subject. The stream responds to m.Reply.
+	Resend(stream string, m *nats.Msg) error
 	// Attach passes the WebSocket connections of MQTT clients to l, and lists its clients beside those of NATS.
 	Attach(l Listener)
 	// ServeLegacy serves a connection with nats-server's MQTT, as nodes do below cluster version 4. It returns
@@ -36,6 +40,9 @@ type Listener interface {
 	// Disconnect closes the connection with an ID from Connections, and reports whether it was open.
 	Disconnect(id uint64) bool
 }
+
+// InboxPrefix begins the reply subjects of the MQTT listener. No client may subscribe to them.
+const InboxPrefix = "_INBOX_.%.mqtt."
 
 // The headers of an MQTT client's message in NATS and in queues.
 const (

@@ -33,6 +33,9 @@ func (b *Bridge) receive(m *nats.Msg) {
 	b.dispatch(b.TopicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
 }
 
+// Forward passes a message to its event log in the external cluster, as if it had come through the server.
+func (b *Bridge) Forward(m *nats.Msg) { b.receive(m) }
+
 // receiveFromLeaf dispatches a message of the leaf connection, which must not block.
 func (b *Bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -279,11 +280,22 @@ func (p *publisher) forwardToExternal(msgs []inbound) {
 			}
 		}
 		if failure != nil {
-			resp.Error = jsapi.ErrorOf(embedded.StreamError(failure))
+			resp.Stream, _ = protocol.CutTopic(m.Subject)
+			resp.Error = externalError(failure)
 			p.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {
 			p.out.respond(m, resp)
 		}
 	}
+}
+
+// externalError keeps the codes of the external cluster, by which publishers tell a full log from an unavailable one.
+func externalError(failure error) *server.ApiError {
+	out := jsapi.ErrorOf(embedded.StreamError(failure))
+	if e, ok := errors.AsType[*jetstream.APIError](failure); ok {
+		out.Code = e.Code
+		out.ErrCode = uint16(e.ErrorCode)
+	}
+	return out
 }

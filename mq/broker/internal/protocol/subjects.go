@@ -33,7 +33,7 @@ const WideGroups = "$WIDE."
 const (
 	DefaultInboxes  = "_INBOX."
 	UserInboxes     = "_INBOX_."
-	InternalInboxes = UserInboxes + "%" // no user can have this prefix; it may receive messages of any topic
+	InternalInboxes = UserInboxes + "%" // no user can have this prefix; it may receive messages of any topic; see also mqttlink.InboxPrefix
 )
 
 // InboxEscaper turns a name into one literal token.

@@ -104,7 +104,8 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
 		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples(),
-		firstBindingSamples(), keptDeadLetterSamples()))
+		firstBindingSamples(), keptDeadLetterSamples(),
+		mqttAppendSamples()))
 }
 
 // keptDeadLetterSamples leave an expendable dead letter.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -24,6 +25,8 @@ type Publish struct {
 
 	IsFirstAttempt bool   // the packet has no DUP flag
 	Group          string // if set, only the shared subscription with this filter gets the message; see passToGroup
+
+	Append uint64 // if the node has appended the message to a stream, its number; see Appends
 }
 
 // Fields defines the stored encoding.
@@ -34,6 +37,7 @@ func (p *Publish) Fields(c *record.Codec) {
 	c.String(&p.Topic)
 	c.Bytes(&p.Head)
 	record.Uint(c, &p.Mode)
+	record.Tagged(c, 100, clusterversion.LoggedMQTT, &p.Append, (*record.Codec).Uint)
 }
 
 // isDuplicate reports whether the message was published before.
@@ -52,6 +56,7 @@ func (p *Publish) remember(u *update, from uint64, m *Message) {
 	if p.Will != nil {
 		u.deleteWill(p.Will) // [MQTT-3.1.2-10]
 	}
+	u.countAppend(from, p)
 }
 
 // publish applies p. from is the publisher's backlog, or 0 for a will.
@@ -83,6 +88,9 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		return Later
 	}
 	if u.topicOf(m.Topic) != p.Topic { // the permission was for another topic
+		return Later
+	}
+	if u.lacksAppend(p) {
 		return Later
 	}
 
@@ -139,7 +147,7 @@ func (u *update) storeInTopic(p *Publish, payload []byte) Outcome {
 		return OK
 	}
 	if t, _ := topology.Of(u.tx).GetTopic(p.Topic); t.Log || t.Level == topology.AtMostOnce {
-		return OK // the copy for NATS serves those two kinds
+		return OK // the node serves those two kinds, through NATS
 	}
 
 	err := queuetable.PublishAt(u.tx, p.Topic, slices.Concat(p.Head, payload), u.places)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/owner"
@@ -93,6 +94,8 @@ type Backlog struct {
 
 	PartialMembers uint64 // for a group, those whose subscription is Partial
 	Heard          uint64 // the latest Ack.Heard
+
+	Appends Appends
 }
 
 // Fields defines the stored encoding.
@@ -115,6 +118,8 @@ func (b *Backlog) Fields(c *record.Codec) {
 		c.Uint(&b.PartialMembers)
 		c.Uint(&b.Heard)
 	}
+	record.Tagged(c, 101, clusterversion.LoggedMQTT, &b.Appends.QoS1, (*record.Codec).Uint)
+	record.Tagged(c, 102, clusterversion.LoggedMQTT, &b.Appends.QoS2, (*record.Codec).Uint)
 }
 
 // HasRoom reports whether another entry may be opened.

@@ -29,17 +29,38 @@ func holdsPublication(row []byte) bool { return len(row) > 0 && row[0] != finger
 // repeatsUnreleased reports whether a publish of QoS 2 is one that awaits its PUBREL.
 func repeatsUnreleased(tx *state.Tx, from uint64, p *Publish, m *Message) bool {
 	row, exists := tx.Get(Unreleased, pairKey(from, uint64(p.PacketID)))
-	switch {
-	case !exists || !tx.AtLeastVersion(clusterversion.MQTTPacketIDs):
+	if !exists || !tx.AtLeastVersion(clusterversion.MQTTPacketIDs) {
 		return exists
-	case len(row) == 0:
-		return !p.IsFirstAttempt
-	case holdsPublication(row):
-		held := stored.Intact(record.Decode[Publication](row))
-		message, err := record.Decode[Message](held.Message)
-		return err == nil && bytes.Equal(fingerprint(&message), fingerprint(m))
 	}
-	return bytes.Equal(row, fingerprint(m))
+	return stored.Intact(p.matchesUnreleased(row, m))
+}
+
+// IsUnreleased reports whether the applier will take a publish for a duplicate. from is the publisher's backlog.
+func (p *Publish) IsUnreleased(r state.Reader, from uint64, m *Message) (bool, error) {
+	if p.PacketID == 0 {
+		return false, nil
+	}
+
+	row, exists := r.Get(Unreleased, pairKey(from, uint64(p.PacketID)))
+	if !exists {
+		return false, nil
+	}
+	return p.matchesUnreleased(row, m)
+}
+
+func (p *Publish) matchesUnreleased(row []byte, m *Message) (bool, error) {
+	switch {
+	case len(row) == 0:
+		return !p.IsFirstAttempt, nil
+	case holdsPublication(row):
+		held, err := record.Decode[Publication](row)
+		if err != nil {
+			return false, err
+		}
+		message, err := record.Decode[Message](held.Message)
+		return err == nil && bytes.Equal(fingerprint(&message), fingerprint(m)), nil
+	}
+	return bytes.Equal(row, fingerprint(m)), nil
 }
 
 // awaitRelease remembers a publish of QoS 2 until its PUBREL.

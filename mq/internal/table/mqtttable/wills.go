@@ -127,5 +127,18 @@ func isWillOutdated(tx *state.Tx, key []byte, topic string) bool {
 
 	will := stored.MustRead[Will](tx, Wills, key)
 	retained := latestOn(tx, topic)
-	return will.Retain && retained.From != 0 && retained.Position > will.Position
+	return will.isOlderThan(&retained)
+}
+
+// IsOutdated is isWillOutdated for a node. It ignores a damaged row, which the applier reports.
+func (w *Will) IsOutdated(r state.Reader, topic string) bool {
+	latest, isRetained, _ := statetable.Read[RetainedMessage](r, Retained, []byte(topic))
+	if !isRetained {
+		latest, _, _ = statetable.Read[RetainedMessage](r, Meta, tombstoneKey(topic))
+	}
+	return w.isOlderThan(&latest)
+}
+
+func (w *Will) isOlderThan(retained *RetainedMessage) bool {
+	return w.Retain && retained.From != 0 && retained.Position > w.Position
 }

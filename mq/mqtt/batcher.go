@@ -49,14 +49,14 @@ func (r *request) bypassesLog() bool { return r.publish != nil && r.publish.unlo
 type lane struct {
 	queue  []*request
 	listed bool // it is in batcher.ready
-	busy   bool // it is in a batch
+	busy   bool // it is in a batch, or in an append
 
 	// When a publish must be repeated, the later ones wait behind it and other requests pass. After a
 	// pause, it is tried alone.
 	paused  bool
 	repeats int
 
-	failed bool // a command had no effect; only the batch that has the lane uses this field
+	failed bool // a command had no effect; only the batch or append that has the lane uses this field
 }
 
 // hasWork reports whether a request can be submitted now.
@@ -152,10 +152,15 @@ func (c *connection) call(ctx context.Context, op mqtttable.Op) (mqtttable.Resul
 	}
 }
 
-// list adds a connection to ready if it has a request for the next batch. The caller holds mu.
+// list adds a connection to ready if it has a request for the next batch, unless that needs an append first.
+// The caller holds mu.
 func (b *batcher) list(c *connection) {
 	l := &c.requests
 	if l.listed || l.busy || !l.hasWork() {
+		return
+	}
+	if !l.paused && l.queue[0].awaitsAppend() {
+		b.startAppend(c)
 		return
 	}
 
@@ -218,6 +223,11 @@ func (b *batcher) take() (turns []turn) {
 func (l *lane) take(limit int) (taken []*request) {
 	l.listed = false
 	l.busy = true
+
+	// The batch ends before a publish that has yet to be appended. A DISCONNECT that passed it would lose it.
+	if i := slices.IndexFunc(l.queue[:min(limit, len(l.queue))], (*request).awaitsAppend); i >= 0 && !l.paused {
+		limit = i
+	}
 	if l.repeats == 0 && len(l.queue) <= limit {
 		taken = l.queue
 		l.queue = nil

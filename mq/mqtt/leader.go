@@ -82,6 +82,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 	batch := mqtttable.Batch{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
 	messages := make([]*message, len(wills))
 	rejections := make([]error, len(wills))
+	var appends []willAppend
 	for i := range wills {
 		will := &wills[i]
 		m, err := decodeMessage(&will.Publication)
@@ -95,8 +96,14 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		if err := s.authorizeWill(will, m, op.Publish.Topic); err != nil {
 			s.metrics.drop(droppedForbidden, m.Topic, errs.New(errs.Forbidden, "%s may no longer publish this will", will.Owner.User))
 			op = mqtttable.Op{DiscardWill: will.Key}
+		} else if stream := s.streamOf(op.Publish.Topic, m); stream != "" && rejections[i] == nil {
+			appends = append(appends, willAppend{will, m, stream})
 		}
 		batch.Ops = append(batch.Ops, op)
+	}
+
+	if err := s.appendWills(ctx, appends); err != nil {
+		return err
 	}
 
 	results, _, err := replica.SubmitFor[mqtttable.Results](replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindBatch, &batch)
@@ -104,7 +111,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		if result.Outcome == mqtttable.Outdated {
 			s.metrics.drop(droppedWill, messages[i].Topic, errOutdatedWill)
 		} else if p := batch.Ops[i].Publish; p != nil {
-			s.afterPublish(ctx, messages[i], p.Topic, result.Outcome, rejections[i])
+			s.afterPublish(ctx, messages[i], p, result.Outcome, rejections[i])
 		}
 	}
 	return err

@@ -36,6 +36,7 @@ type message struct {
 
 	addressed string // the result of subjectInUse, once address has run
 	hasOrigin bool   // it has come through NATS or a queue with its exact topic
+	streamID  string // the Nats-Msg-Id of its copy, if it is appended to a stream
 }
 
 func messageOf(p *packet.Publish) *message {
@@ -135,12 +136,15 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 
 	// An event log stores the copy for NATS, so its limit applies to that.
 	if topic.Log {
-		if out := copyOf(m, true /* logged */); out != nil {
-			if err := s.checkDirect(p.Topic, m); err != nil {
-				return err
-			}
-			return topic.CheckSize(p.Topic, out.Size()-len(out.Subject))
+		out := copyOf(m, true /* logged */)
+		if out == nil {
+			return errs.New(errs.InvalidArgument,
+				"event log %q cannot take a subject of %d bytes; shorten the topic to %d", p.Topic, len(m.addressed), maxSubjectBytes)
 		}
+		if err := s.checkDirect(p.Topic, m); err != nil {
+			return err
+		}
+		return topic.CheckSize(p.Topic, out.Size()-len(out.Subject))
 	}
 	if !s.deps.MQ.IsStored(p.Topic) {
 		return s.checkDirect(p.Topic, m)
@@ -249,6 +253,9 @@ func copyOf(m *message, logged bool) *nats.Msg {
 	}
 	if logged || len(origin.Properties) > 0 || strings.Contains(subject, "%") {
 		out.Header.Set(mqttlink.OriginHeader, origin.Header())
+	}
+	if m.streamID != "" {
+		out.Header.Set(nats.MsgIdHdr, m.streamID)
 	}
 	return out
 }

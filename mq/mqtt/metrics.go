@@ -79,7 +79,7 @@ func (m *metrics) drop(reason, topic string, cause error) {
 // noteWait logs at most once in 10 s why a publisher waits that cannot be told.
 func (m *metrics) noteWait(topic string, cause error) {
 	if period := time.Now().Unix() / 10; m.lastWaitLog.Swap(period) != period {
-		m.service.deps.Logger.Warn("mqtt: a publish waits at a limit", "topic", topic, "error", cause)
+		m.service.deps.Logger.Warn("mqtt: a publish waits at a limit, or for its stream", "topic", topic, "error", cause)
 	}
 }
 

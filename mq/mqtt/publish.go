@@ -29,6 +29,7 @@ type publish struct {
 	outcome  mqtttable.Outcome // if it needs no command: OK, or the outcome given to withdraw
 	cause    error             // why the node has withdrawn it, or knows that NekoQ's topic cannot take it
 	unlogged *nats.Msg         // its copy, if it bypasses the log
+	append   appendState
 }
 
 // modeFor returns the mode of the publish on a connection with that version.
@@ -166,17 +167,26 @@ func (s *Service) mustLog(m *message) bool {
 	return m.retain || s.deps.MQ.IsStored(topic) || filters.IsShared(m.Topic) || s.checkDirect(topic, m) != nil
 }
 
-// addressRequest directs a publish to NekoQ's topic. If that cannot take the message, it starts the action for Rejected.
+// addressRequest directs a publish to NekoQ's topic and to its stream, or rejects it.
 func (s *Service) addressRequest(r *request) {
 	p := r.publish
-	p.cause = s.address(r.op.Publish, p.message)
-	if p.cause == nil {
-		return
-	}
+	op := r.op.Publish
+	p.cause = nil
+	p.append.stream = ""
 
-	switch p.mode.ActionFor(mqtttable.Rejected) {
+	if err := s.address(op, p.message); err != nil {
+		r.reject(mqtttable.Rejected, err)
+	} else if p.qos > 0 && op.Append == 0 {
+		p.append.stream = s.streamOf(op.Topic, p.message)
+	}
+}
+
+// reject starts the action for a publish that its topic or its stream does not take.
+func (r *request) reject(outcome mqtttable.Outcome, cause error) {
+	r.publish.cause = cause
+	switch r.publish.mode.ActionFor(outcome) {
 	case mqtttable.Refuse:
-		r.withdraw(mqtttable.Rejected, p.cause)
+		r.withdraw(outcome, cause)
 	case mqtttable.CloseRejected: // the applier rejects it in its turn, and holds back the later ones
 		r.op.Publish.Message = nil
 	case mqtttable.SkipTopic: // the operation has no Head, so the topic does not get it
@@ -213,6 +223,9 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 	case mqtttable.SkipTopic, mqtttable.SkipRetain: // the applier could not even do that, or the outcome would say so
 		c.refuse(p, c.listener.explainRefusal(r, outcome))
 	case mqtttable.Repeat:
+		if r.needsCommand() && p.cause == nil { // the applier may know of an event log that this node did not
+			c.listener.service.addressRequest(r)
+		}
 		return false
 	case mqtttable.AwaitRoom:
 		if outcome == mqtttable.RetainedFull {
@@ -239,7 +252,7 @@ func (c *connection) accept(r *request, outcome mqtttable.Outcome) {
 		return
 	}
 
-	s.afterPublish(c.listener.ctx, p.message, r.op.Publish.Topic, outcome, p.cause)
+	s.afterPublish(c.listener.ctx, p.message, r.op.Publish, outcome, p.cause)
 	c.acknowledge(p, packet.Reason{})
 }
 
@@ -280,7 +293,7 @@ func errNotTaken(topic string, outcome mqtttable.Outcome) error {
 
 // afterPublish sends the copy for NATS of a message that the log has published, and counts one that has
 // skipped its topic. rejection is the result of address.
-func (s *Service) afterPublish(ctx context.Context, m *message, topic string, outcome mqtttable.Outcome, rejection error) {
+func (s *Service) afterPublish(ctx context.Context, m *message, p *mqtttable.Publish, outcome mqtttable.Outcome, rejection error) {
 	if outcome != mqtttable.OK && outcome != mqtttable.Unstored && outcome != mqtttable.Unretained {
 		return
 	}
@@ -289,12 +302,15 @@ func (s *Service) afterPublish(ctx context.Context, m *message, topic string, ou
 	case rejection != nil:
 		s.metrics.drop(droppedRejected, m.Topic, rejection)
 	case outcome == mqtttable.Unstored:
-		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(topic, outcome))
+		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(p.Topic, outcome))
 	case outcome == mqtttable.Unretained:
 		s.metrics.drop(droppedUnretained, m.Topic, s.errRetainedFull(ctx))
 	}
 
-	if rejection == nil || s.deps.MQ.IsStored(topic) { // any other topic would take the copy
+	if p.Append != 0 { // the append was the copy
+		return
+	}
+	if rejection == nil || s.deps.MQ.IsStored(p.Topic) { // any other topic would take the copy
 		s.bus.publish(ctx, copyOf(m, true /* logged */))
 	}
 }

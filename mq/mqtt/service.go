@@ -49,6 +49,7 @@ type Service struct {
 	cfg      Config
 	policy   auth.Policy // deps.Auth, if its rules can change
 	bus      *bus
+	streams  *streamWriter
 	metrics  *metrics
 	listener atomic.Pointer[Listener]
 
@@ -64,6 +65,7 @@ func New(d Deps, cfg Config) *Service {
 	s.surveyor = newSurveyor(s)
 	s.metrics = newMetrics(s)
 	s.bus = &bus{metrics: s.metrics, interests: map[string]*interest{}}
+	s.streams = &streamWriter{bus: s.bus, pending: map[string]*streamWrite{}}
 	d.Replica.OnLeader("mqtt", s.lead)
 	if cfg.SessionExpiry > 0 {
 		d.Replica.OnLeader("mqtt-sessions", s.expireSessions)

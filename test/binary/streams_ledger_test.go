@@ -47,11 +47,21 @@ type ledger struct {
 type account struct {
 	name  string
 	isLog bool
+	ways  []way
 
 	mu       sync.Mutex
-	last     int          // the last number that was sent
-	acked    map[int]bool // by the server
+	last     int                     // the last number that was sent
+	acked    map[string]map[int]bool // by the server, for each way
+	once     map[int]bool            // sent with QoS 2, whether acknowledged or not
 	consumed map[int]bool
+}
+
+func newAccount(name string, isLog bool, ways []way) *account {
+	a := &account{name: name, isLog: isLog, ways: ways, acked: map[string]map[int]bool{}, once: map[int]bool{}, consumed: map[int]bool{}}
+	for _, w := range ways {
+		a.acked[w.name] = map[int]bool{}
+	}
+	return a
 }
 
 func newLedger(c *cluster) *ledger {
@@ -65,7 +75,7 @@ func newLedger(c *cluster) *ledger {
 	return l
 }
 
-// open creates an event log, and a stream with a durable consumer.
+// open creates an event log with a job that publishes to it, and a stream with a durable consumer.
 func (l *ledger) open(prefix string, replicas int) {
 	log, stream := prefix+"-log", prefix+"-stream"
 	l.await("the streams are created", func(js jetstream.JetStream) error {
@@ -83,10 +93,10 @@ func (l *ledger) open(prefix string, replicas int) {
 		return err
 	})
 	l.write(l.Nodes[0], "PUT", "/v1/mq/topics/"+log, `{"kind":"log"}`)
+	l.write(l.Nodes[0], "PUT", "/v1/scheduling/jobs/"+log,
+		`{"concurrency":"allow","target":{"message":{"topic":"`+log+`","content":"{{.Params.number}}"}},"params":{"number":"0"}}`)
 
-	for _, name := range []string{log, stream} {
-		l.accounts = append(l.accounts, &account{name: name, isLog: name == log, acked: map[int]bool{}, consumed: map[int]bool{}})
-	}
+	l.accounts = append(l.accounts, newAccount(log, true /* isLog */, waysIntoLogs), newAccount(stream, false /* isLog */, []way{byJetStream}))
 }
 
 func (l *ledger) has(prefix string) bool {
@@ -109,10 +119,14 @@ func (l *ledger) restartClients() {
 	}
 
 	for i, a := range l.accounts {
-		roles := []func(context.Context, *process.Nekoq){a.publishToStream, a.consume}
-		if a.isLog {
-			roles = []func(context.Context, *process.Nekoq){a.publishToLog}
+		var roles []func(context.Context, *process.Nekoq)
+		for _, w := range a.ways {
+			roles = append(roles, a.publisherBy(w))
 		}
+		if !a.isLog {
+			roles = append(roles, a.consume)
+		}
+
 		for j, untilError := range roles {
 			clients.Go(func() {
 				for next := i + j; ctx.Err() == nil; next++ {
@@ -131,17 +145,20 @@ func (l *ledger) requireIntact() {
 	l.requireProgress()
 
 	for _, a := range l.accounts {
-		acked := a.numbers(a.acked)
+		acked := map[string][]int{}
+		for name, set := range a.acked {
+			acked[name] = a.numbers(set)
+		}
 		l.await(a.name+" has every acknowledged message", func(js jetstream.JetStream) error {
 			stored, err := l.read(js, a)
 			if err != nil {
 				return err
 			}
-			return checkIncluded(acked, stored)
+			return checkStored(acked, a.numbers(a.once), stored)
 		})
 		if !a.isLog {
 			wait.Within(l.T, *patience, "the consumer of "+a.name+" gets every acknowledged message", func() error {
-				return checkIncluded(acked, a.numbers(a.consumed))
+				return checkIncluded(acked[byJetStream.name], a.numbers(a.consumed))
 			})
 		}
 	}
@@ -149,13 +166,15 @@ func (l *ledger) requireIntact() {
 	wait.Within(l.T, *patience, "no stream needs attention", l.checkNotices)
 }
 
-// requireProgress waits until every stream has acknowledged a message that was sent after the call.
+// requireProgress waits until every stream has acknowledged, on each of its ways, a message that was sent after the call.
 func (l *ledger) requireProgress() {
 	for _, a := range l.accounts {
 		now := a.nextNumber()
 		wait.Within(l.T, *patience, a.name+" acknowledges a message", func() error {
-			if acked := a.numbers(a.acked); len(acked) == 0 || acked[len(acked)-1] < now {
-				return errors.New("none of the latest publishes succeeded")
+			for name, set := range a.acked {
+				if acked := a.numbers(set); len(acked) == 0 || acked[len(acked)-1] < now {
+					return fmt.Errorf("none of the latest publishes by %s succeeded", name)
+				}
 			}
 			return nil
 		})
@@ -221,6 +240,22 @@ func (l *ledger) checkNotices() error {
 	for _, n := range attention.Notices {
 		if strings.HasPrefix(n.Code, "stream") {
 			return fmt.Errorf("%s: %s", n.Code, n.Text)
+		}
+	}
+	return nil
+}
+
+// checkStored requires the acknowledged numbers of each way, and none of once twice. All numbers are sorted.
+func checkStored(acked map[string][]int, once, stored []int) error {
+	for name, numbers := range acked {
+		if err := checkIncluded(numbers, stored); err != nil {
+			return fmt.Errorf("by %s: %w", name, err)
+		}
+	}
+
+	for i := 1; i < len(stored); i++ {
+		if stored[i] == stored[i-1] && slices.Contains(once, stored[i]) {
+			return fmt.Errorf("%d was sent with QoS 2, and is stored twice", stored[i])
 		}
 	}
 	return nil
@@ -313,44 +348,31 @@ func (a *account) numbers(set map[int]bool) []int {
 	return slices.Sorted(maps.Keys(set))
 }
 
+// publisherBy returns a client that publishes through a node until the first error.
+func (a *account) publisherBy(w way) func(context.Context, *process.Nekoq) {
+	connect := w.newPublisher(a.name)
+	return func(ctx context.Context, n *process.Nekoq) {
+		connect(ctx, n, func(send sendFunc) { a.publish(ctx, w, send) })
+	}
+}
+
 // publish sends one number after the other until one fails. It never repeats one, which could hide a loss.
-func (a *account) publish(ctx context.Context, send func(ctx context.Context, body []byte) error) {
-	for ; ctx.Err() == nil; pause(ctx, clientPause) {
+// The ways of an account share its rate.
+func (a *account) publish(ctx context.Context, w way, send sendFunc) {
+	for ; ctx.Err() == nil; pause(ctx, clientPause*time.Duration(len(a.ways))) {
 		number := a.nextNumber()
+		if w.name == byQoS2.name {
+			a.record(a.once, number)
+		}
+
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := send(attempt, []byte(strconv.Itoa(number)))
 		cancel()
 		if err != nil {
 			return
 		}
-		a.record(a.acked, number)
+		a.record(a.acked[w.name], number)
 	}
-}
-
-func (a *account) publishToLog(ctx context.Context, n *process.Nekoq) {
-	c, err := dialNode(n)
-	if err != nil {
-		return
-	}
-	defer c.Close()
-
-	a.publish(ctx, func(ctx context.Context, body []byte) error {
-		_, err := c.MQ().Publish(ctx, a.name, client.NewMessageOf("", body))
-		return err
-	})
-}
-
-func (a *account) publishToStream(ctx context.Context, n *process.Nekoq) {
-	js, err := dialJetStream(n)
-	if err != nil {
-		return
-	}
-	defer js.Conn().Close()
-
-	a.publish(ctx, func(ctx context.Context, body []byte) error {
-		_, err := js.Publish(ctx, a.name, body)
-		return err
-	})
 }
 
 func (a *account) consume(ctx context.Context, n *process.Nekoq) {

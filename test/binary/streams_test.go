@@ -49,11 +49,12 @@ var (
 	killCopying = round{"restore a stream as a client, and kill all nodes at its response", 3, 5, (*streamCluster).killCopying}
 	killOne     = round{"kill one node", 2, 5, (*streamCluster).killOne}
 	killAll     = round{"kill all nodes", 1, 5, (*streamCluster).killAll}
+	stopAll     = round{"stop all nodes cleanly", 1, 5, (*streamCluster).stopAll}
 
 	// In a larger cluster, the survivor may hold no replica of a stream.
 	recoverOne = round{"recover from one node", 2, 3, (*streamCluster).recoverOne}
 
-	allRounds = []round{grow, killMoving, killRaising, shrink, replaceDisk, replaceNode, restore, killCopying, killOne, killAll, recoverOne}
+	allRounds = []round{grow, killMoving, killRaising, shrink, replaceDisk, replaceNode, restore, killCopying, killOne, killAll, stopAll, recoverOne}
 )
 
 // Streams and event logs keep every acknowledged message, and regain their replicas, through each kind of round.
@@ -61,7 +62,7 @@ var (
 func TestStreamLedger(t *testing.T) {
 	t.Parallel()
 	for name, rounds := range map[string][]round{
-		"members":   {grow, shrink, shrink, grow, replaceDisk, killOne, grow, replaceNode},
+		"members":   {stopAll, grow, shrink, shrink, grow, replaceDisk, killOne, grow, replaceNode},
 		"disasters": {killRaising, restore, killMoving, killCopying, shrink, recoverOne, grow},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,7 +104,7 @@ type streamCluster struct {
 	played int // rounds
 }
 
-var streamSettings = []string{harness.NoCatchUpHold}
+var streamSettings = []string{harness.NoCatchUpHold, process.WithMQTT, process.WithGRPC}
 
 // startStreamCluster starts a single node with a stream and an event log. NEKOQ_SEED replaces the seed.
 func startStreamCluster(t *testing.T, seed uint64) *streamCluster {
@@ -241,6 +242,15 @@ func (c *streamCluster) killAll() {
 	}
 	for _, n := range c.Nodes {
 		wait.Receive(c.T, n.ID+" exits", n.Done())
+	}
+	for _, n := range c.Nodes {
+		require.NoError(c.T, n.Start())
+	}
+}
+
+func (c *streamCluster) stopAll() {
+	for _, n := range c.Nodes {
+		n.Terminate()
 	}
 	for _, n := range c.Nodes {
 		require.NoError(c.T, n.Start())

@@ -26,6 +26,7 @@ type Nekoq struct {
 	HTTP, Native, Cluster, Dir, Etcd string
 	NATS, DNS, Routes                string
 	AMQP                             string // in use only with the setting WithAMQP
+	GRPC                             string // in use only with the setting WithGRPC
 	MQTT, WebSocket                  string // in use only with the setting WithMQTT
 	bin                              string
 	args, settings                   []string
@@ -53,6 +54,9 @@ const WithAMQP = "mq.amqp.listen=ADDRESS"
 
 // WithMQTT is a setting that makes each node listen on its MQTT and WebSocket addresses.
 const WithMQTT = "mq.mqtt.listen=ADDRESS"
+
+// WithGRPC is the setting that opens the gRPC listener for CloudEvents, at Nekoq.GRPC.
+const WithGRPC = "mq.grpc.listen=ADDRESS"
 
 // StableLeader returns the given settings and Raft timeouts with which a stall of a few seconds starts no
 // election. A failover takes that much longer.
@@ -123,11 +127,12 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 	return node, nil
 }
 
-const portsPerNode = 10
+const portsPerNode = 11
 
 func (n *Nekoq) assignPorts(addrs []string) {
 	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.Routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
 	n.AMQP, n.MQTT, n.WebSocket = addrs[7], addrs[8], addrs[9]
+	n.GRPC = addrs[10]
 }
 
 // listenFlags returns the flags that set the addresses of all listeners except the cluster port.
@@ -168,6 +173,9 @@ func (n *Nekoq) Args() []string {
 	if i := slices.Index(args, WithAMQP); i >= 0 {
 		args[i] = "mq.amqp.listen=" + n.AMQP
 	}
+	if i := slices.Index(args, WithGRPC); i >= 0 {
+		args[i] = "mq.grpc.listen=" + n.GRPC
+	}
 	if i := slices.Index(args, WithMQTT); i >= 0 {
 		args = slices.Replace(args, i, i+1, "mq.mqtt.listen="+n.MQTT, "--set", "mq.websocket.listen="+n.WebSocket)
 	}
@@ -185,7 +193,7 @@ func (n *Nekoq) Host() string {
 
 // UseHost moves all ports to another IP address. Call it before Enter.
 func (n *Nekoq) UseHost(host string) {
-	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS, &n.AMQP, &n.MQTT, &n.WebSocket} {
+	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS, &n.AMQP, &n.MQTT, &n.WebSocket, &n.GRPC} {
 		_, port, _ := net.SplitHostPort(*addr)
 		*addr = net.JoinHostPort(host, port)
 	}

@@ -25,8 +25,6 @@ import (
 type appendState struct {
 	stream string // the stream that has yet to get the message, or ""
 	number uint64 // among the appends of the session, once it has one; see mqtttable.Appends
-	// wasSent says that NATS subscribers may have the message, from an attempt of this connection.
-	wasSent bool
 }
 
 func (r *request) awaitsAppend() bool { return r.isLoggedPublish() && r.publish.append.stream != "" }
@@ -95,7 +93,7 @@ func (c *connection) appendRun(requests []*request) {
 }
 
 // isResend reports whether NATS subscribers may have got the message, from this connection or an earlier one.
-func (p *publish) isResend() bool { return p.isDup || p.append.wasSent }
+func (p *publish) isResend() bool { return p.isDup || p.wasCopied }
 
 // selectRun returns the first publishes with a stream, up to one that must wait for their commands.
 func (c *connection) selectRun(requests []*request) (run []*request) {
@@ -189,7 +187,7 @@ func streamID(key []byte, m *message) string {
 // finishAppend starts the action for the result of an attempt. A full stream gets that of a full queue.
 func (c *connection) finishAppend(r *request, write *streamWrite) {
 	p := r.publish
-	p.append.wasSent = p.append.wasSent || write.wasSent
+	p.wasCopied = p.wasCopied || write.wasSent
 
 	outcome := outcomeOfAppend(write.err)
 	switch p.mode.ActionFor(outcome) {

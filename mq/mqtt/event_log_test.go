@@ -339,6 +339,23 @@ func TestStreamOfAJetStreamClientIsAwaited(t *testing.T) {
 	require.Zero(t, b.connect(mqtt.Options{}).publish("silent", "x"))
 }
 
+func TestDeletionOfAFullStreamRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	b := startWithFullLog(t)
+	_, seenInNATS := b.listen("scans.>")
+	firstAttempts, _ := b.listen("scans.>")
+
+	d := b.connect(mqtt.Options{Version: mqtt311})
+	want := d.sendNumbers("scans/gate", 1, 1)
+	_, err := firstAttempts.NextMsg(wait.Timeout)
+	require.NoError(t, err)
+
+	call(b, &api.DeleteTopic, &api.DeleteTopicRequest{Topic: "scans"})
+	d.expectAcks(mqtt.PubAck, 1)
+	require.Zero(t, d.publish("scans/gate", "end"))
+	require.Equal(t, want, seenInNATS())
+}
+
 func TestEventLogOutlivesAnotherNode(t *testing.T) {
 	t.Parallel()
 	_, brokers := startCluster(t, withNATS(t))

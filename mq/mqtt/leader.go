@@ -111,7 +111,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		if result.Outcome == mqtttable.Outdated {
 			s.metrics.drop(droppedWill, messages[i].Topic, errOutdatedWill)
 		} else if p := batch.Ops[i].Publish; p != nil {
-			s.afterPublish(ctx, messages[i], p, result.Outcome, rejections[i])
+			s.afterPublish(ctx, messages[i], p.Topic, result.Outcome, rejections[i])
 		}
 	}
 	return err

@@ -37,6 +37,7 @@ type message struct {
 	addressed string // the result of subjectInUse, once address has run
 	hasOrigin bool   // it has come through NATS or a queue with its exact topic
 	streamID  string // the Nats-Msg-Id of its copy, if it is appended to a stream
+	wasCopied bool   // an attempt to append it has taken the place of its copy, even if the stream is gone since
 }
 
 func messageOf(p *packet.Publish) *message {

@@ -252,7 +252,7 @@ func (c *connection) accept(r *request, outcome mqtttable.Outcome) {
 		return
 	}
 
-	s.afterPublish(c.listener.ctx, p.message, r.op.Publish, outcome, p.cause)
+	s.afterPublish(c.listener.ctx, p.message, r.op.Publish.Topic, outcome, p.cause)
 	c.acknowledge(p, packet.Reason{})
 }
 
@@ -293,7 +293,7 @@ func errNotTaken(topic string, outcome mqtttable.Outcome) error {
 
 // afterPublish sends the copy for NATS of a message that the log has published, and counts one that has
 // skipped its topic. rejection is the result of address.
-func (s *Service) afterPublish(ctx context.Context, m *message, p *mqtttable.Publish, outcome mqtttable.Outcome, rejection error) {
+func (s *Service) afterPublish(ctx context.Context, m *message, topic string, outcome mqtttable.Outcome, rejection error) {
 	if outcome != mqtttable.OK && outcome != mqtttable.Unstored && outcome != mqtttable.Unretained {
 		return
 	}
@@ -302,15 +302,15 @@ func (s *Service) afterPublish(ctx context.Context, m *message, p *mqtttable.Pub
 	case rejection != nil:
 		s.metrics.drop(droppedRejected, m.Topic, rejection)
 	case outcome == mqtttable.Unstored:
-		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(p.Topic, outcome))
+		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(topic, outcome))
 	case outcome == mqtttable.Unretained:
 		s.metrics.drop(droppedUnretained, m.Topic, s.errRetainedFull(ctx))
 	}
 
-	if p.Append != 0 { // the append was the copy
+	if m.wasCopied {
 		return
 	}
-	if rejection == nil || s.deps.MQ.IsStored(p.Topic) { // any other topic would take the copy
+	if rejection == nil || s.deps.MQ.IsStored(topic) { // any other topic would take the copy
 		s.bus.publish(ctx, copyOf(m, true /* logged */))
 	}
 }

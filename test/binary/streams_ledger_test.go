@@ -404,7 +404,7 @@ func (a *account) readLog(ctx context.Context, n *process.Nekoq) (numbers []int,
 			return nil, err
 		}
 		for _, m := range page.Messages {
-			numbers = append(numbers, numberOf(m.Bytes()))
+			numbers = append(numbers, numberInLog(m.Bytes()))
 		}
 		if len(page.Messages) < pageSize {
 			return numbers, nil

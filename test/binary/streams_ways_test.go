@@ -5,15 +5,19 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 
+	"github.com/coder/websocket"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
 	"nekoq/client"
 	"nekoq/mq/eventspb"
+	alertapi "nekoq/services/alerts/api"
 	"nekoq/services/testkit/process"
 	mqtt "nekoq/test/mqttclient"
 )
@@ -43,8 +47,10 @@ var (
 		{"CloudEvents over gRPC", grpcPublisher},
 		{"MQTT 3.1.1 with QoS 1", qos1Publisher},
 		byQoS2,
+		{"MQTT over WebSocket", webSocketPublisher},
 		{"MQTT wills", willPublisher},
 		{"a job", jobPublisher},
+		{"an alert", alertPublisher},
 	}
 )
 
@@ -95,6 +101,27 @@ func jobPublisher(log string) publisher {
 		}
 		return err
 	})
+}
+
+// alertPublisher sends test notifications, which have their number as the target of the rule.
+func alertPublisher(log string) publisher {
+	return withSDK(func(ctx context.Context, c *client.Client, body []byte) error {
+		rule := alertapi.Rule{Name: log, On: alertapi.HostOffline, Target: string(body), Topic: log}
+		if _, err := client.Call(ctx, c, &alertapi.SetRule, &rule); err != nil {
+			return err
+		}
+		_, err := client.Call(ctx, c, &alertapi.TestRule, &rule.Ref)
+		return err
+	})
+}
+
+// numberInLog returns the number of a message that has come by any way.
+func numberInLog(body []byte) int {
+	var alert alertapi.Alert
+	if json.Unmarshal(body, &alert) == nil {
+		return numberOf([]byte(alert.Target))
+	}
+	return numberOf(body)
 }
 
 // withHTTP returns a publisher that posts each message with the headers that headerOf returns.
@@ -165,6 +192,22 @@ func dialLedgerDevice(ctx context.Context, n *process.Nekoq, o mqtt.Options) (le
 	if err != nil {
 		return ledgerDevice{}, err
 	}
+	return openLedgerDevice(ctx, n, socket, o)
+}
+
+func dialLedgerPage(ctx context.Context, n *process.Nekoq, o mqtt.Options) (ledgerDevice, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: n.TLS, DisableKeepAlives: true}}
+	conn, _, err := websocket.Dial(ctx, "wss://"+n.WebSocket, &websocket.DialOptions{HTTPClient: web, Subprotocols: []string{"mqtt"}})
+	if err != nil {
+		return ledgerDevice{}, err
+	}
+	return openLedgerDevice(ctx, n, websocket.NetConn(context.WithoutCancel(ctx), conn, websocket.MessageBinary), o)
+}
+
+// openLedgerDevice closes the socket if it fails.
+func openLedgerDevice(ctx context.Context, n *process.Nekoq, socket net.Conn, o mqtt.Options) (ledgerDevice, error) {
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 
 	o.User = "device"
@@ -189,9 +232,13 @@ func (d ledgerDevice) await(ctx context.Context, kind byte) error {
 	return err
 }
 
-func qos1Publisher(log string) publisher {
+func qos1Publisher(log string) publisher { return withQoS1(log, dialLedgerDevice) }
+
+func webSocketPublisher(log string) publisher { return withQoS1(log, dialLedgerPage) }
+
+func withQoS1(log string, dial func(context.Context, *process.Nekoq, mqtt.Options) (ledgerDevice, error)) publisher {
 	return func(ctx context.Context, n *process.Nekoq, publish func(sendFunc)) {
-		d, err := dialLedgerDevice(ctx, n, mqtt.Options{Version: 4})
+		d, err := dial(ctx, n, mqtt.Options{Version: 4})
 		if err != nil {
 			return
 		}

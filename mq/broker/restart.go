@@ -134,8 +134,8 @@ func (s *supervisor) rules() []console.Rule {
 		}),
 		ruleFor(&s.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad, Link: console.Link("cluster", node+"/disk"),
-			Text:   "Event logs and JetStream streams reject new messages on node " + node + ", to keep the disk reserve free",
-			Remedy: "Free the space of what uses the most on the nodes whose disks are full, or enlarge these disks",
+			Text:   "Event logs and JetStream streams reject new messages on node " + node + ", to keep the disk reserve free or to stay within mq.nats.stream_bytes",
+			Remedy: "Free the space of what uses the most on the nodes that are full, or enlarge their disks or that limit",
 		}),
 		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,

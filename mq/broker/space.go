@@ -20,12 +20,13 @@ import (
 // The server's storage limit bounds what it stores between two measurements, which is enough for a
 // standalone server. In a cluster that limit also stops replication, and with it the consumers. There the
 // limit of the NATS account takes effect first, which only makes a stream's leader reject publishes.
+// The same holds for mq.nats.stream_bytes: at the server's limit, no stream could elect a leader or be purged.
 //
 // A purge is replicated too, so a replica that has stopped cannot free its space. The limit of a full node
 // therefore stays a little above what its streams hold, and rises while its replicas lack a purge.
 
 const (
-	// fullSubject is where a node periodically announces that its disk is full, in the system account.
+	// fullSubject is where a node periodically announces that it has no room for streams, in the system account.
 	fullSubject = "$NEKOQ.FULL"
 	fullExpiry  = time.Second
 
@@ -33,6 +34,10 @@ const (
 	spacePoll     = 200 * time.Millisecond
 	lowSpacePoll  = 10 * time.Millisecond
 	lowSpaceBytes = 1 << 30
+
+	// inFlightBytes is how far a node of a cluster may exceed mq.nats.stream_bytes, with the publishes that
+	// were accepted between two measurements.
+	inFlightBytes = 256 << 20
 )
 
 // streamSpace tracks the disk usage of local streams, and which nodes have full disks.
@@ -73,11 +78,16 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 		return err
 	}
 
+	configured := s.cfg.StreamBytes
+	if clustered {
+		configured += inFlightBytes
+	}
+
 	limits := storeLimits{clustered: clustered, reserve: s.deps.Disk.Reserve(), usedWhenFull: atomic.LoadInt64(used)}
 	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes := atomic.LoadInt64(used)
 		allowed := limits.next(bytes, available, s.deps.Disk.Overdraft(), s.space.lacksPurge.Load())
-		atomic.StoreInt64(limit, min(allowed, s.cfg.StreamBytes))
+		atomic.StoreInt64(limit, min(allowed, configured))
 		s.space.used.Store(bytes)
 	})
 	return nil
@@ -140,7 +150,7 @@ func (s *supervisor) followDisk() {
 			used = current
 			changed = time.Now()
 		}
-		if available < lowSpaceBytes && time.Since(changed) < time.Second {
+		if min(available, s.cfg.StreamBytes-used) < lowSpaceBytes && time.Since(changed) < time.Second {
 			interval = lowSpacePoll
 		} else {
 			interval = spacePoll
@@ -149,6 +159,7 @@ func (s *supervisor) followDisk() {
 }
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
+// In a cluster, a node whose streams exceed mq.nats.stream_bytes is full too.
 func (s *supervisor) setFull(full bool) {
 	current := s.running.CurrentInstance()
 	if current == nil || current.SystemConn == nil || !current.Server.JetStreamIsClustered() {
@@ -156,6 +167,7 @@ func (s *supervisor) setFull(full bool) {
 		return
 	}
 
+	full = full || s.space.used.Load() > s.cfg.StreamBytes
 	if full {
 		_ = current.SystemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}

@@ -356,6 +356,26 @@ func TestDeletionOfAFullStreamRepeatsNothing(t *testing.T) {
 	require.Equal(t, want, seenInNATS())
 }
 
+func TestFullEventLogOfAClusterKeepsItsLeader(t *testing.T) {
+	t.Parallel()
+	_, brokers := startCluster(t, withNATS(t), func(cfg *configs.Config) { cfg.NATS.StreamBytes = 2_000_000 })
+	b := brokers[0]
+	b.makeLog("scans")
+
+	d := b.connect(mqtt.Options{})
+	filler := strings.Repeat("x", 700_000)
+	wait.For(t, "the full log refuses a message", func() bool { return d.publish("scans/filler", filler) == quotaExceeded })
+	for range 5 {
+		require.EqualValues(t, quotaExceeded, d.publish("scans/gate", "refused"))
+	}
+
+	waiting := b.connect(mqtt.Options{Version: mqtt311})
+	want := waiting.sendNumbers("scans/gate", 2, 1)
+	call(b, &api.PurgeLog, &api.PurgeLogRequest{Topic: "scans"})
+	waiting.expectAcks(mqtt.PubRec, 1)
+	require.Equal(t, want, b.logged("scans"))
+}
+
 func TestEventLogOutlivesAnotherNode(t *testing.T) {
 	t.Parallel()
 	_, brokers := startCluster(t, withNATS(t))

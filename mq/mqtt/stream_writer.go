@@ -102,6 +102,9 @@ func (w *streamWriter) send(ctx context.Context, write *streamWrite) error {
 	w.subscribing.Do(func() {
 		w.inbox = mqttlink.InboxPrefix + rand.Text() + "."
 		_, _ = conn.Subscribe(w.inbox+"*", w.receive) // fails only if the node is stopping
+
+		// A resend takes another connection, so its response could come before the subscription.
+		w.bus.flush()
 	})
 
 	link := w.bus.link()

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/clusterversion"
-	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -39,9 +38,10 @@ func TestMQTTPublishNeedsItsAppend(t *testing.T) {
 	require.Equal(t, mqtttable.Appends{QoS1: 4, QoS2: 9}, backlog.Appends)
 }
 
+// mqttAppendSamples use the connection that mqttOrderSamples have left open.
 func mqttAppendSamples() []formats.Command {
-	const lease, backlog = 1<<62 | 1<<10, 1
-	ops := []mqtttable.Op{{Connect: &mqtttable.Connect{ClientID: "gate", After: 1 << 20, ReceiveMaximum: 1}}, appendedOp(1, 4), appendedOp(2, 9)}
+	const lease, backlog = 1<<62 | 123<<10, 9
+	ops := []mqtttable.Op{appendedOp(1, 4), appendedOp(2, 9)}
 	for i := range ops {
 		ops[i].Connection = backlog
 		ops[i].Backlog = backlog
@@ -50,7 +50,6 @@ func mqttAppendSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.LoggedMQTT).Payload},
 		{Kind: topology.KindSetTopic, Payload: record.Encode(&topology.SetTopic{Name: "scans", Spec: topology.TopicSpec{Log: true}})},
-		{Kind: amqptable.KindOpenListener, Payload: record.Encode(&amqptable.OpenListener{Node: "n1", TTL: 30_000, Protocol: "mqtt"})},
 		{Kind: mqtttable.KindBatch, Payload: record.Encode(&mqtttable.Batch{Lease: lease, Ops: ops, Mark: mqtttable.Mark{Source: 3}})},
 	}
 }

@@ -314,7 +314,7 @@ func TestEventLogOnAnExternalCluster(t *testing.T) {
 func requireFullStreamRefuses(t *testing.T, b *broker) {
 	js, err := jetstream.New(b.nats())
 	require.NoError(t, err)
-	config := jetstream.StreamConfig{Name: "AUDIT", Subjects: []string{"*.audit"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}
+	config := jetstream.StreamConfig{Name: "AUDIT", Subjects: []string{"till.*"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}
 	wait.NoError(t, "the stream is created", func() error {
 		_, err := js.CreateStream(t.Context(), config)
 		return err

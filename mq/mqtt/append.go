@@ -10,7 +10,6 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
-	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -29,17 +28,14 @@ type appendState struct {
 
 func (r *request) awaitsAppend() bool { return r.isLoggedPublish() && r.publish.append.stream != "" }
 
-// streamOf returns the stream that captures a message, or "". topic is NekoQ's topic that owns its subject.
-func (s *Service) streamOf(topic string, m *message) (stream string) {
-	subject := s.subjectInUse(m.subject)
-	link := s.bus.link()
-	switch {
-	case s.deps.MQ.IsLog(topic):
+// streamOf returns the stream that captures a subject in use, or "". topic is NekoQ's topic that owns the subject.
+func (s *Service) streamOf(topic, subject string) (stream string) {
+	if topic != "" && s.deps.MQ.IsLog(topic) {
 		stream = topic
-	case link != nil && !mqtttopic.IsReserved(subject) && len(subject) <= maxSubjectBytes:
+	} else if link := s.bus.link(); link != nil {
 		stream = link.StreamOf(subject)
 	}
-	if stream == "" {
+	if stream == "" || !hasCopy(subject) {
 		return ""
 	}
 
@@ -107,7 +103,7 @@ func (c *connection) selectRun(requests []*request) (run []*request) {
 		switch p := r.publish; {
 		case p == nil:
 		case p.qos == 0: // its copy reaches the stream only in its turn
-			if s.streamOf(s.topicOf(p.subject), p.message) != "" {
+			if s.streamOf(s.topicOf(p.subject), s.subjectInUse(p.subject)) != "" {
 				return run
 			}
 		case p.cause != nil && p.mode == mqtttable.Final: // it may close the connection, and the later ones come again

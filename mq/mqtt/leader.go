@@ -96,7 +96,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		if err := s.authorizeWill(will, m, op.Publish.Topic); err != nil {
 			s.metrics.drop(droppedForbidden, m.Topic, errs.New(errs.Forbidden, "%s may no longer publish this will", will.Owner.User))
 			op = mqtttable.Op{DiscardWill: will.Key}
-		} else if stream := s.streamOf(op.Publish.Topic, m); stream != "" && rejections[i] == nil {
+		} else if stream := s.streamOf(op.Publish.Topic, m.addressed); stream != "" && rejections[i] == nil {
 			appends = append(appends, willAppend{will, m, stream})
 		}
 		batch.Ops = append(batch.Ops, op)

@@ -234,10 +234,15 @@ func foreignMessage(subject string, headers api.Headers, payload []byte) (m *mes
 	return m, origin.Logged
 }
 
+// hasCopy reports whether the messages of a subject go to NATS.
+func hasCopy(subject string) bool {
+	return len(subject) <= maxSubjectBytes && !mqtttopic.IsReserved(subject)
+}
+
 // copyOf returns the copy of a message for NATS, or nil if the message stays within MQTT.
 func copyOf(m *message, logged bool) *nats.Msg {
 	subject := cmp.Or(m.addressed, m.subject)
-	if mqtttopic.IsReserved(subject) || len(subject) > maxSubjectBytes {
+	if !hasCopy(subject) {
 		return nil
 	}
 	if !logged && mqtttopic.LegacySubject(subject) != subject { // it depends on the cluster, so it needs address

@@ -177,7 +177,7 @@ func (s *Service) addressRequest(r *request) {
 	if err := s.address(op, p.message); err != nil {
 		r.reject(mqtttable.Rejected, err)
 	} else if p.qos > 0 && op.Append == 0 {
-		p.append.stream = s.streamOf(op.Topic, p.message)
+		p.append.stream = s.streamOf(op.Topic, p.addressed)
 	}
 }
 
@@ -202,7 +202,9 @@ func (c *connection) recheck(r *request) {
 		return
 	}
 
-	if topic != r.op.Publish.Topic {
+	// The applier puts off a publish for as long as it lacks an append of which this node did not know.
+	isPutOff := c.requests.repeats > 0 && r.publish.cause == nil
+	if topic != r.op.Publish.Topic || isPutOff {
 		s.addressRequest(r)
 	}
 }
@@ -223,9 +225,6 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 	case mqtttable.SkipTopic, mqtttable.SkipRetain: // the applier could not even do that, or the outcome would say so
 		c.refuse(p, c.listener.explainRefusal(r, outcome))
 	case mqtttable.Repeat:
-		if r.needsCommand() && p.cause == nil { // the applier may know of an event log that this node did not
-			c.listener.service.addressRequest(r)
-		}
 		return false
 	case mqtttable.AwaitRoom:
 		if outcome == mqtttable.RetainedFull {

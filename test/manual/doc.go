@@ -4,6 +4,8 @@
 // It also runs all pages forward and backward, with one server, HOME and working directory, so that each page
 // follows every other. A page must therefore create what it needs, and undo what it changes for all.
 //
+// TestExamplesOfTheRelease runs the pages of the last release in the same way, with the current binary and SDKs.
+//
 // The working directory starts with only a link to examples/, and DATABASE_URL names an empty PostgreSQL database.
 // TEST_NEKOQ_BIN names a prebuilt binary; without it, the test builds one. To run some pages:
 //

@@ -32,7 +32,12 @@ const postgresAddr = "127.0.0.1:5432"
 func TestExamples(t *testing.T) {
 	slow.Test(t, "needs the built binary, curl, dig, etcdctl, Node.js, PostgreSQL and Python")
 	t.Parallel()
-	pages := slices.DeleteFunc(readManual(t), func(p page) bool {
+	testExamples(t, readManual(t), true /* together */)
+}
+
+// testExamples runs each page on a server of its own and, with together, all pages on one.
+func testExamples(t *testing.T, pages []page, together bool) {
+	pages = slices.DeleteFunc(pages, func(p page) bool {
 		return *onlyPages != "" && !slices.Contains(strings.Split(*onlyPages, ","), p.name())
 	})
 	require.NotEmpty(t, pages)
@@ -54,7 +59,7 @@ func TestExamples(t *testing.T) {
 	}
 
 	pages = slices.DeleteFunc(pages, func(p page) bool { return !slices.ContainsFunc(p.blocks, block.runs) })
-	if len(pages) > 1 {
+	if together && len(pages) > 1 {
 		reversed := slices.Clone(pages)
 		slices.Reverse(reversed)
 		run("forward", pages...)

@@ -27,6 +27,11 @@ func TestEveryOperationBesideTheRelease(t *testing.T) {
 	testEveryOperation(t, release.Commit, "new", "old")
 }
 
+func TestEveryOperationBesideVersion5(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Version5Commit, "new", "old")
+}
+
 func TestEveryOperationBesideVersion4(t *testing.T) {
 	t.Parallel()
 	testEveryOperation(t, release.Version4Commit, "new", "old")

@@ -20,6 +20,11 @@ func TestContinuousBackupOfTheRelease(t *testing.T) {
 	testContinuousBackup(t, release.Commit)
 }
 
+func TestContinuousBackupOfVersion5(t *testing.T) {
+	t.Parallel()
+	testContinuousBackup(t, release.Version5Commit)
+}
+
 func TestContinuousBackupOfVersion4(t *testing.T) {
 	t.Parallel()
 	testContinuousBackup(t, release.Version4Commit)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/peer/trust"
+	"nekoq/services/state"
 	"nekoq/test/harness"
 	"nekoq/test/release"
 )
@@ -16,6 +17,11 @@ import (
 func TestExportWithTheCLIOfTheRelease(t *testing.T) {
 	t.Parallel()
 	testExportWithOlderCLI(t, release.Commit)
+}
+
+func TestExportWithTheCLIOfVersion5(t *testing.T) {
+	t.Parallel()
+	testExportWithOlderCLI(t, release.Version5Commit)
 }
 
 func TestExportWithTheCLIOfVersion4(t *testing.T) {
@@ -54,4 +60,36 @@ func testExportWithOlderCLI(t *testing.T, commit string) {
 	}
 	_, after := harness.Call(t, n, "GET", export, "")
 	require.JSONEq(t, before, after)
+}
+
+// A rule for new definitions must not reject those that are stored, or every apply would fail after the upgrade.
+func TestExportOfTheReleaseAppliesAfterTheUpgrade(t *testing.T) {
+	t.Parallel()
+	c, s := startRelease(t, release.Commit, 0)
+	n := c.Nodes[0]
+	startFleet(c, s)
+	s.fill(t, n)
+	export := func(cli string) (file string) {
+		exported, err := cliCommand(t, cli, n, "export").Output()
+		require.NoError(t, err)
+		file = filepath.Join(t.TempDir(), "export.yaml")
+		require.NoError(t, os.WriteFile(file, exported, 0o600))
+		return file
+	}
+
+	released := export(s.cli)
+	for _, text := range []string{"every-year", "never-bound", "6L", "${vault/misspelt}"} {
+		require.Contains(t, readFile(t, released), text)
+	}
+	c.upgrade(n)
+	c.awaitClusterVersion(state.MaxClusterVersion)
+	current := export(bin)
+
+	for _, apply := range []struct{ cli, file string }{{s.cli, released}, {bin, released}, {bin, current}} {
+		for _, args := range [][]string{{"apply", "--check"}, {"apply"}} {
+			out, err := runCLI(t, apply.cli, n, append(args, "-f", apply.file)...)
+			require.NoError(t, err, out)
+		}
+	}
+	require.Equal(t, readFile(t, current), readFile(t, export(bin)))
 }

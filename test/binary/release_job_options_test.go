@@ -24,9 +24,9 @@ func jobFileOf(t *testing.T, text string) string {
 	return file
 }
 
-func TestJobsOfTheReleaseShowAndKeepTheirOptions(t *testing.T) {
+func TestJobsOfVersion5ShowAndKeepTheirOptions(t *testing.T) {
 	t.Parallel()
-	testJobOptions(t, release.Commit, true)
+	testJobOptions(t, release.Version5Commit, true)
 }
 
 func TestJobsOfVersion4ShowAndKeepTheirOptions(t *testing.T) {
@@ -96,9 +96,9 @@ func testJobOptions(t *testing.T, commit string, value bool) {
 	requireOptions(value, "1")
 }
 
-func TestJobsInAClusterWithANodeOfTheRelease(t *testing.T) {
+func TestJobsInAClusterWithANodeOfVersion5(t *testing.T) {
 	t.Parallel()
-	c, _ := startRelease(t, release.Commit, 3)
+	c, _ := startRelease(t, release.Version5Commit, 3)
 	upgraded, old := c.Nodes[0], c.Nodes[2]
 	c.upgrade(upgraded)
 	c.moveLeadership(upgraded)

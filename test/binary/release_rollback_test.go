@@ -21,6 +21,11 @@ func TestReturnToTheRelease(t *testing.T) {
 	testReturn(t, release.Commit)
 }
 
+func TestReturnToVersion5(t *testing.T) {
+	t.Parallel()
+	testReturn(t, release.Version5Commit)
+}
+
 func TestReturnToVersion4(t *testing.T) {
 	t.Parallel()
 	testReturn(t, release.Version4Commit)

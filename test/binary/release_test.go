@@ -29,6 +29,11 @@ func TestLocalSwitchOfTheRelease(t *testing.T) {
 	testLocalSwitchUpgrade(t, release.Commit)
 }
 
+func TestLocalSwitchOfVersion5(t *testing.T) {
+	t.Parallel()
+	testLocalSwitchUpgrade(t, release.Version5Commit)
+}
+
 func TestLocalSwitchOfVersion4(t *testing.T) {
 	t.Parallel()
 	testLocalSwitchUpgrade(t, release.Version4Commit)
@@ -64,6 +69,11 @@ func testLocalSwitchUpgrade(t *testing.T, commit string) {
 func TestClusterOfTheRelease(t *testing.T) {
 	t.Parallel()
 	testClusterUpgrade(t, release.Commit)
+}
+
+func TestClusterOfVersion5(t *testing.T) {
+	t.Parallel()
+	testClusterUpgrade(t, release.Version5Commit)
 }
 
 func TestClusterOfVersion4(t *testing.T) {
@@ -194,7 +204,8 @@ var clusterVersionOf = map[string]int{
 	release.Version2Commit: 2,
 	release.Version3Commit: 3,
 	release.Version4Commit: 4,
-	release.Commit:         5,
+	release.Version5Commit: 5,
+	release.Commit:         6,
 }
 
 func (s *scripts) settings() []string {

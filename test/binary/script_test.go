@@ -28,6 +28,7 @@ import (
 //
 //	want TEXT        the response contains the text; a GET is repeated until it does
 //	not TEXT         the response does not contain the text
+//	fails TEXT       the request must fail instead, with an error that contains the text
 //	save NAME FIELD  {{NAME}} stands for this field of the response from now on, such as ids.0
 //	as TOKEN         the token to send
 //	header NAME TEXT a header to send
@@ -39,14 +40,17 @@ type step struct {
 	options map[string][]string
 }
 
-func readScript(t *testing.T, path string) (steps []step) {
+var stepOptions = []string{"want", "not", "fails", "save", "as", "header", "unless", "since", "ignore"}
+
+// readScript reads a script whose steps may have stepOptions and moreOptions.
+func readScript(t *testing.T, path string, moreOptions ...string) (steps []step) {
 	for line := range strings.Lines(readFile(t, path)) {
 		text := strings.TrimSpace(line)
 		switch {
 		case text == "" || text[0] == '#':
 		case line[0] == '\t':
 			option, value, _ := strings.Cut(text, " ")
-			require.Contains(t, []string{"want", "not", "save", "as", "header", "unless", "since", "ignore"}, option)
+			require.Contains(t, slices.Concat(stepOptions, moreOptions), option)
 			last := steps[len(steps)-1]
 			last.options[option] = append(last.options[option], value)
 		default:
@@ -87,9 +91,14 @@ type response struct {
 	skipped bool
 }
 
-func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) (responses []response) {
+func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) []response {
 	t.Helper()
-	for _, step := range s.steps(t, name) {
+	return s.runSteps(t, n, name, s.steps(t, name))
+}
+
+func (s *scripts) runSteps(t *testing.T, n *process.Nekoq, name string, steps []step) (responses []response) {
+	t.Helper()
+	for _, step := range steps {
 		if s.restored && slices.Contains(step.options["unless"], "restored") {
 			responses = append(responses, response{step: step, skipped: true})
 			continue
@@ -100,6 +109,9 @@ func (s *scripts) run(t *testing.T, n *process.Nekoq, name string) (responses []
 		wait.NoError(t, what, func() (err error) {
 			var repeatable bool
 			body, repeatable, err = s.send(t, n, step)
+			if texts := step.options["fails"]; texts != nil {
+				err = checkFailure(err, body, texts)
+			}
 			if err == nil {
 				err = s.check(t, step, body)
 			}
@@ -179,6 +191,19 @@ func (s *scripts) check(t *testing.T, step step, body string) error {
 			if strings.Contains(body, s.expand(t, text)) != want {
 				return fmt.Errorf("%s %s", option, text)
 			}
+		}
+	}
+	return nil
+}
+
+// checkFailure returns nil if a request has failed with all the texts in its response.
+func checkFailure(err error, body string, texts []string) error {
+	if err == nil {
+		return errors.New("it has succeeded, but must fail")
+	}
+	for _, text := range texts {
+		if !strings.Contains(body, text) {
+			return fmt.Errorf("it must fail with %q: %w", text, err)
 		}
 	}
 	return nil

@@ -51,8 +51,7 @@ func readFile(t *testing.T, tree, name string) string {
 // readBoth returns a file of the release and of this tree.
 func readBoth(t *testing.T, name string) (old, now string) {
 	t.Helper()
-	oldName := strings.Replace(name, "docs/reference/", "docs/", 1) // 0.6.0 has all pages in one directory
-	return readFile(t, oldTree, oldName), readFile(t, thisTree, name)
+	return readFile(t, oldTree, name), readFile(t, thisTree, name)
 }
 
 // missing returns the items of old that now lacks.

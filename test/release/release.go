@@ -18,7 +18,10 @@ import (
 
 const (
 	// Commit is the last release.
-	Commit = "447bb3f836a444901dc8c0b28a205827290183f3"
+	Commit = "431f3cf7a2616767f227d4cc0b5be68f8078ce3a"
+
+	// Version5Commit is the release whose clusters run at cluster version 5.
+	Version5Commit = "447bb3f836a444901dc8c0b28a205827290183f3"
 
 	// Version4Commit is the release whose clusters run at cluster version 4.
 	Version4Commit = "bcface707b5a2fd874a789a384a1fc6495eba09f"
@@ -54,7 +57,7 @@ func Extract(ctx context.Context, root, commit, dir string) error {
 // toolchainOf returns the Go that a release was built with. A newer standard library would change its behaviour, such
 // as the output and the errors of encoding/json, and so hide a difference between the release and this tree.
 func toolchainOf(commit string) string {
-	if commit == Commit {
+	if commit == Commit || commit == Version5Commit {
 		return "go1.27.3"
 	}
 	return "go1.26.8"

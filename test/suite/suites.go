@@ -62,7 +62,10 @@ var (
 	faultTests = []string{"TestSoak.*", "Test.*(Kill|Disk).*", "TestStreamLedger"}
 
 	// upgradeTests open the data of the last release, and upgrade its cluster node by node.
-	upgradeTests = []string{"TestLocalSwitchOfTheRelease", "TestClusterOfTheRelease", "TestContinuousBackupOfTheRelease"}
+	upgradeTests = []string{
+		"TestLocalSwitchOfTheRelease", "TestClusterOfTheRelease", "TestContinuousBackupOfTheRelease",
+		"TestListedBreaksOfTheRelease", "TestExportOfTheReleaseAppliesAfterTheUpgrade",
+	}
 
 	// releaseTests need the binary of any release.
 	releaseTests      = slices.Concat(lastReleaseTests, olderReleaseTests)

@@ -9,7 +9,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
-	"nekoq/warehouse/config/internal/quoting"
+	"nekoq/internal/quoting"
 	"nekoq/warehouse/config/internal/table"
 )
 

@@ -10,7 +10,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
-	"nekoq/warehouse/config/internal/quoting"
+	"nekoq/internal/quoting"
 )
 
 // nextReference is api.NextReference for a stored content. In one without the flag Filters, ${group/key|json} is text.

@@ -17,7 +17,7 @@ import (
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
-	"nekoq/warehouse/config/internal/quoting"
+	"nekoq/internal/quoting"
 	"nekoq/warehouse/config/internal/table"
 )
 

@@ -16,7 +16,7 @@ const (
 )
 
 // ExpandFiles returns the contents of the files by path, with references replaced as by ExpandEnv.
-func (s *AppSpec) ExpandFiles(lookup func(item string) (string, error)) (map[string]string, error) {
+func (s *AppSpec) ExpandFiles(lookup func(Reference) (string, error)) (map[string]string, error) {
 	return expand("files", s.Files, MaxFilesBytes, lookup)
 }
 
@@ -41,6 +41,6 @@ func (s *AppSpec) validateFiles() error {
 		taken = append(taken, name)
 	}
 
-	_, err := s.ExpandFiles(func(string) (string, error) { return "", nil })
+	_, err := s.ExpandFiles(func(Reference) (string, error) { return "", nil })
 	return err
 }

@@ -321,36 +321,43 @@ func hasNUL(s string) bool { return strings.ContainsRune(s, 0) }
 // ExpandEnv returns the environment with each $$ replaced by a dollar sign, and each ${GROUP/KEY}
 // by what lookup returns for GROUP/KEY.
 func (s *AppSpec) ExpandEnv(lookup func(item string) (string, error)) (map[string]string, error) {
-	return expand("env", s.Env, MaxEnvBytes, lookup)
+	return expand("env", s.Env, MaxEnvBytes, func(ref Reference) (string, error) { return lookup(ref.Item) })
 }
 
-// expand replaces the references in the templates of a field. The result has at most limit bytes.
-func expand(field string, templates map[string]string, limit int, lookup func(item string) (string, error)) (map[string]string, error) {
+// Reference is a ${GROUP/KEY} in a variable or a file.
+type Reference struct {
+	Item       string // GROUP/KEY
+	Name       string // of the variable or the file
+	Start, End int    // its range in the template
+}
+
+// expand replaces the references in the templates of a field, each from its start. The result has at most limit bytes.
+func expand(field string, templates map[string]string, limit int, lookup func(Reference) (string, error)) (map[string]string, error) {
 	if len(templates) == 0 {
 		return nil, nil
 	}
 
 	texts, size := make(map[string]string, len(templates)), 0
 	for _, name := range slices.Sorted(maps.Keys(templates)) {
-		var err error
-		size += len(name) + len(templates[name])
-		texts[name] = referencePattern.ReplaceAllStringFunc(templates[name], func(reference string) (value string) {
-			item := itemPattern.FindStringSubmatch(reference)
-			switch {
-			case err != nil || size > 2*limit: // the references themselves take at most half
-			case reference == "$$":
-				value = "$"
-			case item == nil:
-				err = errs.Invalid(field+"."+name, reference, "${GROUP/KEY} for a configuration item, or $$ for a dollar sign")
-			default:
-				value, err = lookup(item[1])
+		template := templates[name]
+		size += len(name) + len(template)
+
+		var text strings.Builder
+		copied := 0
+		for _, match := range referencePattern.FindAllStringIndex(template, -1) {
+			if size > 2*limit { // the references themselves take at most half
+				break
 			}
+			value, err := valueOf(field, Reference{Name: name, Start: match[0], End: match[1]}, template, lookup)
+			if err != nil {
+				return nil, err
+			}
+			text.WriteString(template[copied:match[0]])
+			text.WriteString(value)
+			copied = match[1]
 			size += len(value)
-			return value
-		})
-		if err != nil {
-			return nil, err
 		}
+		texts[name] = text.String() + template[copied:]
 	}
 
 	total := 0
@@ -363,6 +370,21 @@ func expand(field string, templates map[string]string, limit int, lookup func(it
 			With(errs.Detail{Field: field, Limit: strconv.Itoa(limit) + " bytes"})
 	}
 	return texts, nil
+}
+
+// valueOf returns what replaces a match of referencePattern.
+func valueOf(field string, ref Reference, template string, lookup func(Reference) (string, error)) (string, error) {
+	text := template[ref.Start:ref.End]
+	if text == "$$" {
+		return "$", nil
+	}
+
+	item := itemPattern.FindStringSubmatch(text)
+	if item == nil {
+		return "", errs.Invalid(field+"."+ref.Name, text, "${GROUP/KEY} for a configuration item, or $$ for a dollar sign")
+	}
+	ref.Item = item[1]
+	return lookup(ref)
 }
 
 var sizeUnits = map[string]float64{

@@ -6,10 +6,26 @@ package quoting
 
 import (
 	"bytes"
+	"encoding/json"
 	"math"
-
-	"nekoq/warehouse/config/api"
 )
+
+// The formats in which quotes have a meaning. They are also content types of configuration items.
+const (
+	JSON = "json"
+	TOML = "toml"
+	YAML = "yaml"
+)
+
+// Escape returns text as it is written between the quotes of a JSON string. YAML and TOML read the same
+// escapes between double quotes.
+func Escape(text []byte) []byte {
+	var quoted bytes.Buffer
+	encoder := json.NewEncoder(&quoted)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(string(text)) // a string can always be encoded
+	return quoted.Bytes()[len(`"`) : quoted.Len()-len("\"\n")]
+}
 
 // Style is how a scalar is written.
 type Style int
@@ -34,14 +50,14 @@ type Scanner struct {
 	current Scalar
 }
 
-// NewScanner returns the scanner of a content. In text and properties, quotes have no meaning.
-func NewScanner(contentType string, b []byte) *Scanner {
-	switch contentType {
-	case api.JSON:
+// NewScanner returns the scanner of a content. In any other format, quotes have no meaning.
+func NewScanner(format string, b []byte) *Scanner {
+	switch format {
+	case JSON:
 		return &Scanner{next: (&cursor{b: b}).nextInJSON}
-	case api.TOML:
+	case TOML:
 		return &Scanner{next: (&cursor{b: b}).nextInTOML}
-	case api.YAML:
+	case YAML:
 		return &Scanner{next: newYAMLCursor(b).next}
 	}
 	return &Scanner{current: afterLast}

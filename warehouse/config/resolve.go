@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -363,7 +362,7 @@ func (x *expansion) write(b []byte) error {
 		if err := x.res.scratch.Grow(escapeGrowth * len(b)); err != nil {
 			return err
 		}
-		b = escapeJSON(b)
+		b = quoting.Escape(b)
 	}
 
 	x.remaining -= len(b)
@@ -379,18 +378,8 @@ func (x *expansion) write(b []byte) error {
 	return nil
 }
 
-// escapeGrowth is the most bytes that escapeJSON makes of one.
+// escapeGrowth is the most bytes that quoting.Escape makes of one.
 const escapeGrowth = 6
-
-// escapeJSON returns text as it is written between the quotes of a JSON string. YAML and TOML read the same
-// escapes between double quotes.
-func escapeJSON(text []byte) []byte {
-	var quoted bytes.Buffer
-	encoder := json.NewEncoder(&quoted)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(string(text)) // a string can always be encoded
-	return quoted.Bytes()[len(`"`) : quoted.Len()-len("\"\n")]
-}
 
 // maxProblems limits the problems reported for one content.
 const maxProblems = 20

@@ -31,6 +31,7 @@ type resolved struct {
 	revisions      map[string]uint64
 	needs          []auth.Demand
 	secret         bool
+	escapes        bool // see table.Definition
 }
 
 // resolve reads the configuration of a definition in an area. allow decides on each permission that this takes.
@@ -68,7 +69,7 @@ func (s *Service) resolve(
 
 	_, err := spec.ExpandEnv(func(item string) (string, error) { return lookup("env", item) })
 	if err == nil {
-		_, err = spec.ExpandFiles(func(item string) (string, error) { return lookup("files", item) })
+		_, err = spec.ExpandFiles(func(ref api.Reference) (string, error) { return lookup("files", ref.Item) })
 	}
 	return r, err
 }
@@ -77,9 +78,12 @@ func (s *Service) resolve(
 func (s *Service) define(ref api.AppRef, spec *api.AppSpec, config *resolved, reason string) (*table.ApplyApp, error) {
 	d := table.Definition{
 		Reason: reason, Selector: spec.Hosts, Packages: spec.Package, Uses: spec.Uses, Service: spec.Service != nil,
-		Config: config.revisions, Sealed: config.secret, Needs: config.needs,
+		Config: config.revisions, Sealed: config.secret, Needs: config.needs, Escapes: config.escapes,
 	}
-	var err error
+	_, err := renderFiles(spec, config.values, config.escapes) // escapes can take the files over their limit
+	if err != nil {
+		return nil, err
+	}
 	if d.Spec, err = json.Marshal(spec); err != nil {
 		return nil, err
 	}
@@ -147,7 +151,7 @@ func (s *Service) render(app string, release *table.Release, spec *api.AppSpec) 
 
 	lookup := func(item string) (string, error) { return values[item], nil }
 	if env, err = spec.ExpandEnv(lookup); err == nil {
-		files, err = spec.ExpandFiles(lookup)
+		files, err = renderFiles(spec, values, release.Escapes)
 	}
 	return env, files, err
 }

@@ -262,6 +262,7 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		return nil, err
 	}
 	config.needs = base.Needs
+	config.escapes = base.Escapes
 
 	payload, err := a.service.define(refOf(a.App), &spec, config, "configuration changed: "+strings.Join(record.SortedKeys(nil, hashes), ", "))
 	if err != nil {

@@ -62,6 +62,9 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if err != nil {
 			return err
 		}
+		if config.escapes, err = judgeFiles(view, r.AppRef, &spec, config.values); err != nil {
+			return err
+		}
 		return checkUploads(view, r.AppRef, &spec)
 	})
 	reason := "applied"

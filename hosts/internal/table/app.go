@@ -193,7 +193,7 @@ func (r *Release) Fields(c *record.Codec) {
 	c.String(&r.Error)
 	record.List(c, &r.Pending, (*record.Codec).String)
 
-	extended := r.Previous != 0 || r.Hook != nil
+	extended := r.Previous != 0 || r.Hook != nil || r.Escapes
 	if c.More(!r.Owner.IsZero() || len(r.Revoked) > 0 || extended) {
 		r.Owner.Fields(c)
 	}
@@ -203,6 +203,9 @@ func (r *Release) Fields(c *record.Codec) {
 	if c.More(extended) {
 		c.Uint(&r.Previous)
 		record.Optional(c, &r.Hook, record.Struct)
+	}
+	if c.More(r.Escapes) {
+		c.Bool(&r.Escapes)
 	}
 }
 
@@ -222,9 +225,13 @@ type Definition struct {
 	Values []byte            // values by GROUP/KEY, as JSON
 	Sealed bool              // Values hold a secret, and are encrypted with the cluster key
 	Needs  []auth.Demand     // the permissions with which Values were read
+
+	// Escapes says that a value is escaped in the double-quoted strings of a JSON, YAML or TOML file. Without
+	// the flag, an upgrade would escape a second time the values that their authors have escaped by hand.
+	Escapes bool
 }
 
-// Fields is the stored form.
+// Fields is the stored form. Escapes is at the end of the record that contains the definition.
 func (d *Definition) Fields(c *record.Codec) {
 	c.String(&d.Digest)
 	c.String(&d.Reason)

@@ -93,11 +93,14 @@ func (p *ApplyApp) Fields(c *record.Codec) {
 	p.Definition.Fields(c)
 	c.StringMap(&p.Hashes)
 	c.Uint(&p.IfRevision)
-	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.HookTimeout != 0) {
+	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.HookTimeout != 0 || p.Escapes) {
 		p.Owner.Fields(c)
 	}
-	if c.Since(clusterversion.AgentProtocol, p.HookTimeout != 0) {
+	if c.Since(clusterversion.AgentProtocol, p.HookTimeout != 0 || p.Escapes) {
 		c.Int(&p.HookTimeout)
+	}
+	if c.Since(clusterversion.EscapedReferences, p.Escapes) {
+		c.Bool(&p.Escapes)
 	}
 }
 

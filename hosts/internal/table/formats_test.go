@@ -27,7 +27,17 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, restoreSamples()...)
 	samples = append(samples, lateSamples()...)
 	samples = append(samples, appliedSamples()...)
+	samples = append(samples, escapeSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
+}
+
+// escapeSamples raise the cluster version, after which a release can escape the values in its files.
+func escapeSamples() []formats.Command {
+	upgrade := state.SetClusterVersion(clusterversion.EscapedReferences)
+	return []formats.Command{
+		{Kind: upgrade.Kind, Payload: upgrade.Payload},
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "escaped", Definition: Definition{Digest: "first", Escapes: true}}),
+	}
 }
 
 // appliedSamples raise the cluster version, after which an app records the definition that was last applied.

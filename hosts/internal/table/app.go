@@ -193,7 +193,7 @@ func (r *Release) Fields(c *record.Codec) {
 	c.String(&r.Error)
 	record.List(c, &r.Pending, (*record.Codec).String)
 
-	extended := r.Previous != 0 || r.Hook != nil || r.Escapes
+	extended := r.Previous != 0 || r.Hook != nil
 	if c.More(!r.Owner.IsZero() || len(r.Revoked) > 0 || extended) {
 		r.Owner.Fields(c)
 	}
@@ -203,9 +203,6 @@ func (r *Release) Fields(c *record.Codec) {
 	if c.More(extended) {
 		c.Uint(&r.Previous)
 		record.Optional(c, &r.Hook, record.Struct)
-	}
-	if c.More(r.Escapes) {
-		c.Bool(&r.Escapes)
 	}
 }
 
@@ -231,7 +228,7 @@ type Definition struct {
 	Escapes bool
 }
 
-// Fields is the stored form. Escapes is at the end of the record that contains the definition.
+// Fields is the stored form.
 func (d *Definition) Fields(c *record.Codec) {
 	c.String(&d.Digest)
 	c.String(&d.Reason)
@@ -244,6 +241,7 @@ func (d *Definition) Fields(c *record.Codec) {
 	c.Bytes(&d.Values)
 	c.Bool(&d.Sealed)
 	record.List(c, &d.Needs, demandFields)
+	record.Tagged(c, 180, clusterversion.EscapedReferences, &d.Escapes, (*record.Codec).Bool)
 }
 
 // SpecHash is equal for equal definitions, whatever their configuration.

@@ -93,14 +93,11 @@ func (p *ApplyApp) Fields(c *record.Codec) {
 	p.Definition.Fields(c)
 	c.StringMap(&p.Hashes)
 	c.Uint(&p.IfRevision)
-	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.HookTimeout != 0 || p.Escapes) {
+	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.HookTimeout != 0) {
 		p.Owner.Fields(c)
 	}
-	if c.Since(clusterversion.AgentProtocol, p.HookTimeout != 0 || p.Escapes) {
+	if c.Since(clusterversion.AgentProtocol, p.HookTimeout != 0) {
 		c.Int(&p.HookTimeout)
-	}
-	if c.Since(clusterversion.EscapedReferences, p.Escapes) {
-		c.Bool(&p.Escapes)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"

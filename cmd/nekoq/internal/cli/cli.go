@@ -166,6 +166,7 @@ func (a *app) root() *cobra.Command {
 		},
 		RunE: syntax.ShowHelp,
 	}
+	showPlainSwitches(root)
 
 	root.AddGroup(
 		&cobra.Group{ID: serverGroup, Title: "Run a server:"},

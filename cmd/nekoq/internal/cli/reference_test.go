@@ -163,7 +163,7 @@ func flagList(set *pflag.FlagSet) string {
 		plain.Usage = strings.ReplaceAll(f.Usage, "`", "")
 		typed.AddFlag(&plain)
 	})
-	usages := strings.ReplaceAll(typed.FlagUsages(), "[=true|false]", "")
+	usages := strings.ReplaceAll(typed.FlagUsages(), optionalValue, "")
 	return regexp.MustCompile(`(?m)^ +(-.*?)  +`).ReplaceAllString(usages, "- `$1`: ")
 }
 

@@ -52,7 +52,7 @@ func undecidedNotice(topic string, oldest time.Time) console.Notice {
 		Subject:  "topic " + topic,
 		Since:    oldest.Truncate(time.Second),
 		Text:     "The topic " + topic + " has prepared messages that their producer has neither committed nor rolled back",
-		Remedy:   "Start the producer, or decide them yourself with nekoq mq prepared",
+		Remedy:   "Start the producer, or commit or roll back each message yourself",
 		Link:     portalLink("topics", topic),
 		Source:   auth.Resource{Service: "mq", Kind: "topic", Name: topic},
 	}

@@ -248,5 +248,6 @@ var writesTwice = map[string]string{
 	"manifest.putConfig":                           inDraft,
 	"manifest.putGenerator":                        inDraft,
 	"manifest.putQueue":                            inDraft,
+	"manifest.restoreDefaultGroup":                 inDraft,
 	"manifest.removeConfig":                        inDraft,
 }

@@ -246,6 +246,9 @@ func TestTokens(t *testing.T) {
 		made, err := client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{Name: "ci", Rules: []string{"allow read key/shop/*"}})
 		require.NoError(t, err)
 
+		_, err = client.Call(t.Context(), alice, &api.CreateToken, &api.CreateTokenRequest{Name: "nothing", Rules: []string{}})
+		require.ErrorContains(t, err, "no list for all permissions", "an empty list must not allow everything")
+
 		// It may do what its rules allow, of what alice may.
 		ci := n.as(made.Text)
 		_, err = n.root.KV().Put(t.Context(), "shop/a", []byte("v"))

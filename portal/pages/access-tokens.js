@@ -58,7 +58,7 @@ function NewToken({close}) {
 	const rules = token.rules.split('\n').map((line) => line.trim()).filter(Boolean);
 	const submit = async (e) => {
 		e.preventDefault();
-		const answer = await run(() => call('POST', '/v1/auth/tokens', {name: token.name, rules, ...(token.user && {user: token.user}), ...(token.ttl && {ttl: token.ttl})}));
+		const answer = await run(() => call('POST', '/v1/auth/tokens', {name: token.name, ...(rules.length && {rules}), ...(token.user && {user: token.user}), ...(token.ttl && {ttl: token.ttl})}));
 		if (answer) keep(answer);
 	};
 	const field = (name, label, hint) => html`<${Field} name=${name} label=${label} hint=${hint}>

@@ -77,6 +77,9 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 		}
 		user = p.Name
 	}
+	if req.Rules != nil && len(req.Rules) == 0 { // a program that computes the list has found nothing to allow
+		return nil, errs.Invalid("rules", "[]", "at least one rule, or no list for all permissions of the user")
+	}
 	rules, err := policy.ParseAll("rules", req.Rules)
 	if err != nil {
 		return nil, err

@@ -1811,7 +1811,7 @@ export interface CreateRequest {
 export interface CreateTokenRequest {
   /** Label that describes the token's purpose. */
   name?: string;
-  /** Rules that restrict the token. Default: all permissions of its user. */
+  /** Rules that restrict the token, at least one. Default: all permissions of its user. */
   rules?: string[];
   /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
   ttl?: string;
@@ -9447,7 +9447,7 @@ export type AuthSessionListOutput = SessionList;
 export interface AuthTokenCreateInput {
   /** Label that describes the token's purpose. */
   name?: string;
-  /** Rules that restrict the token. Default: all permissions of its user. */
+  /** Rules that restrict the token, at least one. Default: all permissions of its user. */
   rules?: string[];
   /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
   ttl?: string;

@@ -274,7 +274,7 @@ type CreateTokenRequest struct {
 	User  string             `json:"user,omitempty" maxBytes:"1024" doc:"User whose permissions the token has. Default: the caller."`
 	Name  string             `json:"name,omitempty" maxBytes:"256" doc:"Label that describes the token's purpose."`
 	TTL   operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."`
-	Rules []string           `json:"rules,omitempty" maxCount:"1000" maxBytes:"4096" doc:"Rules that restrict the token. Default: all permissions of its user."`
+	Rules []string           `json:"rules,omitzero" maxCount:"1000" maxBytes:"4096" doc:"Rules that restrict the token, at least one. Default: all permissions of its user."`
 }
 
 // NewToken is a newly created API token. Its secret is returned only once.

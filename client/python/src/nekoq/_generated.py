@@ -1744,7 +1744,7 @@ class CreateTokenRequest(TypedDict):
     name: NotRequired[str]
     """Label that describes the token's purpose."""
     rules: NotRequired[list[str]]
-    """Rules that restrict the token. Default: all permissions of its user."""
+    """Rules that restrict the token, at least one. Default: all permissions of its user."""
     ttl: NotRequired[Duration]
     """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]
@@ -9279,7 +9279,7 @@ class AuthTokenCreateInput(TypedDict):
     name: NotRequired[str]
     """Label that describes the token's purpose."""
     rules: NotRequired[list[str]]
-    """Rules that restrict the token. Default: all permissions of its user."""
+    """Rules that restrict the token, at least one. Default: all permissions of its user."""
     ttl: NotRequired[Duration]
     """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]

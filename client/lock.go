@@ -30,7 +30,7 @@ type Lock struct {
 	ops     *api.Claims
 	session *Session
 	c       *Client
-	endTurn func() // lets the session's next goroutine ask for the lock
+	turn    *lockTurn
 
 	ownsSession bool // Release closes the session
 }
@@ -67,7 +67,7 @@ func (l *Locks) Observe(ctx context.Context, name string) (*Observation, error) 
 }
 
 func (c *Client) tryClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (held *Lock, claim Claim, err error) {
-	endTurn, ok := s.turns.try(lockKey{ops.Kind, name})
+	turn, ok := s.turns.try(lockKey{ops.Kind, name})
 	if !ok && s.Err() != nil {
 		return nil, claim, errSessionEnded(s)
 	}
@@ -78,10 +78,10 @@ func (c *Client) tryClaim(ctx context.Context, ops *api.Claims, s *Session, name
 
 	claim, err = value(Call(ctx, c, &ops.Acquire, &api.ClaimRequest{Name: name, Holder: holder, Lease: s.ID()}))
 	if err != nil || !claim.Held {
-		endTurn()
+		turn.end()
 		return nil, claim, err
 	}
-	return &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c, endTurn: endTurn}, claim, nil
+	return &Lock{Token: claim.Token, name: name, ops: ops, session: s, c: c, turn: turn}, claim, nil
 }
 
 // Holder returns the holder and the waiters of a lock.
@@ -119,17 +119,17 @@ func (c *Client) holdClaim(ctx context.Context, ops *api.Claims, name, holder st
 
 // awaitClaim waits for the session's other goroutines, and then for the lock or election.
 func (c *Client) awaitClaim(ctx context.Context, ops *api.Claims, s *Session, name, holder string) (*Lock, error) {
-	endTurn, err := s.turns.await(ctx, s, lockKey{ops.Kind, name})
+	turn, err := s.turns.await(ctx, s, lockKey{ops.Kind, name})
 	if err != nil {
 		return nil, err
 	}
 
 	token, err := c.awaitToken(ctx, ops, s, name, holder)
 	if err != nil {
-		endTurn()
+		turn.end()
 		return nil, err
 	}
-	return &Lock{Token: token, name: name, ops: ops, session: s, c: c, endTurn: endTurn}, nil
+	return &Lock{Token: token, name: name, ops: ops, session: s, c: c, turn: turn}, nil
 }
 
 // awaitToken queues the session for a lock or election, and waits until it is the holder.
@@ -202,7 +202,7 @@ func (l *Lock) Release(ctx context.Context) error {
 
 	isUndecided := isTransient(err) || errs.Has(err, errs.Canceled)
 	if !isUndecided || !l.c.spawn(l.finishRelease) {
-		l.endTurn()
+		l.turn.end()
 	}
 	return err
 }
@@ -215,7 +215,7 @@ func (l *Lock) release(ctx context.Context) error {
 // finishRelease repeats a release until its outcome is known. Until then, the session's next goroutine would get
 // the same token, and a request that arrives late would release the lock while that one works.
 func (l *Lock) finishRelease() {
-	defer l.endTurn()
+	defer l.turn.end()
 	for isTransient(l.release(l.session.alive)) {
 		if !sleep.For(l.session.alive, backoff.Jitter(l.c.cfg.BackoffMin)) {
 			return

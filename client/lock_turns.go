@@ -27,12 +27,17 @@ type turnQueue struct {
 	users int           // guarded by lockTurns.mu
 }
 
-// await waits for the caller's turn, until ctx or the session ends. endTurn may be called more than once.
-func (t *lockTurns) await(ctx context.Context, s *Session, key lockKey) (endTurn func(), err error) {
+// lockTurn is the turn of one goroutine.
+type lockTurn struct {
+	end func() // lets the session's next goroutine ask for the lock; it may be called more than once
+}
+
+// await waits for the caller's turn, until ctx or the session ends.
+func (t *lockTurns) await(ctx context.Context, s *Session, key lockKey) (turn *lockTurn, err error) {
 	q := t.join(key)
 	select {
 	case q.turn <- struct{}{}:
-		return t.endFunc(key, q), nil
+		return t.begin(key, q), nil
 	case <-ctx.Done():
 		err = errs.From(ctx.Err())
 	case <-s.Done():
@@ -48,22 +53,22 @@ func errSessionEnded(s *Session) error {
 }
 
 // try is like await, but reports false if another goroutine has the turn.
-func (t *lockTurns) try(key lockKey) (endTurn func(), ok bool) {
+func (t *lockTurns) try(key lockKey) (turn *lockTurn, ok bool) {
 	q := t.join(key)
 	select {
 	case q.turn <- struct{}{}:
-		return t.endFunc(key, q), true
+		return t.begin(key, q), true
 	default:
 		t.leave(key, q)
 		return nil, false
 	}
 }
 
-func (t *lockTurns) endFunc(key lockKey, q *turnQueue) func() {
-	return sync.OnceFunc(func() {
+func (t *lockTurns) begin(key lockKey, q *turnQueue) *lockTurn {
+	return &lockTurn{end: sync.OnceFunc(func() {
 		<-q.turn
 		t.leave(key, q)
-	})
+	})}
 }
 
 func (t *lockTurns) join(key lockKey) *turnQueue {

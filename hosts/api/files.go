@@ -16,7 +16,12 @@ const (
 )
 
 // ExpandFiles returns the contents of the files by path, with references replaced as by ExpandEnv.
-func (s *AppSpec) ExpandFiles(lookup func(Reference) (string, error)) (map[string]string, error) {
+func (s *AppSpec) ExpandFiles(lookup func(item string) (string, error)) (map[string]string, error) {
+	return s.FillFiles(func(ref Reference) (string, error) { return lookup(ref.Item) })
+}
+
+// FillFiles is ExpandFiles for values that depend on their place in the file.
+func (s *AppSpec) FillFiles(lookup func(Reference) (string, error)) (map[string]string, error) {
 	return expand("files", s.Files, MaxFilesBytes, lookup)
 }
 
@@ -41,6 +46,6 @@ func (s *AppSpec) validateFiles() error {
 		taken = append(taken, name)
 	}
 
-	_, err := s.ExpandFiles(func(Reference) (string, error) { return "", nil })
+	_, err := s.ExpandFiles(func(string) (string, error) { return "", nil })
 	return err
 }

@@ -69,7 +69,7 @@ func (s *Service) resolve(
 
 	_, err := spec.ExpandEnv(func(item string) (string, error) { return lookup("env", item) })
 	if err == nil {
-		_, err = spec.ExpandFiles(func(ref api.Reference) (string, error) { return lookup("files", ref.Item) })
+		_, err = spec.ExpandFiles(func(item string) (string, error) { return lookup("files", item) })
 	}
 	return r, err
 }

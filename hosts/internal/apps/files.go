@@ -31,7 +31,7 @@ func fillFiles(spec *api.AppSpec, values map[string]string, insert func(insertio
 		template []byte
 		scanner  *quoting.Scanner
 	)
-	return spec.ExpandFiles(func(ref api.Reference) (string, error) {
+	return spec.FillFiles(func(ref api.Reference) (string, error) {
 		if ref.Name != file {
 			file, template = ref.Name, []byte(spec.Files[ref.Name])
 			scanner = quoting.NewScanner(formatOfExtension[strings.ToLower(path.Ext(file))], template)

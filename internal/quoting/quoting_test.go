@@ -1,30 +1,31 @@
 package quoting
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"nekoq/warehouse/config/api"
 )
+
+var reference = regexp.MustCompile(`\$\{x/(\w+)\}`)
 
 // Each reference is named after the style that it must be found in.
 func TestStyles(t *testing.T) {
 	styles := map[string]Style{"other": Other, "quoted": DoubleQuoted, "plain": PlainYAML}
 	for contentType, contents := range map[string][]string{
-		api.Text:       {`a="${x/other}"`},
-		api.Properties: {`a="${x/other}"`},
-		api.JSON: {
+		"text":       {`a="${x/other}"`},
+		"properties": {`a="${x/other}"`},
+		JSON: {
 			`{"a": "${x/quoted}", "b": ${x/other}, "${x/quoted}": 1}`,
 			`["\"${x/quoted}", "\\", ${x/other}]`,
 		},
-		api.TOML: {
+		TOML: {
 			"a = \"${x/quoted}\" # \"${x/other}\nb = ${x/other}",
 			`a = ['"${x/other}', "'${x/quoted}", '\', "${x/quoted}"]`,
 			"a = \"\"\"\n\"${x/quoted}\"\"\"\"\nb = '''\"${x/other}''''\nc = \"${x/quoted}\"",
 		},
-		api.YAML: {
+		YAML: {
 			"a: \"${x/quoted}\"\nb: ${x/plain}\nc: '\"${x/other}''s'\n# \"${x/other}\nd: \"\n  ${x/quoted}\"",
 			"run: echo \"${x/plain}\"\nsize: 5\" # ${x/other}\nname: it's\nb: \"${x/quoted}\"",
 			"a: |\n  \"${x/other}\n\n  b: \"${x/other}\"\nc: \"${x/quoted}\"",
@@ -40,8 +41,9 @@ func TestStyles(t *testing.T) {
 		for _, content := range contents {
 			b := []byte(content)
 			scanner := NewScanner(contentType, b)
-			for ref, ok := api.NextReference(b, 0); ok; ref, ok = api.NextReference(b, ref.End) {
-				require.Equal(t, styles[ref.Key], scanner.At(ref.Start).Style, "%s at %d of the %s\n%s", ref.Text(), ref.Start, contentType, content)
+			for _, match := range reference.FindAllStringSubmatchIndex(content, -1) {
+				start, key := match[0], content[match[2]:match[3]]
+				require.Equal(t, styles[key], scanner.At(start).Style, "%s at %d of the %s\n%s", key, start, contentType, content)
 			}
 		}
 	}
@@ -70,8 +72,8 @@ func TestCuts(t *testing.T) {
 		{"a:\n  ${x/y}", "- 1 # note\n  - 2", false},
 	} {
 		b := []byte(c.content)
-		ref, _ := api.NextReference(b, 0)
-		got := NewScanner(api.YAML, b).At(ref.Start).Cuts(b, ref.Start, ref.End, []byte(c.value))
+		match := reference.FindIndex(b)
+		got := NewScanner(YAML, b).At(match[0]).Cuts(b, match[0], match[1], []byte(c.value))
 		require.Equal(t, c.want, got, "whether %q is cut in %q", c.value, c.content)
 	}
 }
@@ -81,7 +83,7 @@ func FuzzScanner(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, contentType := range api.Types() {
+		for _, contentType := range []string{JSON, TOML, YAML, "text"} {
 			scanner := NewScanner(contentType, b)
 			for offset := range b {
 				scalar := scanner.At(offset)

@@ -124,7 +124,7 @@ var unsharedLimits = []struct {
 	}},
 	{"it applies to one queue, topic or webhook", []string{
 		"mq/internal/table/queuetable.admitToExchanges", "mq/internal/table/queuetable.checkCapacity",
-		"mq/internal/table/queuetable.queueFull", "mq/internal/table/queuetable.admitUnrouted",
+		"mq/internal/table/queuetable.queueFull", "mq/internal/table/queuetable.admitUnrouted", "mq/internal/table/queuetable.checkDeadBudget",
 		"mq/internal/table/queuetable.checkFits", "mq/internal/table/queuetable.AppendRouted", "mq/internal/table/amqptable.check",
 		"mq/mqtt.errNotTaken", "mq.newSender", "mq.explainOutcome",
 	}},

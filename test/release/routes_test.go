@@ -60,6 +60,9 @@ func TestSchemasKeepTheirNames(t *testing.T) {
 	require.NotEmpty(t, old.Components.Schemas)
 
 	for name, schema := range old.Components.Schemas {
+		if !strings.Contains(oldText, `"#/components/schemas/`+name+`"`) {
+			continue // no request or response has this type
+		}
 		for field := range schema.Properties {
 			if now.Components.Schemas[name].Properties[field] == nil {
 				t.Errorf("the schema %s has lost %s; if a new type has taken its name, rename that", name, field)

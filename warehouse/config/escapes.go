@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/quoting"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
-	"nekoq/internal/quoting"
 	"nekoq/warehouse/config/internal/table"
 )
 

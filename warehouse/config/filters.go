@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/quoting"
 	"nekoq/services/auth"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
-	"nekoq/internal/quoting"
 )
 
 // nextReference is api.NextReference for a stored content. In one without the flag Filters, ${group/key|json} is text.

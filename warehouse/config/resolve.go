@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/quoting"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/seal"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config/api"
-	"nekoq/internal/quoting"
 	"nekoq/warehouse/config/internal/table"
 )
 

@@ -183,7 +183,7 @@ var unsharedLimits = []struct {
 	{"all email goes to the operator's one server, and jobs take turns before this", []string{"services/email.New"}},
 	{"NATS streams are one pool, which stops above the disk reserve", []string{
 		"mq.nats.stream_bytes", "mq.nats.memory_bytes", "mq/broker/internal/embedded.StreamError", "mq/broker.ready",
-		"services/disk.fullError",
+		"services/disk.fullError", "mq/mqtt.parseResponse",
 	}},
 	{"it is the last guard of the process's memory, behind the shares", []string{"services/memory.checkHeap", "mq/amqp.errLowMemory"}},
 	{"it reports a disk that is full, behind the levels that stop messages first", []string{

@@ -69,6 +69,7 @@ func newGateway(s *Door) (*gateway, error) {
 
 	g := &gateway{guard: s.deps.Door, conn: conn, cancel: cancel}
 	api := runtime.NewServeMux(runtime.WithErrorHandler(writeGatewayError), runtime.WithForwardResponseOption(reserveJSONMemory),
+		runtime.WithLegacyHeaderMatching(), // as in etcd, Grpc-Metadata- headers become metadata; clientHeader is one
 		runtime.WithMetadata(s.certificateToken), runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{
 			Marshaler: &runtime.JSONPb{
 				MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},

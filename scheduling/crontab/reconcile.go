@@ -90,9 +90,7 @@ var matchers = []struct {
 	}},
 	{byName, sameSource},   // the variables or the time zone changed
 	{byScript, sameSource}, // the schedule changed
-	{byName, func(job *api.NamedSpec, old *api.Job) bool { // a copy of the crontab under another name
-		return job.Target.Worker.Input == old.Target.Worker.Input && reflect.DeepEqual(job.Schedule, old.Schedule)
-	}},
+	{byName, isCopy},
 	{byCron, importedWithoutLabels},
 }
 
@@ -106,6 +104,20 @@ func byScriptAndCron(_ string, spec *api.JobSpec) [2]string {
 
 func sameSource(job *api.NamedSpec, old *api.Job) bool {
 	return job.Labels[SourceLabel] == old.Labels[SourceLabel]
+}
+
+// isCopy reports whether a line comes from a copy of the crontab that old was imported from. Crontabs that the user
+// has named differently are no copies: if they shared a job, an edit of one would delete or move the other's line.
+func isCopy(job *api.NamedSpec, old *api.Job) bool {
+	if isGivenName(job.Labels[SourceLabel]) && isGivenName(old.Labels[SourceLabel]) {
+		return false
+	}
+	return job.Target.Worker.Input == old.Target.Worker.Input && reflect.DeepEqual(job.Schedule, old.Schedule)
+}
+
+// isGivenName reports whether the source of a crontab is neither a path nor standard input.
+func isGivenName(source string) bool {
+	return source != "" && source != "-" && !strings.Contains(source, "/")
 }
 
 // importedWithoutLabels reports whether an earlier release, which set no labels, imported old from the

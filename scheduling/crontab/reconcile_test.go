@@ -41,6 +41,24 @@ func TestReconcileComparesEachLineOnce(t *testing.T) {
 	require.Equal(t, 1000, comparisons)
 }
 
+func TestOnlyCopiesOfACrontabShareAJob(t *testing.T) {
+	parse := func(source string) []api.NamedSpec {
+		jobs, _, err := Parse("0 1 * * * /bin/backup\n", Options{Labels: SourceLabels(nil, source, "cron")})
+		require.NoError(t, err)
+		return jobs
+	}
+
+	for sources, want := range map[[2]string]bool{
+		{"/etc/crontab", "/tmp/copy"}: true,
+		{"-", "web"}:                  true,
+		{"web", "db"}:                 false,
+	} {
+		first, second := parse(sources[0])[0], parse(sources[1])
+		Reconcile(second, []api.Job{{Name: first.Name, JobSpec: first.JobSpec}})
+		require.Equal(t, want, second[0].Name == first.Name, "whether %q share a job", sources)
+	}
+}
+
 func BenchmarkReconcile(b *testing.B) {
 	for _, n := range []int{100, 1000} {
 		jobs, existing := movedLines(n)

@@ -85,6 +85,11 @@ func TestUpdatesKeepWhatTheyDoNotName(t *testing.T) {
 			clear: "job calendars set c sun --description=", cleared: "weekend",
 		},
 		{
+			name: "description of a concurrency limit", create: []string{"job limits set d --concurrency 4711"},
+			update: "job limits set d --description pool", show: "job limits -o json", kept: []string{"4711"},
+			clear: "job limits set d --concurrency 0", cleared: "4711",
+		},
+		{
 			name: "concurrency limit", create: []string{"job limits set l --concurrency 1 --description database"},
 			update: "job limits set l --concurrency 2", show: "job limits -o json", kept: []string{"database"},
 			clear: "job limits set l --concurrency 2 --description=", cleared: "database",

@@ -13,6 +13,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/scheduling/api"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -92,9 +93,8 @@ func (a *app) limitSet() *cobra.Command {
 every job, and target:NAME to the jobs of one host, topic or queue.`,
 	}
 	f := cmd.Flags()
-	most := f.Int("concurrency", 0, "maximum concurrent runs; 0 blocks all runs")
+	most := f.Int("concurrency", 0, "maximum concurrent runs, required for a new limit; 0 blocks all runs")
 	syntax.Alias(f, "concurrency", "most")
-	_ = cmd.MarkFlagRequired("concurrency")
 	description := f.String("description", "", "description of the limit")
 
 	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
@@ -106,6 +106,12 @@ every job, and target:NAME to the jobs of one host, topic or queue.`,
 		}
 
 		limit := api.Limit{Limit: args[0], Most: *most, Description: *description}
+		if !f.Changed("concurrency") {
+			if !stored.Found {
+				return errs.New(errs.InvalidArgument, "limit %q not found; to create it, pass --concurrency", args[0])
+			}
+			limit.Most, limit.IfRevision = stored.Value.Most, &stored.Value.Revision
+		}
 		if !f.Changed("description") {
 			limit.Description, limit.IfRevision = stored.Value.Description, &stored.Value.Revision
 		}

@@ -29,7 +29,7 @@ func (a *app) mqPublish() *cobra.Command {
 		Long: `Publish a message to a topic. The content, which may be binary, comes from the argument, from
 standard input (-) or from --file. --lines reads standard input by default, and publishes atomic
 batches of 1,000 messages. With --id X, the lines get the IDs X, X#line2, X#line3 and so on, so you can
-repeat a command that has failed.
+repeat a command that has failed, with the same input. Other input needs another ID.
 
 With --queue, the first argument names a queue, which gets the message without a topic or binding,
 as from the default exchange of AMQP.`,

@@ -61,12 +61,11 @@ func TestRejectedMessagingRequestsLeaveNothing(t *testing.T) {
 		require.Equal(t, small.TopicSpec, call(t, c, &mq.GetTopic, &mq.GetTopicRequest{Topic: "huge"}).TopicSpec)
 	})
 
-	t.Run("the deletion of an event log that is in use", func(t *testing.T) {
-		call(t, c, &mq.SetTopic, &mq.SetTopicRequest{Topic: "used", TopicSpec: log})
-		call(t, c, &mq.SetTopic, &mq.SetTopicRequest{Topic: "user", TopicSpec: mq.TopicSpec{Alternate: "used"}})
+	t.Run("the deletion of an event log at another revision", func(t *testing.T) {
+		used := call(t, c, &mq.SetTopic, &mq.SetTopicRequest{Topic: "used", TopicSpec: log})
 		call(t, c, &mq.Publish, &mq.PublishRequest{Topic: "used", Messages: one})
 
-		rejectedWith(t, errs.Conflict, c, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: "used"})
+		rejectedWith(t, errs.RevisionMismatch, c, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: "used", IfRevision: new(used.Revision - 1)})
 		require.Equal(t, 1, logged(t, "used"))
 	})
 

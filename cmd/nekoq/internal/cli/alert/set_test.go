@@ -13,7 +13,7 @@ import (
 func parse(t *testing.T, flags string) (rule api.Rule, err error) {
 	cmd := (&app{State: &invocation.State{}}).set()
 	require.NoError(t, cmd.ParseFlags(strings.Fields(flags)))
-	err = readCondition(cmd.Flags(), &rule)
+	err = readCondition(cmd.Flags(), &rule, &api.Rule{})
 	return rule, err
 }
 

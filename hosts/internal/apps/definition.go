@@ -31,7 +31,7 @@ type resolved struct {
 	revisions      map[string]uint64
 	needs          []auth.Demand
 	secret         bool
-	escapes        bool // see table.Definition
+	escapedFiles   []string // see table.Definition
 }
 
 // resolve reads the configuration of a definition in an area. allow decides on each permission that this takes.
@@ -78,9 +78,9 @@ func (s *Service) resolve(
 func (s *Service) define(ref api.AppRef, spec *api.AppSpec, config *resolved, reason string) (*table.ApplyApp, error) {
 	d := table.Definition{
 		Reason: reason, Selector: spec.Hosts, Packages: spec.Package, Uses: spec.Uses, Service: spec.Service != nil,
-		Config: config.revisions, Sealed: config.secret, Needs: config.needs, Escapes: config.escapes,
+		Config: config.revisions, Sealed: config.secret, Needs: config.needs, EscapedFiles: config.escapedFiles,
 	}
-	_, err := renderFiles(spec, config.values, config.escapes) // escapes can take the files over their limit
+	_, err := renderFiles(spec, config.values, config.escapedFiles) // escapes can take the files over their limit
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (s *Service) render(app string, release *table.Release, spec *api.AppSpec) 
 
 	lookup := func(item string) (string, error) { return values[item], nil }
 	if env, err = spec.ExpandEnv(lookup); err == nil {
-		files, err = renderFiles(spec, values, release.Escapes)
+		files, err = renderFiles(spec, values, release.EscapedFiles)
 	}
 	return env, files, err
 }

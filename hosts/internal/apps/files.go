@@ -3,7 +3,9 @@ package apps
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
@@ -40,54 +42,60 @@ func fillFiles(spec *api.AppSpec, values map[string]string, insert func(insertio
 	})
 }
 
-// renderFiles returns the contents of the files by path. See table.Definition for escapes.
-func renderFiles(spec *api.AppSpec, values map[string]string, escapes bool) (map[string]string, error) {
+// renderFiles returns the contents of the files by path. See table.Definition for escaped.
+func renderFiles(spec *api.AppSpec, values map[string]string, escaped []string) (map[string]string, error) {
 	return fillFiles(spec, values, func(in insertion) (string, error) {
-		if escapes && in.scalar.Style == quoting.DoubleQuoted {
+		if in.scalar.Style == quoting.DoubleQuoted && slices.Contains(escaped, in.Name) {
 			return string(quoting.Escape([]byte(in.value))), nil
 		}
 		return in.value, nil
 	})
 }
 
-// judgeFiles returns the flag Escapes for a definition that a user applies, and rejects a new or changed
-// YAML file that would cut a value. Unchanged files keep their meaning, so that applying them again changes nothing.
-func judgeFiles(view *state.View, ref api.AppRef, spec *api.AppSpec, values map[string]string) (escapes bool, err error) {
-	stored, storedEscapes, err := storedFiles(view, ref)
-	if err != nil {
-		return false, err
+// judgeFiles returns the escaped files of a new release, and rejects it if YAML would cut a value. What is the same
+// as in the base release keeps its meaning, so that applying it again changes nothing. base is nil for a new app.
+func (s *Service) judgeFiles(
+	view *state.View, app string, base *table.Release, spec *api.AppSpec, values map[string]string,
+) (escaped []string, err error) {
+	var baseSpec api.AppSpec
+	if base != nil {
+		if baseSpec, err = specOf(base); err != nil {
+			return nil, err
+		}
 	}
+	baseValues := sync.OnceValues(func() (map[string]string, error) { return s.configValues(app, base) })
 
-	escapes = storedEscapes
 	_, err = fillFiles(spec, values, func(in insertion) (string, error) {
-		if stored[in.Name] == spec.Files[in.Name] {
+		isSameFile := baseSpec.Files[in.Name] == spec.Files[in.Name]
+		mayEscape := view.ClusterVersion() >= clusterversion.EscapedReferences
+		if isSameFile {
+			mayEscape = slices.Contains(base.EscapedFiles, in.Name)
+		}
+		if mayEscape && in.scalar.Style == quoting.DoubleQuoted {
+			escaped = append(escaped, in.Name)
+		}
+
+		if !in.scalar.Cuts(in.template, in.Start, in.End, []byte(in.value)) {
 			return "", nil
 		}
-		if in.scalar.Cuts(in.template, in.Start, in.End, []byte(in.value)) {
-			return "", errs.Invalid("files."+in.Name, "${"+in.Item+"}",
-				`a reference in double quotes, because YAML would cut its value, as it does at " #" or after a leading & or !`)
+		if isSameFile {
+			if before, err := baseValues(); err != nil || before[in.Item] == in.value {
+				return "", err
+			}
 		}
-		if in.scalar.Style == quoting.DoubleQuoted && view.ClusterVersion() >= clusterversion.EscapedReferences {
-			escapes = true
-		}
-		return "", nil
+		return "", errs.Invalid("files."+in.Name, "${"+in.Item+"}",
+			`a reference in double quotes, because YAML would cut its value, as it does at " #" or after a leading & or !`)
 	})
-	return escapes, err
+	return slices.Compact(escaped), err
 }
 
-// storedFiles returns the files of the release that defines an app now, and its flag Escapes. A new app has none.
-func storedFiles(view *state.View, ref api.AppRef) (files map[string]string, escapes bool, err error) {
+// definingRelease returns the release that defines an app now, or nil for a new app.
+func definingRelease(view *state.View, ref api.AppRef) (*table.Release, error) {
 	app, err := table.GetApp(view, ref.String())
 	if errs.Has(err, errs.NotFound) {
-		return nil, false, nil
+		return nil, nil
 	} else if err != nil {
-		return nil, false, err
+		return nil, err
 	}
-
-	release, err := table.GetRelease(view, app.Key, cmp.Or(app.Target(), app.Latest))
-	if err != nil {
-		return nil, false, err
-	}
-	spec, err := specOf(release)
-	return spec.Files, release.Escapes, err
+	return table.GetRelease(view, app.Key, cmp.Or(app.Target(), app.Latest))
 }

@@ -36,7 +36,7 @@ func TestQuotedReferencesInFilesAreEscaped(t *testing.T) {
 	require.Equal(t, `password = "d\\e"`, f.agents[0].tasks[0].Run.Files["app.toml"])
 }
 
-func TestOnlyANewYAMLFileMayNotCutAValue(t *testing.T) {
+func TestYAMLFileMayNotCutAValue(t *testing.T) {
 	f := newFixture(t, "a")
 	files := withFiles(map[string]string{"app.yaml": "password: ${shop/password}\n"})
 	f.publish("shop/password", "a #b", true)
@@ -48,19 +48,27 @@ func TestOnlyANewYAMLFileMayNotCutAValue(t *testing.T) {
 	f.publish("shop/password", "plain", true)
 	f.apply(version("1", files))
 	f.publish("shop/password", "a #b", true)
-	require.True(t, f.apply(version("2", files)))
+	f.settle()
+	require.Equal(t, "password: plain\n", f.agents[0].tasks[0].Run.Files["app.yaml"])
+	require.Equal(t, []string{alertConfigBlocked}, f.alertCodes())
+
+	f.apply(version("1", withFiles(map[string]string{"app.yaml": `password: "${shop/password}"`})))
+	require.Equal(t, `password: "a #b"`, f.agents[0].tasks[0].Run.Files["app.yaml"])
+	require.Empty(t, f.alertCodes())
 }
 
 // The author of such a release has escaped the value by hand.
 func TestFilesOfAnEarlierClusterVersionStayAsTheyAre(t *testing.T) {
 	f := newFixtureAt(t, clusterversion.EscapedReferences-1, "a")
-	files := withFiles(map[string]string{"app.json": `{"password": "${shop/password}"}`})
+	const template = `{"password": "${shop/password}"}`
+	files := withFiles(map[string]string{"app.json": template})
 	f.publish("shop/password", `a\\b`, true)
 	f.apply(version("1", files))
 
 	_, err := f.Replica.Propose(t.Context(), state.SetClusterVersion(state.MaxClusterVersion))
 	require.NoError(t, err)
 	require.False(t, f.apply(version("1", files)))
-	require.True(t, f.apply(version("2", files)))
-	require.Equal(t, `{"password": "a\\b"}`, f.agents[0].tasks[0].Run.Files["app.json"])
+	require.True(t, f.apply(version("1", withFiles(map[string]string{"app.json": template, "new.json": template}))))
+	require.Equal(t, map[string]string{"app.json": `{"password": "a\\b"}`, "new.json": `{"password": "a\\\\b"}`},
+		f.agents[0].tasks[0].Run.Files)
 }

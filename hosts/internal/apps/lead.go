@@ -262,7 +262,9 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		return nil, err
 	}
 	config.needs = base.Needs
-	config.escapes = base.Escapes
+	if config.escapedFiles, err = a.service.judgeFiles(a.view, a.Key, base, &spec, config.values); err != nil {
+		return nil, err
+	}
 
 	payload, err := a.service.define(refOf(a.App), &spec, config, "configuration changed: "+strings.Join(record.SortedKeys(nil, hashes), ", "))
 	if err != nil {

@@ -62,7 +62,11 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if err != nil {
 			return err
 		}
-		if config.escapes, err = judgeFiles(view, r.AppRef, &spec, config.values); err != nil {
+		base, err := definingRelease(view, r.AppRef)
+		if err != nil {
+			return err
+		}
+		if config.escapedFiles, err = s.judgeFiles(view, r.AppRef.String(), base, &spec, config.values); err != nil {
 			return err
 		}
 		return checkUploads(view, r.AppRef, &spec)

@@ -224,9 +224,9 @@ type Definition struct {
 	Sealed bool              // Values hold a secret, and are encrypted with the cluster key
 	Needs  []auth.Demand     // the permissions with which Values were read
 
-	// Escapes says that a value is escaped in the double-quoted strings of a JSON, YAML or TOML file. Without
-	// the flag, an upgrade would escape a second time the values that their authors have escaped by hand.
-	Escapes bool
+	// EscapedFiles are the JSON, YAML and TOML files in whose double-quoted strings a value is escaped. Without
+	// the list, an upgrade would escape a second time the values that their authors have escaped by hand.
+	EscapedFiles []string
 }
 
 // Fields is the stored form.
@@ -242,7 +242,9 @@ func (d *Definition) Fields(c *record.Codec) {
 	c.Bytes(&d.Values)
 	c.Bool(&d.Sealed)
 	record.List(c, &d.Needs, demandFields)
-	record.Tagged(c, 180, clusterversion.EscapedReferences, &d.Escapes, (*record.Codec).Bool)
+	record.Tagged(c, 180, clusterversion.EscapedReferences, &d.EscapedFiles, func(c *record.Codec, files *[]string) {
+		record.List(c, files, (*record.Codec).String)
+	})
 }
 
 // SpecHash is equal for equal definitions, whatever their configuration.

@@ -36,7 +36,7 @@ func escapeSamples() []formats.Command {
 	upgrade := state.SetClusterVersion(clusterversion.EscapedReferences)
 	return []formats.Command{
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
-		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "escaped", Definition: Definition{Digest: "first", Escapes: true}}),
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "escaped", Definition: Definition{Digest: "first", EscapedFiles: []string{"a.json"}}}),
 	}
 }
 

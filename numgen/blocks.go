@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/numgen/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -54,7 +55,7 @@ func (s *Service) dropBlocks(v *state.View, name string) error {
 	return nil
 }
 
-// dropBlocksOnPeers calls dropBlocks on all other nodes, and returns those that have not responded.
+// dropBlocksOnPeers calls dropBlocks on all other nodes, and returns those that may still have their blocks.
 func (s *Service) dropBlocksOnPeers(ctx context.Context, name string) (silent []string) {
 	if s.peers == nil {
 		return nil
@@ -62,12 +63,19 @@ func (s *Service) dropBlocksOnPeers(ctx context.Context, name string) (silent []
 	ctx, cancel := context.WithTimeout(ctx, dropTimeout)
 	defer cancel()
 
+	// A node on which the service is off has no blocks. One of an earlier release has, and gives the same error.
+	areAllUpgraded := false
+	_ = replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) error { // after an error, such nodes are listed
+		areAllUpgraded = v.ClusterVersion() >= clusterversion.DroppedBlocks
+		return nil
+	})
+
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	for _, node := range s.peers.Others() {
 		calls.Go(func() {
 			_, err := s.peers.Call(ctx, node, methodDropBlocks, []byte(name))
-			if err == nil || errs.Has(err, errs.Unimplemented) { // a node on which the service is off has no blocks
+			if err == nil || (areAllUpgraded && errs.Has(err, errs.Unimplemented)) {
 				return
 			}
 

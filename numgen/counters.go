@@ -40,7 +40,7 @@ func (s *Service) Set(ctx context.Context, req api.SetRequest) (*api.SetResponse
 
 	h.skipTo(set.Next)
 	if silent := s.dropBlocksOnPeers(ctx, req.Name); len(silent) > 0 {
-		out.Warning = "these nodes did not respond, and can issue lower numbers if they are running but cut off: " + strings.Join(silent, ", ")
+		out.Warning = "these nodes can still issue lower numbers, because they did not respond or are not upgraded yet: " + strings.Join(silent, ", ")
 	}
 	return out, nil
 }

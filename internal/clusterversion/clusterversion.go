@@ -193,6 +193,9 @@ const (
 	LimitsInUse    = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
 	RequestedRuns  = 7 // a requested run that cannot be queued fails
 
+	// IDs.
+	DroppedBlocks = 7 // every node drops the leased blocks of a segment that is set
+
 	// Configuration.
 	ConfigConflicts   = 7 // a draft, a canary or a scheduled release undoes nobody's change
 	EscapedReferences = 7 // a reference in a double-quoted string is escaped

@@ -20,12 +20,8 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 	name: func(g *numgen.CreateRequest) string { return g.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &numgen.List, &numgen.ListRequest{}, func(g *numgen.Generator) {
-			options := g.Options
-			if options.PeriodStart != 0 {
-				options.Start = 0 // it only repeats period_start
-			}
 			add(object{
-				item:  &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: options},
+				item:  &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options},
 				omits: []omission{oneIf(g.Options.Start != 0, "counters")},
 
 				warning: when(g.Warning != "", "has a warning: "+g.Warning),

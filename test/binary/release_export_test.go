@@ -77,6 +77,10 @@ func TestExportOfTheReleaseAppliesAfterTheUpgrade(t *testing.T) {
 		return file
 	}
 
+	// The first apply ends what a manifest cannot describe, such as a drafted deletion.
+	out, err := runCLI(t, s.cli, n, "apply", "-f", export(s.cli))
+	require.NoError(t, err, out)
+
 	released := export(s.cli)
 	for _, text := range []string{"every-year", "never-bound", "6L", "${vault/misspelt}"} {
 		require.Contains(t, readFile(t, released), text)

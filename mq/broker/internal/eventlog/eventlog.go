@@ -440,8 +440,13 @@ func (l *Logs) readReplica(ctx context.Context, js jetstream.JetStream, req *api
 	if err != nil {
 		return nil, err
 	}
-	if isAvailable {
-		return page, source.fillPage(ctx, maxMessages, page)
+	if !isAvailable {
+		return page, checkReplica(ctx, js, consumer.CachedInfo())
 	}
-	return page, checkReplica(ctx, js, consumer.CachedInfo())
+
+	// A consumer can report a new message before it counts it, and then gives nothing to a pull that does not wait.
+	if err := source.fillPage(ctx, maxMessages, page); err != nil || len(page.Messages) > 0 {
+		return page, err
+	}
+	return nil, errReplicaBehind
 }

@@ -101,7 +101,7 @@ func numbers(n int) (all []string) {
 // Two bindings match, and one is removed while the messages wait. Each message is delivered once and in
 // order, and a binding does not route messages published before it existed.
 func (q *queues) testRebinding() {
-	q.route("rebound", client.TopicSpec{}, client.QueueSpec{})
+	q.route("rebound", client.TopicSpec{}, client.QueueSpec{}, "other")
 	q.publish("rebound", "order.created", 5)
 	for _, pattern := range []string{"order.*", "order.created"} {
 		_, err := q.mq.Bind(q.t.Context(), client.Binding{Topic: "rebound", Queue: "rebound", Key: pattern})

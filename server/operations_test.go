@@ -199,6 +199,9 @@ func fillRequired(v reflect.Value) {
 		if !f.IsExported() || (strings.Contains(f.Tag.Get("json"), "omit") && f.Tag.Get("required") != "true") {
 			continue
 		}
+		if field.Kind() == reflect.Bool && f.Tag.Get("required") == "false" { // an option that is sent even if it is off
+			continue
+		}
 		if enum, _, _ := strings.Cut(f.Tag.Get("enum"), ","); enum != "" {
 			field.SetString(enum)
 			continue

@@ -350,7 +350,9 @@ type SeekRequest struct {
 	Topic string    `json:"topic" maxBytes:"521" doc:"Topic whose messages to replay."`
 	ID    string    `json:"id,omitempty" maxBytes:"64" doc:"Start at the message with this ID."`
 	Time  time.Time `json:"time,omitzero" doc:"Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message."`
-	Skip  bool      `json:"skip,omitempty" doc:"Also delete the topic's earlier messages that the group has not consumed. Requires id or time."`
+
+	// Skip is sent even if it is false. A node of 0.7.0 always skips, and only this unknown field makes it reject the request.
+	Skip bool `json:"skip" required:"false" doc:"Also delete the topic's earlier messages that the group has not consumed. Requires id or time."`
 }
 
 // DeadRequest lists dead letters.

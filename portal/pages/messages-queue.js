@@ -154,7 +154,7 @@ function Mend({message, move, close}) {
 function Seek({name, path, group, close}) {
 	const topics = useGet('/v1/mq/bindings?queue=' + encodeURIComponent(name)).data?.bindings.map((b) => b.topic) ?? [], [topic, choose] = useState(''), [time, type] = useState('');
 	const [skip, setSkip] = useState(false);
-	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()}), ...(time && skip && {skip})});
+	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()}), skip: Boolean(time) && skip});
 	return html`<${Form} title=${t`Replay messages`} verb=${t`Replay`} ready=${from} submit=${submit} close=${close}>
 		<p>${t`If the topic retains messages, the consumer group receives them again, including those it has acknowledged.`}</p>
 		<${Field} name="topic" label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option value=${one}>${one}</option>`)}</select><//>

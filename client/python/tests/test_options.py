@@ -35,3 +35,9 @@ def test_every_operation_rejects_an_unknown_field() -> None:
     for operation, info in api.OPERATIONS.items():
         with pytest.raises((ValueError, nekoq.InvalidArgumentError), match="if_revison"):
             encode_request(operation, {**dict.fromkeys(info.path_params, "a"), "if_revison": 0})
+
+
+def test_seek_always_says_whether_it_skips() -> None:
+    seek = {"queue": "work", "topic": "orders"}
+    assert b'"skip":false' in encode_request("mq-seek", seek).body
+    assert b'"skip":true' in encode_request("mq-seek", {**seek, "skip": True}).body

@@ -79,7 +79,8 @@ export function encodeRequest(operation: OperationName, input: object): EncodedR
   }
 
   const query: string[] = [];
-  const json: Record<string, unknown> = {};
+  // A node of 0.7.0 deletes the messages before a seek. Only the unknown field makes it reject the request.
+  const json: Record<string, unknown> = operation === "mq-seek" ? { skip: false } : {};
   for (const name of Object.keys(members)) {
     const value = members[name];
     if (value === undefined || info.pathParams.includes(name)) continue;

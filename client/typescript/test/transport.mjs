@@ -162,3 +162,10 @@ it("parses durations", () => {
   assert.deepEqual(["1d12h", "1.5d"].map(parseDuration), [36 * 36e5, 36 * 36e5]);
   for (const text of ["", "s", "1x", "1s1"]) assert.throws(() => parseDuration(text), RangeError);
 });
+
+it("always says whether a seek skips", async ({ proxied, proxy }) => {
+  proxy.canned = [json('{"messages":0}'), json('{"messages":0}')];
+  await proxied.call("mq-seek", { queue: "work", topic: "orders" });
+  await proxied.call("mq-seek", { queue: "work", topic: "orders", skip: true });
+  assert.deepEqual(proxy.seen.map(({ body }) => JSON.parse(body).skip), [false, true]);
+});

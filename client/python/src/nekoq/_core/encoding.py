@@ -159,6 +159,9 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
     if info is None:
         raise ValueError(f"unknown operation {operation!r}; see nekoq.api.OPERATIONS")
     rest = {name: value for name, value in members.items() if value is not None}
+    if operation == "mq-seek":
+        # A node of 0.7.0 deletes the earlier messages. Only the unknown field makes it reject this.
+        rest.setdefault("skip", False)
 
     target = info.path
     for name in info.path_params:

@@ -38,7 +38,8 @@ func (s *Service) Publish(ctx context.Context, req *api.PublishRequest) (*api.Pu
 // PublishUnconfirmed is Publish for messages that the NATS server has given to its subscribers, and whose senders wait
 // for no response. Nobody could learn of a rejection, so a topic accepts them before its first binding.
 func (s *Service) PublishUnconfirmed(ctx context.Context, req *api.PublishRequest) (*api.Published, error) {
-	if topic := s.topology().SharedTopic(req.Topic); topic != nil && topic.AwaitsBinding() {
+	topo := s.topology()
+	if topic := topo.SharedTopic(req.Topic); topic != nil && topo.AwaitsBinding(topic) {
 		return s.publish(ctx, queuetable.KindPublishLive, req)
 	}
 	return s.Publish(ctx, req)
@@ -111,7 +112,7 @@ func (s *Service) submitPublish(
 		return nil, err
 	}
 
-	if kind == queuetable.KindPublish && t.AwaitsBinding() && s.reachesSubscribers(ctx, req) {
+	if kind == queuetable.KindPublish && s.topology().AwaitsBinding(&t) && s.reachesSubscribers(ctx, req) {
 		kind = queuetable.KindPublishLive
 	}
 	res, err := replica.Submit(ctx, s.replica, kind, payload)

@@ -60,7 +60,10 @@ func (s *Service) submitTopic(ctx context.Context, set *topology.SetTopic) (*api
 	if network, err := s.nats.get(); err == nil {
 		network.AwaitTopic(ctx, set.Name)
 	}
-	return toAPITopic(set.Name, &stored), nil
+
+	topic := toAPITopic(set.Name, &stored)
+	topic.AwaitsBinding = s.topology().AwaitsBinding(&stored)
+	return topic, nil
 }
 
 var levelNames = []string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}
@@ -155,7 +158,7 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	}
 	window = cmp.Or(window, -1)
 	return &api.Topic{
-		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name), AwaitsBinding: t.AwaitsBinding(),
+		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name),
 		TopicSpec: api.TopicSpec{
 			Level: levelNames[t.Level], Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(record.Duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),
@@ -184,6 +187,8 @@ func (s *Service) GetTopic(ctx context.Context, req *api.GetTopicRequest) (*api.
 
 func describeTopic(view *state.View, name string, stored topology.Topic) (*api.Topic, error) {
 	topic := toAPITopic(name, &stored)
+	topic.AwaitsBinding = topology.Read(view).AwaitsBinding(&stored)
+
 	kept, err := queuetable.ReadLog(view, stored.Number)
 	if err == nil && kept.Messages > 0 {
 		topic.Kept = &api.Kept{

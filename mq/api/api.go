@@ -88,7 +88,7 @@ type Topic struct {
 	Exchange *Exchange `json:"exchange,omitempty" doc:"Declaration of a topic that is an AMQP exchange. An update keeps it."`
 	Changed
 
-	AwaitsBinding bool `json:"awaits_binding,omitempty" doc:"Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate."`
+	AwaitsBinding bool `json:"awaits_binding,omitempty" doc:"Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate that has had one."`
 }
 
 // Pending counts the delayed and prepared messages of a topic that reach no queue. A topic stores up

@@ -87,3 +87,28 @@ func TestJobSucceedsOnlyOnceItsTopicIsBound(t *testing.T) {
 		require.Equal(t, []string{"closed"}, keysOf(w.take(5)))
 	})
 }
+
+func TestTopicAwaitsTheFirstBindingOfItsAlternates(t *testing.T) {
+	for name, last := range map[string]api.TopicSpec{"plain": {}, "retaining": {KeepMessages: 10}} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				w := &queueSite{startSite(t)}
+				call(w, &api.SetQueue, &api.SetQueueRequest{Queue: "work"})
+				call(w, &api.SetTopic, &api.SetTopicRequest{Topic: "orders", TopicSpec: last})
+				call(w, &api.SetTopic, &api.SetTopicRequest{Topic: "middle", TopicSpec: api.TopicSpec{Alternate: "orders"}})
+				created := call(w, &api.SetTopic, &api.SetTopicRequest{Topic: "front", TopicSpec: api.TopicSpec{Alternate: "middle"}})
+				require.True(t, created.AwaitsBinding)
+				require.True(t, call(w, &api.GetTopic, &api.GetTopicRequest{Topic: "front"}).AwaitsBinding)
+
+				_, err := w.root.MQ().Publish(t.Context(), "front", client.NewMessage{Key: "a"})
+				require.Equal(t, errs.NoBinding, errs.CodeOf(err), "%v", err)
+
+				w.bind()
+				require.False(t, call(w, &api.GetTopic, &api.GetTopicRequest{Topic: "front"}).AwaitsBinding)
+				_, err = w.root.MQ().Publish(t.Context(), "front", client.NewMessage{Key: "a"})
+				require.NoError(t, err)
+				require.Equal(t, []string{"a"}, keysOf(w.take(5)))
+			})
+		})
+	}
+}

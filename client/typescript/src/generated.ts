@@ -7874,7 +7874,7 @@ export interface Topic {
   actor?: string;
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
-  /** Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate. */
+  /** Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate that has had one. */
   awaits_binding?: boolean;
   /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;

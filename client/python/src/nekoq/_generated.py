@@ -7706,7 +7706,7 @@ class Topic(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
     awaits_binding: NotRequired[bool]
-    """Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate."""
+    """Whether the topic rejects publishes with no_binding, because it has never had a binding, and has neither retention nor an alternate that has had one."""
     dedupe_window: NotRequired[str]
     """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]

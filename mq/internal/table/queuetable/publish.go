@@ -197,7 +197,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		return nil, err
 	}
 	if !p.isLive {
-		if err := plan.topic.CheckBound(p.Topic); err != nil {
+		if err := batch.topo.CheckBound(p.Topic, &plan.topic); err != nil {
 			return nil, err
 		}
 	}

@@ -122,6 +122,12 @@ func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p DeclareExchange)
 	if err != nil {
 		return nil, err
 	}
+	if _, exists := topology.Of(tx).GetTopic(p.Name); !exists && tx.AtLeastVersion(clusterversion.NoLogAlternates) {
+		if err := topology.Of(tx).CheckAlternateIsNoLog(p.Alternate); err != nil {
+			return nil, err
+		}
+	}
+
 	if changes {
 		if err := checkPolicyRevision(tx, p.Name, p.PolicyRevision); err != nil {
 			return nil, err

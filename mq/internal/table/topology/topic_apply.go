@@ -47,7 +47,7 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 		}
 	}
 	if p.Spec.Alternate != topic.Alternate && tx.AtLeastVersion(clusterversion.NoLogAlternates) {
-		if err := Of(tx).checkAlternateIsNoLog(p.Spec.Alternate); err != nil {
+		if err := Of(tx).CheckAlternateIsNoLog(p.Spec.Alternate); err != nil {
 			return nil, err
 		}
 	}
@@ -100,14 +100,14 @@ func checkAlternates(r state.Reader, name, alternate string) error {
 	return nil
 }
 
-// checkAlternateIsNoLog rejects an event log as an alternate. No command can write to a log, so the messages
+// CheckAlternateIsNoLog rejects an event log as an alternate. No command can write to a log, so the messages
 // that match no binding would be acknowledged and stored nowhere.
-func (t *Topology) checkAlternateIsNoLog(alternate string) error {
+func (t *Topology) CheckAlternateIsNoLog(alternate string) error {
 	if topic, _ := t.GetTopic(alternate); !topic.Log {
 		return nil
 	}
 	return errs.New(errs.FailedPrecond,
-		"alternate: %q is an event log, which cannot store the messages of another topic; use a topic of the kind queue with keep_age", alternate).
+		"alternate: %q is an event log, which cannot store the messages of another topic; use a topic of the kind queue, and bind a queue to it", alternate).
 		With(errs.Detail{Field: "alternate", Value: alternate, Limit: "a topic of kind queue"})
 }
 

@@ -40,3 +40,10 @@ func TestPurgeOfAnEventLog(t *testing.T) {
 	require.Equal(t, exit.NotFound, s.run("", "mq", "purge", "orders").code)
 	require.Contains(t, s.run("", "mq", "purge", "orders", "--log").errOut, "is not an event log")
 }
+
+func TestPublishToAnAtMostOnceTopicCountsItsMessages(t *testing.T) {
+	n := nodes.Local(t, func(c *configs.Config) { c.NATS.Listen = loopback.Addr(t) })
+	s := &terminal{t, n.Client(), n.App}
+	s.mq("", "topics", "create", "ticks", "--level", "at_most_once")
+	require.Equal(t, "2 messages sent\n", s.mq("a\nb\n", "pub", "ticks", "--lines"))
+}

@@ -38,7 +38,7 @@ func TestMessagingCommands(t *testing.T) {
 	require.Regexp(t, `^id \d+-0\n$`, s.mq("", "pub", "orders", "one", "-k", "order.a", "-H", "kind=new"))
 	require.Equal(t, "2 messages published\n", s.mq("two\nthree\n", "pub", "orders", "--lines", "-k", "order.b"))
 	r := s.run("", "mq", "pub", "orders", "x")
-	require.Contains(t, r.errOut, "topic orders routed 1 message to no queue")
+	require.Contains(t, r.errOut, "topic orders retains 1 message that no binding selected")
 
 	var taken mqapi.Taken
 	require.NoError(t, json.Unmarshal([]byte(s.mq("", "pull", "mail", "-o", "json")), &taken))
@@ -272,4 +272,11 @@ func TestListsSayWhyMessagesWait(t *testing.T) {
 	s.mq("", "queues", "resume", "mail")
 	require.Equal(t, "second\n", s.mq("", "sub", "mail", "-n", "1", "--raw"))
 	require.Equal(t, exit.NotFound, s.run("", "mq", "groups", "pause", "mail", "defualt").code)
+}
+
+func TestPublishNotesAMessageThatIsDropped(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "topics", "create", "events")
+	s.mq("", "bind", "events", "mail", "wanted")
+	require.Contains(t, s.run("", "mq", "pub", "events", "x").errOut, "topic events routed 1 message to no queue")
 }

@@ -73,7 +73,7 @@ func (a *app) finishPrepared(outcome, short, done string) *cobra.Command {
 				return err
 			}
 
-			a.noteUnrouted(req.Topic, published)
+			a.noteUnrouted(ctx, c, req.Topic, published.Unrouted)
 			return a.Print(published, func(t *output.Table) { t.Row(output.Count(len(req.IDs), "message") + " " + done) })
 		}),
 	}

@@ -132,8 +132,12 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 			total.Revision = published.Revision
 		}
 
-		a.noteUnrouted(p.Topic, &total)
+		a.noteUnrouted(ctx, c, p.Topic, total.Unrouted)
 		return a.Print(total, func(t *output.Table) {
+			if len(total.IDs) == 0 && len(p.Messages) > 0 { // an at_most_once topic stores nothing, and so has no IDs
+				t.Row(output.Count(len(p.Messages), "message") + " sent")
+				return
+			}
 			if len(total.IDs) != 1 {
 				t.Row(describeBatch(&total))
 				return
@@ -147,10 +151,18 @@ func (a *app) publish(cmd *cobra.Command, p client.Publication) error {
 	})
 }
 
-func (a *app) noteUnrouted(topic string, p *client.Published) {
-	if p.Unrouted > 0 {
-		a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", topic, output.Count(p.Unrouted, "message"), topic)
+func (a *app) noteUnrouted(ctx context.Context, c *client.Client, name string, unrouted uint64) {
+	if unrouted == 0 {
+		return
 	}
+
+	messages := output.Count(unrouted, "message")
+	topic, _ := c.MQ().GetTopic(ctx, name) // the user may lack the permission, and the publish has worked
+	if topic.KeepAge > 0 || topic.KeepBytes > 0 || topic.KeepMessages > 0 {
+		a.Notef("topic %s retains %s that no binding selected; nekoq mq seek replays retained messages", name, messages)
+		return
+	}
+	a.Notef("topic %s routed %s to no queue; see nekoq mq bindings --topic %s", name, messages, name)
 }
 
 // describeBatch says how many messages were published, and how many had been published before.

@@ -530,17 +530,44 @@ func (s *Service) requireGroup(ctx context.Context, queue, group string) error {
 	if _, exists := topo.GetQueue(queue); !exists {
 		return topology.NotFound("queue", queue)
 	}
-	if _, exists := topo.GetGroup(queue, group); !exists {
-		return errs.New(errs.NotFound, "consumer group %q of queue %q not found; create it first, or pause or resume the whole queue", group, queue).
-			With(errs.Detail{Field: "group", Value: group})
+	if _, exists := topo.GetGroup(queue, group); exists {
+		return nil
 	}
-	return nil
+
+	advice := "create it first, or pause or resume the whole queue"
+	if _, hasDefault := topo.GetGroup(queue, topology.DefaultGroup); hasDefault {
+		advice = `for the default group, pass the empty name "", or pause or resume the whole queue`
+	}
+	return errs.New(errs.NotFound, "consumer group %q of queue %q not found; %s", group, queue, advice).
+		With(errs.Detail{Field: "group", Value: group})
 }
 
 // DeleteGroup deletes a consumer group with its messages.
 func (s *Service) DeleteGroup(ctx context.Context, req *api.DeleteGroupRequest) (*api.Deleted, error) {
+	if req.Group == topology.DefaultGroup {
+		if err := s.requireNamedGroup(ctx, req.Queue); err != nil {
+			return nil, err
+		}
+	}
+
 	_, res, err := replica.SubmitFor[topology.Group](ctx, s.replica, topology.KindDeleteGroup, &topology.Named{Name: req.Queue, Group: req.Group})
 	return &api.Deleted{Revision: res.Revision}, err
+}
+
+// requireNamedGroup keeps an empty name, as from an unset variable, from deleting the only group of a queue.
+// That group would be created again at once, without its messages and dead letters.
+func (s *Service) requireNamedGroup(ctx context.Context, queue string) error {
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return err
+	}
+
+	if groups := topo.GroupsOf(queue); len(groups) != 1 || groups[0].Name != topology.DefaultGroup {
+		return nil
+	}
+	return errs.New(errs.Conflict,
+		"group: the empty name means the default group, which is the only one of queue %q; to delete its messages, use nekoq mq purge", queue).
+		With(errs.Detail{Field: "group"})
 }
 
 func checkNonNegative[N ~int64](field string, value N) error {

@@ -280,3 +280,17 @@ func TestPublishNotesAMessageThatIsDropped(t *testing.T) {
 	s.mq("", "bind", "events", "mail", "wanted")
 	require.Contains(t, s.run("", "mq", "pub", "events", "x").errOut, "topic events routed 1 message to no queue")
 }
+
+func TestEmptyNameDoesNotDeleteTheOnlyGroup(t *testing.T) {
+	s := mqTerminal(t)
+	s.mq("", "pub", "orders", "precious", "-k", "order.a")
+
+	require.Contains(t, s.run("", "mq", "groups", "delete", "mail", "").errOut, "nekoq mq purge")
+	require.Contains(t, s.mq("", "peek", "mail"), "precious")
+}
+
+func TestPauseOfAMissingGroupNamesTheDefaultOne(t *testing.T) {
+	s := mqTerminal(t)
+	require.Contains(t, s.run("", "mq", "groups", "pause", "mail", "-").errOut, `pass the empty name ""`)
+	require.Contains(t, s.mq("", "groups", "pause", "mail", ""), "paused")
+}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -406,4 +407,46 @@ func TestEventLogOutlivesAnotherNode(t *testing.T) {
 
 	require.Zero(t, d.publish("scans/gate", "end"))
 	require.Equal(t, want, seenInNATS())
+}
+
+func TestStreamWithoutALeaderDelaysOnlyItsOwnWills(t *testing.T) {
+	t.Parallel()
+	_, brokers := startCluster(t, withNATS(t))
+	brokers[0].makeLog("scans")
+	stream := brokers[0].makeStream(jetstream.StreamConfig{Name: "SINGLE", Subjects: []string{"single.*"}, Replicas: 1})
+
+	var host, b *broker
+	for _, one := range brokers {
+		if one.ID() == stream.CachedInfo().Cluster.Leader {
+			host = one
+		} else {
+			b = one
+		}
+	}
+	host.Stop()
+
+	watcher := b.connect(mqtt.Options{}).subscribe("+/gone", 1)
+	require.Zero(t, b.connect(mqtt.Options{}).publish("scans/gate", "the log has a leader"))
+	lose := func(topic string) {
+		d := b.connect(mqtt.Options{Will: &mqtt.Message{Topic: topic + "/gone", Payload: topic, QoS: 1}})
+		require.NoError(t, d.Close())
+	}
+
+	lose("single")
+	watcher.expectNothing(time.Second)
+	lose("plain")
+	lose("scans")
+	require.ElementsMatch(t, []string{"plain", "scans"}, watcher.payloads(2))
+	require.Equal(t, []string{"single"}, watcher.payloads(1))
+}
+
+func (b *broker) makeStream(config jetstream.StreamConfig) (stream jetstream.Stream) {
+	b.t.Helper()
+	js, err := jetstream.New(b.nats())
+	require.NoError(b.t, err)
+	wait.NoError(b.t, "the stream is created", func() (err error) {
+		stream, err = js.CreateStream(b.t.Context(), config)
+		return err
+	})
+	return stream
 }

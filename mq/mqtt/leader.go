@@ -27,8 +27,11 @@ var errOutdatedWill = errors.New("a client has retained a message on the topic s
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	loop := leader.Loop{Clock: s.deps.Clock, Events: s.deps.Events, Subscriptions: []leader.Subscription{{Topic: mqtttable.TopicDue}}}
 	available := availability.NewTracker(uint64(s.deps.Clock.Now().UnixMilli()))
+	background := &backgroundWills{service: s, keys: map[string]bool{}}
+	defer background.wait()
+
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		next, err := s.leadOnce(ctx, available)
+		next, err := s.leadOnce(ctx, available, background)
 		if err == nil {
 			return next
 		}
@@ -40,7 +43,9 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	})
 }
 
-func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker) (leader.Next, error) {
+func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker, background *backgroundWills) (leader.Next, error) {
+	background.forgetFinished()
+
 	var now, maintenance, will, availableSince uint64
 	var wills []mqtttable.DueWill
 	var awaitsUpgrade bool
@@ -51,9 +56,12 @@ func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker)
 			availableSince = available.Since(view, now, maxLeaderWait)
 		}
 		maintenance, will = mqtttable.NextDue(view)
-		wills, err = mqtttable.ReadDueWills(view, now)
+		wills, err = mqtttable.ReadDueWills(view, now, background.keys)
 		return err
 	})
+	if len(wills) == 0 && len(background.keys) > 0 { // those in the background hide when the next one is due
+		will = now + uint64(backgroundPoll.Milliseconds())
+	}
 
 	switch next := min(maintenance, will); {
 	case err == nil && next == mqtttable.Never && awaitsUpgrade: // the upgrade sets a timer without an event
@@ -64,6 +72,7 @@ func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker)
 		return leader.WaitAtMost(time.Duration(min(next-now, uint64(maxLeaderWait.Milliseconds()))) * time.Millisecond), nil
 	}
 
+	wills = background.takeStreamWills(ctx, wills)
 	if err := s.publishWills(ctx, wills); err != nil || maintenance > now {
 		return leader.Again(), err
 	}

@@ -127,7 +127,7 @@ func (s *mqttState) maintain() {
 	for {
 		view := s.machine.View()
 		due, _ := mqtttable.NextDue(view)
-		wills := stored.Intact(mqtttable.ReadDueWills(view, s.wall))
+		wills := stored.Intact(mqtttable.ReadDueWills(view, s.wall, nil /* leftOut */))
 		view.Release()
 		if due > s.wall && len(wills) == 0 {
 			return

@@ -77,10 +77,14 @@ type DueWill struct {
 // maxWillBytes limits the wills that are read together.
 const maxWillBytes = 1 << 20
 
-// ReadDueWills returns some of the wills that are due at a time.
-func ReadDueWills(r state.Reader, now uint64) (wills []DueWill, err error) {
+// ReadDueWills returns some of the wills that are due at a time, except those whose keys are in leftOut.
+func ReadDueWills(r state.Reader, now uint64, leftOut map[string]bool) (wills []DueWill, err error) {
 	size := 0
 	r.Scan(DueWills, nil, numberKey(now+1), func(key, _ []byte) bool {
+		if leftOut[string(key[8:])] {
+			return true
+		}
+
 		row, _ := r.Get(Wills, key[8:])
 		wills, err = appendWill(wills, key[8:], row)
 		size += len(key) + len(row)

@@ -196,6 +196,16 @@ func StoreCounters(srv *server.Server) (used, limit *int64, err error) {
 	return used, limit, nil
 }
 
+// MemoryCounters is StoreCounters for the streams in memory. Raising its limit does not let streams reserve more.
+func MemoryCounters(srv *server.Server) (used, limit *int64, err error) {
+	used = jetStreamCounter(srv, "memUsed")
+	limit = jetStreamCounter(srv, "memMax")
+	if used == nil || limit == nil {
+		return nil, nil, errServerVersion
+	}
+	return used, limit, nil
+}
+
 // jetStreamCounter returns a private field of JetStream, or nil if this version lacks it.
 func jetStreamCounter(srv *server.Server, name string) *int64 {
 	field := reflect.ValueOf(srv).Elem().FieldByName("js")

@@ -20,7 +20,7 @@ import (
 // The server's storage limit bounds what it stores between two measurements, which is enough for a
 // standalone server. In a cluster that limit also stops replication, and with it the consumers. There the
 // limit of the NATS account takes effect first, which only makes a stream's leader reject publishes.
-// The same holds for mq.nats.stream_bytes: at the server's limit, no stream could elect a leader or be purged.
+// The same holds for mq.nats.stream_bytes and memory_bytes: at the server's limit, no stream could elect a leader or be purged.
 //
 // A purge is replicated too, so a replica that has stopped cannot free its space. The limit of a full node
 // therefore stays a little above what its streams hold, and rises while its replicas lack a purge.
@@ -38,6 +38,8 @@ const (
 	// inFlightBytes is how far a node of a cluster may exceed mq.nats.stream_bytes, with the publishes that
 	// were accepted between two measurements.
 	inFlightBytes = 256 << 20
+	// inFlightMemoryBytes is the same for mq.nats.memory_bytes.
+	inFlightMemoryBytes = 64 << 20
 )
 
 // streamSpace tracks the disk usage of local streams, and which nodes have full disks.
@@ -47,6 +49,9 @@ type streamSpace struct {
 	// lacksPurge says that the disk is full, and that the local replicas would shrink if they caught up.
 	lacksPurge atomic.Bool
 	account    accountLimit
+
+	memoryUsed      atomic.Int64 // bytes in this node's in-memory streams at the last measurement
+	rejectingMemory atomic.Bool
 
 	mu   sync.Mutex
 	full map[string]time.Time // when each node last reported a full disk
@@ -77,10 +82,15 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 	if err != nil {
 		return err
 	}
+	memoryUsed, memoryLimit, err := natsserver.MemoryCounters(srv)
+	if err != nil {
+		return err
+	}
 
 	configured := s.cfg.StreamBytes
 	if clustered {
 		configured += inFlightBytes
+		atomic.StoreInt64(memoryLimit, s.cfg.MemoryBytes+inFlightMemoryBytes)
 	}
 
 	limits := storeLimits{clustered: clustered, reserve: s.deps.Disk.Reserve(), usedWhenFull: atomic.LoadInt64(used)}
@@ -89,6 +99,7 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 		allowed := limits.next(bytes, available, s.deps.Disk.Overdraft(), s.space.lacksPurge.Load())
 		atomic.StoreInt64(limit, min(allowed, configured))
 		s.space.used.Store(bytes)
+		s.space.memoryUsed.Store(atomic.LoadInt64(memoryUsed))
 	})
 	return nil
 }
@@ -139,18 +150,19 @@ func (s *supervisor) watchForPurges() {
 // followDisk periodically measures the disk, which updates the server's limit, and sets the limit of the
 // NATS account.
 func (s *supervisor) followDisk() {
-	var used int64
+	var used, memoryUsed int64
 	var changed time.Time
 	for interval := lowSpacePoll; sleep.UntilTick(s.ctx, s.deps.Clock, interval); {
 		s.deps.Disk.Reclaim()
 		available := s.deps.Disk.Room(disk.Durable) + s.deps.Disk.Overdraft()
 		s.setFull(available < custody.MinFreeBytes)
 
-		if current := s.space.used.Load(); current != used {
-			used = current
+		if current, currentMemory := s.space.used.Load(), s.space.memoryUsed.Load(); current != used || currentMemory != memoryUsed {
+			used, memoryUsed = current, currentMemory
 			changed = time.Now()
 		}
-		if min(available, s.cfg.StreamBytes-used) < lowSpaceBytes && time.Since(changed) < time.Second {
+		isLow := min(available, s.cfg.StreamBytes-used) < lowSpaceBytes || memoryUsed > s.cfg.MemoryBytes/2
+		if isLow && time.Since(changed) < time.Second {
 			interval = lowSpacePoll
 		} else {
 			interval = spacePoll
@@ -159,7 +171,8 @@ func (s *supervisor) followDisk() {
 }
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
-// In a cluster, a node whose streams exceed mq.nats.stream_bytes is full too.
+// In a cluster, a node whose streams exceed mq.nats.stream_bytes is full too. Beyond mq.nats.memory_bytes,
+// only the streams in memory reject publishes.
 func (s *supervisor) setFull(full bool) {
 	current := s.running.CurrentInstance()
 	if current == nil || current.SystemConn == nil || !current.Server.JetStreamIsClustered() {
@@ -172,12 +185,15 @@ func (s *supervisor) setFull(full bool) {
 		_ = current.SystemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
 	full = full || s.isQuorumFull()
-	if wasFull := s.space.rejecting.Swap(full); !full && !wasFull {
+	memoryFull := s.space.memoryUsed.Load() > s.cfg.MemoryBytes
+	wasFull := s.space.rejecting.Swap(full)
+	wasMemoryFull := s.space.rejectingMemory.Swap(memoryFull)
+	if !full && !wasFull && !memoryFull && !wasMemoryFull {
 		return
 	}
 
 	// The limit is set each time, since the server forgets it when it is reloaded or restarted.
-	s.space.account.set(current.Server, full)
+	s.space.account.set(current.Server, full, memoryFull)
 }
 
 // isQuorumFull reports whether so many disks are full that a stream could not replicate a message.

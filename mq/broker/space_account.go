@@ -28,15 +28,21 @@ type accountLimit struct {
 	liftedUntil time.Time
 }
 
-// set makes the streams that srv leads reject publishes to file storage while the disk is full.
-func (a *accountLimit) set(srv *server.Server, full bool) {
+// set makes the streams that srv leads reject publishes to file storage while the disk is full, and those to
+// memory storage while the memory is.
+func (a *accountLimit) set(srv *server.Server, diskFull, memoryFull bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	var limits map[string]server.JetStreamAccountLimits
-	if full && time.Now().After(a.liftedUntil) {
+	if (diskFull || memoryFull) && time.Now().After(a.liftedUntil) {
 		noStorage := jsapi.NoLimits
-		noStorage.MaxStore = 1
+		if diskFull {
+			noStorage.MaxStore = 1
+		}
+		if memoryFull {
+			noStorage.MaxMemory = 1
+		}
 		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
 	}
 	_ = srv.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
@@ -48,19 +54,20 @@ func (a *accountLimit) serveLift(srv *server.Server, m *nats.Msg) {
 	a.liftedUntil = time.Now().Add(liftTime)
 	a.mu.Unlock()
 
-	a.set(srv, false /* full */)
+	a.set(srv, false /* diskFull */, false /* memoryFull */)
 	_ = m.Respond(nil) // fails only if the connection is closed
 }
 
-// admitUpdate lets the update of a stream pass that the caller sends next. It does nothing unless a disk is full.
+// admitUpdate lets the update of a stream pass that the caller sends next. It does nothing unless a disk or the memory is full.
 func (s *supervisor) admitUpdate() {
 	srv := s.running.CurrentInstance().ReplicaServer()
-	if srv == nil || s.space.fullNodes() == 0 {
+	memoryFull := s.space.rejectingMemory.Load()
+	if srv == nil || (s.space.fullNodes() == 0 && !memoryFull) {
 		return
 	}
 
 	// With a quorum that has room, publishes may go on. The server's limit protects the full nodes.
-	if s.isQuorumFull() {
+	if s.isQuorumFull() || memoryFull {
 		s.holds.HoldStreams(srv, liftTime+holdBeyondLift)
 	}
 	if _, err := srv.AskAll(liftSubject, nil, liftTime/4); err != nil {

@@ -450,3 +450,22 @@ func (b *broker) makeStream(config jetstream.StreamConfig) (stream jetstream.Str
 	})
 	return stream
 }
+
+func TestFullMemoryStreamOfAClusterKeepsItsLeader(t *testing.T) {
+	t.Parallel()
+	_, brokers := startCluster(t, withNATS(t), func(cfg *configs.Config) { cfg.NATS.MemoryBytes = 2_000_000 })
+	b := brokers[0]
+	b.makeLog("scans")
+	stream := b.makeStream(jetstream.StreamConfig{Name: "CACHE", Subjects: []string{"cache.*"}, Storage: jetstream.MemoryStorage, Replicas: 3})
+
+	d := b.connect(mqtt.Options{})
+	filler := strings.Repeat("x", 700_000)
+	wait.For(t, "the full stream refuses a message", func() bool { return d.publish("cache/filler", filler) == quotaExceeded })
+	for range 5 {
+		require.EqualValues(t, quotaExceeded, d.publish("cache/gate", "refused"))
+	}
+	require.Zero(t, d.publish("scans/gate", "stored on disk"))
+
+	require.NoError(t, stream.Purge(wait.Context(t)))
+	wait.For(t, "the purged stream takes a message", func() bool { return d.publish("cache/gate", "stored") == 0 })
+}

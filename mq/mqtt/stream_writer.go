@@ -189,7 +189,7 @@ func parseResponse(stream string, m *nats.Msg) (isFromServer bool, _ error) {
 		return true, nil
 	case e.Code == codeAccountFull, e.Code == codeServerFull:
 		return true, errs.New(errs.QuotaExceeded,
-			"stream %q is full; purge it, raise mq.nats.stream_bytes, or free some disk space", stream)
+			"stream %q is full; purge it, raise mq.nats.stream_bytes (memory_bytes for a stream in memory), or free some disk space", stream)
 	case e.Code == codeStoreFailed && strings.Contains(e.Description, "exceeded"):
 		return true, errs.New(errs.QuotaExceeded,
 			"stream %q is full (%s); consume or purge its messages, or raise its limit", stream, e.Description)

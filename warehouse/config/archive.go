@@ -116,8 +116,8 @@ type keyedPart struct {
 	key []byte
 }
 
-func newArchivedPart(kind, typ string, s *api.Stamp) api.ArchivedPart {
-	return api.ArchivedPart{Kind: kind, Type: typ, Time: s.Time, Actor: s.Actor, Comment: s.Comment}
+func newArchivedPart(kind string, c *api.Content, s *api.Stamp) api.ArchivedPart {
+	return api.ArchivedPart{Kind: kind, Type: c.Type, Escapes: archivedEscapes(c), Time: s.Time, Actor: s.Actor, Comment: s.Comment}
 }
 
 // partsOf returns the requested parts of an item without their bytes. The history comes first, oldest to
@@ -133,7 +133,7 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 			if rel.Secret || isConcealed(&rel, lastSecret) {
 				return true
 			}
-			p := keyedPart{ArchivedPart: newArchivedPart(api.PartHistory, rel.Type, &rel.Stamp)}
+			p := keyedPart{ArchivedPart: newArchivedPart(api.PartHistory, &rel.Content, &rel.Stamp)}
 			p.Number, p.By, p.From, p.Name = rel.Number, rel.By, rel.From, rel.Gray
 			if rel.By != api.ByDelete {
 				p.key = table.ReleaseKey(row.ID, rel.Number)
@@ -148,12 +148,12 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 	}
 
 	if d := row.Draft; d != nil && req.Has(api.WithDrafts) {
-		p := keyedPart{newArchivedPart(api.PartDraft, d.Type, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)}
+		p := keyedPart{newArchivedPart(api.PartDraft, &d.Content, &d.Stamp), table.SlotKey(row.ID, table.SlotDraft)}
 		p.Base = staleBase(v, row, table.WhichDraft)
 		out = append(out, p)
 	}
 	if c := row.Scheduled; c != nil && req.Has(api.WithDrafts) {
-		p := keyedPart{newArchivedPart(api.PartScheduled, c.Type, &c.Stamp), table.SlotKey(row.ID, table.SlotScheduled)}
+		p := keyedPart{newArchivedPart(api.PartScheduled, &c.Content, &c.Stamp), table.SlotKey(row.ID, table.SlotScheduled)}
 		p.At = &c.At
 		p.Base = staleBase(v, row, table.WhichScheduled)
 		out = append(out, p)
@@ -162,7 +162,7 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 	if req.Has(api.WithGray) {
 		for i := range row.Gray {
 			g := &row.Gray[i]
-			p := keyedPart{newArchivedPart(api.PartGray, g.Type, &g.Stamp), table.GrayKey(row.ID, g.Name)}
+			p := keyedPart{newArchivedPart(api.PartGray, &g.Content, &g.Stamp), table.GrayKey(row.ID, g.Name)}
 			p.Name, p.Priority, p.Rule = g.Name, g.Priority, &g.Rule
 			p.Base = staleBase(v, row, table.WhichCanary(g.Name))
 			out = append(out, p)
@@ -354,6 +354,9 @@ func assembleItems(req *api.ImportRequest, m *api.Manifest, files map[string][]b
 			return nil, badArchive("%s lists %q, which has neither a release nor any other content", api.ManifestName, item.Path())
 		}
 		manifestItems[item.Path()] = item
+		if m.Revision != 0 {
+			completeEscapes(item)
+		}
 
 		for j := range item.Parts {
 			name := item.Parts[j].File(item.Address)
@@ -505,7 +508,7 @@ func (s *Service) preparePart(v *state.View, p *api.ArchivedPart, check contentC
 		return out, errs.Invalid("kind", p.Kind, "draft, scheduled, gray or history")
 	}
 
-	c, err := check(p.Type, p.Bytes)
+	c, err := check(p.Type, p.Bytes, p.Escapes)
 	out.Content = &c
 	return out, err
 }
@@ -529,7 +532,7 @@ func (s *Service) prepareHistoryPart(v *state.View, p *api.ArchivedPart, out tab
 		if err != nil {
 			return out, err
 		}
-		c.Escapes = escapesOf(v, nil /* row */, &c, p.Bytes)
+		c.Escapes = importedEscapes(v, nil /* row */, &c, p.Bytes, p.Escapes)
 		out.Content = &c
 	default:
 		return out, errs.Invalid("by", p.By, "publish, schedule, rollback, promote, import, clone or delete")

@@ -9,6 +9,7 @@ import (
 	"nekoq/services/testkit/virtual"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
+	"nekoq/warehouse/config/importer"
 )
 
 func TestAReferenceInDoubleQuotesIsEscaped(t *testing.T) {
@@ -51,6 +52,42 @@ func TestAStoredReleaseIsNotEscaped(t *testing.T) {
 
 		c.publish(database, quotedPassword+"\n")
 		require.Equal(t, `{"password": "by\\\"hand"}`+"\n", c.value(database))
+	})
+}
+
+func TestAnImportResolvesAsItsSource(t *testing.T) {
+	const unescaped, escaped = `{"password": "a\\b"}`, `{"password": "a\\\\b"}`
+	older := api.Address{Area: "default", Group: "mysql", Key: "older.json"}
+	newer := api.Address{Area: "default", Group: "mysql", Key: "newer.json"}
+
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		c.publish(password, `a\\b`)
+		c.publishUnescaped(older, quotedPassword)
+		c.publish(newer, quotedPassword)
+		require.NoError(t, c.tryDraft(older, quotedPassword+" "))
+		require.NoError(t, c.tryCanary(older, "beta", quotedPassword))
+
+		exported := c.archive(asExported, api.WithDrafts, api.WithGray, api.WithHistory)
+		require.NoError(t, errorOf(c.Import(c.ctx, api.ImportRequest{Archive: exported, Group: "copy"})))
+		olderCopy := api.Address{Area: "default", Group: "copy", Key: older.Key}
+		require.Equal(t, unescaped, c.value(olderCopy))
+		require.Equal(t, escaped, c.value(api.Address{Area: "default", Group: "copy", Key: newer.Key}))
+		require.True(t, c.item(olderCopy, "").Draft.Escapes, "the draft")
+		require.False(t, c.item(olderCopy, "").Gray[0].Escapes, "the canary release")
+
+		plain, err := importer.Zip([]api.File{{Name: "default/shop/db.json", Bytes: []byte(quotedPassword)}})
+		require.NoError(t, err)
+		require.NoError(t, errorOf(c.Import(c.ctx, api.ImportRequest{Archive: plain})))
+		require.Equal(t, escaped, c.value(database), "a file without a manifest is new")
+
+		edited := c.archive(func(m *api.Archived) {
+			if m.Address == older {
+				m.Bytes = append(m.Bytes, '\n')
+			}
+		})
+		c.overwrite(api.ImportRequest{Archive: edited})
+		require.Equal(t, escaped+"\n", c.value(older), "an edited file is new")
 	})
 }
 

@@ -44,13 +44,13 @@ func (b *importBatch) warn(a api.Address, warning string) {
 }
 
 // setFlags decides how the references of a content resolve. A copy resolves as its original does. row may be nil.
-func (b *importBatch) setFlags(v *state.View, a api.Address, row *table.Row, c *api.Content, text []byte) {
+func (b *importBatch) setFlags(v *state.View, a api.Address, row *table.Row, c *api.Content, text []byte, escapes *bool) {
 	if source, isClone := b.sources[a]; isClone {
 		c.Refs, c.Filters, c.Escapes = source.Refs, source.Filters, source.Escapes
 		return
 	}
 
-	c.Escapes = escapesOf(v, row, c, text)
+	c.Escapes = importedEscapes(v, row, c, text, escapes)
 	if row == nil {
 		return
 	}
@@ -163,6 +163,9 @@ func (s *Service) planImport(ctx context.Context, v *state.View, batch *importBa
 	total := int64(0)
 	seen := map[api.Address]bool{}
 	batch.warnings = map[api.Address][]string{}
+	if err := prepareEscapes(v, batch.items); err != nil {
+		return nil, err
+	}
 	batch.pending = s.pendingContents(v, batch)
 	batch.secrets = secretDefaults{res: s.newResolver(ctx, v, nil /* client */), newSecrets: secretsAmong(batch.items)}
 	for i := range batch.items {
@@ -219,7 +222,7 @@ func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates 
 		}
 		c, err := s.describeContent(contentTypeFor(item.Address, defaultsOf(row, batch.draft), exists && item.Schema == "", item.Type), item.Bytes)
 		if err == nil { // otherwise planItem reports the error
-			batch.setFlags(v, item.Address, row, &c, item.Bytes)
+			batch.setFlags(v, item.Address, row, &c, item.Bytes, item.Escapes)
 			out[item.Address] = &selection{address: item.Address, content: c, bytes: item.Bytes}
 		}
 	}
@@ -339,13 +342,14 @@ func hasPart(row *table.Row, p *table.Part) bool {
 	return true
 }
 
-// contentChecker validates a content of the item being imported, and returns its metadata.
-type contentChecker func(typ string, b []byte) (api.Content, error)
+// contentChecker validates a content of the item being imported, and returns its metadata. escapes is the flag
+// from the archive.
+type contentChecker func(typ string, b []byte, escapes *bool) (api.Content, error)
 
 // withholdingDetails returns a contentChecker whose errors do not quote the content.
 func withholdingDetails(check contentChecker) contentChecker {
-	return func(typ string, b []byte) (api.Content, error) {
-		c, err := check(typ, b)
+	return func(typ string, b []byte, escapes *bool) (api.Content, error) {
+		c, err := check(typ, b, escapes)
 		return c, withoutDetails(err)
 	}
 }
@@ -363,13 +367,13 @@ func (s *Service) prepareImportContent(
 	}
 
 	row, exists := indexOf(v).Item(item.Address)
-	describe := func(typ string, b []byte) (api.Content, error) {
+	describe := func(typ string, b []byte, escapes *bool) (api.Content, error) {
 		c, err := s.describeContent(typ, b)
-		batch.setFlags(v, item.Address, row, &c, b)
+		batch.setFlags(v, item.Address, row, &c, b, escapes)
 		return c, err
 	}
-	check := func(typ string, b []byte) (api.Content, error) {
-		c, err := describe(contentTypeFor(item.Address, defaultsOf(row, batch.draft), exists, typ), b)
+	check := func(typ string, b []byte, escapes *bool) (api.Content, error) {
+		c, err := describe(contentTypeFor(item.Address, defaultsOf(row, batch.draft), exists, typ), b, escapes)
 		if err != nil {
 			return c, err
 		}
@@ -387,8 +391,8 @@ func (s *Service) prepareImportContent(
 		if err != nil {
 			return nil, err
 		}
-		check = func(typ string, b []byte) (api.Content, error) {
-			c, err := describe(cmp.Or(typ, format.TypeOf(item.Key)), b)
+		check = func(typ string, b []byte, escapes *bool) (api.Content, error) {
+			c, err := describe(cmp.Or(typ, format.TypeOf(item.Key)), b, escapes)
 			if err != nil {
 				return c, err
 			}
@@ -402,7 +406,7 @@ func (s *Service) prepareImportContent(
 	if item.Unpublished {
 		return check, nil
 	}
-	c, err := check(item.Type, item.Bytes)
+	c, err := check(item.Type, item.Bytes, item.Escapes)
 	op.Content = &c
 	return check, err
 }
@@ -535,6 +539,7 @@ func toArchived(v *state.View, row *table.Row) (item api.Archived, err error) {
 			return item, err
 		}
 		item.Type, item.Bytes, item.Secret = row.Release.Type, bytes.Clone(b), row.Release.Secret
+		item.Escapes = archivedEscapes(&row.Release.Content)
 	}
 	if row.Schema != nil {
 		b, err := contentAt(v, table.SlotKey(row.ID, table.SlotSchema), itemContent)

@@ -63,6 +63,10 @@ type Archived struct {
 	// Created is the time of the item's creation, in Unix microseconds. By it, an import tells the exported item
 	// from one with the same address in another cluster.
 	Created uint64 `json:"created,omitempty"`
+
+	// Escapes is the content's flag of that name. An export states it only if it is true, so that older releases can
+	// import other archives. In a Manifest without a Revision, nil means that the content is new.
+	Escapes *bool `json:"escapes,omitempty"`
 }
 
 // Values of ArchivedPart.Kind.
@@ -95,6 +99,8 @@ type ArchivedPart struct {
 	Base *uint64 `json:"base,omitempty"`
 
 	Bytes []byte `json:"content,omitempty"`
+
+	Escapes *bool `json:"escapes,omitempty"` // as in Archived
 }
 
 // Manifest holds the metadata that the file names of an archive cannot express. An import also accepts an

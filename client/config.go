@@ -120,9 +120,10 @@ func (c Conf) PublishDrafts(ctx context.Context, r ConfPublishDrafts) (ConfOutco
 	return value(Call(ctx, c.c, &api.PublishDrafts, &r))
 }
 
-// Unschedule cancels a scheduled publication.
+// Unschedule cancels a scheduled publication, whose content becomes the draft. It fails with a conflict if the item has
+// another draft. If c comes from [Conf.Force], that draft stays and the scheduled content is deleted.
 func (c Conf) Unschedule(ctx context.Context, addr ConfAddress) (ConfItem, error) {
-	return value(Call(ctx, c.c, &api.Unschedule, &api.ChangeRequest{Address: addr, IfRevision: c.ifRevision}))
+	return value(Call(ctx, c.c, &api.Unschedule, &api.ChangeRequest{Address: addr, IfRevision: c.ifRevision, Force: c.force}))
 }
 
 // Rollback publishes an earlier release again.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -371,7 +372,7 @@ func TestConfigListsMarkStaleContents(t *testing.T) {
 	server := shopServer(t)
 	server.Do("PUT", item+"/draft", `{"content":"two"}`)
 	server.Do("POST", item+"/publish", `{"content":"hotfix"}`)
-	server.Do("PUT", item+"/gray/beta", `{"content":"two", "rule": {"percent": 5}}`)
+	server.Do("PUT", item+"/gray/beta", `{"content":"two", "rule": {"percent": 5}, "force": true}`)
 
 	page := server.Open("/portal/config/shop/motto?area=default")
 	waitIn(page, ".side .note", "This was prepared before release 1.")
@@ -409,6 +410,25 @@ func TestConfigForcedDeletion(t *testing.T) {
 	page.ClickOn(forceOption)
 	page.ClickOn("dialog button.main")
 	page.WaitText("This item was deleted.")
+}
+
+func TestConfigForcedUnschedule(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	const item = configAPI + "/items/default/shop/max"
+	server.Do("POST", item+"/publish", `{"content":"1"}`)
+	server.Do("POST", item+"/publish", fmt.Sprintf(`{"content":"2","at":%q}`, time.Now().Add(time.Hour).Format(time.RFC3339)))
+	server.Do("PUT", item+"/draft", `{"content":"3"}`)
+
+	page := server.Open("/portal/config/shop/max?area=default")
+	page.Click("Cancel release …")
+	page.Expect("409")
+	page.ClickOn("dialog button.main")
+	page.WaitText("already has a draft")
+
+	page.ClickOn(forceOption)
+	page.ClickOn("dialog button.main")
+	page.WaitGone("Cancel release …")
 }
 
 func TestConfigAreas(t *testing.T) {

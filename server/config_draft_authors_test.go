@@ -108,7 +108,7 @@ func TestChangesNameTheAuthorOfAnotherDraft(t *testing.T) {
 			return call(r, c, &config.DiscardDraft, &config.ChangeRequest{Address: free}).Problems
 		}, discards},
 		"delete": {func(r *reviewTeam, c *client.Client) []string {
-			return call(r, c, &config.DeleteItem, &config.ChangeRequest{Address: free}).Problems
+			return call(r, c, &config.DeleteItem, &config.ChangeRequest{Address: free, Force: true}).Problems
 		}, discards},
 		"publish": {func(r *reviewTeam, c *client.Client) []string {
 			return call(r, c, &config.Publish, &config.PublishRequest{Address: free, Bytes: []byte("new")}).Problems

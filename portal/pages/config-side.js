@@ -23,14 +23,18 @@ export default function Side({at, item, own, reload}) {
 
 function ToCome({at, own, reload}) {
 	const {at: time, actor, comment} = own.scheduled, [asked, ask] = useState(null); // about which version
-	const cancel = () => call('DELETE', `${itemPath(at)}/schedule?if_revision=${asked.revision}`).then(reload);
 	return html`<div><h2>${t`Scheduled`}</h2><p>${moment(time)}</p><p class="soft">${actor}${comment && `: “${comment}”`}</p>
 		<${Stale} at=${at} which="scheduled" />
 		${isStale(own, 'scheduled') && html`<p class="soft">${t`It waits until you replace or cancel it.`}</p>`}
 		<p class="row">${own.release && html`<button class="bare" onClick=${() => compare('release', 'scheduled')}>${t`Compare`}</button>`}
 			<button data-writes class="bare" onClick=${() => ask(own)}>${t`Cancel release …`}</button></p>
-		${asked && html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} action=${cancel} close=${() => ask(null)}>
-			<p class="soft">${t`The scheduled content becomes the draft, unless a draft already exists.`}</p><//>`}</div>`;
+		${asked && html`<${Unschedule} ...${{at, reload}} own=${asked} close=${() => ask(null)} />`}</div>`;
+}
+
+function Unschedule({at, own, reload, close}) {
+	const forcing = useForce(), cancel = (force) => call('DELETE', `${itemPath(at)}/schedule?if_revision=${own.revision}&force=${force}`);
+	return html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} action=${() => forcing.attempt(cancel).then(reload)} close=${close}>
+		<p class="soft">${t`The scheduled content becomes the draft.`}</p>${forcing.option}<//>`;
 }
 
 function About({at, own, reload}) {
@@ -63,7 +67,7 @@ function Delete({at, own, reload, close}) {
 	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => forcing.attempt(remove).then(reload)} close=${close}>
 		<p class="mono">${nameOf(at)}</p>
 		<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
-		${own.draft && html`<${Replaces} own=${own} />`}${forcing.option}<//>`;
+		${forcing.option}<//>`;
 }
 
 // History lists the releases; a click compares one with what is live.
@@ -108,9 +112,11 @@ function Gray({at, own, gray, reload}) {
 // ChangeRule gives a gray release to more clients, or to others. Its content stays.
 function ChangeRule({at, own, gray, reload, close}) {
 	const [now, set] = useState(fieldsOf(gray.rule)), [{revision}] = useState(own); // the version that one saw
-	const save = () => call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, {rule: ruleOf(now)}).then(reload);
+	const forcing = useForce();
+	const send = (force) => call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, {rule: ruleOf(now), force});
+	const save = () => forcing.attempt(send).then(reload);
 	return html`<${Form} title=${t`Rule of canary release ${gray.name}`} verb=${t`Save`} submit=${save} close=${close}>
-		<${RuleFields} of=${now} change=${set} hasName /><//>`;
+		<${RuleFields} of=${now} change=${set} hasName />${forcing.option}<//>`;
 }
 
 // EndGray shows what everybody, or those who have it, would get instead.

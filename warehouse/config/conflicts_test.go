@@ -55,6 +55,13 @@ func TestStaleContentNeedsForce(t *testing.T) {
 		"draft as a canary": func(c *centre, force bool) error {
 			return errorOf(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "all", Rule: &api.Rule{Percent: 100}, Draft: true, Force: force}))
 		},
+		"wider canary": func(c *centre, force bool) error {
+			return errorOf(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "beta", Rule: &api.Rule{Percent: 100}, Force: force}))
+		},
+		"wider canary with its content": func(c *centre, force bool) error {
+			req := api.GrayRequest{Address: password, Name: "beta", Rule: &api.Rule{Percent: 100}, Bytes: []byte("prepared"), Force: force}
+			return errorOf(c.Gray(c.ctx, req))
+		},
 		"canary": func(c *centre, force bool) error {
 			return errorOf(c.GrayPromote(c.ctx, api.GrayEndRequest{Address: password, Name: "beta", Force: force}))
 		},
@@ -75,6 +82,26 @@ func TestStaleContentNeedsForce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAStaleCanaryMayOnlyShrink(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		try := func(percent float64, content []byte) error {
+			rule := &api.Rule{Labels: map[string][]string{"track": {"beta"}}, Percent: percent}
+			return errorOf(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "beta", Rule: rule, Bytes: content}))
+		}
+		c.publish(password, "one")
+		require.NoError(t, try(5, []byte("canary")))
+		require.NoError(t, try(0, nil), "it is not stale yet")
+		c.publish(password, "hotfix")
+
+		require.NoError(t, try(50, nil), "no percentage means all")
+		require.NoError(t, try(50, []byte("canary")), "nothing changes")
+		requireCode(t, errs.Conflict, try(51, nil), "is stale")
+		requireCode(t, errs.Conflict, try(0, nil), "is stale")
+		require.NoError(t, try(100, []byte("canary and hotfix")))
+	})
 }
 
 func TestOrdinaryWorkOnDraftsHasNoConflict(t *testing.T) {
@@ -105,6 +132,9 @@ func TestAnotherUsersDraftNeedsForce(t *testing.T) {
 		},
 		"drafted deletion": func(c *centre, force bool) error {
 			return errorOf(c.DraftDeletion(c.ctx, api.ChangeRequest{Address: password, Force: force}))
+		},
+		"deletion": func(c *centre, force bool) error {
+			return errorOf(c.Delete(c.ctx, api.ChangeRequest{Address: password, Force: force}))
 		},
 		"clone":   func(c *centre, force bool) error { return c.cloneAsDraft(force, false /* dryRun */) },
 		"dry run": func(c *centre, force bool) error { return c.cloneAsDraft(force, true /* dryRun */) },
@@ -159,6 +189,28 @@ func TestASecondScheduledReleaseNeedsForce(t *testing.T) {
 
 		require.NoError(t, errorOf(c.Publish(c.ctx, api.PublishRequest{Address: password, At: &monday, Force: true})))
 		require.Equal(t, "no sale", string(c.item(password, "scheduled").Bytes))
+	})
+}
+
+func TestDeletingScheduledContentNeedsForce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCentre(t)
+		later := time.Now().Add(time.Hour)
+		plain, forced := api.ChangeRequest{Address: password}, api.ChangeRequest{Address: password, Force: true}
+
+		require.NoError(t, c.trySchedule(password, "sale", later))
+		require.NoError(t, c.tryDraft(password, "sale"))
+		require.NoError(t, errorOf(c.Unschedule(c.ctx, plain)), "the draft has the same content")
+
+		require.NoError(t, c.trySchedule(password, "other sale", later))
+		requireCode(t, errs.Conflict, errorOf(c.Unschedule(c.ctx, plain)), "already has a draft")
+		requireCode(t, errs.Conflict, errorOf(c.Delete(c.ctx, plain)), "has scheduled for")
+		require.NoError(t, errorOf(c.Unschedule(c.ctx, forced)))
+		require.Equal(t, "sale", string(c.item(password, "draft").Bytes))
+		require.NoError(t, errorOf(c.Delete(c.ctx, plain)), "the user's own draft")
+
+		require.NoError(t, c.trySchedule(password, "sale", later))
+		require.NoError(t, errorOf(c.Delete(c.ctx, forced)))
 	})
 }
 

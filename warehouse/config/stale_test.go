@@ -40,7 +40,7 @@ func TestStaleContentsCauseWarnings(t *testing.T) {
 		require.Equal(t, all, stale(c.Rollback(c.ctx, api.RollbackRequest{Address: password, Number: 2})))
 
 		// A content stays stale when it gets another rule, or becomes the draft again.
-		require.Equal(t, all, stale(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "beta", Rule: &api.Rule{Percent: 50}})))
+		require.Equal(t, all, stale(c.Gray(c.ctx, api.GrayRequest{Address: password, Name: "beta", Rule: &api.Rule{Percent: 50}, Force: true})))
 		require.NoError(t, errorOf(c.Discard(c.ctx, api.ChangeRequest{Address: password})))
 		require.Equal(t, []string{"draft", "gray:beta"}, stale(c.Unschedule(c.ctx, api.ChangeRequest{Address: password})))
 
@@ -69,7 +69,7 @@ func TestEqualContentStaysStale(t *testing.T) {
 					require.NoError(t, prepare(c, "two"))
 					c.publish(password, "hotfix")
 
-					if to == "scheduled" {
+					if to == "scheduled" || (to == "gray:beta" && from != to) {
 						requireCode(t, errs.Conflict, write(c, "two"), "is stale")
 						return
 					}

@@ -187,7 +187,7 @@ func (s *Service) Discard(ctx context.Context, req api.ChangeRequest) (*api.Item
 	return s.changeItem(ctx, table.DoDiscard, req)
 }
 
-// Unschedule cancels a scheduled release. Its content becomes the draft, unless the item already has a draft.
+// Unschedule cancels a scheduled release. Its content becomes the draft. With force, another draft stays in its place.
 func (s *Service) Unschedule(ctx context.Context, req api.ChangeRequest) (*api.Item, error) {
 	return s.changeItem(ctx, table.DoUnschedule, req)
 }
@@ -206,7 +206,7 @@ func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.Chang
 		return nil, err
 	}
 
-	if req.Force && verb != table.DoDelete && verb != table.DoDraftDeletion {
+	if req.Force && verb == table.DoDiscard {
 		return nil, errs.Invalid("force", true, "no force here; this operation changes nothing that clients get")
 	}
 	ctx, err := withForce(ctx, req.Force)

@@ -216,7 +216,7 @@ type ChangeRequest struct {
 	Address
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`
-	Force      bool    `json:"force,omitempty" in:"query" doc:"Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."`
+	Force      bool    `json:"force,omitempty" in:"query" doc:"Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction."`
 }
 
 // ItemContent is an item with one version of its content.
@@ -294,7 +294,7 @@ type GrayRequest struct {
 	Type       string  `json:"content_type,omitempty" enum:"text,json,yaml,toml,properties" doc:"Content type. Defaults to the item's current type, or else to the type that the key's extension implies."`
 	Bytes      Bytes   `json:"content,omitzero" maxBytes:"10485760" setting:"config.max_content_bytes" doc:"Content of the canary release. Required for a new one."`
 	Draft      bool    `json:"draft,omitempty" doc:"Move the item's draft into the canary release, instead of sending content."`
-	Force      bool    `json:"force,omitempty" doc:"Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."`
+	Force      bool    `json:"force,omitempty" doc:"Start or widen the canary release even if its content is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."`
 	Secret     *bool   `json:"secret,omitempty" doc:"Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item is secret, was secret when it was deleted, or overrides a secret."`
 	Comment    string  `json:"comment,omitempty" maxBytes:"256" doc:"Reason for the change. Maximum 256 bytes."`
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the item is at this revision. 0 requires that the item does not exist."`

@@ -69,8 +69,9 @@ var (
 	}
 	Unschedule = operation.Call[ChangeRequest, Item]{
 		Name: "config.unschedule", Joins: true, Method: 0x0265, Effect: operation.Write, Route: "DELETE " + itemRoute + "/schedule",
-		Summary: "Cancel a scheduled release", Text: "The scheduled content becomes the draft again, unless the item already has a draft.",
-		Needs: func(r *ChangeRequest) []auth.Demand { return onConfig(auth.Write, r.Area, r.Group, r.Key) },
+		Summary: "Cancel a scheduled release",
+		Text:    "The scheduled content becomes the draft again. A draft with other content is a conflict.",
+		Needs:   func(r *ChangeRequest) []auth.Demand { return onConfig(auth.Write, r.Area, r.Group, r.Key) },
 	}
 	Rollback = operation.Call[RollbackRequest, Item]{
 		Name: "config.rollback", Joins: true, Method: 0x0266, Effect: operation.Write, Route: "POST " + itemRoute + "/rollback",
@@ -79,7 +80,8 @@ var (
 	}
 	DeleteItem = operation.Call[ChangeRequest, Item]{
 		Name: "config.delete", Joins: true, Method: 0x0267, Effect: operation.Write, Route: "DELETE " + itemRoute, Summary: "Delete an item",
-		Text:  "The item's history remains readable, and a rollback can restore the item, until the retention period ends.",
+		Text: "The item's history remains readable, and a rollback can restore the item, until the retention period ends. " +
+			"Another user's draft is a conflict, and so is a scheduled release.",
 		Needs: func(r *ChangeRequest) []auth.Demand { return onConfig(auth.Delete, r.Area, r.Group, r.Key) },
 	}
 	ChangeSettings = operation.Call[SettingsRequest, Item]{

@@ -3,6 +3,7 @@ package table
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -42,7 +43,7 @@ func (w *writer) conflictsOf(o *Op, row *Row) ([]*conflict, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []*conflict{stale, replacedDraft(o, row, w.stamp.Actor), replacedSchedule(o, row)}
+	all := []*conflict{stale, replacedDraft(o, row, w.stamp.Actor), replacedSchedule(o, row), deletedSchedule(o, row)}
 	return slices.DeleteFunc(all, func(c *conflict) bool { return c == nil }), nil
 }
 
@@ -78,15 +79,47 @@ func takenContents(o *Op, row *Row) []string {
 		return []string{WhichCanary(o.Gray)}
 	case o.FromDraft, isRelease && o.Content == nil:
 		return []string{WhichDraft}
+	case o.Verb == DoGray:
+		return takenByCanary(o, row)
 
 	// A scheduled copy is as stale as its original. Under review, sending a content is a way to name it.
 	case o.Verb == DoSchedule, isRelease && o.UsedBy != "":
-		return slices.DeleteFunc(row.PreparedNames(), func(which string) bool { return row.PreparedHash(which) != o.Content.Hash })
+		return preparedWithHash(row, o.Content.Hash)
 	}
 	return nil
 }
 
-// replacedDraft returns the conflict of an op that replaces the draft or the drafted deletion of another user, or nil.
+func preparedWithHash(row *Row, hash string) []string {
+	return slices.DeleteFunc(row.PreparedNames(), func(which string) bool { return row.PreparedHash(which) != hash })
+}
+
+// takenByCanary is takenContents for an op that writes a canary release. Widening one to all clients undoes as much as
+// promoting it.
+func takenByCanary(o *Op, row *Row) []string {
+	i := slices.IndexFunc(row.Gray, func(g api.Gray) bool { return g.Name == o.Gray })
+	if o.Content != nil && (i < 0 || o.Content.Hash != row.Gray[i].Hash) {
+		return preparedWithHash(row, o.Content.Hash)
+	}
+	if i < 0 {
+		return nil
+	}
+
+	old := &row.Gray[i]
+	mayOvertake := o.Priority != nil && *o.Priority > old.Priority && len(row.Gray) > 1
+	if mayOvertake || (o.Rule != nil && mayWiden(&old.Rule, o.Rule)) {
+		return []string{WhichCanary(o.Gray)}
+	}
+	return nil
+}
+
+// mayWiden reports whether a rule changes in another way than by a lower percentage.
+func mayWiden(from, to *api.Rule) bool {
+	hasSameConditions := slices.Equal(from.IPs, to.IPs) && maps.EqualFunc(from.Labels, to.Labels, slices.Equal)
+	return !hasSameConditions || cmp.Or(to.Percent, 100) > cmp.Or(from.Percent, 100)
+}
+
+// replacedDraft returns the conflict of an op that replaces the draft or the drafted deletion of another user, or
+// deletes that draft. It is nil for other ops.
 func replacedDraft(o *Op, row *Row, actor string) *conflict {
 	stamp, author := row.Waiting()
 	author = api.UserOf(author)
@@ -101,16 +134,20 @@ func replacedDraft(o *Op, row *Row, actor string) *conflict {
 		isPublished := row.Release != nil && row.Release.Content == old.Content
 		isKept := draft != nil && *draft == old.Content
 		isLost := !isPublished && !isKept && !old.IsPlaceholder()
-		isReplaced = isLost && (draft != nil || o.Verb == DoDraftDeletion)
+		isReplaced = isLost && (draft != nil || o.Verb == DoDraftDeletion || o.Verb == DoDelete)
 		what = "a draft"
 	}
 	if !isReplaced {
 		return nil
 	}
 
+	verb := "replace"
+	if o.Verb == DoDelete {
+		verb = "delete"
+	}
 	return &conflict{
-		effect: fmt.Sprintf("it replaces %s by %s", what, author),
-		reason: fmt.Sprintf("item %s has %s by %s, which this would replace, and which no history keeps", row.Path(), what, author),
+		effect: fmt.Sprintf("it %ss %s by %s", verb, what, author),
+		reason: fmt.Sprintf("item %s has %s by %s, which this would %s, and which no history keeps", row.Path(), what, author, verb),
 		wayOut: "wait until it is published or discarded",
 	}
 }
@@ -134,10 +171,36 @@ func replacedSchedule(o *Op, row *Row) *conflict {
 		return nil
 	}
 
-	scheduled := fmt.Sprintf("a release that %s has scheduled for %s", api.UserOf(old.Actor), old.At.UTC().Format(time.RFC3339))
+	scheduled := describeScheduled(old)
 	return &conflict{
 		effect: "it replaces " + scheduled,
 		reason: fmt.Sprintf("item %s has %s, which this would replace, and which no history keeps", row.Path(), scheduled),
 		wayOut: "wait until it is published or cancel it",
 	}
+}
+
+// deletedSchedule returns the conflict of an op that ends a scheduled release without keeping its content, or nil.
+func deletedSchedule(o *Op, row *Row) *conflict {
+	old := row.Scheduled
+	if old == nil || (row.Release != nil && row.Release.Content == old.Content) {
+		return nil
+	}
+
+	scheduled := describeScheduled(old)
+	c := &conflict{effect: "it deletes " + scheduled}
+	switch {
+	case o.Verb == DoDelete:
+		c.reason = fmt.Sprintf("item %s has %s, which this would delete, and which no history keeps", row.Path(), scheduled)
+		c.wayOut = "unschedule it first"
+	case o.Verb == DoUnschedule && row.Draft != nil && row.Draft.Content != old.Content:
+		c.reason = fmt.Sprintf("item %s already has a draft, so this would delete %s, which no history keeps", row.Path(), scheduled)
+		c.wayOut = "publish or discard the draft first"
+	default:
+		return nil
+	}
+	return c
+}
+
+func describeScheduled(s *api.Scheduled) string {
+	return fmt.Sprintf("a release that %s has scheduled for %s", api.UserOf(s.Actor), s.At.UTC().Format(time.RFC3339))
 }

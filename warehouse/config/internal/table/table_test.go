@@ -521,7 +521,7 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.ConfigConflicts).Payload},
 		write(Op{Verb: DoPublish, Content: &api.Content{Type: api.JSON, Refs: true, Escapes: true}, Force: true, PlainByDefault: true}),
 		write(Op{Verb: DoRollback, Number: 3, Content: &api.Content{Type: api.JSON, Size: len(one), Secret: true}, Bytes: one}),
-		write(Op{Verb: DoDelete}), // records that it was secret
+		write(Op{Verb: DoDelete, Force: true}), // records that it was secret
 	})
 }
 

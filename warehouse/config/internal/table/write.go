@@ -460,7 +460,7 @@ func (w *writer) takeScheduled(o *Op, row *Row) (*api.Scheduled, []byte, error) 
 	return s, b, nil
 }
 
-// unschedule cancels the scheduled release. Its content becomes the draft, unless the item already has a draft.
+// unschedule cancels the scheduled release. Its content becomes the draft. If there is one already, see deletedSchedule.
 func (w *writer) unschedule(o *Op, row *Row) error {
 	if row.Scheduled == nil {
 		return errMissing(o, "scheduled release")

@@ -38,7 +38,7 @@ rule, pass its flag empty or as 0.`,
 	}
 
 	cmd.Flags().BoolVar(&req.Draft, "draft", false, "move the item's draft into the canary release, instead of giving content")
-	forceFlag(cmd, &req.Force, "accept a draft that undoes a later release, or content that breaks a reference")
+	forceFlag(cmd, &req.Force, "start or widen it even if that undoes a later release or breaks a reference")
 	cmd.Flags().IntVar(&priority, "priority", 0, "priority of the canary release; higher is matched first")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd

@@ -354,7 +354,7 @@ func (a *app) confDelete() *cobra.Command {
 			}
 			return c.Delete(ctx, addr, comment)
 		})
-	forceFlag(cmd, &force, "delete even if that breaks a reference; with --draft, replace another user's draft")
+	forceFlag(cmd, &force, "delete even if that ends another user's draft or a scheduled release, or breaks a reference")
 	cmd.Flags().BoolVar(&draft, "draft", false, "only draft the deletion, in place of the item's draft, for another user to carry out")
 	cmd.Flags().StringVar(&comment, "comment", "", "comment for the history")
 	return cmd

@@ -160,7 +160,16 @@ func (a *app) confDiscard() *cobra.Command {
 }
 
 func (a *app) confUnschedule() *cobra.Command {
-	return a.itemCommand("unschedule", "Cancel a scheduled release, turning it back into the draft", client.Conf.Unschedule)
+	var force bool
+	cmd := a.itemCommand("unschedule", "Cancel a scheduled release, turning it back into the draft",
+		func(c client.Conf, ctx context.Context, addr client.ConfAddress) (client.ConfItem, error) {
+			if force {
+				c = c.Force()
+			}
+			return c.Unschedule(ctx, addr)
+		})
+	forceFlag(cmd, &force, "if the item has another draft, keep that and delete the scheduled content")
+	return cmd
 }
 
 func (a *app) confSet() *cobra.Command {

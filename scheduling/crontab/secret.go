@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"nekoq/scheduling/api"
-	"nekoq/services/outgoing"
 )
 
 // NewSecrets returns the names of the secrets that imported jobs would store as plain text, in their worker's input.
@@ -35,6 +34,9 @@ func NewSecrets(jobs []api.NamedSpec, existing []api.Job) (names []string) {
 // turned a single quote into four characters.
 const literalValue = `(?:'\\''|")?([^\s$'"\x60]\S*)`
 
+// literalArgument is literalValue for the word after an option. It matches no further option or shell operator.
+const literalArgument = `(?:'\\''|")?([^\s$'"\x60<>|;&-]\S*)`
+
 var (
 	// exportLine matches the line of a script that sets a variable, up to the value.
 	exportLine = regexp.MustCompile(`^export (\w+)=`)
@@ -42,12 +44,23 @@ var (
 	// inlineValue matches NAME=VALUE within a command, as in "PGPASSWORD=x pg_dump" or "--token=x".
 	inlineValue = regexp.MustCompile(`(\w[\w-]*)=` + literalValue)
 
-	// shellSecretName matches names such as DB_PASS and MYSQL_PWD, which outgoing.IsSecretName does not.
-	shellSecretName = regexp.MustCompile(`(?i)((^|_|db)(pass|pw)|_pwd|(access|encryption|signing)_key)$`)
+	// secretName matches a word for a secret that no letter follows, unlike in MAX_TOKENS or PasswordAuthentication.
+	secretName = regexp.MustCompile(`(?i)(authorization|cookie|token|secret|passw(or)?d?|passphrase|credentials?)([^a-z]|$)` +
+		`|(api|private|secret|access|encryption|signing).?key([^a-z]|$)` +
+		`|((^|_|db|ssh)(pass|pw)|_pwd)$`)
 
-	// These match a variable that only describes a secret, such as TOKEN_FILE or GOOGLE_APPLICATION_CREDENTIALS.
-	propertyName = regexp.MustCompile(`(?i)[_-](file|dir|path|name|ttl|days)$`)
-	filePath     = regexp.MustCompile(`^(/[a-z]+|~|\.)/`)
+	// Other keys may be secret, as STRIPE_KEY is, or not, as SORT_KEY is. Only the value tells.
+	keyName      = regexp.MustCompile(`(?i)[_-]key$`)
+	publicKey    = regexp.MustCompile(`(?i)(pub|public|publishable|gpg|pgp)[_-]key$`)
+	generatedKey = regexp.MustCompile(`^[sr]k[_-]|[A-Za-z0-9]{20}`)
+
+	// These match a variable that only describes a secret, such as TOKEN_URL or GOOGLE_APPLICATION_CREDENTIALS.
+	propertyName = regexp.MustCompile(`(?i)[_-](file|dir|path|fd|name|id|url|uri|endpoint|command|cmd|helper|type|header|` +
+		`ttl|days|seconds|timeout|expiry|length|limit|count)$`)
+	switchValue = regexp.MustCompile(`(?i)^(yes|no|true|false|on|off)['"]?$`)
+
+	// filePath leaves out a key in Base64 that begins with a slash, which has capitals and no dot.
+	filePath = regexp.MustCompile(`^(~|\.\.?|/(etc|home|root|run|var|opt|srv|usr|mnt|tmp|data))/|^/[a-z]+/([^A-Z]*$|.*\.)`)
 )
 
 // unnamedSecrets are the usual places of a secret that is not written as NAME=VALUE. The group of each pattern is the
@@ -59,6 +72,9 @@ var unnamedSecrets = []struct {
 	{"the password in a URL", regexp.MustCompile(`://[^\s/:@]*:([^\s/@$\x60'"][^\s/@]*)@`)},
 	{"the password after -p", regexp.MustCompile(`\b(?:mysql|mariadb)[\w-]*(?: [^|;&]*)? -p` + literalValue)},
 	{"the password after -u", regexp.MustCompile(`\bcurl(?: [^|;&]*)? (?:-u|--user) \S+?:` + literalValue)},
+	{"the password after --password", regexp.MustCompile(` --password +` + literalArgument)},
+	{"the password after -p", regexp.MustCompile(`\bsshpass +-p *` + literalArgument)},
+	{"the password after -a", regexp.MustCompile(`\bredis-cli(?: [^|;&]*)? -a +` + literalArgument)},
 	{"the Authorization header", regexp.MustCompile(`(?i)\bauthorization: *\w+ +([\w.~+/=-]+)`)},
 }
 
@@ -66,9 +82,7 @@ var unnamedSecrets = []struct {
 func findSecrets(script string) (secrets []variable) {
 	for line := range strings.Lines(script) {
 		for _, v := range valuesIn(strings.TrimSpace(line)) {
-			hasSecretName := outgoing.IsSecretName(v.name) || shellSecretName.MatchString(v.name)
-			isProperty := propertyName.MatchString(v.name) || filePath.MatchString(v.value)
-			if hasSecretName && v.value != "" && !isProperty {
+			if looksSecret(v) {
 				secrets = append(secrets, v)
 			}
 		}
@@ -80,6 +94,14 @@ func findSecrets(script string) (secrets []variable) {
 		}
 	}
 	return secrets
+}
+
+func looksSecret(v variable) bool {
+	if v.value == "" || propertyName.MatchString(v.name) || switchValue.MatchString(v.value) || filePath.MatchString(v.value) {
+		return false
+	}
+	isSecretKey := keyName.MatchString(v.name) && !publicKey.MatchString(v.name) && generatedKey.MatchString(v.value)
+	return isSecretKey || secretName.MatchString(v.name)
 }
 
 // valuesIn returns the names to which a line of a script gives a literal value.

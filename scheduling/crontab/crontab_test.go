@@ -223,7 +223,7 @@ func TestReconcile(t *testing.T) {
 		{"web", "A=1\n0 1 * * * php a", first.Name, nil},
 		{"web", "0 5 * * * php a\n0 1 * * * php a", first.Name, nil},
 		{"web", "0 1 * * * php b", "", []string{first.Name}},
-		{"copy", "0 1 * * * php a", first.Name, nil},
+		{"/tmp/copy", "0 1 * * * php a", first.Name, nil},
 		{"other", "0 5 * * * php a", "", nil},
 		{"other", "DB=other\n0 1 * * * php a", "", nil},
 		{"other", "A=1\n@daily backup 'all'", "backup", nil},

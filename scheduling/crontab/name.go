@@ -28,6 +28,12 @@ func jobName(e entry, queue string) string {
 	return fmt.Sprintf("%s-%x", program, hash[:4])
 }
 
+// nameSuffix matches what jobName and reserveName add to the program.
+var nameSuffix = regexp.MustCompile(`-[0-9a-f]{8}(-\d+)*$`)
+
+// programInName returns the program that an imported job is named after.
+func programInName(name string) string { return nameSuffix.ReplaceAllString(name, "") }
+
 // wrappers lists commands that only prepare or launch the real program, and so make poor job names.
 var wrappers = map[string]bool{
 	"cd": true, "test": true, "[": true, "sleep": true, "export": true, "command": true, ".": true, "exec": true,

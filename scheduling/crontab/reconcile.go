@@ -2,6 +2,7 @@ package crontab
 
 import (
 	"maps"
+	"path"
 	"reflect"
 	"strings"
 
@@ -77,6 +78,48 @@ func Stale(jobs []api.NamedSpec, existing []api.Job, labels map[string]string) (
 		}
 	}
 	return names
+}
+
+// Predecessor returns a job from another source that a new line may be meant to replace, because it has the line's
+// schedule and program. If the crontab has only arrived by another path, both would run. jobs have passed Reconcile.
+func Predecessor(jobs []api.NamedSpec, existing []api.Job) (_ *api.Job, found bool) {
+	hasLine, isStored := map[string]bool{}, map[string]bool{}
+	for i := range existing {
+		isStored[existing[i].Name] = true
+	}
+
+	newLines := map[[2]string]*api.NamedSpec{} // by schedule and program
+	for i := range jobs {
+		job := &jobs[i]
+		hasLine[job.Name] = true
+		if !isStored[job.Name] {
+			newLines[[2]string{job.Schedule.Cron, programInName(job.Name)}] = job
+		}
+	}
+
+	for i := range existing {
+		old := &existing[i]
+		if old.Schedule == nil || old.State.Paused || hasLine[old.Name] {
+			continue
+		}
+		job := newLines[[2]string{old.Schedule.Cron, programInName(old.Name)}]
+		if job == nil || job.Labels[QueueLabel] != old.Labels[QueueLabel] || sameSource(job, old) {
+			continue
+		}
+		if !areInstalledTogether(job.Labels[SourceLabel], old.Labels[SourceLabel]) {
+			return old, true
+		}
+	}
+	return nil, false
+}
+
+// areInstalledTogether reports whether two sources are different files in the places where cron reads them, so that
+// cron has run both.
+func areInstalledTogether(first, second string) bool {
+	isInstalled := func(source string) bool {
+		return source == "/etc/crontab" || path.Base(path.Dir(source)) == "cron.d" || strings.HasPrefix(source, "/var/spool/cron/")
+	}
+	return isInstalled(first) && isInstalled(second) && path.Base(first) != path.Base(second)
 }
 
 // matchers pair a line with its stored job, and are tried from most to least certain. Only jobs with the

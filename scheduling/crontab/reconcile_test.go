@@ -1,6 +1,7 @@
 package crontab
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -67,5 +68,38 @@ func BenchmarkReconcile(b *testing.B) {
 				Reconcile(slices.Clone(jobs), existing)
 			}
 		})
+	}
+}
+
+func TestAChangedCrontabFromAnotherSource(t *testing.T) {
+	const stored, changed = "1 1 * * * /bin/old\n", "1 1 * * * /bin/old -v\n"
+	for name, c := range map[string]struct {
+		from, to, text, queue string
+		paused, want          bool
+	}{
+		"standard input":        {from: "/tmp/a", to: "-", text: changed, want: true},
+		"a forgotten name":      {from: "web", to: "-", text: changed, want: true},
+		"a copy of cron.d":      {from: "/etc/cron.d/a", to: "/tmp/cron.d/a", text: changed, want: true},
+		"two files of cron.d":   {from: "/etc/cron.d/a", to: "/etc/cron.d/b", text: changed},
+		"the system's crontab":  {from: "/etc/crontab", to: "/etc/cron.d/b", text: changed},
+		"a further line":        {from: "/tmp/a", to: "-", text: stored + changed},
+		"another schedule":      {from: "/tmp/a", to: "-", text: "2 1 * * * /bin/old -v\n"},
+		"another program":       {from: "/tmp/a", to: "-", text: "1 1 * * * /bin/new\n"},
+		"another queue":         {from: "/tmp/a", to: "-", text: changed, queue: "db"},
+		"the old job is paused": {from: "/tmp/a", to: "-", text: changed, paused: true},
+	} {
+		parse := func(source, queue, text string) []api.NamedSpec {
+			jobs, _, err := Parse(text, Options{Queue: queue, Labels: SourceLabels(nil, source, queue)})
+			require.NoError(t, err)
+			return jobs
+		}
+		old := parse(c.from, "cron", stored)[0]
+		existing := []api.Job{{Name: old.Name, JobSpec: old.JobSpec}}
+		existing[0].State.Paused = c.paused
+
+		jobs := parse(c.to, cmp.Or(c.queue, "cron"), c.text)
+		Reconcile(jobs, existing)
+		_, found := Predecessor(jobs, existing)
+		require.Equal(t, c.want, found, name)
 	}
 }

@@ -75,6 +75,17 @@ func TestPruneDeletesMoreThanOneRequestTakes(t *testing.T) {
 	require.Contains(t, s.ok(t, "name: new\n"+workerTarget, prune).out, "1 created, 1001 deleted")
 }
 
+func TestImportByAnotherPath(t *testing.T) {
+	s := newTerminal(t)
+	const changed = "1 1 * * * /bin/old -v\n"
+	s.ok(t, "1 1 * * * /bin/old\n", "job import - --name /srv/crontab")
+
+	r := s.run(changed, "job", "import", "-")
+	require.NotZero(t, r.code)
+	require.Contains(t, r.errOut, "pass --name '/srv/crontab' --prune")
+	require.Contains(t, s.ok(t, changed, "job import - --name /srv/crontab --prune").out, "1 created, 1 deleted")
+}
+
 func TestImportAgain(t *testing.T) {
 	s := newTerminal(t)
 	s.ok(t, "0 1 * * * php a\n0 2 * * * php b\n", "job import -")

@@ -125,6 +125,9 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 		if err := opts.checkStale(jobs, existing, hasInvalidLines); err != nil {
 			return err
 		}
+		if err := opts.checkPredecessor(jobs, existing); err != nil {
+			return err
+		}
 
 		req := api.ApplyRequest{Jobs: jobs, DryRun: opts.dryRun}
 		if opts.prune {
@@ -295,4 +298,18 @@ func (opts *importFlags) checkStale(jobs []api.NamedSpec, existing []api.Job, ha
 		"jobs from an earlier import have no line in this crontab, and would go on running: %s; "+
 			"%s, or give this crontab its own --name if they belong to another",
 		strings.Join(stale, ", "), remedy)
+}
+
+// checkPredecessor rejects what looks like a changed crontab from another path, whose old job would go on running.
+func (opts *importFlags) checkPredecessor(jobs []api.NamedSpec, existing []api.Job) error {
+	old, found := crontab.Predecessor(jobs, existing)
+	if !found || opts.name != "" {
+		return nil
+	}
+
+	source := crontab.Quote(old.Labels[crontab.SourceLabel])
+	return errs.New(errs.Conflict,
+		"a new line has the schedule and the program of the job %s from the crontab %s, and both would run; "+
+			"if this is a new version of that crontab, pass --name %[2]s --prune, and otherwise give it its own --name",
+		old.Name, source)
 }

@@ -71,7 +71,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		}
 		change.Warning = joinWarnings(
 			scheduleWarning(j.Schedule, s.clock.Now(), "en"),
-			waitingRunsWarning(view, area, j.Name, &j.JobSpec),
+			definitionWarning(view, d, &j.JobSpec, s.clock.Now()),
 		)
 
 		// The request's size does not bound the diffs, because a small definition may replace a large one.

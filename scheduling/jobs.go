@@ -160,11 +160,13 @@ func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 		return nil, err
 	}
 	d, err := s.buildDefinition(ctx, view, area, req.Job, &req.JobSpec, new(int))
-	runsWarning := waitingRunsWarning(view, area, req.Job, &req.JobSpec)
-	view.Release()
 	if err != nil {
+		view.Release()
 		return nil, err
 	}
+	runsWarning := definitionWarning(view, d, &req.JobSpec, s.clock.Now())
+	view.Release()
+
 	warning := scheduleWarning(req.Schedule, s.clock.Now(), "en")
 	if err := expectJSON(ctx, len(d.Definition)+len(warning)+len(runsWarning)); err != nil {
 		return nil, err

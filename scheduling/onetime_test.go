@@ -53,6 +53,24 @@ func TestANewJobWhoseTimeHasPassed(t *testing.T) {
 	}
 }
 
+func TestWarningOfAMissedTime(t *testing.T) {
+	b := newBenchAt(t, clusterversion.LateOneTimeRun)
+	warningOf := func(schedule *api.Schedule) string {
+		view := b.m.View()
+		defer view.Release()
+		d := &table.Definition{Area: "default", Name: "job", DueOnce: millis(schedule.At)}
+		return definitionWarning(view, d, &api.JobSpec{Schedule: schedule}, timeOf(b.now))
+	}
+
+	passed := b.ago(time.Hour)
+	require.Empty(t, warningOf(b.ago(time.Second)))
+	require.Contains(t, warningOf(passed), "as missed")
+
+	b.set(t, "job", &api.JobSpec{Schedule: passed})
+	require.Empty(t, warningOf(passed), "the stored time")
+	require.Contains(t, warningOf(b.ago(2*time.Hour)), "as missed")
+}
+
 func TestOnlyANewAtRunsAJobAgain(t *testing.T) {
 	b := newBenchAt(t, clusterversion.LateOneTimeRun)
 	set := func(spec api.JobSpec) {

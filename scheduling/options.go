@@ -1,6 +1,8 @@
 package scheduling
 
 import (
+	"time"
+
 	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -148,6 +150,23 @@ func resolveOptions(r state.Reader, area, name string, sent *api.JobSpec) (*api.
 		}
 	}
 	return &resolved, nil
+}
+
+// definitionWarning returns the warnings that only the response to a write has, or "". d was built from sent.
+func definitionWarning(r state.Reader, d *table.Definition, sent *api.JobSpec, now time.Time) string {
+	return joinWarnings(waitingRunsWarning(r, d.Area, d.Name, sent), missedTimeWarning(r, d, sent, now))
+}
+
+// missedTimeWarning returns the warning about a new "at" that is too late to run, or "".
+func missedTimeWarning(r state.Reader, d *table.Definition, sent *api.JobSpec, now time.Time) string {
+	if d.DueOnce == 0 || millis(now) < d.DueOnce+table.MaxPassedMillis {
+		return ""
+	}
+	before, err := readJobBefore(r, d.Area, d.Name) // resolveOptions reports the error
+	if err != nil || (before.stored != nil && before.stored.Schedule != nil && before.stored.Schedule.At.Equal(sent.Schedule.At)) {
+		return ""
+	}
+	return "schedule.at passed more than a minute ago, so the job does not run, and its history records the time as missed"
 }
 
 // waitingRunsWarning returns the warning about a definition whose author may expect other waiting runs to be dropped, or "".

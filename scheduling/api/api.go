@@ -303,7 +303,7 @@ type JobChange struct {
 
 	DiffOmitted bool   `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
 	NewOwner    string `json:"new_owner,omitempty" doc:"User who takes over a job whose definition is unchanged."`
-	Warning     string `json:"warning,omitempty" doc:"Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run."`
+	Warning     string `json:"warning,omitempty" doc:"Why the job may not do what its author expects: the years of a Quartz expression have passed, its new at has passed, or a busy worker can cost it a run."`
 
 	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that differ from the stored definition."`
 }

@@ -10,9 +10,9 @@ import (
 // The leader decides only the due times that follow a job's definition. A program that sets "at" to the present
 // always misses that by the time its request arrives, so the command that defines the job decides such a time itself.
 
-// maxPassedMillis is how late a new "at" can be, and still run. An older one is more likely to come from an old file,
+// MaxPassedMillis is how late a new "at" can be, and still run. An older one is more likely to come from an old file,
 // whose job has already run elsewhere.
-const maxPassedMillis = 60_000
+const MaxPassedMillis = 60_000
 
 // at returns the field "at" of the schedule, or the zero time.
 func (r *Rules) at() time.Time {
@@ -36,7 +36,7 @@ func (rt *runTx) decidePassedTime(head *Head, plan *Plan, job uint32, due uint64
 
 	var reason string
 	switch deadline := head.Rules.StartDeadline(&run); {
-	case rt.now >= due+maxPassedMillis:
+	case rt.now >= due+MaxPassedMillis:
 		reason = "missed: the time had passed when it was set"
 	case rt.now > deadline.At:
 		reason = deadline.Reason()

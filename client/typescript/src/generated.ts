@@ -1585,7 +1585,7 @@ export interface ConfigGrayBody {
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
   /** Move the item's draft into the canary release, instead of sending content. */
   draft?: boolean;
-  /** Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
+  /** Start or widen the canary release even if its content is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
   force?: boolean;
   /** Evaluation order: highest priority first. Defaults to 0 for a new canary release. */
   priority?: number;
@@ -3499,7 +3499,7 @@ export interface JobChange {
   new_owner?: string;
   /** Version of the job after the change. */
   version?: number;
-  /** Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run. */
+  /** Why the job may not do what its author expects: the years of a Quartz expression have passed, its new at has passed, or a busy worker can cost it a run. */
   warning?: string;
 }
 
@@ -9642,7 +9642,7 @@ export interface ConfigDeleteInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
+  /** Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction. */
   force?: boolean;
 }
 
@@ -9680,7 +9680,7 @@ export interface ConfigDiscardInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
+  /** Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction. */
   force?: boolean;
 }
 
@@ -9720,7 +9720,7 @@ export interface ConfigDraftDeletionInput {
   key: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
+  /** Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction. */
   force?: boolean;
   /** Reason for the change. Maximum 256 bytes. */
   comment?: string;
@@ -9832,7 +9832,7 @@ export interface ConfigGrayInput {
   content_type?: "text" | "json" | "yaml" | "toml" | "properties";
   /** Move the item's draft into the canary release, instead of sending content. */
   draft?: boolean;
-  /** Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
+  /** Start or widen the canary release even if its content is stale, or if it breaks a reference. This is audited. Not allowed in a transaction. */
   force?: boolean;
   /** Evaluation order: highest priority first. Defaults to 0 for a new canary release. */
   priority?: number;
@@ -10174,7 +10174,7 @@ export interface ConfigUnscheduleInput {
   comment?: string;
   /** Apply only if the item is at this revision. 0 requires that the item does not exist. */
   if_revision?: number;
-  /** Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction. */
+  /** Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction. */
   force?: boolean;
 }
 

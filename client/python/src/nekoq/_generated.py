@@ -1522,7 +1522,7 @@ class ConfigGrayBody(TypedDict):
     draft: NotRequired[bool]
     """Move the item's draft into the canary release, instead of sending content."""
     force: NotRequired[bool]
-    """Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
+    """Start or widen the canary release even if its content is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first. Defaults to 0 for a new canary release."""
     rule: NotRequired[Rule]
@@ -3396,7 +3396,7 @@ class JobChange(TypedDict):
     version: NotRequired[int]
     """Version of the job after the change."""
     warning: NotRequired[str]
-    """Why the job may not do what its author expects: the years of a Quartz expression have passed, or a busy worker can cost it a run."""
+    """Why the job may not do what its author expects: the years of a Quartz expression have passed, its new at has passed, or a busy worker can cost it a run."""
 
 
 class JobList(TypedDict):
@@ -9493,7 +9493,7 @@ class ConfigDeleteInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
+    """Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction."""
 
 
 ConfigDeleteOutput: TypeAlias = Item
@@ -9526,7 +9526,7 @@ class ConfigDiscardInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
+    """Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction."""
 
 
 ConfigDiscardOutput: TypeAlias = Item
@@ -9568,7 +9568,7 @@ class ConfigDraftDeletionInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
+    """Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction."""
     comment: NotRequired[str]
     """Reason for the change. Maximum 256 bytes."""
 
@@ -9682,7 +9682,7 @@ class ConfigGrayInput(TypedDict):
     draft: NotRequired[bool]
     """Move the item's draft into the canary release, instead of sending content."""
     force: NotRequired[bool]
-    """Start the canary release even if its draft is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
+    """Start or widen the canary release even if its content is stale, or if it breaks a reference. This is audited. Not allowed in a transaction."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first. Defaults to 0 for a new canary release."""
     rule: NotRequired[Rule]
@@ -10043,7 +10043,7 @@ class ConfigUnscheduleInput(TypedDict):
     if_revision: NotRequired[int]
     """Apply only if the item is at this revision. 0 requires that the item does not exist."""
     force: NotRequired[bool]
-    """Delete the item even if that breaks an item that refers to it, or draft its deletion in place of another user's draft. This is audited. Not allowed for other operations, or in a transaction."""
+    """Go ahead even if that deletes another user's draft or the content of a scheduled release, or breaks an item that refers to this one. This is audited. Not allowed for discarding a draft, or in a transaction."""
 
 
 ConfigUnscheduleOutput: TypeAlias = Item

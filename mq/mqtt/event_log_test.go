@@ -121,7 +121,8 @@ func TestEventLogHasWhatIsAcknowledgedInOrder(t *testing.T) {
 			m.Topic = "plain"
 		}
 
-		if id := d.send(m); m.QoS > 0 {
+		id := d.send(m)
+		if m.QoS > 0 {
 			acknowledged = append(acknowledged, id)
 		}
 		if m.Topic != "plain" {

@@ -15,7 +15,14 @@ import (
 
 // upgradeSteps lists what a reader of the last release's manual must change, as CHANGELOG.md tells them to.
 // Any other example that fails is a break that nobody has decided on.
-var upgradeSteps = []struct{ page, from, to, changelog string }{}
+var upgradeSteps = []struct{ page, from, to, changelog string }{
+	{
+		page:      "reference/messaging.md",
+		from:      "$ nekoq mq topics create depot-events\n",
+		to:        "$ nekoq mq topics create depot-events\n$ nekoq mq queues create depot-log && nekoq mq bind depot-events depot-log\n",
+		changelog: "a new topic that has never had a binding",
+	},
+}
 
 func TestExamplesOfTheRelease(t *testing.T) {
 	slow.Test(t, "needs the built binary, the git history, and the programs of TestExamples")

@@ -17,6 +17,7 @@ from .._generated import Run as RunInfo
 from ..errors import Error, ForbiddenError, InvalidArgumentError, NotFoundError
 from .background import Background
 from .encoding import (
+    check_fields,
     clip,
     decode_body,
     describe,
@@ -157,6 +158,8 @@ class Jobs:
         Fields have the names and types of the REST API, and each is replaced as a whole.
         A warning about the schedule is logged, and returned in the job's state.
         """
+        check_fields("jobs.set", changes, SchedulingJobChanges)
+
         attempts_left = _MAX_SET_ATTEMPTS if if_revision is None else 1
         while True:
             try:

@@ -15,7 +15,7 @@ from .._generated import (
     Queue,
     Topic,
 )
-from .encoding import with_stored
+from .encoding import check_fields, with_stored
 from .transport import Transport
 
 if TYPE_CHECKING:
@@ -40,6 +40,7 @@ class Topology:
 
         The other settings are kept. None restores a setting's default.
         """
+        check_fields("update_topic", changes, MqTopicChanges)
         settings = with_stored(changes, await self.get_topic(name), MqTopicSetBody)
         request = {**settings, "topic": name, "if_revision": revision}
         return cast(Topic, await self._transport.call("mq-topic-set", request))
@@ -64,6 +65,7 @@ class Topology:
 
         The other settings are kept. None restores a setting's default.
         """
+        check_fields("update_queue", changes, MqQueueChanges)
         settings = with_stored(changes, await self.get_queue(name), MqQueueSetBody)
         request = {**settings, "queue": name, "if_revision": revision}
         return cast(Queue, await self._transport.call("mq-queue-set", request))

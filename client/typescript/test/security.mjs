@@ -64,7 +64,7 @@ it("works with a secure server", async ({ t, name, connect, startProxy, makeDire
     await assert.rejects(other.config.draft(name, "size", "large"), ConflictError);
     await other.config.draft(name, "size", "large", { force: true });
     assert.deepEqual(warnings, [`nekoq: config: this replaces the draft of default/${name}/size by root`]);
-    await root.call("config-delete", { area: "default", group: name, key: "size" });
+    await root.call("config-delete", { area: "default", group: name, key: "size", force: true });
   });
 
   await t.test("publishes a stale draft only with force", async () => {

@@ -252,12 +252,11 @@ func (m MQ) Redrive(ctx context.Context, r RedriveMessages) (uint64, error) {
 	if err := api.CheckSelection(r.IDs, r.All); err != nil {
 		return 0, err
 	}
-
-	req := api.RedriveRequest{Queue: r.Queue, Group: r.Group, Rate: r.Rate, Message: r.Message}
-	if !r.All { // a request without IDs selects all, also on a node that a rolling upgrade has not reached
-		req.IDs = r.IDs
+	if r.All { // a request without IDs selects all, also on a node that a rolling upgrade has not reached
+		r.IDs, r.All = nil, false
 	}
-	moved, err := value(Call(ctx, m.c, &api.Redrive, &req))
+
+	moved, err := value(Call(ctx, m.c, &api.Redrive, &r))
 	return moved.Messages, err
 }
 

@@ -66,23 +66,9 @@ type (
 
 	MessageHeader = api.Header
 
-	TakeMessages   = api.TakeRequest
-	SettleMessages = api.SettleRequest
-	RefusedReceipt = api.Refused
-	SeekMessages   = api.SeekRequest
+	TakeMessages    = api.TakeRequest
+	SettleMessages  = api.SettleRequest
+	RefusedReceipt  = api.Refused
+	SeekMessages    = api.SeekRequest
+	RedriveMessages = api.RedriveRequest
 )
-
-// RedriveMessages selects the dead letters that [MQ.Redrive] delivers again.
-type RedriveMessages struct {
-	Queue string
-	// Group is empty for the queue's default group.
-	Group string
-	// IDs names up to 1,000 dead letters.
-	IDs []string
-	// All selects all dead letters that the group has when the call begins. It excludes IDs.
-	All bool
-	// Rate is the maximum number of messages per second, or 0 for no limit.
-	Rate float64
-	// Message replaces the content of the dead letter, and requires exactly one ID.
-	Message *NewMessage
-}

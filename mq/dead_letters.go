@@ -16,11 +16,7 @@ import (
 
 // Redrive delivers dead letters again, each of them once.
 func (s *Service) Redrive(ctx context.Context, req *api.RedriveRequest) (*api.Moved, error) {
-	all := req.IDs == nil // a request with neither field
-	if req.All != nil {
-		all = *req.All
-	}
-	ids, err := parseSelection(req.IDs, all)
+	ids, err := parseSelection(req.IDs, req.All || req.IDs == nil /* a request without the field */)
 	if err != nil {
 		return nil, err
 	}

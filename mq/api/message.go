@@ -372,7 +372,7 @@ type RedriveRequest struct {
 	Rate    float64     `json:"rate,omitempty" doc:"Maximum messages per second. 0 means no limit."`
 	Message *NewMessage `json:"message,omitempty" doc:"Replacement message. Requires exactly one ID."`
 
-	All *bool `json:"all,omitempty" doc:"Redeliver all dead letters that the group has when the request begins. Excludes ids."`
+	All bool `json:"all,omitempty" doc:"Redeliver all dead letters that the group has when the request begins. Excludes ids."`
 }
 
 // DropDeadRequest deletes dead letters.

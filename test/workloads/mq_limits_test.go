@@ -45,8 +45,7 @@ func TestEmptySelectionOfDeadLettersIsRejected(t *testing.T) {
 		w.settle(api.Reject, w.take(2)...)
 
 		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", IDs: []string{}}, errs.InvalidArgument)
-		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", IDs: []string{"1-0"}, All: new(true)}, errs.InvalidArgument)
-		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", All: new(false)}, errs.InvalidArgument)
+		requireRejected(w, &api.Redrive, &api.RedriveRequest{Queue: "work", IDs: []string{"1-0"}, All: true}, errs.InvalidArgument)
 		requireRejected(w, &api.DropDead, &api.DropDeadRequest{Queue: "work"}, errs.InvalidArgument)
 		_, err := w.root.MQ().Redrive(t.Context(), client.RedriveMessages{Queue: "work"})
 		require.ErrorContains(t, err, "set all")

@@ -149,11 +149,12 @@ func TestClockStepDeletesNothingForAnHour(t *testing.T) {
 		n.sweep()
 		after := n.rows()
 		for _, table := range []string{
-			"mq_messages", "mq_dead", "mq_logs", "mq_seen", "mq_prepared", "audit_blocks", "warehouse_hist", "conf_history",
+			"mq_messages", "mq_dead", "mq_logs", "mq_seen", "audit_blocks", "warehouse_hist", "conf_history",
 			"naming_edits", "idempotency", "sessions", "auth_tokens", "alert_silences",
 		} {
 			require.Less(t, after[table], held[table], table)
 		}
+		require.EqualValues(t, 1, after["mq_prepared"], "an undecided prepared message stays")
 	})
 }
 

@@ -61,7 +61,7 @@ export function withStored<Name extends OperationName>(operation: Name, changes:
   const fields = FIELDS[operation] ?? {};
   const kept = Object.entries(stored).filter(([name]) => Object.hasOwn(fields, name));
   const merged = new Map<string, unknown>([...kept, ...Object.entries(changes)]);
-  return Object.fromEntries([...merged].filter(([, value]) => value !== null)) as Input<Name>;
+  return Object.fromEntries([...merged].filter(([, value]) => value !== null));
 }
 
 function rename(type: string, value: unknown, onUnknown?: (field: string, type: string, known: string[]) => void): unknown {

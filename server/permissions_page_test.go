@@ -39,7 +39,7 @@ const permissionsHead = `# Permissions
 
 This page lists the permission that each operation requires. Put ~allow~ before a permission to get a [rule](../run/security.md). Operations have the same names in transaction steps and, with hyphens, in the OpenAPI document (~/docs~). A test checks that each row is sufficient and that less is not.
 
-- ~read~ includes ~watch~, and ~write~ includes ~delete~. ~admin~ includes neither.
+- ~read~ includes ~watch~, and ~write~ includes ~delete~, ~draft~, ~publish~ and ~consume~. ~admin~ includes none of them.
 - Upper-case words stand for names in the request. A row "with" a field applies when the request sets that field.
 - A request that names no area, prefix or queue covers all of them and requires ~KIND/*~. Most lists return the permitted items instead of an error.
 - "authenticated" means any authenticated user. An unauthenticated client qualifies if a rule of the user ~anonymous~ allows it anything.
@@ -55,11 +55,13 @@ var permissionSections = []permissionSection{
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
 	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item, and so does publishing, promoting, validating or rolling back to a stored content that has one. Reading a key that begins with ~_~ requires ~admin~.`},
 	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them. Another user's client or ephemeral instance requires ~admin~ on the service.`},
-	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default limits on the dead letters of expired messages follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](../migrate/nats-mqtt.md) and [MQTT](../migrate/mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~. An MQTT client can have ~read mqtt/FILTER~ or ~write mqtt/FILTER~ [instead](../migrate/mqtt-permissions.md).
+	{"Messaging", []string{"mq"}, `Either ~publish~ or ~delete~ allows cancelling a queue's delayed message, unless a rule denies one of them. A rule that denies ~publish~ or ~consume~ also denies the operations that require ~write~ on the queue.
+
+Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default limits on the dead letters of expired messages follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](../migrate/nats-mqtt.md) and [MQTT](../migrate/mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~. An MQTT client can have ~read mqtt/FILTER~ or ~write mqtt/FILTER~ [instead](../migrate/mqtt-permissions.md).
 
 Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](../migrate/amqp.md#queues-with-generated-names) whose names a client makes up.
 
-In another [virtual host](../migrate/rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](../migrate/rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
+In another [virtual host](../migrate/rabbitmq-users.md#rules), the names start with it, as in ~publish vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](../migrate/rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
 
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/nats/*~, and changing them ~admin system/mq/nats/*~. A rule on ~system/mq/*~ includes that resource. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
@@ -67,7 +69,7 @@ Listing MQTT sessions, subscriptions and retained messages requires ~read system
 - A command and its results require ~read~ or ~write~ on ~command/COMMAND~, and each result the same on ~host/AREA/HOST~. Retrying and cancelling require what dispatching does. ~COMMAND~ is the command, or a processor's message type.
 - Enrolment tokens are listed and revoked with ~admin host/AREA/*~. Moving a host requires ~admin~ in both areas. Maintenance mode requires ~admin~ or ~write~ on the host.`},
 	{"Apps and packages", []string{"apps", "packages"}, `~write~ on an app is the right to run code on its hosts, as the users that their ~agent.toml~ allows. A release and a rollback also require ~read~ on the configuration items and secrets that the app names. They, a promotion and the start of a stopped app require [what the app does](../build/apps.md#permissions): ~write~ on its telemetry and its service, and ~read~ on the services that it uses.`},
-	{"Pipelines", []string{"pipelines"}, `Applying a pipeline also requires ~write~ on the topics or the queue that it publishes to, ~read~ and ~write~ on its source queue, ~read~ on its source topic, and ~read~ on the configuration items and secrets that it names. Missing topics are created if the user may create them. ~write~ on a runtime gives it the credentials of the pipelines that are assigned to it; the role ~system:runtime~ has all that a runtime needs.`},
+	{"Pipelines", []string{"pipelines"}, `Applying a pipeline also requires ~write~ on the topics that it publishes to, ~publish~ on its sink queue, ~read~ and ~consume~ on its source queue, ~read~ on its source topic, and ~read~ on the configuration items and secrets that it names. Missing topics are created if the user may create them. ~write~ on a runtime gives it the credentials of the pipelines that are assigned to it; the role ~system:runtime~ has all that a runtime needs.`},
 	{"Traces and logs", []string{"traces", "logs"}, `OTLP over HTTP (~POST /v1/traces~, ~POST /v1/logs~) and gRPC requires ~write telemetry/SERVICE~. The records of other services in a request are rejected, and the rest is accepted. The default sampling rate requires ~admin telemetry/*~.`},
 	{"Alerts", []string{"alerts"}, `Setting a rule also requires ~read~ on what it watches (on all of that kind, if it has no target). Setting and testing it require ~write~ on its topic. Setting a silence also requires ~write~ on the rules and jobs that it matches. ~read~ on a rule shows its alerts.`},
 	{"IDs", []string{"numgen"}, `Releasing another user's worker number requires ~admin system/numgen/worker/HOLDER~.`},
@@ -106,6 +108,7 @@ var permissionVariants = map[string][][]string{
 	"mq.policy_set":        {{"operator"}},
 	"mq.policy_delete":     {{"operator"}},
 	"mq.queue_set":         {{"if_revision", "ttl"}},
+	"mq.redrive":           {{"message"}},
 	"scheduling.job_set":   {{"target.message"}},
 	"scheduling.apply":     {{"prune.area"}},
 	"packages.match":       {{"as_reader"}},

@@ -183,6 +183,7 @@ const (
 	KeptPrepared      = 7 // an undecided prepared message stays while its topic or a queue exists
 	LoggedMQTT        = 7 // an MQTT message is confirmed when its event log has stored it
 	NoLogAlternates   = 7 // an event log cannot become the alternate of a topic
+	QueueActions      = 7 // rules with the actions publish and consume
 	RedriveClearsPath = 7 // a redrive removes the path by which pipelines end loops
 	RedriveOnce       = 7 // a redrive leaves out the messages that became dead letters after it began
 	StoredIDsOnly     = 7 // only a message that is stored uses up its unique ID

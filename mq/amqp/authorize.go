@@ -34,7 +34,11 @@ func (c *connection) authorize(demands ...auth.Demand) error {
 
 // authorizeAny checks that the client has some permission on a name. on is onQueue or onExchange.
 func (c *connection) authorizeAny(on func(auth.Action, string) auth.Demand, name string) error {
-	demands := []auth.Demand{on(auth.Read, name), on(auth.Write, name), on(auth.Watch, name), on(auth.Delete, name), on(auth.Admin, name)}
+	var demands []auth.Demand
+	for _, action := range []auth.Action{auth.Read, auth.Write, auth.Publish, auth.Consume, auth.Watch, auth.Delete, auth.Admin} {
+		demands = append(demands, on(action, name))
+	}
+
 	if len(c.resolve(demands[:1], "")) > 1 { // its substitutes are allowed
 		return c.authorize(demands[0])
 	}

@@ -328,7 +328,7 @@ func TestSingleActiveConsumerHandsOverInOrder(t *testing.T) {
 func TestLostPermissionEndsConsumer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		token := b.addUser("ann", "allow read,write queue/q")
+		token := b.addUser("ann", "allow read,consume queue/q")
 		ch, conn := b.queueOfNumbers(2, nil), b.dialAs("ann", token)
 		getter := openChannel(t, conn)
 		held, _, err := getter.Get("q", false)
@@ -353,7 +353,7 @@ func TestLostPermissionEndsConsumer(t *testing.T) {
 func TestConsumerGetsNothingAfterARevocation(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		token := b.addUser("ann", "allow read,write queue/q")
+		token := b.addUser("ann", "allow read,consume queue/q")
 		ch := b.queueOfNumbers(0, nil)
 		deliveries, err := openChannel(t, b.dialAs("ann", token)).Consume("q", "", true /* autoAck */, false, false, false, nil)
 		require.NoError(t, err)

@@ -184,7 +184,7 @@ func (ch *channel) resolveProperties(encoded []byte) ([]byte, error) {
 	return properties.Append(nil), nil
 }
 
-// authorizePublish checks the write permission on the exchange or, for the default exchange, on each queue.
+// authorizePublish checks write on the exchange or, for the default exchange, publish on each queue.
 func (c *connection) authorizePublish(pub *publication) error {
 	switch {
 	case pub.replyOnly || auth.AllowsAll(c.listener.deps.Auth):

@@ -159,7 +159,7 @@ func TestInvalidPublishesAreRejectedByName(t *testing.T) {
 func TestAPublishNeedsWritePermissionOnEachDestination(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		ann := b.dialAs("ann", b.addUser("ann", "allow write queue/own", "allow write topic/amq.direct"))
+		ann := b.dialAs("ann", b.addUser("ann", "allow publish queue/own", "allow write topic/amq.direct"))
 		root := b.channel()
 		declareQueue(t, root, "own", nil)
 		declareQueue(t, root, "other", nil)

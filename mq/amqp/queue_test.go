@@ -262,12 +262,12 @@ func TestQueueMethodsNeedEachOfTheirPermissions(t *testing.T) {
 			{declaration{name: "a", autoDelete: true}.on, []string{"allow admin queue/a", "allow delete queue/a"}},
 			{withArgs("b", amqp091.Table{"x-expires": 1}), []string{"allow admin queue/b", "allow delete queue/b"}},
 			{withArgs("c", amqp091.Table{exchange: "x"}), []string{"allow admin queue/c", "allow read queue/c", "allow write topic/x"}},
-			{withArgs("d", amqp091.Table{exchange: "", key: "q"}), []string{"allow admin queue/d", "allow read queue/d", "allow write queue/q"}},
-			{withArgs("e", amqp091.Table{exchange: ""}), []string{"allow admin queue/e", "allow read queue/e", "allow write queue/*"}},
-			{func(ch *amqp091.Channel) error { return errorOf(declarePassively(ch, "q")) }, []string{"allow write queue/q"}},
+			{withArgs("d", amqp091.Table{exchange: "", key: "q"}), []string{"allow admin queue/d", "allow read queue/d", "allow publish queue/q"}},
+			{withArgs("e", amqp091.Table{exchange: ""}), []string{"allow admin queue/e", "allow read queue/e", "allow publish queue/*"}},
+			{func(ch *amqp091.Channel) error { return errorOf(declarePassively(ch, "q")) }, []string{"allow publish queue/q"}},
 			{
 				func(ch *amqp091.Channel) error { return errorOf(ch.Consume("c", "", true, false, false, false, nil)) },
-				[]string{"allow read queue/c", "allow write queue/c"},
+				[]string{"allow read queue/c", "allow consume queue/c"},
 			},
 			{func(ch *amqp091.Channel) error { return errorOf(ch.QueuePurge("q", false)) }, []string{"allow delete queue/q"}},
 			{

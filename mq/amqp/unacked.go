@@ -54,7 +54,7 @@ func (ch *channel) settle(tag uint64, multiple bool, action queuetable.Action) e
 		if i > 0 && s.settling[i].queue == s.settling[i-1].queue {
 			continue
 		}
-		if err := ch.conn.authorize(onQueue(auth.Write, s.settling[i].queue)); err != nil {
+		if err := ch.conn.authorize(onQueue(auth.Consume, s.settling[i].queue)); err != nil {
 			s.unsettle(start)
 			return err
 		}

@@ -22,7 +22,7 @@ var (
 		Summary: "Send a request to all consumers of a group and gather the replies",
 		Text: "Every waiting consumer of the group, on any node, receives the request and replies as it would to a call. The response is sent when all have replied, or at the timeout with the replies received so far. " +
 			"Consumers are identified by name (member), so those with the same name on one node count as one. If no consumer is waiting, the request fails immediately with failed_precondition.",
-		Needs: func(r *AskRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
+		Needs: func(r *AskRequest) []auth.Demand { return onQueue(auth.Publish, r.Queue) },
 	}
 	Reply = operation.Call[ReplyRequest, Replied]{
 		Name: "mq.reply", Method: 0x0532, Effect: operation.Repeat, Route: "POST " + route + "/replies", Summary: "Reply to a request",

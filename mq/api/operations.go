@@ -135,7 +135,7 @@ var (
 		Route: "POST " + route + "/queues/{queue}/messages", Summary: "Publish messages straight to a queue",
 		Text: "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. The queue ignores a repeated id within its dedupe_window.",
 		Needs: func(r *EnqueueRequest) []auth.Demand {
-			needs := onQueue(auth.Write, r.Queue)
+			needs := onQueue(auth.Publish, r.Queue)
 			if strings.HasPrefix(vhost.Local(r.Queue), queueowner.Owned) {
 				needs[0].Resource.Kind = "queue_input" // others may reply to it
 			}
@@ -160,7 +160,7 @@ var (
 		Text: "ack: the message was processed. retry: redeliver it after delay. return: processing has not started, so the delivery is not counted. extend: the consumer needs more time. reject: the message cannot be processed and becomes a dead letter. " +
 			"release: forget an acknowledged message of an exactly_once topic. " +
 			"A receipt is valid until the message is delivered to another consumer. In a batch, the valid receipts are applied and the others are reported; a single invalid receipt fails with stale_token or not_found.",
-		Needs: func(r *SettleRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
+		Needs: func(r *SettleRequest) []auth.Demand { return onQueue(auth.Consume, r.Queue) },
 	}
 	Peek = operation.Call[PeekRequest, MessageList]{
 		Name: "mq.peek", Method: 0x0513, Route: "GET " + route + "/queues/{queue}/messages", Summary: "Browse the messages of a queue",
@@ -201,8 +201,14 @@ var (
 	Redrive = operation.Call[RedriveRequest, Moved]{
 		Name: "mq.redrive", Method: 0x0517, Long: true, Effect: operation.Repeat,
 		Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redrive dead letters",
-		Text:  "Redelivers the listed dead letters, or all of them, optionally at a limited rate. Each is redelivered once, even if it fails again meanwhile. A single dead letter can be given new content.",
-		Needs: func(r *RedriveRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
+		Text: "Redelivers the listed dead letters, or all of them, optionally at a limited rate. Each is redelivered once, even if it fails again meanwhile. A single dead letter can be given new content.",
+		Needs: func(r *RedriveRequest) []auth.Demand {
+			needs := onQueue(auth.Consume, r.Queue)
+			if r.Message != nil { // a consumer could otherwise reject any message, and put one of its own in its place
+				needs = append(needs, onQueue(auth.Publish, r.Queue)...)
+			}
+			return needs
+		},
 	}
 	DropDead = operation.Call[DropDeadRequest, Moved]{
 		Name: "mq.dead_delete", Method: 0x0518, Long: true, Effect: operation.Repeat,
@@ -229,8 +235,12 @@ var (
 	CancelEnqueued = operation.Call[CancelEnqueuedRequest, Moved]{
 		Name: "mq.cancel_enqueued", Joins: true, Method: 0x052f, Effect: operation.Write,
 		Route: "DELETE " + route + "/queues/{queue}/delayed/{id}", Summary: "Cancel a delayed message that was published straight to a queue",
-		Text:  "Returns not_found if the message was already delivered.",
-		Needs: func(r *CancelEnqueuedRequest) []auth.Demand { return onQueue(auth.Delete, r.Queue) },
+		Text: "Returns not_found if the message was already delivered.",
+		Needs: func(r *CancelEnqueuedRequest) []auth.Demand {
+			needs := onQueue(auth.Publish, r.Queue)
+			needs[0].Resource.Kind = "queue_delayed" // rules with delete decide too
+			return needs
+		},
 	}
 	Prepare = operation.Call[PublishRequest, Published]{
 		Name: "mq.prepare", Joins: true, Method: 0x051b, Effect: operation.Write, Status: 201,
@@ -274,14 +284,14 @@ func onQueue(a auth.Action, name string) []auth.Demand {
 	return []auth.Demand{{Action: a, Resource: queueResource(name)}}
 }
 
-// toConsume returns the permissions required to receive a queue's messages, or to act on them by their IDs. Write
-// alone is not enough: every producer has it, and an ID can be guessed.
+// toConsume returns the permissions required to receive a queue's messages, or to act on them by their IDs. Consume
+// alone is not enough: a producer with write has it, and an ID can be guessed.
 func toConsume(queue string) []auth.Demand {
-	return []auth.Demand{{Action: auth.Read, Resource: queueResource(queue)}, {Action: auth.Write, Resource: queueResource(queue)}}
+	return []auth.Demand{{Action: auth.Read, Resource: queueResource(queue)}, {Action: auth.Consume, Resource: queueResource(queue)}}
 }
 
 // adminAndDelete returns the permissions required by an administrative operation that deletes messages.
-// Delete alone is not enough: the write permission includes it, and every producer and consumer has that.
+// Delete alone is not enough: the write permission includes it, and many producers and consumers have that.
 func adminAndDelete(on func(auth.Action, string) []auth.Demand, name string) []auth.Demand {
 	return append(on(auth.Admin, name), on(auth.Delete, name)...)
 }

@@ -315,7 +315,7 @@ func TestGRPCAuthenticatesAndAuthorizes(t *testing.T) {
 	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
 	roles := []string{"shop"}
-	call(n, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: []string{"allow write topic/orders via grpc", "allow read,write queue/work"}})
+	call(n, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: []string{"allow write topic/orders via grpc", "allow read,consume queue/work"}})
 	call(n, &access.SetUser, &access.SetUserRequest{User: "ann", Roles: &roles})
 	token := call(n, &access.CreateToken, &access.CreateTokenRequest{User: "ann"}).Text
 	call(n, &access.Enable, &access.EnableRequest{Password: "secret"})

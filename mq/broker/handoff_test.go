@@ -196,7 +196,7 @@ func TestAcknowledgementsNeedPermissionOnTheirQueue(t *testing.T) {
 	ack := fetchOne(t, theirs).Reply()
 
 	n.enableAuth()
-	nc := connectAs(t, n.app.NATSAddr().String(), n.addUser("clerk", "allow read,write queue/mine"))
+	nc := connectAs(t, n.app.NATSAddr().String(), n.addUser("clerk", "allow read,consume queue/mine"))
 	for _, subject := range []string{ack, "bills.new", "$JS.mq.API.CONSUMER.MSG.NEXT.bills.theirs"} {
 		require.NoError(t, nc.Publish(subject, nil))
 		requireViolation(t, nc, subject)
@@ -339,7 +339,7 @@ func TestPullEndsWithItsPermission(t *testing.T) {
 	n := startNode(t, server.Deps{}, nil)
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	n.enableAuth()
-	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow read,write queue/work")
+	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow read,consume queue/work")
 	d := server.Find[*broker.Door](n.app)
 
 	before := connectAs(t, url, token, nats.NoReconnect())

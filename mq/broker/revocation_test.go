@@ -240,7 +240,7 @@ func TestGRPCSubscriptionEndsWithItsPermission(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, withGRPC)
 	n.makeQueue("orders", "work", patient)
-	ctx := metadata.AppendToOutgoingContext(wait.Context(t), "authorization", "Bearer "+n.enableAuth("allow read,write queue/work"))
+	ctx := metadata.AppendToOutgoingContext(wait.Context(t), "authorization", "Bearer "+n.enableAuth("allow read,consume queue/work"))
 	stream, err := n.grpc().Subscribe(ctx, &pb.SubscribeRequest{Queue: "work"})
 	require.NoError(t, err)
 	_, err = stream.Header()

@@ -113,7 +113,7 @@ func TestRevokedPermission(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		b.makeQueue("orders", "work", api.QueueSpec{})
-		ann := lasting("meter", b.addUser("ann", "allow read,write topic/orders", "allow read,write queue/work"))
+		ann := lasting("meter", b.addUser("ann", "allow read,write topic/orders", "allow read,consume queue/work"))
 		ann.Will = &mqtt.Message{Topic: "orders/status", Payload: "will"}
 		d := b.connect(ann).subscribe("orders/#", 1).subscribe("$share/g/orders/#", 1).subscribe("$queue/work", 1)
 

@@ -12,7 +12,10 @@ import {t} from '../ui/text.js';
 /** @param {string[]} actions */
 function describeActions(actions) {
 	/** @type {Record<string, unknown>} */
-	const words = {read: t`reading`, watch: t`watching`, write: t`writing and deleting`, delete: t`deleting`, draft: t`drafting`, admin: t`administering`};
+	const words = {
+		read: t`reading`, watch: t`watching`, write: t`writing and deleting`, delete: t`deleting`, draft: t`drafting`,
+		publish: t`publishing`, consume: t`consuming`, admin: t`administering`,
+	};
 	return actions.map((action) => words[action]).join(', ');
 }
 

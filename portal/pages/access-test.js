@@ -5,7 +5,8 @@ import {Answer, Dot, Field} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
-const actions = ['read', 'watch', 'write', 'delete', 'draft', 'admin'], doors = ['http', 'native', 'etcd', 'nats', 'dns', 'consul', 'grpc', 'amqp'];
+const actions = ['read', 'watch', 'write', 'delete', 'draft', 'publish', 'consume', 'admin'];
+const doors = ['http', 'native', 'etcd', 'nats', 'dns', 'consul', 'grpc', 'amqp'];
 
 export function Test({url}) {
 	const given = (name, other) => url.searchParams.get(name) ?? other;

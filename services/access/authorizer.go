@@ -178,6 +178,9 @@ func (az *authorizer) buildQuestion(perms *accesstable.Rights, p *auth.Principal
 	}
 
 	q := accesstable.Question{Action: a, Door: p.Door, Publishes: r.Kind == "queue_input"}
+	if r.Kind == "queue_delayed" {
+		q.Action = policy.Cancel
+	}
 	if perms.HasConditions() {
 		q.From = policy.AddressOf(p.Addr)
 	}

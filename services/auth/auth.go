@@ -69,6 +69,10 @@ const (
 	Watch  Action = "watch"
 	Admin  Action = "admin"
 	Draft  Action = "draft" // prepare a change that takes no effect yet; Write includes it
+
+	// The two parts of Write on a queue.
+	Publish Action = "publish" // add messages, and cancel delayed ones
+	Consume Action = "consume" // acknowledge, retry, reject and redrive messages, and with Read receive them
 )
 
 // Resource is "service/kind/name", such as "warehouse/kv/app/db" or "numgen/generator/orders".

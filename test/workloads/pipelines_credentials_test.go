@@ -123,7 +123,7 @@ func TestPipelinePermissions(t *testing.T) {
 			rules   []string
 		}{
 			{withSecret, []string{"allow read config/default/shop/url", "allow read secret/default/shop/url"}},
-			{`"source":{"queue":"in"},"sink":{"topic":"out"}`, []string{"allow read queue/in", "allow write queue/in", "allow write topic/out"}},
+			{`"source":{"queue":"in"},"sink":{"topic":"out"}`, []string{"allow read queue/in", "allow consume queue/in", "allow write topic/out"}},
 			{`"source":{"topic":"in"},"sink":{"topic":"out"},"on_error":{"topic":"bad"}`, []string{"allow read topic/in", "allow write topic/out", "allow write topic/bad"}},
 		} {
 			// An earlier apply by root grants the next user no permissions.

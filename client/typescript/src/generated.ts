@@ -2344,7 +2344,7 @@ export interface ExplainRequest {
 }
 
 export interface Explanation {
-  /** The actions: read, watch, write, delete, draft and admin. read includes watch, and write includes delete and draft. */
+  /** The actions: read, watch, write, delete, draft, publish, consume and admin. read includes watch, and write includes delete, draft, publish and consume. */
   actions?: string[];
   /** The area that the rule names. It also applies to that area's descendants. */
   area?: string;
@@ -9196,7 +9196,7 @@ export interface AuthCanInput {
   /** User to check. Default: the caller. */
   user?: string;
   /** Action to check. */
-  action?: "read" | "watch" | "write" | "delete" | "admin";
+  action?: "read" | "watch" | "write" | "delete" | "draft" | "publish" | "consume" | "admin";
   /** Resource as written in rules, such as key/app/db. */
   resource?: string;
   /** Listener on which the request would arrive. Default: http, or nats for the kind mqtt. */

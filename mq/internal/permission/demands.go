@@ -14,12 +14,12 @@ func OnQueue(action auth.Action, name string) auth.Demand {
 
 // ToConsume returns the permissions to receive and settle the messages of a queue.
 func ToConsume(queue string) []auth.Demand {
-	return []auth.Demand{OnQueue(auth.Read, queue), OnQueue(auth.Write, queue)}
+	return []auth.Demand{OnQueue(auth.Read, queue), OnQueue(auth.Consume, queue)}
 }
 
-// ToEnqueue is write on a queue. Unlike its other uses, that also reaches other users' server-named queues.
+// ToEnqueue is publish on a queue. Unlike its other uses, that also reaches other users' server-named queues.
 func ToEnqueue(name string) auth.Demand {
-	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}
+	return auth.Demand{Action: auth.Publish, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}
 }
 
 // ToPurge is delete on a queue. A user who has that only from RabbitMQ's permissions also needs read, as there.
@@ -33,8 +33,8 @@ func OnExchange(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}
 }
 
-// OnDefaultExchange is granted unless a rule denies writing to topic/amq.default. Such a rule keeps a
-// consumer, which needs write on its queue, from publishing to it. sibling is any stored name of the virtual host.
+// OnDefaultExchange is granted unless a rule denies writing to topic/amq.default. RabbitMQ's permissions
+// translate to such a rule, because they give a consumer write on its queue. sibling is any stored name of the virtual host.
 func OnDefaultExchange(sibling string) auth.Demand {
 	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "default_exchange", Name: vhost.Sibling(sibling, "amq.default")}}
 }
@@ -54,7 +54,7 @@ func ToDeclareQueue(name string, q *topology.AMQPQueue) []auth.Demand {
 	case *q.DeadLetterExchange != topology.DefaultExchange:
 		destination = OnExchange(auth.Write, vhost.Sibling(name, *q.DeadLetterExchange))
 	case q.DeadLetterKey != nil:
-		destination = OnQueue(auth.Write, vhost.Sibling(name, *q.DeadLetterKey))
+		destination = OnQueue(auth.Publish, vhost.Sibling(name, *q.DeadLetterKey))
 	default: // a message's own routing key can name any queue
 		destination = ToEnqueue("")
 		destination.Resource = destination.Resource.StartingWith(vhost.Sibling(name, ""))

@@ -362,6 +362,9 @@ func checkRules(tx *state.Tx, lines []string) error {
 	if namesDraft && !tx.AtLeastVersion(clusterversion.DraftRules) {
 		return state.ErrVersionTooOld("rules with the action draft", clusterversion.DraftRules, tx.ClusterVersion())
 	}
+	if err := CheckQueueActions(rules, tx.ClusterVersion()); err != nil {
+		return err
+	}
 	if tx.AtLeastVersion(clusterversion.RabbitMQAccounts) {
 		return nil
 	}

@@ -40,7 +40,7 @@ type Question struct {
 	Areas policy.Areas
 	// Topics makes deny rules on MQTT's filters apply to the kinds topic and system. It is nil for other kinds.
 	Topics auth.TopicMap
-	// Publishes marks a write to a queue that only adds a message, which the queue's owner cannot reserve.
+	// Publishes marks a request that only adds a message to a queue, which the queue's owner cannot reserve.
 	Publishes bool
 }
 
@@ -169,7 +169,7 @@ func (r *Rights) Within(q *Question) []policy.Span {
 // AllowsAnything reports whether any request through a listener from an address is allowed.
 func (r *Rights) AllowsAnything(listener string, from netip.Addr) bool {
 	for _, kind := range policy.Kinds() {
-		for _, action := range []auth.Action{auth.Read, auth.Watch, auth.Write, auth.Delete, auth.Draft, auth.Admin} {
+		for _, action := range []auth.Action{auth.Read, auth.Watch, auth.Write, auth.Delete, auth.Draft, auth.Publish, auth.Consume, auth.Admin} {
 			if len(r.Within(&Question{Action: action, Kind: kind, Door: listener, From: from})) > 0 {
 				return true
 			}

@@ -1,12 +1,25 @@
 package accesstable
 
 import (
+	"slices"
+
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/queueowner"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
+	"nekoq/services/state"
 )
 
 var ownedInDefaultHost = policy.PrefixSpan(queueowner.Owned)
+
+// CheckQueueActions rejects rules with publish or consume while the cluster may have nodes that cannot parse them.
+func CheckQueueActions(rules []policy.Rule, version uint32) error {
+	namesQueueAction := slices.ContainsFunc(rules, func(r policy.Rule) bool { return r.NamesQueueAction })
+	if namesQueueAction && version < clusterversion.QueueActions {
+		return state.ErrVersionTooOld("rules with the action publish or consume", clusterversion.QueueActions, version)
+	}
+	return nil
+}
 
 // ForeignQueues returns the names in q that are closed because they are server-named queues of other users.
 // Those need admin on all queues of the virtual host besides the permission itself, or for a read, that on all queues.

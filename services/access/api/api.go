@@ -165,7 +165,7 @@ type PasswordRequest struct {
 // CanRequest asks whether a user may perform an action on a resource.
 type CanRequest struct {
 	User     string `json:"user,omitempty" maxBytes:"1024" doc:"User to check. Default: the caller."`
-	Action   string `json:"action" enum:"read,watch,write,delete,admin" doc:"Action to check."`
+	Action   string `json:"action" enum:"read,watch,write,delete,draft,publish,consume,admin" doc:"Action to check."`
 	Resource string `json:"resource" maxBytes:"16384" doc:"Resource as written in rules, such as key/app/db."`
 	Door     string `json:"door,omitempty" maxBytes:"64" doc:"Listener on which the request would arrive. Default: http, or nats for the kind mqtt."`
 	From     string `json:"from,omitempty" maxBytes:"256" doc:"Client address from which the request would come."`

@@ -23,7 +23,7 @@ type Explanation struct {
 	Error   string   `json:"error,omitempty" doc:"Why the rule is invalid. The other fields are then empty."`
 	Warning string   `json:"warning,omitempty" doc:"Why the rule probably matches nothing, with the likely correction."`
 	Deny    bool     `json:"deny,omitempty" doc:"Whether the rule denies."`
-	Actions []string `json:"actions,omitempty" doc:"The actions: read, watch, write, delete, draft and admin. read includes watch, and write includes delete and draft."`
+	Actions []string `json:"actions,omitempty" doc:"The actions: read, watch, write, delete, draft, publish, consume and admin. read includes watch, and write includes delete, draft, publish and consume."`
 	Kind    string   `json:"kind,omitempty" doc:"The kind of resource, or * for all."`
 	Match   string   `json:"match,omitempty" doc:"Which names the rule covers: all, name, prefix, range, or filter for an MQTT topic filter."`
 	Name    string   `json:"name,omitempty" doc:"The name, the prefix, the filter, or the start of the range."`

@@ -19,7 +19,7 @@ var otherSubjects = PrefixSpan("mq/nats/")
 
 // parseMQTT is parseResource for the kind mqtt.
 func (r *Rule) parseMQTT(text string, hasFilter bool) (expected string) {
-	const read, write = canRead | canWatch, canWrite | canDelete | canDraft
+	const read, write = canRead | canWatch, writeActions
 	if !slices.Contains([]Actions{read, write, read | write, allActions}, r.Actions) {
 		return "another kind, because the actions of mqtt are only read and write"
 	}

@@ -50,6 +50,16 @@ func TestPolicies(t *testing.T) {
 			[]string{"write config/eu/shop/a", "delete config/eu/shop/a", "read config/eu/shop/a", "draft config/eu/bank/a", "draft config/us/bank/a"},
 		},
 		{
+			[]string{"allow publish queue/in", "allow consume queue/out", "allow delete queue/old", "allow publish vhost/s/queue/*"},
+			[]string{"publish queue/in", "consume queue/out", "publish vhost/s/queue/a"},
+			[]string{"consume queue/in", "read queue/in", "delete queue/in", "write queue/in", "publish queue/out", "delete queue/out", "publish queue/old"},
+		},
+		{
+			[]string{"allow write *", "deny write queue/a", "deny publish queue/b", "deny consume queue/c", "deny delete queue/d"},
+			[]string{"consume queue/b", "delete queue/b", "publish queue/c", "publish queue/d", "consume queue/d", "write topic/b"},
+			[]string{"publish queue/a", "consume queue/a", "publish queue/b", "write queue/b", "consume queue/c", "write queue/c", "write queue"},
+		},
+		{
 			[]string{"allow read,write key/eu/shop/*", "deny read,write key/eu/shop/secret/*"},
 			[]string{"read key/eu/shop/a", "watch key/eu/shop/a", "delete key/eu/shop/b", "read key/eu/shop/a..eu/shop/s"},
 			[]string{"read key/eu/shop/secret/x", "read key/eu/shop/*", "read key/eu/*", "read key/a", "admin key/eu/shop/a", "read topic/eu/shop/a"},

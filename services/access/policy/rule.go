@@ -31,12 +31,14 @@ type Rule struct {
 
 	// NamesDraft is set if the text has the keyword draft, which older releases cannot parse.
 	NamesDraft bool
+	// NamesQueueAction is the same for the keywords publish and consume.
+	NamesQueueAction bool
 
 	filter filter // of the kind mqtt, whose Names hold only its text
 }
 
 // Actions is a set of actions.
-type Actions byte
+type Actions uint16
 
 // One bit for each auth.Action.
 const (
@@ -46,8 +48,17 @@ const (
 	canDelete
 	canAdmin
 	canDraft
-	allActions = canRead | canWatch | canWrite | canDelete | canAdmin | canDraft
+	canPublish
+	canConsume
+	canCancel
+
+	writeActions = canWrite | canDelete | canDraft | canPublish | canConsume | canCancel
+	allActions   = canRead | canWatch | writeActions | canAdmin
 )
+
+// Cancel is the action of cancelling a queue's delayed message. It has no keyword, because it is part of both
+// publish and delete: an allow rule with either grants it, and a deny rule with either forbids it.
+const Cancel auth.Action = "cancel"
 
 // draftKind is the only kind of resource that has drafts.
 const draftKind = "config"
@@ -58,13 +69,15 @@ type actionWord struct {
 }
 
 // actionWords maps the action keywords of rules to actions. As users expect, read includes watch and
-// write includes delete and draft. The keywords watch and delete exist for deny rules.
+// write includes delete, draft, publish and consume. The keywords watch and delete exist for deny rules.
 var actionWords = []actionWord{
 	{"read", canRead | canWatch},
 	{"watch", canWatch},
-	{"write", canWrite | canDelete | canDraft},
-	{"delete", canDelete},
+	{"write", writeActions},
+	{"delete", canDelete | canCancel},
 	{"draft", canDraft},
+	{"publish", canPublish | canCancel},
+	{"consume", canConsume},
 	{"admin", canAdmin},
 	{"*", allActions},
 }
@@ -84,6 +97,12 @@ func actionBit(a auth.Action) Actions {
 		return canAdmin
 	case auth.Draft:
 		return canDraft
+	case auth.Publish:
+		return canPublish
+	case auth.Consume:
+		return canConsume
+	case Cancel:
+		return canCancel
 	}
 	return 0
 }
@@ -122,16 +141,26 @@ func Parse(field, text string) (Rule, error) {
 	for word := range strings.SplitSeq(words[1], ",") {
 		i := slices.IndexFunc(actionWords, func(a actionWord) bool { return a.word == word })
 		if i < 0 {
-			return r, syntaxError(1, "read, watch, write, delete, draft, admin or *, separated by commas")
+			return r, syntaxError(1, "read, watch, write, delete, draft, publish, consume, admin or *, separated by commas")
 		}
 		r.Actions |= actionWords[i].set
 		r.NamesDraft = r.NamesDraft || word == string(auth.Draft)
+		r.NamesQueueAction = r.NamesQueueAction || word == string(auth.Publish) || word == string(auth.Consume)
 	}
 	if kind, _, _ := strings.Cut(words[2], "/"); r.NamesDraft && kind != draftKind && kind != "*" {
 		return r, syntaxError(2, "a resource of kind config, because nothing else has drafts")
 	}
 	if expected := r.parseResource(words[2]); expected != "" {
 		return r, syntaxError(2, expected)
+	}
+
+	// On a wider resource, "deny publish" would seem to protect the topics too.
+	if r.NamesQueueAction && !r.coversOnlyQueues() {
+		return r, syntaxError(2, "queue/NAME or vhost/HOST/queue/NAME, because only queues have publish and consume (topics have write and read)")
+	}
+	// An operation that needs write on a queue can have the effect of either part, and would be a way round the rule.
+	if r.NamesQueueAction && r.Deny {
+		r.Actions |= canWrite
 	}
 
 	// The remaining words are "via" and "from" conditions.
@@ -283,6 +312,12 @@ func (r *Rule) appliesTo(listener string, from netip.Addr) bool {
 // RabbitMQ's tags reach past the deny rules that may stand beside "allow * *".
 func (r *Rule) coversKind(kind string) bool {
 	return r.Kind == kind || (r.Kind == "*" && (r.Deny || kind != "management"))
+}
+
+// coversOnlyQueues reports whether all that the rule names are queues.
+func (r *Rule) coversOnlyQueues() bool {
+	host, _ := HostOf(r.Kind, r.Names)
+	return r.Kind == "queue" || (r.Kind == "vhost" && queuesSpan(host).contains(r.Names))
 }
 
 func (r *Rule) isConditional() bool { return len(r.Doors)+len(r.From) > 0 }

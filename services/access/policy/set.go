@@ -102,7 +102,7 @@ func kindAndPrefix(r auth.Resource) (kind, prefix string) {
 	case r.Service != "mq":
 	case r.Kind == "default_exchange", r.Kind == "topic_alternate":
 		return "topic", ""
-	case r.Kind == "queue_input", r.Kind == "private_queue", r.Kind == "queue_contents":
+	case r.Kind == "queue_input", r.Kind == "private_queue", r.Kind == "queue_contents", r.Kind == "queue_delayed":
 		return "queue", ""
 	case r.Kind == auth.MQTTSubscription:
 		return MQTT, ""
@@ -242,7 +242,7 @@ type spanTable struct {
 	filters    filterTable
 }
 
-const numActions = 6
+const numActions = 9
 
 func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
 	out := &spanTable{byKind: map[string]*[numActions][]Span{"management": {}}}
@@ -284,7 +284,7 @@ func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
 }
 
 func (s *spanTable) lookup(a auth.Action, kind string) []Span {
-	bit := bits.TrailingZeros8(uint8(actionBit(a)))
+	bit := bits.TrailingZeros16(uint16(actionBit(a)))
 	if bit >= numActions || (a == auth.Draft && kind != draftKind) {
 		return nil
 	}

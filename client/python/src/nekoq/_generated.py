@@ -8997,7 +8997,7 @@ AuthAccountSetOutput: TypeAlias = Account
 
 AuthCanInput = TypedDict("AuthCanInput", {  # noqa: RUF100, UP013
     "user": "NotRequired[str]",
-    "action": "NotRequired[Literal['read', 'watch', 'write', 'delete', 'admin']]",
+    "action": "NotRequired[Literal['read', 'watch', 'write', 'delete', 'draft', 'publish', 'consume', 'admin']]",
     "resource": "NotRequired[str]",
     "door": "NotRequired[str]",
     "from": "NotRequired[str]",

@@ -172,7 +172,7 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 		}
 		read := r.may(auth.Read, "queue", name)
 		r.hasUnreadableQueue = r.hasUnreadableQueue || !read
-		mayConsume[name] = read && r.may(auth.Write, "queue", name)
+		mayConsume[name] = read && r.may(auth.Consume, "queue", name)
 	}
 
 	for name, topic := range topo.Topics() {
@@ -212,7 +212,7 @@ func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action,
 	for _, names := range see(auth.Read, "queue") {
 		topo.AscendQueues(names.From, func(name string, _ topology.Queue) bool {
 			inRange := names.To == "" || name < names.To
-			if inRange && topo.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Write, "queue", name) {
+			if inRange && topo.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Consume, "queue", name) {
 				r.allowPulls(topo, name)
 			}
 			return inRange

@@ -30,8 +30,9 @@ const appHelp = `Create a role and a service account for one application. The ap
 
 Flags add what it shares with others. When you run the command again, a flag replaces its earlier
 value, and the others are kept. To remove one, pass it empty or false, such as --publish "". A
---rule that another flag can express counts as that flag. The command changes no existing service
-account, and no role that was set in another way.`
+--rule that another flag can express counts as that flag, and write on a queue counts as --enqueue
+or --consume. The command changes no existing service account, and no role that was set in another
+way.`
 
 func (a *app) authApp() *cobra.Command {
 	cmd := &cobra.Command{
@@ -44,7 +45,7 @@ func (a *app) authApp() *cobra.Command {
 	f.StringSliceVar(&n.publish, "publish", nil, "allow publishing to these `TOPICS`")
 	f.StringSliceVar(&n.subscribe, "subscribe", nil, "allow reading these `TOPICS`: as event logs, over NATS or MQTT, or to bind a queue")
 	f.StringSliceVar(&n.consume, "consume", nil, "allow consuming from these `QUEUES`, and replying to requests")
-	f.BoolVar(&n.declare, "declare", false, "allow declaring, changing and binding the named topics and queues and its own temporary queues, as AMQP clients do")
+	f.BoolVar(&n.declare, "declare", false, "allow declaring, changing and binding the named topics and queues and its own temporary queues, and all writes to those queues, as AMQP clients need")
 	f.StringSliceVar(&n.enqueue, "enqueue", nil, "allow publishing straight to these `QUEUES`, as AMQP's default exchange does")
 	f.StringVar(&n.celery, "celery", "", "allow Celery's tasks, results, remote control and events under this `NAME`")
 	f.Lookup("celery").NoOptDefVal = "celery"
@@ -74,15 +75,18 @@ func (a *app) authApp() *cobra.Command {
 			if old != nil && old.Description == appRoleMark {
 				n.keep(f, needsOf(n.name, ownRules(old)))
 			}
-			if plan.Rules, err = n.rules(); err != nil {
+			if err := plan.planRole(n, old); err != nil {
 				return err
 			}
-			plan.compareRole(old)
 
 			if err := plan.findAccount(ctx, c); err != nil {
 				return err
 			}
-			if err := plan.apply(ctx, c); err != nil {
+			err = plan.apply(ctx, c)
+			if plan.needsNewerCluster(err) {
+				err = a.applyToOlderCluster(ctx, c, &plan, n, old)
+			}
+			if err != nil {
 				return err
 			}
 
@@ -141,16 +145,21 @@ func (p *appPlan) findRole(ctx context.Context, c *client.Client, force bool) (*
 	return old, nil
 }
 
-func (p *appPlan) compareRole(old *api.Role) {
+// planRole sets the rules that meet the needs, and compares them with those of the old role, which may be nil.
+func (p *appPlan) planRole(n appNeeds, old *api.Role) (err error) {
+	if p.Rules, err = n.rules(); err != nil {
+		return err
+	}
 	if old == nil {
 		p.Role = created
-		return
+		return nil
 	}
 
 	p.Role, p.Added, p.Removed = updated, without(p.Rules, old.Rules), without(old.Rules, p.Rules)
 	if len(p.Added)+len(p.Removed) == 0 && old.Description == appRoleMark {
 		p.Role = unchanged
 	}
+	return nil
 }
 
 func without(rules, others []string) []string {

@@ -26,6 +26,10 @@ type appNeeds struct {
 	publish, subscribe, enqueue, consume, call, groups, work []string
 	declare, jobs                                            bool
 	extra                                                    []string // rules
+
+	// Queues like those of enqueue and consume, on which the stored role has write. The command granted that
+	// before cluster version 7, and the application may rely on it until the flag is given again.
+	enqueueWithWrite, consumeWithWrite []string
 }
 
 // rules validates the needs and returns the rules that meet them.
@@ -37,6 +41,11 @@ func (n appNeeds) rules() ([]string, error) {
 		n.publish = slices.Concat(n.publish, []string{c, c + ".pidbox", "reply." + c + ".pidbox", c + "ev"})
 		n.consume = slices.Concat(n.consume, []string{c})
 		n.declare = true
+	}
+	if n.declare { // an AMQP client also purges its queues, and declares them as auto-delete
+		n.enqueueWithWrite = slices.Concat(n.enqueueWithWrite, n.enqueue)
+		n.consumeWithWrite = slices.Concat(n.consumeWithWrite, n.consume)
+		n.enqueue, n.consume = nil, nil
 	}
 	if n.declare && !n.hasMessaging() {
 		return nil, errs.New(errs.InvalidArgument, "--declare needs --publish, --subscribe, --enqueue or --consume")
@@ -77,21 +86,23 @@ func (n appNeeds) rules() ([]string, error) {
 }
 
 func (n *appNeeds) hasMessaging() bool {
-	return len(n.publish)+len(n.subscribe)+len(n.enqueue)+len(n.consume) > 0
+	return len(slices.Concat(n.publish, n.subscribe, n.enqueue, n.consume, n.enqueueWithWrite, n.consumeWithWrite)) > 0
 }
 
 func (n *appNeeds) addMessaging(r *ruleList) {
 	r.allow("write topic/", n.publish...)
 	r.allow("read topic/", n.subscribe...)
-	r.allow("write queue/", n.enqueue...)
-	r.allow("read,write queue/", n.consume...)
-	if len(n.consume) > 0 {
+	r.allow("publish queue/", n.enqueue...)
+	r.allow("write queue/", n.enqueueWithWrite...)
+	r.allow("read,consume queue/", n.consume...)
+	r.allow("read,write queue/", n.consumeWithWrite...)
+	if len(n.consume)+len(n.consumeWithWrite) > 0 {
 		r.add("allow write reply")
 	}
 
 	if n.declare {
 		r.allow("read,admin topic/", slices.Concat(n.publish, n.subscribe)...) // binding needs read
-		r.allow("admin queue/", slices.Concat(n.enqueue, n.consume)...)
+		r.allow("admin queue/", slices.Concat(n.enqueueWithWrite, n.consumeWithWrite)...)
 		r.add("allow * queue/amq.gen-*") // each belongs to the user who declared it
 		r.add("allow admin reply")
 	}
@@ -129,8 +140,8 @@ func (n *appNeeds) validate() error {
 	}{
 		{"--publish", n.publish},
 		{"--subscribe", n.subscribe},
-		{"--consume", n.consume},
-		{"--enqueue", n.enqueue},
+		{"--consume", slices.Concat(n.consume, n.consumeWithWrite)},
+		{"--enqueue", slices.Concat(n.enqueue, n.enqueueWithWrite)},
 		{"--call", n.call},
 		{"--config-group", n.groups},
 		{"--work", n.work},

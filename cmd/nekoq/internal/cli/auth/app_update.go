@@ -25,6 +25,8 @@ func (n *appNeeds) keep(f *pflag.FlagSet, stored appNeeds) {
 	syntax.Keep(f, "subscribe", &n.subscribe, stored.subscribe)
 	syntax.Keep(f, "enqueue", &n.enqueue, stored.enqueue)
 	syntax.Keep(f, "consume", &n.consume, stored.consume)
+	syntax.Keep(f, "enqueue", &n.enqueueWithWrite, stored.enqueueWithWrite)
+	syntax.Keep(f, "consume", &n.consumeWithWrite, stored.consumeWithWrite)
 	syntax.Keep(f, "declare", &n.declare, stored.declare && n.hasMessaging())
 }
 
@@ -66,9 +68,15 @@ func needsOf(name string, rules []string) appNeeds {
 	}
 	tryEach("allow write topic/", "", func(n *appNeeds) *[]string { return &n.publish })
 	tryEach("allow read topic/", "", func(n *appNeeds) *[]string { return &n.subscribe })
-	tryEach("allow write queue/", "", func(n *appNeeds) *[]string { return &n.enqueue })
-	tryEach("allow read,write queue/", "", func(n *appNeeds) *[]string { return &n.consume })
+	tryEach("allow write queue/", "", func(n *appNeeds) *[]string { return &n.enqueueWithWrite })
+	tryEach("allow read,write queue/", "", func(n *appNeeds) *[]string { return &n.consumeWithWrite })
 	try(func(n *appNeeds) { n.declare = true })
+	if needs.declare || needs.celery != "" { // write comes from that flag, and goes with it
+		needs.enqueue, needs.enqueueWithWrite = needs.enqueueWithWrite, nil
+		needs.consume, needs.consumeWithWrite = needs.consumeWithWrite, nil
+	}
+	tryEach("allow publish queue/", "", func(n *appNeeds) *[]string { return &n.enqueue })
+	tryEach("allow read,consume queue/", "", func(n *appNeeds) *[]string { return &n.consume })
 
 	tryEach("allow read service/"+needs.area+"/", "", func(n *appNeeds) *[]string { return &n.call })
 	tryEach("allow read config/"+needs.area+"/", "/*", func(n *appNeeds) *[]string { return &n.groups })

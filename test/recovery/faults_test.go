@@ -178,7 +178,7 @@ func (r *faultRun) restore(moment time.Time) {
 	restored := harness.Prepare(r.t, bin, 0, process.WithMQTT)
 	node := restored.Nodes[0]
 	key := filepath.Join(original.Dir, "secrets", "cluster.key")
-	restored.MustNekoq("restore", r.url, "--key", key, "--data-dir", node.Dir, "--at", moment.Format(time.RFC3339Nano))
+	r.t.Log(restored.MustNekoq("restore", r.url, "--key", key, "--data-dir", node.Dir, "--at", moment.Format(time.RFC3339Nano)))
 
 	// The moment may be that of a full backup, whose snapshot is a little older than its name.
 	from := moment.Add(-2 * time.Second)

@@ -55,7 +55,7 @@ func (r *replayer) keepEventLogs(d *download) error {
 	}
 
 	r.eventLogs = &EventLogProgress{EventLogProgress: logs.EventLogProgress, SegmentTime: d.Time}
-	if len(logs.Behind) == 0 && logs.Moment.Before(d.Time) { // the changes have waited for the store
+	if len(logs.Behind) == 0 && logs.Moment.Before(d.Time) { // earlier releases added newer entries after an outage
 		r.eventLogs.SegmentTime = logs.Moment
 	}
 	return nil

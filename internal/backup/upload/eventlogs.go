@@ -146,14 +146,11 @@ func (e *eventLogUploader) pending() bool {
 }
 
 // collect reads what has happened before now. Call it once the end of the segment is fixed, so that no key in
-// it can hold a later position. Changes that could not be stored go first, which bounds the memory.
+// it can hold a later position. The changes of the previous call must be stored by then.
 func (e *eventLogUploader) collect(ctx context.Context, now time.Time, hasNewEntries bool) {
 	_, e.next.Revision = e.Replica.Written()
 	switch {
 	case e.reader == nil:
-		return
-	case len(e.next.Changes) > 0:
-		e.more.Store(true)
 		return
 	case !hasNewEntries: // a heartbeat, for which prepare has found nothing pending
 		if len(e.next.Behind) == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"nekoq/internal/backup/logtail"
 	"nekoq/services/backup/api"
+	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
 )
@@ -163,6 +165,61 @@ func TestEventLogsContinueAfterOutagesAndNewLeaders(t *testing.T) {
 		pass(heartbeatInterval)
 		_, after := f.stored()
 		require.Len(t, after, len(before)+1, "idle logs add no segment to the heartbeat")
+	})
+}
+
+// The segment after an outage may be the last of a period: the store fails again, or the next segment is lost.
+func TestAfterAnOutageTheStatusOffersNoMomentWithoutItsMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		f.store.down.Store(true)
+		var published []time.Time
+		for range 10 {
+			logs.publish(0)
+			published = append(published, time.Now())
+			f.write()
+			pass(uploadInterval)
+		}
+
+		f.store.beforePut.Store(new(func(string) error {
+			f.store.down.Store(true) // it has room for one object
+			return nil
+		}))
+		f.store.down.Store(false)
+		pass(uploadInterval)
+
+		_, segments := f.stored()
+		last, err := f.uploader.repo().GetSegment(t.Context(), segments[len(segments)-1])
+		require.NoError(t, err)
+		offered := f.status().Periods[0].To
+		due, _ := slices.BinarySearchFunc(published, offered, time.Time.Compare)
+		require.EqualValues(t, due, last.EventLogs.Changes[0].Last, "the messages before %s", offered)
+	})
+}
+
+func TestALostResponseDoesNotStopTheUploadToALockedBucket(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f, logs := newLoggingFixture(t, 1)
+		pass(uploadInterval)
+		var stored sync.Map
+		f.store.beforePut.Store(new(func(name string) error {
+			if _, exists := stored.LoadOrStore(name, true); exists {
+				return errs.New(errs.Unavailable, "a retention rule protects the object")
+			}
+			return nil
+		}))
+
+		f.store.losesResponses.Store(true)
+		write := f.write()
+		pass(uploadInterval)
+		f.store.losesResponses.Store(false)
+		logs.publish(0)
+		pass(uploadInterval)
+
+		f.requireStored(logs)
+		_, segments := f.stored()
+		require.Equal(t, write, segments[len(segments)-2].Last)
+		require.Greater(t, segments[len(segments)-1].Last, write)
 	})
 }
 

@@ -125,6 +125,8 @@ type flakyStore struct {
 	down, cannotList atomic.Bool
 	protected        atomic.Pointer[string] // no object with this in its name can be deleted
 	logListings      atomic.Int64
+	beforePut        atomic.Pointer[func(name string) error]
+	losesResponses   atomic.Bool // of the puts that succeed
 }
 
 var errDown = errs.New(errs.Unavailable, "the store is down")
@@ -133,7 +135,17 @@ func (s *flakyStore) Put(ctx context.Context, name string, content io.Reader, si
 	if s.down.Load() {
 		return errDown
 	}
-	return s.Store.Put(ctx, name, content, size)
+	if check := s.beforePut.Load(); check != nil {
+		if err := (*check)(name); err != nil {
+			return err
+		}
+	}
+
+	err := s.Store.Put(ctx, name, content, size)
+	if err == nil && s.losesResponses.Load() {
+		return errDown
+	}
+	return err
 }
 
 func (s *flakyStore) List(ctx context.Context, dir, after string) iter.Seq2[objectstore.Object, error] {

@@ -27,6 +27,13 @@ type logUploader struct {
 	afterGap   bool               // the entry at position is not stored
 	periodicTo uint64             // the entries up to this index need no upload of their own
 	uploadedAt time.Time          // zero until a segment was stored and read back
+	unfinished *logEnd            // of an upload of new entries that has failed
+}
+
+// logEnd is where an upload ends.
+type logEnd struct {
+	state.Hash
+	time time.Time // the entries up to there have every write that was acknowledged before it
 }
 
 // step uploads if a client may have written, or a heartbeat is due.
@@ -97,6 +104,14 @@ func (l *logUploader) upload(ctx context.Context) error {
 	if v := l.judgeForks(); v.mustYield() {
 		return l.forkError(v)
 	}
+
+	// A failed upload is repeated as it was. Its changes of the event logs were read at its time, so a segment
+	// that added the newer entries would offer moments whose messages it lacks.
+	if l.unfinished != nil {
+		if err := l.uploadTo(ctx, *l.unfinished); err != nil {
+			return err
+		}
+	}
 	if err := l.events.prepare(ctx, l.inherited, l.position); err != nil {
 		return err
 	}
@@ -107,20 +122,31 @@ func (l *logUploader) upload(ctx context.Context) error {
 	if err := replica.WithView(ctx, l.Replica, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
 		return err
 	}
-	end, err := l.Machine.Hash(ctx, false /* content */)
+	hash, err := l.Machine.Hash(ctx, false /* content */)
 	if err != nil {
 		return err
 	}
 
-	l.events.collect(ctx, now, end.Index > l.position)
+	l.events.collect(ctx, now, hash.Index > l.position)
+	if err := l.uploadTo(ctx, logEnd{hash, now}); err != nil {
+		return err
+	}
+	l.health.setLag(time.Since(start))
+	return nil
+}
 
-	// Without new entries, this stores one empty segment: the heartbeat.
+// uploadTo stores the log up to end. Without new entries, it stores one empty segment: the heartbeat.
+func (l *logUploader) uploadTo(ctx context.Context, end logEnd) error {
+	hasNewEntries := end.Index > l.position
 	for {
-		if err := l.uploadSegment(ctx, end, now); err != nil {
+		if err := l.uploadSegment(ctx, end.Hash, end.time); err != nil {
+			if hasNewEntries {
+				l.unfinished = &end
+			}
 			return err
 		}
 		if l.position == end.Index {
-			l.health.setLag(time.Since(start))
+			l.unfinished = nil
 			return nil
 		}
 	}
@@ -245,7 +271,7 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 	}
 
 	start := time.Now()
-	if err := l.repo.PutSegment(ctx, s, content); err != nil {
+	if err := l.put(ctx, s, content); err != nil {
 		return err
 	}
 	took := time.Since(start)
@@ -264,6 +290,16 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 	l.catalog.addSegment(s)
 	l.events.confirm(s, content.EventLogs, took)
 	return nil
+}
+
+// put stores a segment. An earlier attempt may have done so without a response, and a bucket with a retention
+// rule then rejects the same name for days.
+func (l *logUploader) put(ctx context.Context, s backuprepo.Segment, content *backuprepo.Content) error {
+	err := l.repo.PutSegment(ctx, s, content)
+	if err != nil && l.unfinished != nil && l.repo.Check(ctx, s.Name()) == nil {
+		return nil
+	}
+	return err
 }
 
 // readBackRetryLimit keeps one broken download from costing a whole upload, and still lets an outage show soon.

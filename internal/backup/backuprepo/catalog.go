@@ -153,9 +153,16 @@ func (c *Catalog) Reach(b Base) (uint64, time.Time) {
 	for _, run := range c.Runs {
 		joins := run.First <= b.Index+1
 		endsLater := run.Last > b.Index || (run.Last == b.Index && run.Time.After(b.Time))
-		if joins && endsLater {
-			return run.Last, run.Time
+		if !joins || !endsLater {
+			continue
 		}
+
+		// The name of a full backup rounds its time up, and that of a segment down. A restore would reject
+		// the segment's time as being before the backup.
+		if run.Time.Add(time.Millisecond).Equal(b.Time) {
+			return run.Last, b.Time
+		}
+		return run.Last, run.Time
 	}
 	return b.Index, b.Time
 }

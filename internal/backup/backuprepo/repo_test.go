@@ -54,6 +54,12 @@ func TestPeriodsJoinOverlapsAndEndAtGaps(t *testing.T) {
 	require.False(t, c.HasGap())
 }
 
+func TestAPeriodDoesNotEndBeforeItsFullBackup(t *testing.T) {
+	b := Base{Index: 5, Time: at(1).Add(time.Millisecond)}
+	c := Catalog{Bases: []Base{b}, Runs: Runs{{First: 1, Last: 6, Time: at(1)}}}
+	require.Equal(t, []api.Period{{From: b.Time, To: b.Time, FullBackups: 1}}, c.Periods())
+}
+
 func TestExpiredKeepsACompleteBackupBeforeTheCutoff(t *testing.T) {
 	for _, c := range []struct {
 		bases []Base

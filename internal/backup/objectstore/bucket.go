@@ -28,6 +28,8 @@ const (
 	defaultEndpoint = "https://s3.amazonaws.com"
 	// stallTimeout ends a connection on which nothing moves. Requests have no deadline, since objects have any size.
 	stallTimeout = 20 * time.Second
+	// libraryAttempts is how often the library itself sends a request that fails, which takes under a second.
+	libraryAttempts = 3
 )
 
 var bucketOptions = []string{"endpoint", "region", "addressing", "credentials_file", "cloud_credentials", "ca_file"}
@@ -99,13 +101,31 @@ func openBucket(u *url.URL) (Store, error) {
 			BucketLookup: addressingStyles[options.Get("addressing")],
 			Creds:        credentialsOf(options),
 			Transport:    listingGuard{b.transport},
-			MaxRetries:   3,
+			MaxRetries:   libraryAttempts,
 		})
 	}
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "endpoint: %q cannot be used: %v", options.Get("endpoint"), err)
 	}
+	b.keepEndpoint(options)
 	return b, nil
+}
+
+// keepEndpoint stops the library from replacing a host of Amazon with the dual-stack name of the region, which
+// private endpoints do not serve, and firewalls do not expect.
+func (b *bucket) keepEndpoint(options url.Values) {
+	endpoint := b.client.EndpointURL()
+	b.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
+
+	// The global host does not serve all regions, so for that, the library still chooses the one of the bucket's region.
+	isGlobalRegion := options.Has("endpoint") && options.Get("region") == "us-east-1"
+	servesBucket := s3utils.GetRegionFromURL(*endpoint) != "" || isGlobalRegion
+
+	// Its table lacks the newest regions, and this is its only way to take a host as it is. It rejects that for
+	// a bucket with a dot.
+	if servesBucket && !strings.Contains(b.name, ".") {
+		b.client.SetS3TransferAccelerate(endpoint.Host)
+	}
 }
 
 // credentialsOf asks a cloud's metadata service only on request. Without any credentials, requests are anonymous.

@@ -28,7 +28,14 @@ func (b *bucket) Put(ctx context.Context, name string, content io.Reader, size i
 	if _, exact := content.(io.Seeker); exact {
 		return b.wrap(ctx, putObject, b.putWhole(ctx, b.prefix+name, content, size))
 	}
-	return b.wrap(ctx, putObject, b.putStream(ctx, b.prefix+name, content, max(minPartBytes, size/plannedParts)))
+
+	u := streamUpload{
+		bucket:  b,
+		key:     b.prefix + name,
+		parts:   partReader{content: content, size: max(minPartBytes, size/plannedParts)},
+		retrier: newRetrier(Retry{Limit: uploadRetryLimit}),
+	}
+	return u.run(ctx)
 }
 
 func (b *bucket) putWhole(ctx context.Context, key string, content io.Reader, size int64) error {
@@ -37,55 +44,102 @@ func (b *bucket) putWhole(ctx context.Context, key string, content io.Reader, si
 	return err
 }
 
-// putStream stores content of an unknown size. The library can do that too, but not for Google's endpoint.
-func (b *bucket) putStream(ctx context.Context, key string, content io.Reader, partBytes int64) error {
-	parts := &partReader{content: content, size: partBytes}
-	if err := parts.next(); err != nil {
+// streamUpload stores content of an unknown size. The library can do that too, but not for Google's endpoint.
+// The caller cannot send a stream again, so the upload repeats each of its requests.
+type streamUpload struct {
+	*bucket
+	key     string
+	parts   partReader
+	retrier *retrier
+
+	id        string // of the multipart upload
+	sent      []minio.CompletePart
+	sentBytes int64
+}
+
+func (u *streamUpload) run(ctx context.Context) error {
+	if err := u.parts.next(); err != nil {
 		return err
 	}
-	if parts.ended {
-		return b.putWhole(ctx, key, bytes.NewReader(parts.part.Bytes()), int64(parts.part.Len()))
+	if u.parts.ended {
+		return u.repeat(ctx, u.putOnlyPart)
 	}
 
-	upload, err := b.client.NewMultipartUpload(ctx, b.name, key, minio.PutObjectOptions{})
-	if err != nil {
+	if err := u.repeat(ctx, u.begin); err != nil {
 		return err
 	}
-	if err := b.putParts(ctx, key, upload, parts); err != nil {
+	if err := u.putParts(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_ = b.client.AbortMultipartUpload(ctx, b.name, key, upload) // otherwise the bucket's lifecycle rule does
+		_ = u.client.AbortMultipartUpload(ctx, u.name, u.key, u.id) // otherwise the bucket's lifecycle rule does
 		return err
 	}
 	return nil
 }
 
-// putParts sends the current part and all later ones, and completes the upload.
-func (b *bucket) putParts(ctx context.Context, key, upload string, parts *partReader) error {
-	var sent []minio.CompletePart
-	for parts.part.Len() > 0 {
-		number := len(sent) + 1
-		if number > maxParts {
-			return errs.New(errs.Unavailable, "object %s has outgrown its estimated size, and %d parts of %d bytes", key, maxParts, parts.size)
-		}
+// repeat sends a request until it succeeds, fails for good, or has failed for too long.
+func (u *streamUpload) repeat(ctx context.Context, request func(context.Context) error) error {
+	return u.retrier.do(ctx, func() error { return u.wrap(ctx, putObject, request(ctx)) })
+}
 
-		data := parts.part.Bytes()
-		sum := md5.Sum(data)
-		options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), DisableContentSha256: true}
-		stored, err := b.client.PutObjectPart(ctx, b.name, key, upload, number, bytes.NewReader(data), int64(len(data)), options)
-		if err != nil {
+func (u *streamUpload) putOnlyPart(ctx context.Context) error {
+	data := u.parts.part.Bytes()
+	return u.putWhole(ctx, u.key, bytes.NewReader(data), int64(len(data)))
+}
+
+func (u *streamUpload) begin(ctx context.Context) (err error) {
+	u.id, err = u.client.NewMultipartUpload(ctx, u.name, u.key, minio.PutObjectOptions{})
+	return err
+}
+
+// putParts sends the current part and all later ones, and completes the upload.
+func (u *streamUpload) putParts(ctx context.Context) error {
+	for u.parts.part.Len() > 0 {
+		if len(u.sent) == maxParts {
+			return errs.New(errs.Unavailable, "object %s has outgrown its estimated size, and %d parts of %d bytes", u.key, maxParts, u.parts.size)
+		}
+		if err := u.repeat(ctx, u.putPart); err != nil {
 			return err
 		}
-		// The ETag goes back as it came, with the quotes that the library removes.
-		sent = append(sent, minio.CompletePart{PartNumber: number, ETag: `"` + stored.ETag + `"`})
-
-		if err := parts.next(); err != nil {
+		if err := u.parts.next(); err != nil {
 			return err
 		}
 	}
+	return u.repeat(ctx, u.complete)
+}
 
-	_, err := b.client.CompleteMultipartUpload(ctx, b.name, key, upload, sent, minio.PutObjectOptions{})
-	return err
+func (u *streamUpload) putPart(ctx context.Context) error {
+	number := len(u.sent) + 1
+	data := u.parts.part.Bytes()
+	sum := md5.Sum(data)
+	options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), DisableContentSha256: true}
+	stored, err := u.client.PutObjectPart(ctx, u.name, u.key, u.id, number, bytes.NewReader(data), int64(len(data)), options)
+	if err != nil {
+		return err
+	}
+
+	// The ETag goes back as it came, with the quotes that the library removes.
+	u.sent = append(u.sent, minio.CompletePart{PartNumber: number, ETag: `"` + stored.ETag + `"`})
+	u.sentBytes += int64(len(data))
+	return nil
+}
+
+func (u *streamUpload) complete(ctx context.Context) error {
+	_, err := u.client.CompleteMultipartUpload(ctx, u.name, u.key, u.id, u.sent, minio.PutObjectOptions{})
+	if minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
+		return err
+	}
+
+	// An attempt whose response was lost may have completed it.
+	object, statErr := u.client.StatObject(ctx, u.name, u.key, minio.StatObjectOptions{})
+	switch {
+	case statErr == nil && object.Size == u.sentBytes:
+		return nil
+	case statErr == nil || minio.ToErrorResponse(statErr).Code == minio.NoSuchKey:
+		return err
+	default:
+		return statErr
+	}
 }
 
 // partReader cuts content into parts. All but the last have the same size, as Cloudflare R2 requires.
@@ -105,9 +159,9 @@ func (r *partReader) next() error {
 
 	r.part.Grow(int(r.size) + bytes.MinRead)
 	_, err := io.CopyN(&r.part, r.content, r.size)
-	if err == io.EOF {
-		r.ended = true
-		return nil
+	r.ended = err == io.EOF
+	if err != nil && !r.ended {
+		return errs.From(err)
 	}
-	return err
+	return nil
 }

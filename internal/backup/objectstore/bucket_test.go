@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -70,6 +71,84 @@ func TestAddressing(t *testing.T) {
 
 	require.Contains(t, Check("s3://bucket?addressing=dns"), "addressing=path or addressing=virtual")
 	require.Contains(t, Check("s3://bucket?addressing=virtual&endpoint=http://127.0.0.1:1"), "a host name")
+}
+
+func TestAmazonIsReachedAtTheGivenEndpoint(t *testing.T) {
+	const privateLink = "bucket.vpce-1a2b-3c4d.s3.eu-west-1.vpce.amazonaws.com"
+	for url, want := range map[string][]string{
+		"s3://b-1?region=eu-west-1":  {"b-1.s3.eu-west-1.amazonaws.com"},
+		"s3://b-1?region=cn-north-1": {"b-1.s3.cn-north-1.amazonaws.com.cn"},
+		"s3://b-1":                   {"b-1.s3.amazonaws.com", "b-1.s3.eu-west-1.amazonaws.com"},
+
+		"s3://b-1?endpoint=https://s3.eu-west-1.amazonaws.com":                 {"b-1.s3.eu-west-1.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3.eu-west-1.amazonaws.com&addressing=path": {"s3.eu-west-1.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3.eu-west-1.amazonaws.com:8443":            {"b-1.s3.eu-west-1.amazonaws.com:8443"},
+		"s3://b-1?endpoint=https://s3-eu-west-1.amazonaws.com":                 {"b-1.s3-eu-west-1.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3.xx-new-9.amazonaws.com":                  {"b-1.s3.xx-new-9.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3.dualstack.eu-west-1.amazonaws.com":       {"b-1.s3.dualstack.eu-west-1.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3-fips.us-east-2.amazonaws.com":            {"b-1.s3-fips.us-east-2.amazonaws.com"},
+		"s3://b-1?endpoint=https://" + privateLink:                             {"b-1." + privateLink},
+		"s3://b-1?endpoint=https://s3.amazonaws.com&region=us-east-1":          {"b-1.s3.amazonaws.com"},
+		"s3://b-1?endpoint=https://s3.amazonaws.com&region=eu-south-1":         {"b-1.s3.eu-south-1.amazonaws.com"},
+
+		"s3://b.1?endpoint=https://s3.eu-west-1.amazonaws.com":           {"s3.eu-west-1.amazonaws.com"},
+		"s3://b.1?endpoint=https://s3.dualstack.eu-west-1.amazonaws.com": {"s3.dualstack.eu-west-1.amazonaws.com"},
+	} {
+		s3, store := openStrictS3At(t, url)
+		require.NoError(t, store.Put(t.Context(), "x/a", stream("a"), 1), url)
+		requireContent(t, store, "x/a", "a")
+
+		var hosts []string
+		s3.with(func() {
+			for _, r := range s3.requests {
+				hosts = append(hosts, r.Host)
+			}
+		})
+		require.Equal(t, want, slices.Compact(hosts), url)
+	}
+}
+
+func TestEachRequestOfAStreamOutlastsAnOverload(t *testing.T) {
+	for _, size := range []int{1, minPartBytes + 1} {
+		s3, store := openStrictS3(t, someEndpoint)
+		rejected := map[string]int{}
+		s3.with(func() {
+			s3.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+				if r.Method == http.MethodGet || rejected[r.URL.RawQuery] == libraryAttempts {
+					return false
+				}
+				rejected[r.URL.RawQuery]++
+				reject(w, http.StatusServiceUnavailable, "SlowDown")
+				return true
+			}
+		})
+
+		text := strings.Repeat("a", size)
+		require.NoError(t, store.Put(t.Context(), "x/a", stream(text), 1), size)
+		requireContent(t, store, "x/a", text)
+	}
+}
+
+func TestAnUploadThatIsGoneHasSucceededOnlyIfItsObjectExists(t *testing.T) {
+	for _, isCompleted := range []bool{true, false} {
+		s3, store := openStrictS3(t, someEndpoint)
+		s3.with(func() {
+			s3.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+				if r.Method != http.MethodPost || s3.parts == nil {
+					return false
+				}
+				if isCompleted {
+					s3.objects["x/a"] = strings.Join(s3.parts, "")
+				}
+				s3.parts = nil
+				reject(w, http.StatusInternalServerError, "InternalError")
+				return true
+			}
+		})
+
+		err := store.Put(t.Context(), "x/a", stream(strings.Repeat("a", minPartBytes+1)), 1)
+		require.Equal(t, isCompleted, err == nil, err)
+	}
 }
 
 func TestABrokenDownloadResumes(t *testing.T) {

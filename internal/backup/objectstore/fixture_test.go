@@ -32,13 +32,18 @@ type strictS3 struct {
 
 // openStrictS3 returns a store whose connections all lead to a strictS3, whichever host its options name.
 func openStrictS3(t *testing.T, options string) (*strictS3, Store) {
+	return openStrictS3At(t, "s3://bucket?region=auto&"+options)
+}
+
+// openStrictS3At is openStrictS3 for a whole URL. Its connections have no TLS, even for https.
+func openStrictS3At(t *testing.T, url string) (*strictS3, Store) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "example")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "example")
 	s := &strictS3{objects: map[string]string{}}
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
 
-	store, err := Open("s3://bucket?region=auto&"+options, nil)
+	store, err := Open(url, nil)
 	require.NoError(t, err)
 	t.Cleanup(store.Close)
 	transport := store.(*bucket).transport
@@ -46,6 +51,7 @@ func openStrictS3(t *testing.T, options string) (*strictS3, Store) {
 	transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dial(ctx, network, server.Listener.Addr().String())
 	}
+	transport.DialTLSContext = transport.DialContext
 	return s, store
 }
 
@@ -77,6 +83,8 @@ func (s *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch query := r.URL.Query(); {
 	case query.Has("list-type"):
 		s.list(w)
+	case query.Has("location"):
+		fmt.Fprint(w, "<LocationConstraint>eu-west-1</LocationConstraint>")
 	case query.Has("uploads"):
 		fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
 	case r.Method == http.MethodPut:
@@ -124,6 +132,11 @@ func (s *strictS3) put(w http.ResponseWriter, r *http.Request, key string, body 
 }
 
 func (s *strictS3) complete(w http.ResponseWriter, key string, body []byte) {
+	if s.parts == nil {
+		reject(w, http.StatusNotFound, "NoSuchUpload")
+		return
+	}
+
 	var request struct{ Part []struct{ ETag string } }
 	if err := xml.Unmarshal(body, &request); err != nil || len(request.Part) != len(s.parts) {
 		reject(w, http.StatusBadRequest, "MalformedXML")

@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,6 +19,9 @@ const (
 	maxRetryDelay = 5 * time.Second
 	// firstContactLimit ends the retries early while nothing shows that the URL is right.
 	firstContactLimit = 5 * time.Second
+	// uploadRetryLimit is how long a request may fail before its upload is discarded. The state file cannot reuse
+	// its pages while a full backup waits.
+	uploadRetryLimit = time.Minute
 )
 
 // Retry says how a store is retried.
@@ -30,16 +34,31 @@ type Retry struct {
 }
 
 // WithRetries returns a store that repeats operations after temporary failures, with back-off and jitter.
-// Downloads and listings continue where they broke. A Put is repeated only if its content is an io.Seeker.
+// Downloads and listings continue where they broke. A Put is repeated only if its content is an io.Seeker;
+// a bucket repeats the requests of any other by itself.
 func WithRetries(store Store, retry Retry) Store {
-	if retry.Notify == nil {
-		retry.Notify = func(error, time.Duration) {}
-	}
-	return &retrying{Store: store, retry: retry}
+	return &retrying{Store: store, retrier: newRetrier(retry)}
 }
 
 type retrying struct {
 	Store
+	*retrier
+}
+
+// RepeatWhileBusy repeats a step of an upload while a bucket responds with a temporary error, such as SlowDown.
+// Any other failure ends it at once, so that an outage shows soon.
+func RepeatWhileBusy(ctx context.Context, step func(context.Context) error) (err error) {
+	busyErr := newRetrier(Retry{Limit: uploadRetryLimit}).do(ctx, func() error {
+		if err = step(ctx); errors.Is(err, errTemporary) {
+			return err
+		}
+		return nil
+	})
+	return cmp.Or(busyErr, err)
+}
+
+// retrier repeats the operations on one store.
+type retrier struct {
 	retry Retry
 
 	mu           sync.Mutex
@@ -49,8 +68,15 @@ type retrying struct {
 	notified     bool      // Notify has received a failure, and not its end
 }
 
+func newRetrier(retry Retry) *retrier {
+	if retry.Notify == nil {
+		retry.Notify = func(error, time.Duration) {}
+	}
+	return &retrier{retry: retry}
+}
+
 // do calls attempt until it succeeds, fails for good, or has failed for too long.
-func (r *retrying) do(ctx context.Context, attempt func() error) error {
+func (r *retrier) do(ctx context.Context, attempt func() error) error {
 	began := time.Now()
 	err := attempt()
 	if failureOf(err) != permanent {
@@ -63,7 +89,7 @@ func (r *retrying) do(ctx context.Context, attempt func() error) error {
 }
 
 // repeat continues do after the first failure.
-func (r *retrying) repeat(ctx context.Context, attempt func() error, err error, began time.Time) error {
+func (r *retrier) repeat(ctx context.Context, attempt func() error, err error, began time.Time) error {
 	r.addWaiting(1)
 	defer r.addWaiting(-1)
 
@@ -91,7 +117,7 @@ func (r *retrying) repeat(ctx context.Context, attempt func() error, err error, 
 	return err
 }
 
-func (r *retrying) addWaiting(n int) {
+func (r *retrier) addWaiting(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.waiting += n
@@ -99,7 +125,7 @@ func (r *retrying) addWaiting(n int) {
 
 // recordFailure returns how much longer to retry an operation that first failed at failedAt. The operations of one
 // outage share the limit, so that a command does not wait that long for each of them.
-func (r *retrying) recordFailure(err error, began, failedAt time.Time) (left time.Duration) {
+func (r *retrier) recordFailure(err error, began, failedAt time.Time) (left time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failingSince.IsZero() {
@@ -120,7 +146,7 @@ func (r *retrying) recordFailure(err error, began, failedAt time.Time) (left tim
 	return left
 }
 
-func (r *retrying) recordResponse() {
+func (r *retrier) recordResponse() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.reached = true

@@ -229,3 +229,30 @@ func TestADirectoryThatDisappearsIsAwaited(t *testing.T) {
 		requireContent(t, store, "x/a", "content")
 	})
 }
+
+func TestOnlyABusyStoreRepeatsAStepOfAnUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failFor := func(d time.Duration, failure error) (time.Duration, error) {
+			start := time.Now()
+			err := RepeatWhileBusy(t.Context(), func(context.Context) error {
+				if time.Since(start) < d {
+					return failure
+				}
+				return nil
+			})
+			return time.Since(start), err
+		}
+
+		_, err := failFor(uploadRetryLimit/2, errSlowDown)
+		require.NoError(t, err)
+
+		took, err := failFor(time.Hour, errSlowDown)
+		require.Equal(t, errSlowDown, err)
+		require.Equal(t, uploadRetryLimit, took)
+
+		down := errs.New(errs.Unavailable, "connection refused")
+		took, err = failFor(time.Hour, down)
+		require.Equal(t, down, err)
+		require.Zero(t, took)
+	})
+}

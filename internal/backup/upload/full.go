@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -108,11 +109,11 @@ func (f *fullUploader) take(ctx context.Context, allowIncomplete, urgent bool) (
 
 // takeInto is Take at an index that the stored log has begun before.
 func (f *fullUploader) takeInto(ctx context.Context, allowIncomplete, urgent bool, sink Sink) error {
-	if err := f.checker.checkNow(ctx); err != nil {
+	if err := objectstore.RepeatWhileBusy(ctx, f.checker.checkNow); err != nil {
 		return err
 	}
 	if f.log != nil {
-		if err := f.log.step(ctx); err != nil {
+		if err := objectstore.RepeatWhileBusy(ctx, f.log.step); err != nil {
 			return err
 		}
 	}
@@ -136,7 +137,7 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 
 	// A standby takes a full backup that the log does not reach for the end of a gap.
 	if f.log != nil {
-		if err := f.log.flush(ctx); err != nil {
+		if err := objectstore.RepeatWhileBusy(ctx, f.log.flush); err != nil {
 			return nil, err
 		}
 	}
@@ -149,7 +150,8 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 	if err != nil {
 		return nil, err
 	}
-	if err := f.readBack(ctx, b.Name()); err != nil {
+	readBack := func(ctx context.Context) error { return f.readBack(ctx, b.Name()) }
+	if err := objectstore.RepeatWhileBusy(ctx, readBack); err != nil {
 		if errs.Has(err, errs.Corrupt) {
 			_ = f.checker.expire(ctx, b) // or a check that has seen it would report a loss
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -123,7 +124,7 @@ func (t *term) checkStoreOfAllNodes(ctx context.Context) error {
 // publishMode returns once the store has the current state.
 func (t *term) publishMode(ctx context.Context) error {
 	if t.log != nil {
-		return t.log.flush(ctx)
+		return objectstore.RepeatWhileBusy(ctx, t.log.flush)
 	}
 	_, err := t.full.take(ctx, t.Policy().AllowIncomplete, true /* urgent */)
 	return err

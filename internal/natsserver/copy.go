@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -99,17 +100,58 @@ func (s Snapshot) Take(ctx context.Context, begin func(*server.JSApiStreamRestor
 	if err := s.Request.Call(ctx, "STREAM.SNAPSHOT."+s.Stream, &req, &restore); err != nil {
 		return err
 	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	queue := make(chan []byte, maxReadAhead)
+	drained := make(chan struct{}, 1)
+	var receiveErr error
+	var receiver sync.WaitGroup
+	receiver.Go(func() {
+		defer close(queue)
+		receiveErr = s.receive(ctx, chunks, queue, drained)
+	})
+	defer receiver.Wait()
+	defer cancel()
+
 	if err := begin(&restore); err != nil {
 		return err
 	}
+	for chunk := range queue {
+		if err := onChunk(chunk); err != nil {
+			return err
+		}
+		if len(queue) == 0 && len(drained) == 0 {
+			drained <- struct{}{}
+		}
+	}
+	return receiveErr
+}
 
+// The server abandons a snapshot after 5 s without an acknowledgement, and the writer of a backup may wait much
+// longer for its store. Meanwhile one chunk of 128 KiB is acknowledged each second, and kept in memory.
+const (
+	maxAckDelay  = time.Second
+	maxReadAhead = 128
+)
+
+// receive queues the chunks. It acknowledges each once the queue is drained, or after maxAckDelay.
+func (s Snapshot) receive(ctx context.Context, chunks *nats.Subscription, queue chan<- []byte, drained <-chan struct{}) error {
 	for {
 		m, err := s.nextChunk(ctx, chunks)
 		if err != nil || len(m.Data) == 0 {
 			return err
 		}
-		if err := onChunk(m.Data); err != nil {
-			return err
+		select {
+		case queue <- m.Data:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+
+		select {
+		case <-drained:
+		case <-time.After(maxAckDelay):
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 		if m.Reply != "" {
 			if err := m.Respond(nil); err != nil {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"io"
+	"math"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -58,6 +60,21 @@ func (p *Positions) advance(e *Entry) {
 	if m := originHeader.FindSubmatch(e.Header); m != nil {
 		p.Read[string(m[1])+string(m[3])], _ = strconv.ParseUint(string(m[2]), 10, 64) // they are digits
 	}
+}
+
+// Finish takes account of all messages in a snapshot, before a Reissue changes their order.
+func (p *Positions) Finish(stream string, content io.Reader) error {
+	r, err := ReadSnapshot(stream, content, math.MaxInt)
+	if err != nil {
+		return err
+	}
+
+	err = r.EachMessage(func(e *Entry) error {
+		p.advance(e)
+		return nil
+	})
+	p.AsOf = math.MaxUint64
+	return err
 }
 
 // Store writes the positions into the directory of a restored stream. The server loads them when an update

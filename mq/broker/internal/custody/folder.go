@@ -25,6 +25,10 @@ type Folder struct {
 	ends      map[string]uint64 // the last sequence of each restored stream
 	skipped   map[string]bool   // the restored streams that have skipped sequences
 	mirrors   mirrors           // those restored so far
+
+	reissued map[string]*natsserver.Reissue // of the restored buckets
+	// isSourcing is set in the scratch folder for the copy of a stored stream; see takesPartInSourcing.
+	isSourcing func() bool
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -41,7 +45,10 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	return &Folder{temporary: srv, dir: dir, log: log, ends: map[string]uint64{}, skipped: map[string]bool{}, mirrors: mirrors{}}, nil
+	return &Folder{
+		temporary: srv, dir: dir, log: log,
+		ends: map[string]uint64{}, skipped: map[string]bool{}, mirrors: mirrors{}, reissued: map[string]*natsserver.Reissue{},
+	}, nil
 }
 
 // RestoreStream restores a snapshot taken by Backup.Save. The stream has one replica until it is
@@ -83,6 +90,7 @@ func (f *Folder) restore(ctx context.Context, req streamHead, content io.Reader)
 
 	f.ends[req.Config.Name] = req.State.LastSeq
 	if req.Positions != nil {
+		f.passReissued(req.Positions)
 		if err := req.Positions.Store(f.dir, &first, f.ends); err != nil {
 			return err
 		}

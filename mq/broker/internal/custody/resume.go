@@ -1,6 +1,7 @@
 package custody
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -82,7 +83,8 @@ func repeatWarning(stream string, last uint64, obstacle string) string {
 }
 
 // ResumeStream is RestoreStream for a snapshot that may lack messages: the stream skips the sequences that may have
-// been issued until now. If it cannot, warning says so. saved is the time of the snapshot.
+// been issued until now, and the watchers of a bucket get its values again. If that is impossible,
+// warning says so. saved is the time of the snapshot.
 func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reader, saved, now time.Time) (warning string, _ error) {
 	req, err := parseHead(head)
 	if err != nil {
@@ -96,23 +98,48 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 		return warning, f.restore(ctx, req, content)
 	}
 
-	err = f.inCurrentFormat(ctx, req, content, func(content io.Reader) error {
-		skipped, err := natsserver.SkipInSnapshot(config.Name, content, func(state *server.StreamState) uint64 {
-			last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), saved, now)
-			if obstacle != "" {
-				warning = repeatWarning(config.Name, last, obstacle)
-			}
-			f.skipped[config.Name] = last > state.LastSeq
-			req.State.LastSeq = last
-			return last
-		})
-		if err != nil {
-			return err
-		}
-		defer skipped.Close()
-		return f.restore(ctx, req, skipped)
+	err = f.inCurrentFormat(ctx, req, content, func(content io.Reader) (err error) {
+		warning, err = f.resume(ctx, req, content, saved, now)
+		return err
 	})
 	return warning, err
+}
+
+// resume is ResumeStream for a snapshot in the current format, of a stream that issues sequences.
+func (f *Folder) resume(ctx context.Context, req streamHead, content io.Reader, saved, now time.Time) (warning string, _ error) {
+	if watchedPrefix(&req.Config) == "" {
+		return f.skipSequences(ctx, req, content, saved, now)
+	}
+
+	prefix, obstacle := chooseReissued(&req.Config)
+	if f.isSourcing != nil && f.isSourcing() {
+		obstacle = "it has sources or is one"
+	}
+	if obstacle == "" {
+		return f.resumeBucket(ctx, req, content, prefix, saved, now)
+	}
+
+	warning, err := f.skipSequences(ctx, req, content, saved, now)
+	return cmp.Or(warning, watcherWarning(req.Config.Name, obstacle)), err
+}
+
+// skipSequences restores a stream whose messages keep their sequences.
+func (f *Folder) skipSequences(ctx context.Context, req streamHead, content io.Reader, saved, now time.Time) (warning string, _ error) {
+	config := &req.Config
+	skipped, err := natsserver.SkipInSnapshot(config.Name, content, func(state *server.StreamState) uint64 {
+		last, obstacle := planResume(config, state, f.mirrors.inMemory(config.Name), saved, now)
+		if obstacle != "" {
+			warning = repeatWarning(config.Name, last, obstacle)
+		}
+		f.skipped[config.Name] = last > state.LastSeq
+		req.State.LastSeq = last
+		return last
+	})
+	if err != nil {
+		return "", err
+	}
+	defer skipped.Close()
+	return warning, f.restore(ctx, req, skipped)
 }
 
 // addMirror notes a mirror for its origin, which a backup has later. If the origin came first, from another backup,

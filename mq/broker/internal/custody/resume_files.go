@@ -78,7 +78,7 @@ func ResumeReplicas(ctx context.Context, dataDir string, log *slog.Logger) error
 			return errs.From(ctx.Err())
 		}
 		if warning != "" {
-			log.Error("nats: a recovered stream has not skipped its lost sequences", "stream", stream, "error", warning)
+			log.Error("nats: the readers of a recovered stream need attention", "stream", stream, "error", warning)
 		}
 	}
 	return nil
@@ -122,6 +122,7 @@ func (c *messageCopy) run(ctx context.Context) (warning string, _ error) {
 		return "", err
 	}
 
+	to.isSourcing = func() bool { return takesPartInSourcing(c.store, c.stream) }
 	warning, err = c.transfer(ctx, from, to)
 	to.Close()
 	if err != nil {

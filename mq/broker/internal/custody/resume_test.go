@@ -255,10 +255,14 @@ func TestABucketWorksAcrossItsGap(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"k"}, keys)
 
-	_, err = bucket.Update(t.Context(), "k", []byte("new"), kept)
+	for _, revision := range []uint64{kept, lost} {
+		_, err = bucket.Update(t.Context(), "k", []byte("stale"), revision)
+		require.ErrorContains(t, err, "wrong last sequence")
+	}
+	entry, err := bucket.Get(t.Context(), "k")
 	require.NoError(t, err)
-	_, err = bucket.Update(t.Context(), "k", []byte("stale"), lost)
-	require.ErrorContains(t, err, "wrong last sequence")
+	_, err = bucket.Update(t.Context(), "k", []byte("new"), entry.Revision())
+	require.NoError(t, err)
 	history, err := bucket.History(t.Context(), "k")
 	require.NoError(t, err)
 	require.Len(t, history, 2)

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/internal/sleep"
+	"nekoq/services/errs"
 	maintenance "nekoq/services/maintenance/api"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -178,4 +179,67 @@ func TestPlannedTransfersAvoidASlowDisk(t *testing.T) {
 			})
 		})
 	}
+}
+
+// longestWrite writes a key for a while, and returns the time that the slowest write took.
+func longestWrite(t *testing.T, c *nodes.Cluster, during time.Duration) (longest time.Duration) {
+	kv := c.Client(c.Leader()).KV()
+	for end := time.Now().Add(during); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		start := time.Now()
+		_, err := kv.Put(t.Context(), "key", nil)
+		require.NoError(t, err)
+		longest = max(longest, time.Since(start))
+	}
+	return longest
+}
+
+func TestTransferToAFollowerWhoseDiskHangsPausesNoWrite(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{})
+		leader, stalled, healthy := c.Leader(), c.Followers()[0], c.Followers()[1]
+		defer stalled.Disk.Stall()()
+		longestWrite(t, c, time.Second)
+
+		failure := make(chan error, 1)
+		operator := c.Client(healthy)
+		go func() {
+			_, err := operator.TransferLeadership(t.Context(), stalled.ID())
+			failure <- err
+		}()
+		requireNoElection(t, c, func() { require.Less(t, longestWrite(t, c, 20*time.Second), 100*time.Millisecond) })
+
+		err := <-failure
+		require.Equal(t, errs.Conflict, errs.CodeOf(err))
+		require.ErrorContains(t, err, stalled.ID()+": it stays behind")
+
+		done, err := c.Client(leader).TransferLeadership(t.Context(), "")
+		require.NoError(t, err)
+		require.Equal(t, healthy.ID(), done.LeaderID)
+	})
+}
+
+// The follower's disk begins to hang just after the leader has asked for its progress.
+func TestFailedTransferIsFinal(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{})
+		leader, target := c.Leader(), c.Followers()[0]
+		operator := c.Client(leader)
+		longestWrite(t, c, time.Second)
+		const oneWay = 50 * time.Millisecond
+		c.Slow(target, oneWay)
+		time.Sleep(5 * time.Second)
+
+		failure := make(chan error, 1)
+		go func() {
+			_, err := operator.TransferLeadership(t.Context(), target.ID())
+			failure <- err
+		}()
+		time.Sleep(3 * oneWay) // a ping, and half of the request for the progress
+		defer target.Disk.Stall()()
+		requireNoElection(t, c, func() { require.Less(t, longestWrite(t, c, 20*time.Second), time.Second) })
+
+		err := <-failure
+		require.Equal(t, errs.Conflict, errs.CodeOf(err))
+		require.ErrorContains(t, err, target.ID()+" did not take over")
+	})
 }

@@ -113,41 +113,6 @@ func (n *Node) changeError(err error) error {
 	}
 }
 
-// TransferLeadership transfers leadership to id. If id is empty, it tries the responsive voters, by
-// Options.SuccessorRank and then the most up-to-date first. It must be called on the leader.
-// Proposals wait during the transfer.
-func (n *Node) TransferLeadership(ctx context.Context, id string) error {
-	r := n.raft.Load()
-	if r == nil || r.State() != raft.Leader {
-		return errs.New(errs.NoLeader, "node %s is not the leader", n.id)
-	}
-
-	if id == n.id {
-		return nil
-	}
-
-	var err error
-	if id == "" {
-		err = n.transferToAnyVoter(ctx, r)
-	} else {
-		var addr string
-		for _, s := range n.Servers() {
-			if s.ID == id && s.Voter {
-				addr = s.Addr
-			}
-		}
-		if addr == "" {
-			return errs.New(errs.NotFound, "node %s is not a voter", id)
-		}
-		err = n.awaitContext(ctx, n.beginTransfer(r, id, addr))
-	}
-
-	if err != nil {
-		return errs.New(errs.Unavailable, "leadership transfer failed: %v", err).Wrap(err)
-	}
-	return nil
-}
-
 // Progress asks a node for its replication progress.
 func (n *Node) Progress(ctx context.Context, id string) (Progress, error) {
 	if id == n.id {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -26,6 +27,7 @@ import (
 type transport struct {
 	*raft.NetworkTransport
 	maxBytes      int64
+	electionTime  time.Duration
 	reachability  *reachability
 	pipelines     *pipelines
 	inbox         chan raft.RPC                     // all RPCs for raft; nil without enableLoopback
@@ -57,6 +59,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 		beginSnapshot:  func(raft.ServerID) func() { return func() {} },
 		onHeartbeat:    func(raft.ServerID, confirmation) {},
 		maxBytes:       cfg.MaxAppendBytes,
+		electionTime:   cfg.ElectionTimeout,
 		heartbeatDelay: func(raft.ServerID, uint64) time.Duration { return 0 },
 	}
 	t.pipelines = newPipelines(t.NetworkTransport)
@@ -130,6 +133,20 @@ func (t *transport) AppendEntries(
 		t.reachability.waitUntilReachable(id, req.Term)
 	}
 	return err
+}
+
+// TimeoutNow implements raft.Transport. raft accepts no writes until it returns, even if it has given up the
+// transfer long before. A target whose disk hangs may not respond at all, so it gets only one election timeout.
+func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+	sent := make(chan error, 1)
+	go func() { sent <- t.NetworkTransport.TimeoutNow(id, target, req, new(raft.TimeoutNowResponse)) }() // raft reads no response
+
+	select {
+	case err := <-sent:
+		return err
+	case <-time.After(t.electionTime):
+		return os.ErrDeadlineExceeded
+	}
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -189,7 +189,7 @@ func waitConsulKey(n target, key string) {
 func TestConsulLastPhasesNeedNoSource(t *testing.T) {
 	t.Parallel()
 	source := startConsul(t, nil)
-	require.True(t, source.lock("leader", source.write("session/create", "{}")))
+	require.True(t, source.lock("leader", source.write("session/create", `{"TTL": "1h"}`)))
 	source.write("agent/service/register", `{"Name": "web", "Check": {"TTL": "1h", "Status": "warning"}}`)
 	source.waitCatalogStatus("web", "warning")
 	want := source.pairs("")

@@ -122,7 +122,7 @@ func TestConsulReportsWhatIsLeft(t *testing.T) {
 	} {
 		require.Regexp(t, `(?m)^left .*`+left, out)
 	}
-	require.Regexp(t, `(?m)^changed +session "`+session+`.*only by destroy`, out)
+	require.Regexp(t, `(?m)^left +session "`+session+`.*has no TTL`, out)
 	require.Contains(t, out, "keys: 1\n")
 	require.NotContains(t, out, unnamed)
 	require.Empty(t, n.phase("consul"))

@@ -128,7 +128,9 @@ func (snap *snapshot) addSessions(ctx context.Context, c *client) error {
 			snap.report.Leave("session", stored.ID, "%s; its locks are free in NekoQ", reason)
 			continue
 		case stored.LeaseTTL() == consulkv.UnlimitedTTL:
-			snap.report.Change("session", stored.ID, "%.100q has no TTL, so it now ends only by destroy", stored.Name)
+			// It is copied all the same. Otherwise its locks would be free while their holder still uses them.
+			snap.report.Leave("session", stored.ID, "%.100q has no TTL, and its health checks do not move, so it would keep its locks "+
+				"after its holder has died; give it a TTL, or stop its holder until the cut-over is done", stored.Name)
 		case len(checks) > 0:
 			snap.report.Change("session", "", "a session with a TTL no longer ends early when its node or a check fails")
 		}

@@ -41,7 +41,7 @@ export function Attention({notices}) {
 // server says: mqtt_backlog_full, mqtt_import_failed, definitions_failed, prepared_undecided
 // server says: hosts_offline, app_crash_loop, app_rollout_failed, app_rollback_failing, app_host_behind, app_config_blocked
 // server says: pipeline_failed, pipeline_pending, pipeline_loses_runtimes, pipeline_exceeds_limits, pipeline_retains_log
-// server says: alert_firing, alert_delivery_failing, alert_rule_failing, telemetry_rejected, telemetry_not_forwarded
+// server says: alert_firing, alert_delivery_failing, alert_rule_failing, alert_target_missing, telemetry_rejected, telemetry_not_forwarded
 // server says: streams_lost, streams_damaged, streams_expired, streams_future_messages, streams_no_leader, streams_under_replicated
 // server says: streams_given_up, streams_stuck, streams_not_moved, cluster_key_missing, migration_in_progress
 // server says: stored_token_unusable, stored_token_ends, oidc_role_missing

@@ -8,6 +8,7 @@ var runbooks = map[string]string{
 	"alert_delivery_failing":   "docs/reference/alerts.md#a-notification-cannot-be-delivered",
 	"alert_firing":             "docs/run/alerts.md#see-what-is-firing",
 	"alert_rule_failing":       "docs/run/alerts.md#set-a-rule",
+	"alert_target_missing":     "docs/run/alerts.md#set-a-rule",
 	"app_config_blocked":       "docs/build/apps.md#pass-configuration-and-secrets",
 	"app_crash_loop":           "docs/run/runbooks-services.md#app-failing",
 	"app_host_behind":          "docs/reference/apps.md#hosts-that-were-away",

@@ -27,6 +27,8 @@ type Reading struct {
 	// Complete reports that Targets has every target that exists, so that the alert of one that is
 	// absent can be resolved.
 	Complete bool
+	// TargetMissing reports that the target or operation which the rule names does not exist. A complete reading need not set it.
+	TargetMissing bool
 }
 
 // Measurement is the state of one target.

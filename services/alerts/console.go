@@ -92,16 +92,18 @@ const (
 	codeFiring          = "alert_firing"
 	codeDeliveryFailing = "alert_delivery_failing"
 	codeRuleFailing     = "alert_rule_failing"
+	codeTargetMissing   = "alert_target_missing"
 )
 
-// Rules returns the console's checks for alerts. Their notices name no targets, because a reader may not
-// be allowed to see those.
+// Rules returns the console's checks for alerts. Their notices name no target but the rule's own, because a reader
+// may not be allowed to see the others.
 func (s *Service) Rules() []console.Rule {
 	return []console.Rule{
 		{Code: codeFiring, Judge: s.firingNotices},
 		{Code: codeDeliveryFailing, Judge: s.deliveryNotices},
 		{Code: codeDeliveryFailing, Judge: s.unboundTopicNotices},
 		{Code: codeRuleFailing, Judge: s.evaluationNotices},
+		{Code: codeTargetMissing, Judge: s.missingTargetNotices},
 		{Code: owner.Code, Judge: s.blockedNotices},
 		s.limitRule("alert rules", "Delete rules, or watch all targets with one rule", table.CountRules),
 		s.limitRule("alert destinations", "Fix the endpoints of changed and deleted rules, or wait for alerts.retry_for", table.CountReceivers),

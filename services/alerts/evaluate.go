@@ -72,6 +72,7 @@ func (s *Service) track(rules []table.Rule, old map[string]*tracker) map[string]
 	for name := range old {
 		if trackers[name] != old[name] {
 			s.failures.Delete(name)
+			s.missing.Delete(name)
 		}
 	}
 	return trackers
@@ -118,6 +119,7 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 	})
 	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // The owner lacks a permission, or the rule was just deleted.
 		t.holdsSince = nil
+		s.missing.Delete(t.Name)
 		return nil
 	} else if err != nil {
 		return err
@@ -151,10 +153,12 @@ func (s *Service) measure(ctx context.Context, t *tracker) error {
 	if err != nil {
 		return err
 	}
-	reading, err := condition.Measure(ctx, ruleOf(&t.Definition))
+	rule := ruleOf(&t.Definition)
+	reading, err := condition.Measure(ctx, rule)
 	if err != nil {
 		return err
 	}
+	s.noteTarget(t.Name, rule, reading)
 
 	var firing []table.Alert
 	err = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {

@@ -74,6 +74,7 @@ type Service struct {
 	metrics metrics
 
 	failures sync.Map // on the leader: why the last evaluation failed, by rule
+	missing  sync.Map // on the leader: the missingTarget of each rule that has one
 }
 
 // New creates the service and registers its leader loop, so it must be called before the replica starts.
@@ -93,6 +94,7 @@ func New(d Deps, cfg Config) *Service {
 // lead runs the engine on the alert rules, for one term of leadership.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	defer s.failures.Clear()
+	defer s.missing.Clear()
 
 	rules := &evaluator{Service: s}
 	s.engine.Run(replica.AsNode(ctx, "alerts"), engine.Source{

@@ -43,25 +43,24 @@ var (
 
 // conditionSpecs has the service that supplies each condition, and the options that it uses.
 var conditionSpecs = map[string]struct {
-	service    string
-	above      *threshold // nil if the condition has no threshold
-	usesSpans  bool       // the options operation and window apply
-	targetsApp bool       // the target is AREA/NAME
-	noTarget   bool       // there are no targets to choose from
-	since      uint32     // the minimum cluster version, if it is above that of alerts
+	service   string
+	target    string     // the kind of its targets, or "" if there are none to choose from
+	above     *threshold // nil if the condition has no threshold
+	usesSpans bool       // the options operation and window apply
+	since     uint32     // the minimum cluster version, if it is above that of alerts
 }{
-	api.ErrorRate:       {service: "traces", above: fraction, usesSpans: true},
-	api.P99:             {service: "traces", above: seconds, usesSpans: true},
-	api.Backlog:         {service: "mq", above: messages},
-	api.DeadLetters:     {service: "mq", above: messages},
-	api.OldestMessage:   {service: "mq", above: age, since: clusterversion.QueueAgeAlerts},
-	api.PipelineFailed:  {service: "pipelines"},
-	api.PipelineStalled: {service: "pipelines", since: clusterversion.MoreAlertConditions},
-	api.HostOffline:     {service: "hosts"},
-	api.Disk:            {service: "hosts", above: fraction},
-	api.CrashLoop:       {service: "hosts", targetsApp: true},
-	api.Rollback:        {service: "hosts", targetsApp: true},
-	api.BackupFailed:    {service: "backup", noTarget: true, since: clusterversion.MoreAlertConditions},
+	api.ErrorRate:       {service: "traces", target: "service", above: fraction, usesSpans: true},
+	api.P99:             {service: "traces", target: "service", above: seconds, usesSpans: true},
+	api.Backlog:         {service: "mq", target: "queue", above: messages},
+	api.DeadLetters:     {service: "mq", target: "queue", above: messages},
+	api.OldestMessage:   {service: "mq", target: "queue", above: age, since: clusterversion.QueueAgeAlerts},
+	api.PipelineFailed:  {service: "pipelines", target: "pipeline"},
+	api.PipelineStalled: {service: "pipelines", target: "pipeline", since: clusterversion.MoreAlertConditions},
+	api.HostOffline:     {service: "hosts", target: "host"},
+	api.Disk:            {service: "hosts", target: "host", above: fraction},
+	api.CrashLoop:       {service: "hosts", target: "app"},
+	api.Rollback:        {service: "hosts", target: "app"},
+	api.BackupFailed:    {service: "backup", since: clusterversion.MoreAlertConditions},
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -92,14 +91,14 @@ func normalize(r *api.Rule) error {
 	if r.On == api.PipelineStalled { // Every pipeline is pending or waits now and then.
 		r.For = cmp.Or(r.For, defaultStall)
 	}
-	if spec.targetsApp && r.Target != "" && !strings.Contains(r.Target, "/") {
+	if spec.target == "app" && r.Target != "" && !strings.Contains(r.Target, "/") {
 		r.Target = "default/" + r.Target
 	}
 
 	switch {
 	case spec.above == nil && r.Above != 0:
 		return errUnused("above", r.On)
-	case spec.noTarget && r.Target != "":
+	case spec.target == "" && r.Target != "":
 		return errUnused("target", r.On)
 	case !spec.usesSpans && r.Operation != "":
 		return errUnused("operation", r.On)

@@ -11,6 +11,7 @@ import (
 	"nekoq/services/alerts"
 	alertsapi "nekoq/services/alerts/api"
 	"nekoq/services/auth"
+	"nekoq/services/operation"
 	"nekoq/services/replica"
 	"nekoq/traces/api"
 	"nekoq/traces/internal/stats"
@@ -18,6 +19,10 @@ import (
 
 // minErrorRateSpans is the number of received spans below which an error rate says too little.
 const minErrorRateSpans = 20
+
+// forgottenAfter is how long a service or an operation must have been silent to count as missing. One that is
+// idle over a weekend is not.
+const forgottenAfter = 7 * 24 * time.Hour
 
 // withoutCalls ends the text of an alert that is about the requests of a service which also makes calls of its own.
 const withoutCalls = " Its background calls are not counted."
@@ -52,6 +57,10 @@ func (s *Service) condition(
 				return reading, err
 			}
 
+			if reading.TargetMissing, err = s.isMissing(ctx, rule, services); err != nil {
+				return reading, err
+			}
+
 			for _, service := range slices.Sorted(maps.Keys(services.Requests)) {
 				summary, areCalls := requestsOrCalls(services, service)
 				if summary.Spans < minSpans {
@@ -80,4 +89,27 @@ func (s *Service) condition(
 			return reading, nil
 		},
 	}
+}
+
+// isMissing reports whether a rule names a service or an operation of which no node has had a span for long.
+// inWindow has the spans of the rule's window.
+func (s *Service) isMissing(ctx context.Context, rule *alertsapi.Rule, inWindow stats.Matches[string]) (bool, error) {
+	watchesAll := rule.Target == "" && rule.Operation == ""
+	if watchesAll || hasSpans(inWindow) {
+		return false, nil
+	}
+
+	period := api.Period{Since: operation.Duration(forgottenAfter)}
+	request := api.MetricsRequest{Service: rule.Target, Operation: rule.Operation, Period: period, Step: api.Day}
+	matches, coverage, err := s.totals(replica.AsNode(ctx, "traces"), request)
+	return err == nil && !hasSpans(matches) && len(coverage.MissingNodes) == 0, err
+}
+
+func hasSpans(matches stats.Matches[string]) bool {
+	for service := range matches.Requests {
+		if summary, _ := requestsOrCalls(matches, service); summary.Spans > 0 {
+			return true
+		}
+	}
+	return false
 }

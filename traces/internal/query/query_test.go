@@ -430,3 +430,27 @@ func TestConcurrentQueriesAreBounded(t *testing.T) {
 		require.True(t, errs.Has(err, errs.TooManyRequests), err)
 	})
 }
+
+func TestIdleServiceIsNoMissingTarget(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a, b, _ := startCluster(t)
+		isMissing := func(service, operationName string) bool {
+			rule := &alertsapi.Rule{Target: service, Operation: operationName, Window: operation.Duration(5 * time.Minute)}
+			reading, err := a.Conditions()[0].Measure(t.Context(), rule)
+			require.NoError(t, err)
+			return reading.TargetMissing
+		}
+
+		b.spans(1, 1, time.Millisecond, false)
+		for _, idle := range []time.Duration{0, 3 * 24 * time.Hour} {
+			time.Sleep(idle)
+			require.False(t, isMissing("shop", ""), idle)
+			require.False(t, isMissing("shop", "get"), idle)
+			require.True(t, isMissing("shop", "got"), idle)
+			require.True(t, isMissing("shpo", ""), idle)
+		}
+
+		b.down.Store(true)
+		require.False(t, isMissing("shop", ""), "the node that has its spans does not respond")
+	})
+}

@@ -205,10 +205,11 @@ var notAudited = map[string]string{
 	"system.clients_redirect": "the gate notes who asked, and the line comes a second later", "system.clients_refuse": "as system.clients_redirect",
 	"system.leader_transfer": alone, "system.member_promote": alone, "system.member_remove": alone, "system.invite": alone, "system.security_change": alone,
 	"migration.update": "it needs a token; TestFormats in migrationtable requires its line", "migration.delete": "as migration.update",
-	"system.finalize":  "it needs an older cluster version; TestReturnToVersion3 requires its line",
-	"system.resume":    "it needs a held cluster; TestSiteHeldSkipsJobsUntilItIsResumed requires its line",
-	"traces.export":    "spans and logs are not audited",
-	"warehouse.defrag": "the state is the same", "warehouse.lease_keepalive": beats,
+	"system.finalize":     "it needs an older cluster version; TestReturnToVersion3 requires its line",
+	"system.resume":       "it needs a held cluster; TestSiteHeldSkipsJobsUntilItIsResumed requires its line",
+	"traces.export":       "spans and logs are not audited",
+	"traces.node_weights": "spans and logs are not audited",
+	"warehouse.defrag":    "the state is the same", "warehouse.lease_keepalive": beats,
 	"warehouse.lock_release": locks, "warehouse.election_acquire": locks, "warehouse.election_release": locks,
 }
 

@@ -195,7 +195,7 @@ func (s *Service) keep(user string, b otlp.Batch, via string) (err error) {
 	}
 
 	if spans, ok := b.(otlp.SpanBatch); ok {
-		s.stats.Add(user, spans.Traces())
+		s.weights.add(s.stats.Add(user, spans.Traces()))
 	}
 	s.counters.add(b.Signal(), outcomeAccepted, b.Len())
 	return nil

@@ -76,6 +76,7 @@ type Service struct {
 	stats *stats.Stats
 	query *query.Service
 
+	weights   *weightSender
 	throttle  *throttle
 	counters  *counters
 	forwarder *forward.Forwarder // nil if forwarding is disabled
@@ -122,6 +123,7 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 		return nil, errors.Join(err, s.stats.Close())
 	}
 	s.query = query.New(query.Deps{Store: s.store, Stats: s.stats, Nodes: d.Nodes, Clock: d.Clock, Logger: d.Logger})
+	s.weights = startWeightSender(d)
 
 	d.Metrics.MustRegister(s.stats.Collector(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "nekoq_traces_disk_bytes", Help: "Disk space used by this node's spans, logs and span metrics, in bytes.",
@@ -147,6 +149,7 @@ const flushTimeout = 3 * time.Second
 
 // Close writes out and closes this node's data. The listeners have stopped before.
 func (s *Service) Close(ctx context.Context) error {
+	s.weights.close()
 	if s.forwarder != nil {
 		ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 		defer cancel()
@@ -159,6 +162,7 @@ func (s *Service) Close(ctx context.Context) error {
 func (s *Service) Operations() []*operation.Operation {
 	return append(s.query.Operations(),
 		api.Export.Do(s.Export), api.SetSampling.Do(s.SetSampling), api.DeleteSampling.Do(s.DeleteSampling), api.ListSampling.Do(s.ListSampling),
+		nodeWeights.Do(s.receiveWeights),
 	)
 }
 

@@ -184,3 +184,35 @@ func TestAnyNodeServesClusterWideTraceQueries(t *testing.T) {
 		require.EqualValues(t, 4, awaitResponse(members[0], root, &api.GetMetrics, &api.MetricsRequest{Service: "bank"}).Total.Errors)
 	})
 }
+
+func TestServicesBehindASampledOneAreCountedInFullOnAnyNode(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var members []*member
+		for _, n := range nodes.NewCluster(t, nodes.Options{}).Nodes {
+			members = append(members, &member{siteOf(t, n)})
+		}
+		call(members[0], &access.Enable, &access.EnableRequest{Password: "long secret"})
+		root := awaitResponse(members[0], "", &access.LogIn, &access.LogInRequest{User: "root", Password: "long secret"}).Token
+
+		send := func(to *member, service string, edit func(ptrace.Span)) {
+			spans := spanOfEach(service)
+			span := nthSpan(spans, 0)
+			span.SetTraceID(orderTrace)
+			span.SetKind(ptrace.SpanKindServer)
+			edit(span)
+			awaitResponse(to, root, &api.Export, &api.ExportRequest{Service: service, Traces: marshalSpans(t, spans)})
+			time.Sleep(7 * time.Second)
+		}
+		child := func(span ptrace.Span) { span.SetParentSpanID(pcommon.SpanID{9}) }
+
+		send(members[1], "bank", child)
+		send(members[0], "web", func(span ptrace.Span) {
+			span.Attributes().PutStr("jaeger.sampler.type", "probabilistic")
+			span.Attributes().PutDouble("jaeger.sampler.param", 0.1)
+		})
+		send(members[2], "mail", child)
+
+		services := awaitResponse(members[0], root, &api.ListServices, &api.ServicesRequest{}).Services
+		require.Equal(t, "bank10 mail10 web10", joined(services, func(s api.NamedFigures) string { return fmt.Sprint(s.Name, s.Count) }))
+	})
+}

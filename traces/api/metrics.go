@@ -26,7 +26,7 @@ var (
 	}
 )
 
-// Figures summarise spans. Counts are weighted by the sampling that each span declares.
+// Figures summarise spans. Counts are weighted by the sampling that each span or its trace declares.
 type Figures struct {
 	Count  float64            `json:"count" doc:"Estimated number of spans."`
 	Errors float64            `json:"errors" doc:"Estimated number of failed spans."`

@@ -85,7 +85,7 @@ var writesWhileHeld = []string{
 	"system.member_remove", "system.resume", "system.security_change", "system.session_close", "system.session_open",
 	"system.set_forget", "system.task_cancel", "system.txn",
 
-	"traces.export", "traces.sampling_delete", "traces.sampling_set",
+	"traces.export", "traces.node_weights", "traces.sampling_delete", "traces.sampling_set",
 
 	"warehouse.compact", "warehouse.copy", "warehouse.defrag", "warehouse.delete", "warehouse.delete_range",
 	"warehouse.election_acquire", "warehouse.election_release", "warehouse.import", "warehouse.lease_grant",

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+	"unique"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/collector/pdata/ptrace"
@@ -60,6 +61,7 @@ type Stats struct {
 
 	mu         sync.Mutex
 	names      *names
+	inherited  inheritance
 	pending    Summaries[cell]
 	journal    journal // of pending
 	journalErr error   // its first failure, which the next flush reports
@@ -123,8 +125,9 @@ func (s *Stats) Collector() prometheus.Collector { return s.exported }
 
 // Add counts a user's spans in the minute in which they ended. A span from the future, or one that is older
 // than the oldest minute, has a wrong clock and counts in the current minute.
-// When Add returns, the counts survive a crash of the process.
-func (s *Stats) Add(user string, traces ptrace.Traces) {
+// When Add returns, the counts survive a crash of the process. It returns the weights of traces that it has learnt,
+// which the other nodes need for their spans of those traces.
+func (s *Stats) Add(user string, traces ptrace.Traces) (learnt []TraceWeight) {
 	now := s.cfg.Clock.Now()
 	mayDowngrade := s.cfg.MayDowngrade != nil && s.cfg.MayDowngrade()
 	s.mu.Lock()
@@ -143,7 +146,15 @@ func (s *Stats) Add(user string, traces ptrace.Traces) {
 				if key.role == roleCall && mayDowngrade {
 					key.role = roleRequest
 				}
-				batch.At(cell{s.names.admitFor(user, key, now), minuteOf(span, now)}).addSpan(span)
+				at := cell{s.names.admitFor(user, key, now), minuteOf(span, now)}
+
+				weight, isDeclared := declaredWeight(span)
+				if !isDeclared {
+					weight = s.inheritWeight(span, at, now)
+				} else if w := (TraceWeight{span.TraceID(), weight}); weight > 1 && s.inherited.addWeight(w, now) {
+					learnt = append(learnt, w)
+				}
+				batch.At(at).add(durationOf(span), weight, hasFailed(span))
 
 				if len(s.pending)+len(batch) >= maxPending {
 					s.commit(batch)
@@ -152,6 +163,37 @@ func (s *Stats) Add(user string, traces ptrace.Traces) {
 		}
 	}
 	s.commit(batch)
+	return learnt
+}
+
+// inheritWeight returns the weight of a span that declares none. If that of its trace is not known yet, it returns
+// 1, and remembers the span for a correction.
+func (s *Stats) inheritWeight(span ptrace.Span, at cell, now time.Time) float64 {
+	if span.ParentSpanID().IsEmpty() {
+		return 1 // a root follows no other sampler's decision
+	}
+	if weight, ok := s.inherited.weightOf(span.TraceID()); ok {
+		return weight
+	}
+
+	s.inherited.addSpan(unweightedSpan{
+		trace: span.TraceID(), series: unique.Make(at.series), minute: at.minute,
+		nanoseconds: float32(durationOf(span)), failed: hasFailed(span),
+	}, now)
+	return 1
+}
+
+// AddWeights takes the weights that another node has learnt. It ignores those that no span can declare.
+func (s *Stats) AddWeights(weights []TraceWeight) {
+	now := s.cfg.Clock.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, w := range weights {
+		if w.Weight > 1 && w.Weight <= maxWeight {
+			s.inherited.addWeight(w, now)
+		}
+	}
 }
 
 // commit moves a batch into the journal and the pending summaries. If either is full, it releases mu for a flush.
@@ -182,11 +224,12 @@ func minuteOf(span ptrace.Span, now time.Time) int64 {
 	return Minute.floor(ended)
 }
 
-func (s *Summary) addSpan(span ptrace.Span) {
+func durationOf(span ptrace.Span) (nanoseconds float64) {
 	start, end := span.StartTimestamp(), span.EndTimestamp()
-	duration := min(float64(end-min(start, end)), float64(maxDuration))
-	s.add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
+	return min(float64(end-min(start, end)), float64(maxDuration))
 }
+
+func hasFailed(span ptrace.Span) bool { return span.Status().Code() == ptrace.StatusCodeError }
 
 // flush moves the pending spans to disk. It drops what it cannot write, and logs only the first failure of a series.
 func (s *Stats) flush() {
@@ -206,6 +249,8 @@ func (s *Stats) flush() {
 func (s *Stats) writePending() error {
 	now := s.cfg.Clock.Now()
 	s.mu.Lock()
+	s.inherited.correct(s.pending)
+	s.inherited.expire(now)
 	pending, journal, err := s.pending, s.journal, s.journalErr
 	s.pending, s.journal, s.journalErr = Summaries[cell]{}, newJournal(), nil
 	s.names.expire(now)

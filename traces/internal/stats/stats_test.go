@@ -132,8 +132,16 @@ func TestPercentilesAreWithinTwoPercent(t *testing.T) {
 }
 
 func TestWeight(t *testing.T) {
+	weightOf := func(span ptrace.Span) float64 {
+		if weight, ok := declaredWeight(span); ok {
+			return weight
+		}
+		return 1
+	}
+
 	for state, want := range map[string]float64{
 		"": 1, "ot=th:0": 1, "ot=th:8": 2, "ot=th:c": 4, "ot=th:fd70a3d70a3d71": 100, "ot=th:ffffffffffffff": 100_000,
+		"ot=p:3;r:5": 8, "ot=r:5;p:0": 1, "ot=p:63;r:2": 1, "ot=p:-1": 1,
 		"a=b, ot=rv:0123456789abcd;th:e ,c=d": 8,
 		"ot=th:":                              1, "ot=th:x": 1, "ot=th:-8": 1, "ot=th:800000000000000": 1, "not=th:8": 1, "ot=oth:8": 1,
 	} {

@@ -34,6 +34,11 @@ func (s *Summary) durations() *ddsketch.DDSketch {
 
 func (s *Summary) add(nanoseconds, weight float64, failed bool) {
 	s.Spans++
+	s.addWeight(nanoseconds, weight, failed)
+}
+
+// addWeight adds to the weight of a span that this summary, or another of its series, already has.
+func (s *Summary) addWeight(nanoseconds, weight float64, failed bool) {
 	s.Count += weight
 	if failed {
 		s.Errors += weight

@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"math"
 	"strconv"
 	"strings"
 
@@ -11,21 +12,22 @@ import (
 // maxWeight limits how far one span can distort the counts. Rates below 1/maxWeight are undercounted.
 const maxWeight = 1e5
 
-// weightOf returns how many spans a sampled span stands for: its adjusted count.
-func weightOf(span ptrace.Span) float64 {
-	probability, ok := thresholdProbability(span.TraceState().AsRaw())
+// declaredWeight returns how many spans a sampled span says that it stands for: its adjusted count.
+func declaredWeight(span ptrace.Span) (float64, bool) {
+	probability, ok := traceStateProbability(span.TraceState().AsRaw())
 	if !ok {
 		probability, ok = jaegerProbability(span.Attributes())
 	}
 	if !ok {
-		return 1
+		return 0, false
 	}
-	return min(1/probability, maxWeight)
+	return min(1/probability, maxWeight), true
 }
 
-// thresholdProbability reads ot=th:HEX, the leading 1 to 14 digits of a 56-bit rejection threshold.
+// traceStateProbability reads ot=th:HEX, the leading 1 to 14 digits of a 56-bit rejection threshold, or ot=p:N, a
+// probability of 2^-N, which Go's consistent sampler writes.
 // See https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/.
-func thresholdProbability(traceState string) (float64, bool) {
+func traceStateProbability(traceState string) (float64, bool) {
 	for member := range strings.SplitSeq(traceState, ",") {
 		fields, ok := strings.CutPrefix(strings.Trim(member, " \t"), "ot=")
 		if !ok {
@@ -36,6 +38,10 @@ func thresholdProbability(traceState string) (float64, bool) {
 			if digits, ok := strings.CutPrefix(field, "th:"); ok && len(digits) <= 14 {
 				threshold, err := strconv.ParseUint(digits, 16, 64)
 				return float64(1<<56-threshold<<(56-4*len(digits))) / (1 << 56), err == nil
+			}
+			if digits, ok := strings.CutPrefix(field, "p:"); ok {
+				exponent, err := strconv.ParseUint(digits, 10, 8)
+				return math.Ldexp(1, -int(exponent)), err == nil && exponent < 63 // 63 is for other kinds of sampler
 			}
 		}
 	}

@@ -494,7 +494,7 @@ func TestForwardingBypassesNoPermission(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startSite(t)
 		declareQueue(t, s.ch, "copy", nil)
-		rules := []string{"allow * pipeline", "allow read,consume queue/in", "allow publish queue/out", "allow write topic/out"}
+		rules := []string{"allow * pipeline", "allow read,consume,publish queue/in", "allow publish queue/out", "allow write topic/out"}
 		eve := nodes.Connect(t, client.Config{Endpoints: []string{s.Config.Native.Listen}, NoDiscovery: true, Token: s.addUser("eve", rules...)})
 		s.ch = s.channel()
 		apply := func(c *client.Client, name, fields string) error {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/queueowner"
 	"nekoq/internal/vhost"
 	"nekoq/services/access/accesstable"
@@ -27,7 +28,7 @@ func (f *ownerFixture) mayInMQ(user, demand string) bool {
 }
 
 func TestRulesForVirtualHosts(t *testing.T) {
-	f := newOwnerFixture(t, 4)
+	f := newOwnerFixture(t, clusterversion.QueueActions)
 	ann, _ := f.service.store.directory().User("ann")
 	own, foreign := "@s/"+queueowner.Prefix("ann", ann.Created)+"x", "@s/"+queueowner.Prefix("bob", 1)+"x"
 	builtIn := func(role string) string { return strings.Join(accesstable.BuiltInRoles()[role], ";") }

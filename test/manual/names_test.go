@@ -182,7 +182,7 @@ func TestNamedSettingsExist(t *testing.T) {
 	}
 }
 
-var permission = regexp.MustCompile(`(?:^|\b(?:allow|deny) )((?:(?:read|write|delete|watch|admin),?)+) ([a-z_]+)(/[a-z_]+)?(?:[/*'"A-Z-]|$)`)
+var permission = regexp.MustCompile(`(?:^|\b(?:allow|deny) )((?:(?:read|write|delete|watch|publish|consume|admin),?)+) ([a-z_]+)(/[a-z_]+)?(?:[/*'"A-Z-]|$)`)
 
 // includedActions are granted with another action.
 var includedActions = map[string]string{"read": "watch", "write": "delete"}

@@ -61,7 +61,7 @@ Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-l
 
 Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](../migrate/amqp.md#queues-with-generated-names) whose names a client makes up.
 
-In another [virtual host](../migrate/rabbitmq-users.md#rules), the names start with it, as in ~publish vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](../migrate/rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
+In another [virtual host](../migrate/rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/topic/TOPIC~. RabbitMQ's management API requires a [tag](../migrate/rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
 
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/nats/*~, and changing them ~admin system/mq/nats/*~. A rule on ~system/mq/*~ includes that resource. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},

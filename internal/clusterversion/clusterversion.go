@@ -178,6 +178,9 @@ const (
 
 // Version 7, of release 0.8.0.
 const (
+	// Credentials.
+	CreatedCredentials = 7 // a token or key that has created others is removed only if the request says what becomes of them
+
 	// Messaging.
 	KeptDeadLetters   = 7 // dead letters stay until somebody acts, and have a budget of their own
 	KeptPrepared      = 7 // an undecided prepared message stays while its topic or a queue exists

@@ -6,6 +6,7 @@ import {Managed} from '../ui/managed.js';
 import {Badge, Confirm, Dialog, Field, Form, Problem, Table, When} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {CreatedChoice} from './access-created.js';
 import {Choices} from './access-users.js';
 
 /** @typedef {{key: string, created: string, expires?: string}} Key */
@@ -113,6 +114,7 @@ function EditAccount({account: stored, showSecret, close}) {
 function Keys({account, unsaved, showSecret}) {
 	const [keys, setKeys] = useState(account.keys);
 	const [revoking, setRevoking] = useState('');
+	const [choice, choose] = useState('');
 	const {busy, error, run} = useAction();
 	const path = accountPath(account.service) + '/keys';
 
@@ -121,8 +123,10 @@ function Keys({account, unsaved, showSecret}) {
 		if (key) showSecret(key);
 	};
 	const revoke = async () => {
-		if (await run(() => call('DELETE', `${path}/${revoking}`))) setKeys(keys.filter(({key}) => key !== revoking));
+		if (!await run(() => call('DELETE', `${path}/${revoking}${choice && `?${choice}=true`}`))) return;
+		setKeys(keys.filter(({key}) => key !== revoking));
 		setRevoking('');
+		choose('');
 	};
 
 	/** @type {[head: unknown, cell: (key: Key) => unknown, kind?: 'num'][]} */
@@ -137,7 +141,8 @@ function Keys({account, unsaved, showSecret}) {
 			<button data-writes type="button" class="bare push" disabled=${busy || unsaved || keys.length >= maxKeys} onClick=${create}>${t`New access key`}</button></div>
 		${keys.length > 0 && html`<${Table} label=${t`Access keys`} rows=${keys} columns=${columns} />`}
 		${revoking ? html`<div class="note warn" role="alert">${t`Applications that use ${revoking} lose access immediately.`}
-			${' '}<button type="button" class="danger" disabled=${busy} onClick=${revoke}>${t`Revoke access key`}</button></div>`
+			<${CreatedChoice} value=${choice} set=${choose} />
+			<button type="button" class="danger" disabled=${busy} onClick=${revoke}>${t`Revoke access key`}</button></div>`
 		: html`<p class="soft lead">${t`An account can have two keys. To rotate, create a new key, deploy it, then revoke the old one.`}</p>`}
 		${error && html`<${Problem} error=${error} />`}</section>`;
 }

@@ -4,6 +4,7 @@ import {List} from '../ui/list.js';
 import {Badge, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {CreatedChoice} from './access-created.js';
 import {RuleMeanings} from './access-rules.js';
 
 export function Tokens({url}) {
@@ -17,11 +18,19 @@ export function Tokens({url}) {
 		{name: 'created', head: t`Created`, value: (k) => k.created, cell: (k) => html`<${When} at=${k.created} />`},
 		{name: 'id', head: t`ID`, value: (k) => k.id, cell: (k) => html`<span class="mono">${k.id}</span>`},
 	];
-	const [cascade, setCascade] = useState(false), [left, leave] = useState([]);
+	const [choice, choose] = useState(''), [left, leave] = useState([]);
+	const confirm = (rows, done) => {
+		choose('');
+		// Newest first, so that a token does not fail because of another selected one that it has created.
+		doom({rows, done, pending: [...rows].sort((a, b) => Date.parse(b.created) - Date.parse(a.created))});
+	};
 	const revoke = async () => {
 		const created = [];
-		for (const row of doomed.rows) created.push(...(await call('POST', `/v1/auth/tokens/${row.id}/revoke`, {cascade})).created);
-		leave(cascade ? [] : created.filter((c) => !doomed.rows.some((row) => row.id === c.id)));
+		while (doomed.pending.length > 0) { // after a failure, the next attempt goes on from there
+			created.push(...(await call('POST', `/v1/auth/tokens/${doomed.pending[0].id}/revoke`, choice ? {[choice]: true} : {})).created);
+			doomed.pending.shift();
+		}
+		leave(choice === 'cascade' ? [] : created.filter((c) => !doomed.rows.some((row) => row.id === c.id)));
 		doomed.done();
 		return {};
 	};
@@ -29,11 +38,11 @@ export function Tokens({url}) {
 			<button class="push" onClick=${() => ask(true)}>${t`New token …`}</button></p>
 		${left.length > 0 && html`<p class="note warn" role="status">${t`These credentials were created with a revoked token, and are still valid: ${left.map((c) => `${c.id} (${c.user})`).join(', ')}`}</p>`}
 		<${List} listsOwn key=${round} url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
-			actions=${[{name: t`Revoke …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
+			actions=${[{name: t`Revoke …`, danger: true, run: confirm}]} />
 		${asked && html`<${NewToken} close=${() => { ask(false); begin(round + 1); }} />`}
 		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`} action=${revoke} close=${() => doom(null)}>
 			<p>${t`Requests with a revoked token are rejected on all protocols.`} ${t`Work that was applied with it is blocked until it is applied again.`}</p>
-			<label class="row"><input type="checkbox" checked=${cascade} onChange=${() => setCascade(!cascade)} />${t`Also revoke the tokens and keys that it created`}</label><//>`}`;
+			<${CreatedChoice} value=${choice} set=${choose} /><//>`}`;
 }
 
 // Sessions are the log-ins of people.

@@ -135,7 +135,21 @@ func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operatio
 	if k, ok := d.AccountKey(req.Key, beforeAnyExpiry); !ok || k.Account != accesstable.ServicePrefix+req.Service {
 		return nil, errs.New(errs.NotFound, "key: %s has no key %q", req.Service, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
 	}
-	_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: req.Key}))
+
+	onlyUser := ""
+	if !s.allowedOnAllUsers(ctx, auth.Admin) {
+		onlyUser = accesstable.ServicePrefix + req.Service
+	}
+	aftermath, err := s.aftermathOf(ctx, accesstable.KeySource(req.Key), onlyUser, req.Cascade, req.KeepCreated)
+	if err != nil {
+		return nil, err
+	}
+
+	deletion := accesstable.DeleteKey{ID: req.Key}
+	if aftermath.Cascade || aftermath.Undecided { // a plain deletion must stay one that older nodes understand
+		deletion.Aftermath = aftermath
+	}
+	_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindAccountKeyDelete, record.Encode(&deletion))
 	return &operation.Empty{}, err
 }
 

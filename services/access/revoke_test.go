@@ -61,7 +61,7 @@ func (f *ownerFixture) logIn(user, password string) context.Context {
 }
 
 func (f *ownerFixture) revoke(ctx context.Context, id string, cascade bool) (created []string) {
-	revoked, err := f.service.revokeToken(ctx, &api.TokenRequest{ID: id, Cascade: cascade})
+	revoked, err := f.service.revokeToken(ctx, &api.TokenRequest{ID: id, Cascade: cascade, KeepCreated: !cascade})
 	require.NoError(f.t, err)
 	for _, c := range revoked.Created {
 		created = append(created, c.ID)

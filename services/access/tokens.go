@@ -184,7 +184,7 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 		return nil, err
 	}
 	p := auth.FromContext(ctx)
-	revoke := accesstable.Revoke{Token: req.ID, Cascade: req.Cascade}
+	onlyUser := ""
 	if !s.allowedOnAllUsers(ctx, auth.Admin) {
 		if t, ok := d.Token(req.ID); (ok && t.Name != p.Name) || (!ok && !req.Cascade) {
 			return nil, errs.New(errs.NotFound, "id: you have no token %q", req.ID)
@@ -192,7 +192,13 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 		if err := s.authorizeSelfService(&p); err != nil && req.ID != p.Shown.Token {
 			return nil, err
 		}
-		revoke.User = p.Name
+		onlyUser = p.Name
+	}
+
+	revoke := accesstable.Revoke{Token: req.ID}
+	revoke.Aftermath, err = s.aftermathOf(ctx, accesstable.TokenSource(req.ID), onlyUser, req.Cascade, req.KeepCreated)
+	if err != nil {
+		return nil, err
 	}
 
 	out := &api.Revocation{Cascade: req.Cascade, Created: []api.Credential{}}
@@ -205,4 +211,34 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 		out.Created = append(out.Created, api.Credential{Kind: kind, ID: id, User: c.User, Name: c.Name})
 	}
 	return out, err
+}
+
+// aftermathOf returns what becomes of the credentials that source has created, for the command that removes it.
+// onlyUser is as in accesstable.Aftermath.
+func (s *Service) aftermathOf(ctx context.Context, source, onlyUser string, cascade, keep bool) (a accesstable.Aftermath, err error) {
+	switch {
+	case cascade && keep:
+		return a, errs.Invalid("keep_created", keep, "either cascade or keep_created")
+	case cascade || keep:
+		return accesstable.Aftermath{Cascade: cascade, User: onlyUser}, nil
+	}
+
+	a = accesstable.Aftermath{Undecided: true, User: onlyUser}
+	if a.Caller, err = s.credentialOf(ctx); err != nil {
+		return a, err
+	}
+	view, _, err := s.store.replica().View(ctx, replica.Linearizable)
+	if err != nil {
+		return a, err
+	}
+	defer view.Release()
+	if view.ClusterVersion() >= clusterversion.CreatedCredentials {
+		return a, nil
+	}
+
+	// The appliers of older nodes cannot check. This check misses a credential that is created right after it.
+	if accesstable.IsRevoked(view, source) {
+		return accesstable.Aftermath{User: onlyUser}, nil // the applier reports that it is gone
+	}
+	return accesstable.Aftermath{User: onlyUser}, a.Check(view, source, s.clock.Now().UnixNano())
 }

@@ -57,6 +57,10 @@ func auditChange(tx *state.Tx, cmd *command.Command) {
 		if k, err := record.Decode[AccountKey](cmd.Payload); err == nil {
 			audit(tx, "users/"+k.Account, state.Changed, "new key "+k.ID)
 		}
+	case KindAccountKeyDelete:
+		if k, err := record.Decode[DeleteKey](cmd.Payload); err == nil {
+			audit(tx, "keys/"+k.ID, state.Deleted, "")
+		}
 	case KindSessionAdd:
 		if s, err := record.Decode[Session](cmd.Payload); err == nil {
 			audit(tx, "users/"+s.User, "log-in", s.How)
@@ -68,7 +72,7 @@ func auditChange(tx *state.Tx, cmd *command.Command) {
 			audit(tx, "users/root", "recover", "said by "+r.Node)
 		}
 	case KindUserDelete, KindGroupDelete, KindRoleAdd, KindRoleDelete,
-		KindTokenDelete, KindAccountKeyDelete, KindSessionEnd, KindUserSessionsEnd:
+		KindTokenDelete, KindSessionEnd, KindUserSessionsEnd:
 		if n, err := record.Decode[Name](cmd.Payload); err == nil {
 			auditNamedChange(tx, cmd.Kind, n.Name)
 		}
@@ -88,8 +92,6 @@ func auditNamedChange(tx *state.Tx, k command.Kind, name string) {
 		audit(tx, "roles/"+name, state.Deleted, "")
 	case KindTokenDelete:
 		audit(tx, "tokens/"+name, state.Deleted, "")
-	case KindAccountKeyDelete:
-		audit(tx, "keys/"+name, state.Deleted, "")
 	case KindSessionEnd:
 		audit(tx, "sessions/"+name, state.Deleted, "")
 	case KindUserSessionsEnd:

@@ -93,6 +93,16 @@ func (p *Revoke) Fields(c *record.Codec) {
 	c.String(&p.Token)
 	c.Bool(&p.Cascade)
 	c.String(&p.User)
+	record.Tagged(c, 410, clusterversion.CreatedCredentials, &p.Undecided, (*record.Codec).Bool)
+	record.Tagged(c, 411, clusterversion.CreatedCredentials, &p.Caller, (*record.Codec).String)
+}
+
+func (p *DeleteKey) Fields(c *record.Codec) {
+	c.String(&p.ID)
+	record.Tagged(c, 412, clusterversion.CreatedCredentials, &p.Cascade, (*record.Codec).Bool)
+	record.Tagged(c, 413, clusterversion.CreatedCredentials, &p.Undecided, (*record.Codec).Bool)
+	record.Tagged(c, 414, clusterversion.CreatedCredentials, &p.Caller, (*record.Codec).String)
+	record.Tagged(c, 415, clusterversion.CreatedCredentials, &p.User, (*record.Codec).String)
 }
 
 func (d *Descendants) Fields(c *record.Codec) {

@@ -55,7 +55,7 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 	eachKey(tx, func(old *AccountKey) {
 		switch {
 		case old.Expires != 0 && old.Expires <= state.RetentionTime(tx, cmd.Time):
-			expired = append(expired, keySource(old.ID))
+			expired = append(expired, KeySource(old.ID))
 		case old.Account == k.Account && (old.Expires == 0 || old.Expires > cmd.Time):
 			active = append(active, old.ID)
 		}
@@ -88,11 +88,29 @@ func eachKey(r state.Reader, fn func(k *AccountKey)) {
 	})
 }
 
-func applyAccountKeyDelete(tx *state.Tx, p Name) ([]byte, error) {
-	if _, ok := tx.Get(AccountKeys, []byte(p.Name)); !ok {
-		return nil, errs.New(errs.NotFound, "key: key %q not found", p.Name).With(errs.Detail{Field: "key", Value: p.Name})
+// DeleteKey is the payload of KindAccountKeyDelete.
+type DeleteKey struct {
+	ID string
+	Aftermath
+}
+
+// applyAccountKeyDelete does not mark the key itself as revoked, so that a rotation blocks no work.
+func applyAccountKeyDelete(tx *state.Tx, p DeleteKey) ([]byte, error) {
+	if _, ok := tx.Get(AccountKeys, []byte(p.ID)); !ok {
+		return nil, errs.New(errs.NotFound, "key: key %q not found", p.ID).With(errs.Detail{Field: "key", Value: p.ID})
 	}
-	deleteCredentials(tx, keySource(p.Name))
+	all := readCredentials(tx)
+	descendants, err := p.check(tx, all, KeySource(p.ID), tx.Time())
+	if err != nil {
+		return nil, err
+	}
+
+	deleted := []string{KeySource(p.ID)}
+	if p.Cascade {
+		all.markRevoked(tx, descendants)
+		deleted = append(deleted, descendants...)
+	}
+	deleteCredentials(tx, deleted...)
 	return nil, stopWritesInFlight(tx)
 }
 
@@ -100,7 +118,7 @@ func deleteAccountKeys(tx *state.Tx, account string) {
 	var sources []string
 	eachKey(tx, func(k *AccountKey) {
 		if k.Account == account {
-			sources = append(sources, keySource(k.ID))
+			sources = append(sources, KeySource(k.ID))
 		}
 	})
 	deleteCredentials(tx, sources...)

@@ -18,9 +18,8 @@ const RevokeSince = clusterversion.Revocations
 
 // Revoke is the payload of KindTokenRevoke.
 type Revoke struct {
-	Token   string
-	Cascade bool
-	User    string // if set, the only user whose credentials may be revoked
+	Token string
+	Aftermath
 }
 
 // Descendants is the result of KindTokenRevoke: the credentials that the token created, also indirectly.
@@ -32,7 +31,8 @@ type Descendant struct{ Source, User, Name string }
 // TokenSource returns the name of an API token among all credentials.
 func TokenSource(id string) string { return credentials.ByToken + "/" + id }
 
-func keySource(id string) string { return credentials.ByKey + "/" + id }
+// KeySource returns the name of a service account key among all credentials.
+func KeySource(id string) string { return credentials.ByKey + "/" + id }
 
 // IsRevoked reports whether a credential was revoked. One that has only expired was not, nor a key that was rotated.
 func IsRevoked(r state.Reader, source string) bool {
@@ -44,6 +44,7 @@ func IsRevoked(r state.Reader, source string) bool {
 type credential struct {
 	*Lineage
 	id, user, name string
+	expires        int64
 	table          state.TableID
 	row            record.Fields
 }
@@ -54,11 +55,11 @@ type credentialSet map[string]credential
 func readCredentials(r state.Reader) credentialSet {
 	all := credentialSet{}
 	_ = eachRow(r, Tokens, func(t *Token) error { // appliers store only valid rows
-		all[TokenSource(t.ID)] = credential{&t.Lineage, t.ID, t.User, t.Name, Tokens, t}
+		all[TokenSource(t.ID)] = credential{&t.Lineage, t.ID, t.User, t.Name, t.Expires, Tokens, t}
 		return nil
 	})
 	eachKey(r, func(k *AccountKey) {
-		all[keySource(k.ID)] = credential{&k.Lineage, k.ID, k.Account, "", AccountKeys, k}
+		all[KeySource(k.ID)] = credential{&k.Lineage, k.ID, k.Account, "", k.Expires, AccountKeys, k}
 	})
 	return all
 }
@@ -98,34 +99,37 @@ func applyTokenRevoke(tx *state.Tx, p Revoke) ([]byte, error) {
 		return nil, errTokenNotFound(p.Token)
 	}
 
+	descendants, err := p.check(tx, all, source, tx.Time())
+	if err != nil {
+		return nil, err
+	}
+
 	var revoked []string
 	if exists {
 		revoked = append(revoked, source)
 	}
+	if p.Cascade {
+		revoked = append(revoked, descendants...)
+	}
 	var out Descendants
-	for _, descendant := range all.descendantsOf(tx, source) {
-		c := all[descendant]
-		isForeign := p.User != "" && p.User != c.user
-		switch {
-		case isForeign && p.Cascade:
-			return nil, errs.New(errs.Forbidden, "cascade: the token has created credentials of other users, which only an administrator of all users can revoke")
-		case isForeign:
-			continue
-		case p.Cascade:
-			revoked = append(revoked, descendant)
-		}
-		out = append(out, Descendant{descendant, c.user, c.name})
+	for _, descendant := range descendants {
+		out = append(out, Descendant{descendant, all[descendant].user, all[descendant].name})
 	}
 
-	for _, source := range revoked {
-		tx.Put(Revoked, []byte(source), []byte(all[source].user))
-		audit(tx, strings.Replace(source, "/", "s/", 1), state.Deleted, "") // tokens/ID or keys/ID
-	}
-	deleteCredentials(tx, revoked...)
 	if len(revoked) == 0 {
 		return record.Encode(&out), nil
 	}
+	all.markRevoked(tx, revoked)
+	deleteCredentials(tx, revoked...)
 	return record.Encode(&out), RaiseRevision(tx)
+}
+
+// markRevoked blocks the work that was applied with some credentials, and audits their deletion.
+func (all credentialSet) markRevoked(tx *state.Tx, sources []string) {
+	for _, source := range sources {
+		tx.Put(Revoked, []byte(source), []byte(all[source].user))
+		audit(tx, strings.Replace(source, "/", "s/", 1), state.Deleted, "") // tokens/ID or keys/ID
+	}
 }
 
 func errTokenNotFound(id string) error {

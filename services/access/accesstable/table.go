@@ -58,7 +58,7 @@ const (
 	KindTokenDelete      command.Kind = 0x030f // Name: token ID
 	KindHashRenew        command.Kind = 0x0310 // NewHash
 	KindAccountKeyAdd    command.Kind = 0x0311 // AccountKey → AccountKey
-	KindAccountKeyDelete command.Kind = 0x0312 // Name: key ID
+	KindAccountKeyDelete command.Kind = 0x0312 // DeleteKey
 	KindSigningKeyAdd    command.Kind = 0x0313 // NewSigningKey → SigningKey, the newest
 	KindSessionAdd       command.Kind = 0x0314 // Session
 	KindSessionEnd       command.Kind = 0x0315 // Name: session ID → Session
@@ -164,7 +164,7 @@ type (
 	}
 	// Disable disables authentication.
 	Disable struct{}
-	// Name names a user, a group, a role, a token, an account key or a session.
+	// Name names a user, a group, a role, a token or a session.
 	Name struct {
 		Name string
 	}
@@ -305,11 +305,14 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", clusterversion.RabbitMQAccounts, statetable.Decoded(applyRabbitChange))
 	reg.Feature("RabbitMQ users", KindRabbitChange)
 	reg.Feature("cascade", KindTokenRevoke)
+	reg.Feature("a key's deletion", KindAccountKeyDelete)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	state.Payload[User](reg, KindUserAdd, KindUserPassword)
 	state.Payload[Import](reg, KindImport)
 	state.Payload[Token](reg, KindTokenAdd)
 	state.Payload[AccountKey](reg, KindAccountKeyAdd)
+	state.Payload[Revoke](reg, KindTokenRevoke)
+	state.Payload[DeleteKey](reg, KindAccountKeyDelete)
 
 	reg.AuditedAs(
 		auditChange, KindEnable, KindDisable, KindUserAdd, KindUserDelete, KindUserPassword, KindUserGrant, KindUserRevoke,

@@ -278,7 +278,7 @@ func TestFormats(t *testing.T) {
 		sample(KindTokenDelete, &Name{"t1"}),
 		sample(KindUserSet, &UserSettings{Name: "service/orders", Changes: SetRoles | SetGiven | SetNetworks, Roles: []string{"shop"}, Given: []string{Root}, Networks: []string{"10.0.0.0/8", "!10.0.0.1"}}),
 		sample(KindAccountKeyAdd, &AccountKey{ID: "nqs_1", Account: "service/orders", Sealed: []byte("sealed")}),
-		sample(KindAccountKeyDelete, &Name{"nqs_1"}),
+		sample(KindAccountKeyDelete, &DeleteKey{ID: "nqs_1"}),
 		sample(KindSigningKeyAdd, &NewSigningKey{Key: SigningKey{ID: "g1", Public: []byte("public"), Sealed: []byte("sealed"), From: 5}}),
 		sample(KindSigningKeyAdd, &NewSigningKey{Key: SigningKey{ID: "g2", Public: []byte("public"), Sealed: []byte("sealed"), From: 7}, After: "g1", Alone: true}),
 		sample(KindSessionAdd, &Session{ID: SessionID(1<<62, "a"), User: "bob", How: "password", Addr: "10.0.0.1:5", Until: 1 << 62}),
@@ -311,6 +311,10 @@ func TestFormats(t *testing.T) {
 		sample(KindTokenAdd, &Token{ID: "t3", Hash: []byte("h"), User: "bob", Lineage: fullLineage()}),
 		sample(KindTokenAdd, &Token{ID: "t4", Hash: []byte("h"), User: "bob", Lineage: Lineage{Creator: "token/t3"}}),
 		sample(KindTokenRevoke, &Revoke{Token: "t3"}),
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(7).Payload},
+		sample(KindAccountKeyAdd, &AccountKey{ID: "nqs_3", Account: "service/orders", Sealed: []byte("sealed"), Lineage: Lineage{Creator: "token/t4"}}),
+		sample(KindTokenRevoke, &Revoke{Token: "t4", Undecided: true, Caller: "key/nqs_3"}),
+		sample(KindAccountKeyDelete, &DeleteKey{ID: "nqs_3", Cascade: true, Undecided: true, Caller: "token/t9", User: "service/orders"}),
 	})
 }
 

@@ -50,7 +50,7 @@ var (
 	DeleteKey = operation.Call[KeyRequest, operation.Empty]{
 		Name: "auth.key_delete", Method: 0x0625, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + accountRoute + "/keys/{key}", Summary: "Delete a service account key",
-		Text:  "Tokens issued for the key become invalid on all listeners. Other applications, which verify access tokens themselves, accept them until they expire.",
+		Text:  "Access tokens issued for the key become invalid on all listeners. Other applications, which verify access tokens themselves, accept them until they expire.",
 		Needs: func(r *KeyRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 )
@@ -127,6 +127,9 @@ type CreateKeyRequest struct {
 type KeyRequest struct {
 	Service string `json:"service" maxBytes:"1024" doc:"Service account name."`
 	Key     string `json:"key" maxBytes:"256" doc:"Key ID."`
+
+	Cascade     bool `json:"cascade,omitempty" doc:"Also revoke the API tokens and service account keys that the key created, directly or through others."`
+	KeepCreated bool `json:"keep_created,omitempty" doc:"Keep the API tokens and service account keys that the key created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."`
 }
 
 // NewKey is a newly created key. Its secret is returned only once.

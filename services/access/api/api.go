@@ -288,6 +288,8 @@ type NewToken struct {
 type TokenRequest struct {
 	ID      string `json:"id" maxBytes:"256" doc:"Token ID: the part after nqt_."`
 	Cascade bool   `json:"cascade,omitempty" doc:"Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."`
+
+	KeepCreated bool `json:"keep_created,omitempty" doc:"Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."`
 }
 
 // Revocation is the response of RevokeToken.

@@ -93,12 +93,24 @@ deploy it to all applications, then delete the old one.`,
 	}
 	syntax.DurationFlag(create.Flags(), &req.TTL, "ttl", "lifetime of the key (default: no expiry)")
 
-	cmd.AddCommand(create, &cobra.Command{
-		Use: "delete SERVICE KEY", Short: "Delete a key and revoke the tokens issued for it", Args: cobra.ExactArgs(2),
+	cmd.AddCommand(create, a.authServiceKeyDelete())
+	return cmd
+}
+
+func (a *app) authServiceKeyDelete() *cobra.Command {
+	req := api.KeyRequest{}
+	cmd := &cobra.Command{
+		Use: "delete SERVICE KEY", Short: "Delete a key and revoke the access tokens issued for it", Args: cobra.ExactArgs(2),
+		Long: `Delete a key and revoke the access tokens issued for it. If it has created API tokens or other keys,
+the command fails and lists them, unless you pass --cascade or --keep-created. If you run it with one
+of them, this is a rotation, and they are kept.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteKey, &api.KeyRequest{Service: args[0], Key: args[1]})
-			return a.PrintDeleted(args[1], err)
+			req.Service = args[0]
+			req.Key = args[1]
+			_, err := client.Call(ctx, c, &api.DeleteKey, &req)
+			return a.PrintDeleted(req.Key, err)
 		}),
-	})
+	}
+	createdFlags(cmd, &req.Cascade, &req.KeepCreated)
 	return cmd
 }

@@ -65,7 +65,10 @@ func (a *app) authTokenRevoke() *cobra.Command {
 	req := api.TokenRequest{}
 	cmd := &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API token immediately", Args: cobra.ExactArgs(1),
-		Long: `Revoke an API token immediately, and list the tokens and service account keys that it created.
+		Long: `Revoke an API token immediately. If it has created tokens or service account keys, the command
+fails and lists them, unless you pass --cascade or --keep-created. If you run it with one of them,
+this is a rotation, and they are kept.
+
 Jobs, webhooks, alert rules, pipelines and apps that were applied with a revoked token are blocked
 until they are applied again.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -81,15 +84,20 @@ until they are applied again.`,
 			return a.printRevocation(req.ID, revoked)
 		}),
 	}
-	cmd.Flags().BoolVar(&req.Cascade, "cascade", false, "also revoke the credentials that it created, directly or through others")
+	createdFlags(cmd, &req.Cascade, &req.KeepCreated)
 	return cmd
+}
+
+// createdFlags adds the flags that decide on the credentials that a token or key has created.
+func createdFlags(cmd *cobra.Command, cascade, keep *bool) {
+	cmd.Flags().BoolVar(cascade, "cascade", false, "also revoke the credentials that it created, directly or through others")
+	cmd.Flags().BoolVar(keep, "keep-created", false, "keep the credentials that it created")
 }
 
 func (a *app) printRevocation(id string, revoked *api.Revocation) error {
 	fate := "deleted"
-	if len(revoked.Created) > 0 && !revoked.Cascade {
-		fate = "still valid:"
-		defer a.Notef("the token has created other credentials; repeat the command with --cascade to revoke them")
+	if !revoked.Cascade {
+		fate = "kept"
 	}
 	if len(revoked.Created) == 0 && revoked.Cascade {
 		defer a.Notef("no valid credential is known to come from this token; if it was rotated before the upgrade to 0.6.0, " +

@@ -91,7 +91,7 @@ func (s *Service) writeFile(
 	if err := file.Begin(archive.Section{Name: archive.State, Packed: true}); err != nil {
 		return err
 	}
-	if _, err := snapshot.WriteTo(paced); err != nil {
+	if _, err := snapshot.WriteCleanTo(paced); err != nil {
 		return err
 	}
 	if err := file.End(); err != nil {

@@ -15,7 +15,7 @@ type Config struct {
 	MaxLagBytes   int64         `koanf:"max_lag_bytes" doc:"Bytes of unflushed changes at which applying pauses until the state file catches up."`
 	MmapBytes     int64         `koanf:"mmap_bytes" doc:"Address space reserved for the state file, in bytes. The file can grow beyond it at the cost of a remap."`
 	MaxFileBytes  int64         `koanf:"max_file_bytes" doc:"Maximum size of the state file, in bytes. In its last quarter (128 MiB at most), first publishes and then other writes are rejected, so that deletions still fit. 0 means no limit."`
-	NoPageReads   bool          `koanf:"no_page_reads" doc:"Size commits without reading bbolt's page format. Keys written in random order then cost more memory or CPU time, and a damaged file header is not detected."`
+	NoPageReads   bool          `koanf:"no_page_reads" doc:"Size commits without reading bbolt's page format. Keys written in random order then cost more memory or CPU time, a damaged file header is not detected, and backups can contain deleted values."`
 	LockTimeout   time.Duration `koanf:"lock_timeout" doc:"How long to wait for another process to release the lock on the state file."`
 	CloseTimeout  time.Duration `koanf:"close_timeout" doc:"How long closing the state file waits for open read views."`
 

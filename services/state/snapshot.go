@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"nekoq/services/errs"
+	"nekoq/services/state/internal/pages"
 )
 
 // A snapshot stream is a header, the bbolt file as one read transaction sees
@@ -83,7 +84,32 @@ func (s *Snapshot) Size() int64 {
 }
 
 // WriteTo streams the snapshot. It may be called more than once.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, s.tx.WriteTo) }
+
+// WriteCleanTo is WriteTo without the deleted and replaced values that remain in the file's free pages, such as
+// a secret from before its encryption. It is for a copy that leaves the cluster, and reads the file twice.
+func (s *Snapshot) WriteCleanTo(w io.Writer) (int64, error) {
+	if s.m.cfg.NoPageReads {
+		return s.WriteTo(w)
+	}
+
+	file := pages.File{
+		Reader:   s.h.file,
+		PageSize: int(s.h.pageSize),
+		Pages:    uint64(s.tx.Size() / s.h.pageSize),
+		Root:     uint64(s.tx.Cursor().Bucket().Root()),
+	}
+	return s.write(w, func(out io.Writer) (int64, error) {
+		clean, err := file.BlankFree(out)
+		if err != nil {
+			return 0, corrupt(s.m.opts.Path, err)
+		}
+		return s.tx.WriteTo(clean)
+	})
+}
+
+// write streams the snapshot with the file that copyFile writes.
+func (s *Snapshot) write(w io.Writer, copyFile func(io.Writer) (int64, error)) (int64, error) {
 	sum := xxh3.New()
 	out := io.MultiWriter(w, sum)
 	header := encodeHeader(&s.meta, s.tx.Size())
@@ -93,7 +119,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		return total, err
 	}
 
-	size, err := s.tx.WriteTo(out)
+	size, err := copyFile(out)
 	total += size
 	if err != nil {
 		return total, err

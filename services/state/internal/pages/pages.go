@@ -1,10 +1,12 @@
 // Package pages is the only package that parses bbolt's page format. It finds the key ranges of leaf
-// pages, which serve only to estimate the cost of a commit, and it detects a damaged meta page, which
-// bbolt ignores. The setting state.no_page_reads disables both for the state file.
+// pages, which serve only to estimate the cost of a commit. It detects a damaged meta page, which
+// bbolt ignores, and blanks the free pages of a copy. The setting state.no_page_reads disables all three for
+// the state file.
 //
 // It reads version 2 of the format. A page has a 16-byte header (ID 8, flags 2, count 2, overflow 4),
 // followed by a 16-byte element for each row. A branch element has the key's offset from the start of the
-// element (4), the key's size (4) and the child's page ID (8). Numbers are in native byte order.
+// element (4), the key's size (4) and the child's page ID (8). A leaf element has flags (4), the key's offset (4)
+// and the sizes of key and value (4 each). Numbers are in native byte order.
 package pages
 
 import (

@@ -30,7 +30,9 @@ func startAccess(_ context.Context, n *node) (running, error) {
 		n.access.UsePeople(provider)
 	}
 	if n.isCluster() {
-		n.access.UseSecurity(instance[*trust.Keeper](n).IsSecure)
+		keeper := instance[*trust.Keeper](n)
+		n.access.UseSecurity(keeper.IsSecure)
+		n.access.UseKeyExchange(func() bool { return keeper.Founded() && !keeper.IsSecure() })
 		n.access.UsePeers(n.cluster)
 	}
 	// Every node has the tables of areas and topics, even if their services are disabled.
@@ -40,6 +42,7 @@ func startAccess(_ context.Context, n *node) (running, error) {
 		n.access.UseFolder(n.dir.Path, n.cluster.quorum)
 	}
 
+	n.replica.OnLeader("stored credentials", n.access.Lead)
 	n.background.run(func(ctx context.Context) {
 		n.access.Run(ctx)
 		if provider != nil {

@@ -180,6 +180,7 @@ const (
 const (
 	// Credentials.
 	CreatedCredentials = 7 // a token or key that has created others is removed only if the request says what becomes of them
+	SingleSignOnTokens = 7 // the leader gives an expiry to the stored tokens of users who log in at the provider
 
 	// Messaging.
 	KeptDeadLetters   = 7 // dead letters stay until somebody acts, and have a budget of their own

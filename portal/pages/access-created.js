@@ -1,3 +1,4 @@
+// @ts-check
 // The choice of what becomes of the credentials that a token or key has created, when it is revoked.
 import {html} from '../lib/preact.js';
 import {t} from '../ui/text.js';
@@ -7,6 +8,7 @@ import {t} from '../ui/text.js';
  * @param {{value: string, set: (value: string) => void}} props
  */
 export function CreatedChoice({value, set}) {
+	/** @type {(field: string, text: unknown) => unknown} */
 	const option = (field, text) => html`<label class="row">
 		<input type="radio" name="created" checked=${value === field} onChange=${() => set(field)} />${text}</label>`;
 

@@ -75,12 +75,13 @@ function NewToken({close}) {
 
 	if (made) return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><h1>${t`Copy the token now`}</h1>
 		<p>${t`It will not be shown again.`}</p><pre class="diff">${made.token}</pre>
+		${made.expires && html`<p>${t`Expires`} <${When} at=${made.expires} /></p>`}
 		${made.warnings?.map((warning) => html`<p class="note warn">${warning}</p>`)}
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
 	return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><form onSubmit=${submit}><h1>${t`New token`}</h1>
 		${field('name', t`Name`, t`What the token is for, such as backup or ci.`)}
 		${field('user', t`User`, t`The user whose permissions the token has. Leave empty for yourself.`)}
-		${field('ttl', t`Expires after`, t`For example, 720h. Leave empty for no expiry.`)}
+		${field('ttl', t`Expires after`, t`For example, 720h. Leave empty for no expiry, or 30 days for a single sign-on user.`)}
 		<${Field} name="rules" label=${t`Permissions`} hint=${t`One rule per line. Leave empty for all of the user's permissions.`}>
 			<textarea class="mono" rows="3" spellcheck="false" value=${token.rules} onInput=${(e) => set({...token, rules: e.target.value})}></textarea><//>
 		<${RuleMeanings} rules=${rules} />

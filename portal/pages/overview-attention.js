@@ -44,7 +44,7 @@ export function Attention({notices}) {
 // server says: alert_firing, alert_delivery_failing, alert_rule_failing, alert_target_missing, telemetry_rejected, telemetry_not_forwarded
 // server says: streams_lost, streams_damaged, streams_expired, streams_future_messages, streams_no_leader, streams_under_replicated
 // server says: streams_given_up, streams_stuck, streams_not_moved, cluster_key_missing, migration_in_progress
-// server says: stored_token_unusable, stored_token_ends, oidc_role_missing
+// server says: stored_token_unusable, stored_token_ends, oidc_role_missing, sso_token_ends
 
 /** @param {{notice: Notice, alerts: Alert[]}} props */
 function Item({notice: {code, severity, subject, text, since, remedy, link, runbook}, alerts}) {

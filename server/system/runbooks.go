@@ -80,6 +80,7 @@ var runbooks = map[string]string{
 	"quota_used":               "docs/build/kv.md#limits",
 	"service_down":             "docs/build/discovery.md#add-a-health-check",
 	"service_protected":        "docs/reference/discovery.md#network-faults",
+	"sso_token_ends":           "docs/run/sso.md#when-someone-leaves",
 	"state_differs":            "docs/reference/runbooks.md#diverged-state",
 	"store_full":               "docs/build/kv.md#compact-the-history",
 	"store_nearly_full":        "docs/build/kv.md#compact-the-history",

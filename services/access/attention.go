@@ -39,5 +39,6 @@ func (s *Service) Rules(node string) []console.Rule {
 		Judge: func(context.Context) []console.Notice { return s.judgeStoredTokens(storedtoken.Path) },
 	}
 	mappedRoles := console.Rule{Code: "oidc_role_missing", Judge: s.sso.judgeRoles}
-	return []console.Rule{tokens.Rule(), proofs.Rule(), stored, mappedRoles}
+	shortened := console.Rule{Code: "sso_token_ends", Judge: s.sso.judgeShortenedTokens}
+	return []console.Rule{tokens.Rule(), proofs.Rule(), stored, mappedRoles, shortened}
 }

@@ -70,7 +70,7 @@ func errAuthNotLoaded() error {
 func (s *Service) UseSecurity(isSecure func() bool) { s.isSecure = isSecure }
 
 // makeAuthPermanentIfSecure upgrades a cluster that was secured after its first start: authentication can
-// no longer be disabled, and the session key is encrypted.
+// no longer be disabled.
 func (s *Service) makeAuthPermanentIfSecure(ctx context.Context, d *accesstable.Directory) {
 	if d.Stays || !s.isSecure() {
 		return

@@ -1,7 +1,10 @@
 package access
 
 import (
+	"errors"
+
 	"nekoq/services/errs"
+	"nekoq/services/seal"
 )
 
 // Sealer encrypts (Seal) and decrypts (Open) secrets with the cluster key. IsNewest reports whether a
@@ -14,8 +17,13 @@ type Sealer interface {
 
 // clusterKeys holds the keys that encrypt stored secrets. A node loads them after it has created the service.
 type clusterKeys struct {
-	keyring Sealer // nil without a cluster key
+	keyring   Sealer      // nil without a cluster key
+	inTransit func() bool // see UseKeyExchange; may be nil
 }
+
+// UseKeyExchange sets the function that reports whether the nodes are still passing on the first cluster key, as
+// while a cluster is being secured. Call it before Lead.
+func (s *Service) UseKeyExchange(inProgress func() bool) { s.clusterKeys.inTransit = inProgress }
 
 // require returns the cluster keys, or an error if this node has none.
 func (c *clusterKeys) require() (Sealer, error) {
@@ -23,6 +31,15 @@ func (c *clusterKeys) require() (Sealer, error) {
 		return nil, errs.New(errs.FailedPrecond, "this node has no cluster key, which is needed to encrypt secrets")
 	}
 	return c.keyring, nil
+}
+
+// exist reports whether this node can encrypt. The keyring of an insecure cluster is empty until it is given a key.
+func (c *clusterKeys) exist() bool {
+	if c.keyring == nil {
+		return false
+	}
+	_, err := c.keyring.Seal("", nil)
+	return !errors.Is(err, seal.ErrNoKey)
 }
 
 // errNoClusterKey wraps a failure to encrypt or decrypt.

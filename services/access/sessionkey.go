@@ -12,9 +12,9 @@ import (
 	"nekoq/services/reseal"
 )
 
-// The session key signs sessions, so its holder can log in as any user. A secure cluster stores it
-// encrypted, so that a backup does not reveal it. Other clusters store it in plaintext. The two forms
-// differ in length.
+// The session key signs sessions, so its holder can log in as any user. It is stored encrypted, so that a backup
+// does not reveal it. Only an insecure cluster without a cluster key stores it in plaintext. The two forms differ
+// in length.
 const (
 	sessionKeyBytes   = 32
 	sessionKeyPurpose = "auth/sessions"
@@ -72,13 +72,42 @@ func (k *sessionKey) encrypt(key []byte) ([]byte, error) {
 	return keyring.Seal(sessionKeyPurpose, key)
 }
 
+// storedForm returns a key encrypted, or as it is if this node has no cluster key.
+func (k *sessionKey) storedForm(key []byte) ([]byte, error) {
+	if !k.clusterKeys.exist() {
+		return key, nil
+	}
+	return k.encrypt(key)
+}
+
+// NewSessionKey returns a new session key in its stored form, for the command that enables authentication.
+func (s *Service) NewSessionKey() ([]byte, error) { return s.sessionKey.storedForm(newSecret()) }
+
+// protect encrypts a session key that is stored in plaintext. It reports whether that must wait for a cluster key.
+func (k *sessionKey) protect(ctx context.Context) (waiting bool, err error) {
+	d := k.store.directory()
+	hasKey := k.clusterKeys.exist()
+	switch {
+	case !d.Enabled || d.Stays:
+		return false, nil
+	case k.clusterKeys.inTransit != nil && k.clusterKeys.inTransit():
+		return true, nil // the nodes that still lack the cluster key would reject all sessions
+	case hasKey && !isEncrypted(d.Secret):
+		return false, k.changeMeta(ctx, func(*accesstable.AuthMeta) {})
+	case !hasKey && isEncrypted(d.Secret):
+		// A backup was restored into a cluster without a cluster key. Each node would accept only its own sessions.
+		return true, k.replace(ctx)
+	}
+	return !hasKey, nil
+}
+
 // replace ends all sessions and refresh tokens.
 func (k *sessionKey) replace(ctx context.Context) error {
 	return k.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret = newSecret() })
 }
 
-// changeMeta updates the AuthMeta row, and encrypts its session key if authentication is permanent. It
-// does nothing while authentication is disabled.
+// changeMeta updates the AuthMeta row, and encrypts its session key. It does nothing while authentication is
+// disabled.
 func (k *sessionKey) changeMeta(ctx context.Context, change func(*accesstable.AuthMeta)) error {
 	ctx = replica.AsNode(command.NewContext(ctx, command.RequestID{}), "auth")
 	return reseal.ChangeRow(ctx, k.store.replica(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
@@ -88,7 +117,8 @@ func (k *sessionKey) changeMeta(ctx context.Context, change func(*accesstable.Au
 		}
 
 		change(&meta)
-		if meta.Stays && !isEncrypted(meta.Secret) {
+		mustEncrypt := meta.Stays || k.clusterKeys.exist()
+		if mustEncrypt && !isEncrypted(meta.Secret) {
 			meta.Secret, err = k.encrypt(meta.Secret)
 		}
 		return record.Encode(&meta), err

@@ -242,13 +242,3 @@ func (sso *singleSignOn) judgeRoles(context.Context) (notices []console.Notice) 
 	}
 	return notices
 }
-
-// tokenWarnings returns what the creator of an API token must know if its user logs in at the provider.
-func (sso *singleSignOn) tokenWarnings(user string) []string {
-	isMapped := sso.provider != nil && sso.provider.MapsTo(user)
-	if !isMapped && !strings.HasPrefix(user, accesstable.OIDCPrefix) {
-		return nil
-	}
-	return []string{"this token stays valid if " + user + " is removed at the single sign-on provider, until you revoke it " +
-		"or disable the user in NekoQ; for automation, use a service account"}
-}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +54,7 @@ func TestSingleSignOnAcceptsOnlyItsOwnRecentFlows(t *testing.T) {
 
 func (fixedProvider) Roles() []string { return []string{"team", "system:reader", "tpyo", "tpyo"} }
 
-func (fixedProvider) MapsTo(user string) bool { return user == "ann" }
+func (fixedProvider) MapsTo(user string) bool { return user == "ann" || user == "root" }
 
 func TestMissingRoleIsReportedAndLocksNobodyOut(t *testing.T) {
 	f := newRevokeFixture(t)
@@ -76,20 +75,6 @@ func TestMissingRoleIsReportedAndLocksNobodyOut(t *testing.T) {
 	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "tpyo"})
 	require.Empty(t, sso.judgeRoles(t.Context()))
 	require.Equal(t, []string{"tpyo"}, logIn("tpyo"))
-}
-
-func TestTokenOfASingleSignOnUserComesWithAWarning(t *testing.T) {
-	f := newRevokeFixture(t)
-	f.addUser("oidc/bob")
-	warnings := func(user string) string {
-		return strings.Join(f.token(f.request("root", ""), api.CreateTokenRequest{User: user}).Warnings, "")
-	}
-	require.Empty(t, warnings("ann"))
-
-	f.service.sso.provider = fixedProvider{}
-	require.Contains(t, warnings("oidc/bob"), "service account")
-	require.Contains(t, warnings("ann"), "service account")
-	require.Empty(t, warnings("service/ci"))
 }
 
 // polledProvider gives its responses in order, and then authenticates oidc/bob.

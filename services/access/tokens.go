@@ -88,13 +88,13 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 		return nil, errs.Invalid("name", len(req.Name), "up to 256 bytes")
 	}
 	if req.TTL < 0 {
-		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration; omit it for no expiry")
+		return nil, errs.Invalid("ttl", time.Duration(req.TTL), "a positive duration; omit it for the longest lifetime")
 	}
 
 	text, id, hash := credentials.NewToken()
 	t := accesstable.Token{ID: id, Hash: hash, User: user, Name: req.Name, Rules: req.Rules}
-	if req.TTL > 0 {
-		t.Expires = record.UnixNano(s.clock.Now().Add(time.Duration(req.TTL)))
+	if t.Expires, err = s.expiryAfter(ctx, user, time.Duration(req.TTL)); err != nil {
+		return nil, err
 	}
 	if !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
 		if err := limitOwnFilters(rules); err != nil {
@@ -115,8 +115,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if created.ID != id {
 		return nil, errLostSecret(created.ID)
 	}
-	warnings := append(warningsOf(rules, s.knownAreas(ctx)), s.sso.tokenWarnings(user)...)
-	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: warnings}, nil
+	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: warningsOf(rules, s.knownAreas(ctx))}, nil
 }
 
 // credentialOf returns the API token or key behind the caller's login, as token/ID or key/ID. It is "" for

@@ -33,7 +33,7 @@ func LoopRuns(name string, m state.SiteMode) bool {
 	case "sessions", "clock", "backup upload", "backup fence":
 		return true
 	case "audit", "lease clock", "messages", "policies", "mqtt", "naming edits", "naming orphans", "re-encrypting secrets", "missing keys",
-		"configuration retention", "stale configuration reports", "consul sessions",
+		"configuration retention", "stale configuration reports", "consul sessions", "stored credentials",
 		"key-value compaction", "automatic key-value compaction", "key-value space alerts":
 		return IsServing(m)
 	}

@@ -41,6 +41,9 @@ func (m *Manager) IssueUser(ctx context.Context, r *api.CertificateRequest) (*ap
 	if err != nil {
 		return nil, err
 	}
+	if ttl, err = m.access.CredentialLifetime(ctx, r.User, ttl); err != nil {
+		return nil, err
+	}
 	c, err := m.trust.Load().IssueUser(r.User, created, key, ttl)
 	if err != nil {
 		return nil, err

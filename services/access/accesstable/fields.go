@@ -76,7 +76,10 @@ func (t *Token) Fields(c *record.Codec) {
 		c.Bool(&t.Imported)
 	}
 	t.Lineage.fields(c, &t.Rewound)
+	record.Tagged(c, 416, clusterversion.SingleSignOnTokens, &t.Shortened, (*record.Codec).Bool)
 }
+
+func (p *Shorten) Fields(c *record.Codec) { record.List(c, &p.Tokens, (*record.Codec).String) }
 
 // fields encodes the end of a token or key.
 func (l *Lineage) fields(c *record.Codec, rewound *int64) {

@@ -6,7 +6,7 @@ import "nekoq/services/state"
 func declareEssential(reg *state.Registry) {
 	reg.Essential(KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindSigningKeyAdd, KindHashRenew, KindRecover)
 	reg.Essential(KindUserDelete, KindUserPassword, KindUserRevoke, KindRoleDelete, KindPermissionRevoke, KindGroupDelete)
-	reg.Essential(KindTokenDelete, KindTokenRevoke, KindAccountKeyDelete)
+	reg.Essential(KindTokenDelete, KindTokenRevoke, KindTokenShorten, KindAccountKeyDelete)
 
 	state.EssentialIf(reg, KindUserSet, func(v *state.View, p *UserSettings) bool {
 		_, exists, _ := getUser(v, p.Name)

@@ -69,6 +69,7 @@ const (
 	KindImport           command.Kind = 0x031a // Import
 	KindTokenRevoke      command.Kind = 0x031b // Revoke → Descendants
 	KindRabbitChange     command.Kind = 0x031c // RabbitChange
+	KindTokenShorten     command.Kind = 0x031d // Shorten
 )
 
 // Root is the name of the user and of the role that may do everything.
@@ -131,7 +132,7 @@ type Permission struct {
 type AuthMeta struct {
 	Enabled  bool
 	Revision uint64
-	Secret   []byte // signs sessions; replaced on each enable, and encrypted in a secure cluster
+	Secret   []byte // signs sessions; replaced on each enable, and encrypted if there is a cluster key
 	Stays    bool   // authentication cannot be disabled, as in a secure cluster
 	// OwnersSince is the first auth revision at cluster version 3, or 0. A user who was created from then on
 	// is not the actor of a definition that was stored without an owner.
@@ -152,6 +153,8 @@ type Token struct {
 	Rewound int64  // how far Created and Expires have followed the clock back
 	// Imported marks a token of another system. Its bearer sends only the secret, so it is found by Hash.
 	Imported bool
+	// Shortened marks a token whose creator did not choose its expiry; see applyTokenShorten.
+	Shortened bool
 	Lineage
 }
 
@@ -303,6 +306,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindImport, "auth_import", clusterversion.Migrations, statetable.WithCommand(applyImport))
 	reg.Handle(KindTokenRevoke, "auth_token_revoke", clusterversion.Revocations, statetable.Decoded(applyTokenRevoke))
 	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", clusterversion.RabbitMQAccounts, statetable.Decoded(applyRabbitChange))
+	reg.Handle(KindTokenShorten, "auth_token_shorten", clusterversion.SingleSignOnTokens, statetable.WithCommand(applyTokenShorten))
 	reg.Feature("RabbitMQ users", KindRabbitChange)
 	reg.Feature("cascade", KindTokenRevoke)
 	reg.Feature("a key's deletion", KindAccountKeyDelete)
@@ -320,7 +324,7 @@ func Register(reg *state.Registry) {
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
 		KindGroupSet, KindGroupDelete,
 	)
-	reg.Audited(KindImport, KindTokenRevoke, KindRabbitChange)
+	reg.Audited(KindImport, KindTokenRevoke, KindTokenShorten, KindRabbitChange)
 	declareEssential(reg)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	registerClockBack(reg)

@@ -312,6 +312,7 @@ func TestFormats(t *testing.T) {
 		sample(KindTokenAdd, &Token{ID: "t4", Hash: []byte("h"), User: "bob", Lineage: Lineage{Creator: "token/t3"}}),
 		sample(KindTokenRevoke, &Revoke{Token: "t3"}),
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(7).Payload},
+		sample(KindTokenShorten, &Shorten{Tokens: []string{"t4", "gone"}}),
 		sample(KindAccountKeyAdd, &AccountKey{ID: "nqs_3", Account: "service/orders", Sealed: []byte("sealed"), Lineage: Lineage{Creator: "token/t4"}}),
 		sample(KindTokenRevoke, &Revoke{Token: "t4", Undecided: true, Caller: "key/nqs_3"}),
 		sample(KindAccountKeyDelete, &DeleteKey{ID: "nqs_3", Cascade: true, Undecided: true, Caller: "token/t9", User: "service/orders"}),

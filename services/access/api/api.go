@@ -273,7 +273,7 @@ type TokenList struct {
 type CreateTokenRequest struct {
 	User  string             `json:"user,omitempty" maxBytes:"1024" doc:"User whose permissions the token has. Default: the caller."`
 	Name  string             `json:"name,omitempty" maxBytes:"256" doc:"Label that describes the token's purpose."`
-	TTL   operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."`
+	TTL   operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the token. Default: no expiry. For a user who logs in through single sign-on, the default and the maximum are 30 days. It ends with the token or key that creates it, unless the caller is an administrator of the user and at most one of them uses single sign-on."`
 	Rules []string           `json:"rules,omitzero" maxCount:"1000" maxBytes:"4096" doc:"Rules that restrict the token, at least one. Default: all permissions of its user."`
 }
 
@@ -281,7 +281,7 @@ type CreateTokenRequest struct {
 type NewToken struct {
 	Text string `json:"token" doc:"The API token. Send it as Authorization: Bearer TOKEN. It cannot be retrieved again."`
 	Token
-	Warnings []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider."`
+	Warnings []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections."`
 }
 
 // TokenRequest names a token.

@@ -19,7 +19,7 @@ var CreateCertificate = operation.Call[CertificateRequest, Certificate]{
 type CertificateRequest struct {
 	User    string             `json:"user" maxBytes:"1024" doc:"User name."`
 	Request string             `json:"request" maxBytes:"16384" doc:"PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored."`
-	TTL     operation.Duration `json:"ttl,omitempty" doc:"Validity period of the certificate, at most one year. Default: 90 days."`
+	TTL     operation.Duration `json:"ttl,omitempty" doc:"Validity period of the certificate, at most one year. Default: 90 days. For a user who logs in through single sign-on, the default and the maximum are 30 days."`
 }
 
 // Certificate is a client certificate.

@@ -51,6 +51,6 @@ sent. The certificate authenticates the user on every listener (nekoq --cert, cu
 			}{issued, string(keyPEM)}, nil)
 		}),
 	}
-	syntax.DurationFlag(cmd.Flags(), &req.TTL, "ttl", "lifetime of the certificate, at most one year (default 2160h)")
+	syntax.DurationFlag(cmd.Flags(), &req.TTL, "ttl", "lifetime of the certificate, at most one year (default 2160h; for a single sign-on user, at most 720h)")
 	return cmd
 }

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,7 @@ func (a *app) authToken() *cobra.Command {
 			token, err := client.Call(ctx, c, &api.CreateToken, &req)
 			if err == nil {
 				a.warn(token.Warnings...)
+				a.noteEarlyExpiry(&token.Token, time.Duration(req.TTL))
 			}
 			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
 		}),
@@ -31,7 +33,7 @@ func (a *app) authToken() *cobra.Command {
 	create.Flags().StringVar(&req.User, "for", "", "user whose permissions the token has (default: the current user)")
 	create.Flags().StringVar(&req.Name, "name", "", "name that describes the purpose of the token")
 	create.Flags().StringArrayVar(&req.Rules, "rule", nil, "restrict the token to what this rule allows (repeatable)")
-	syntax.DurationFlag(create.Flags(), &req.TTL, "ttl", "lifetime of the token (default: no expiry)")
+	syntax.DurationFlag(create.Flags(), &req.TTL, "ttl", "lifetime of the token (default: no expiry; for a single sign-on user, at most 30 days)")
 
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "list", Short: "List API tokens", Args: cobra.NoArgs,
@@ -51,6 +53,16 @@ func (a *app) authToken() *cobra.Command {
 		}),
 	}, a.authTokenRevoke())
 	return cmd
+}
+
+// noteEarlyExpiry says when a new token expires, if that is not when the user asked for.
+func (a *app) noteEarlyExpiry(token *api.Token, ttl time.Duration) {
+	if token.Expires.IsZero() {
+		return
+	}
+	if ttl == 0 || token.Expires.Sub(token.Created) < ttl-time.Minute {
+		a.Notef("the token expires at %s", output.Time(token.Expires))
+	}
 }
 
 func (a *app) warn(warnings ...string) {

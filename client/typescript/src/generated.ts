@@ -925,7 +925,7 @@ export interface AuthAccountSetBody {
 export interface AuthCertificateCreateBody {
   /** PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored. */
   request: string;
-  /** Validity period of the certificate, at most one year. Default: 90 days. */
+  /** Validity period of the certificate, at most one year. Default: 90 days. For a user who logs in through single sign-on, the default and the maximum are 30 days. */
   ttl?: string;
 }
 
@@ -961,6 +961,8 @@ export interface AuthRoleSetBody {
 export interface AuthTokenRevokeBody {
   /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
   cascade?: boolean;
+  /** Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them. */
+  keep_created?: boolean;
 }
 
 export interface AuthUserSetBody {
@@ -1815,7 +1817,7 @@ export interface CreateTokenRequest {
   name?: string;
   /** Rules that restrict the token, at least one. Default: all permissions of its user. */
   rules?: string[];
-  /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
+  /** Lifetime of the token. Default: no expiry. For a user who logs in through single sign-on, the default and the maximum are 30 days. It ends with the token or key that creates it, unless the caller is an administrator of the user and at most one of them uses single sign-on. */
   ttl?: string;
   /** User whose permissions the token has. Default: the caller. */
   user?: string;
@@ -5249,7 +5251,7 @@ export interface NewToken {
   token: string;
   /** User whose permissions the token has. */
   user: string;
-  /** The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider. */
+  /** The rules that probably match nothing, with the likely corrections. */
   warnings?: string[];
 }
 
@@ -9215,7 +9217,7 @@ export interface AuthCertificateCreateInput {
   user: string;
   /** PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored. */
   request: string;
-  /** Validity period of the certificate, at most one year. Default: 90 days. */
+  /** Validity period of the certificate, at most one year. Default: 90 days. For a user who logs in through single sign-on, the default and the maximum are 30 days. */
   ttl?: string;
 }
 
@@ -9326,6 +9328,10 @@ export interface AuthKeyDeleteInput {
   service: string;
   /** Key ID. */
   key: string;
+  /** Also revoke the API tokens and service account keys that the key created, directly or through others. */
+  cascade?: boolean;
+  /** Keep the API tokens and service account keys that the key created. If it has created some, the request fails without this or cascade, unless it is sent with one of them. */
+  keep_created?: boolean;
 }
 
 export type AuthKeyDeleteOutput = undefined;
@@ -9460,7 +9466,7 @@ export interface AuthTokenCreateInput {
   name?: string;
   /** Rules that restrict the token, at least one. Default: all permissions of its user. */
   rules?: string[];
-  /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
+  /** Lifetime of the token. Default: no expiry. For a user who logs in through single sign-on, the default and the maximum are 30 days. It ends with the token or key that creates it, unless the caller is an administrator of the user and at most one of them uses single sign-on. */
   ttl?: string;
   /** User whose permissions the token has. Default: the caller. */
   user?: string;
@@ -9474,6 +9480,8 @@ export interface AuthTokenDeleteInput {
   id: string;
   /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
   cascade?: boolean;
+  /** Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them. */
+  keep_created?: boolean;
 }
 
 export type AuthTokenDeleteOutput = undefined;
@@ -9489,6 +9497,8 @@ export interface AuthTokenRevokeInput {
   id: string;
   /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
   cascade?: boolean;
+  /** Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them. */
+  keep_created?: boolean;
 }
 
 export type AuthTokenRevokeOutput = Revocation;
@@ -14434,7 +14444,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "auth-import": { method: "POST", path: "/v1/auth/import", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "auth-import-digests": { method: "GET", path: "/v1/auth/import", pathParams: [], queryParams: ["origin"], body: null, idempotencyKey: false, streams: false },
   "auth-key-create": { method: "POST", path: "/v1/auth/services/{service}/keys", pathParams: ["service"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "auth-key-delete": { method: "DELETE", path: "/v1/auth/services/{service}/keys/{key}", pathParams: ["service", "key"], queryParams: [], body: null, idempotencyKey: true, streams: false },
+  "auth-key-delete": { method: "DELETE", path: "/v1/auth/services/{service}/keys/{key}", pathParams: ["service", "key"], queryParams: ["cascade", "keep_created"], body: null, idempotencyKey: true, streams: false },
   "auth-login": { method: "POST", path: "/v1/auth/login", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "auth-logout": { method: "POST", path: "/v1/auth/logout", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-oidc": { method: "GET", path: "/v1/auth/oidc", pathParams: [], queryParams: ["return"], body: null, idempotencyKey: true, streams: false },
@@ -14450,7 +14460,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "auth-session-end": { method: "DELETE", path: "/v1/auth/sessions/{id}", pathParams: ["id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-session-list": { method: "GET", path: "/v1/auth/sessions", pathParams: [], queryParams: ["limit", "page_token", "user"], body: null, idempotencyKey: false, streams: false },
   "auth-token-create": { method: "POST", path: "/v1/auth/tokens", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "auth-token-delete": { method: "DELETE", path: "/v1/auth/tokens/{id}", pathParams: ["id"], queryParams: ["cascade"], body: null, idempotencyKey: true, streams: false },
+  "auth-token-delete": { method: "DELETE", path: "/v1/auth/tokens/{id}", pathParams: ["id"], queryParams: ["cascade", "keep_created"], body: null, idempotencyKey: true, streams: false },
   "auth-token-list": { method: "GET", path: "/v1/auth/tokens", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "auth-token-revoke": { method: "POST", path: "/v1/auth/tokens/{id}/revoke", pathParams: ["id"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "auth-user-delete": { method: "DELETE", path: "/v1/auth/users/{user}", pathParams: ["user"], queryParams: [], body: null, idempotencyKey: true, streams: false },
@@ -14835,7 +14845,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "auth-import": { "delete_roles": "", "delete_users": "", "fence": "Fence", "origin": "", "roles": "ImportedRole", "users": "ImportedUser" },
   "auth-import-digests": { "origin": "" },
   "auth-key-create": { "service": "", "ttl": "" },
-  "auth-key-delete": { "service": "", "key": "" },
+  "auth-key-delete": { "service": "", "key": "", "cascade": "", "keep_created": "" },
   "auth-login": { "password": "", "token": "", "user": "" },
   "auth-logout": {  },
   "auth-oidc": { "return": "" },
@@ -14851,9 +14861,9 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "auth-session-end": { "id": "" },
   "auth-session-list": { "limit": "", "page_token": "", "user": "" },
   "auth-token-create": { "name": "", "rules": "", "ttl": "", "user": "" },
-  "auth-token-delete": { "id": "", "cascade": "" },
+  "auth-token-delete": { "id": "", "cascade": "", "keep_created": "" },
   "auth-token-list": {  },
-  "auth-token-revoke": { "id": "", "cascade": "" },
+  "auth-token-revoke": { "id": "", "cascade": "", "keep_created": "" },
   "auth-user-delete": { "user": "" },
   "auth-user-list": {  },
   "auth-user-sessions-end": { "user": "" },

@@ -882,7 +882,7 @@ class AuthCertificateCreateBody(TypedDict):
     request: str
     """PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored."""
     ttl: NotRequired[Duration]
-    """Validity period of the certificate, at most one year. Default: 90 days."""
+    """Validity period of the certificate, at most one year. Default: 90 days. For a user who logs in through single sign-on, the default and the maximum are 30 days."""
 
 
 class AuthGroupSetBody(TypedDict):
@@ -917,6 +917,8 @@ class AuthRoleSetBody(TypedDict):
 class AuthTokenRevokeBody(TypedDict):
     cascade: NotRequired[bool]
     """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
+    keep_created: NotRequired[bool]
+    """Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."""
 
 
 class AuthUserSetBody(TypedDict):
@@ -1748,7 +1750,7 @@ class CreateTokenRequest(TypedDict):
     rules: NotRequired[list[str]]
     """Rules that restrict the token, at least one. Default: all permissions of its user."""
     ttl: NotRequired[Duration]
-    """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
+    """Lifetime of the token. Default: no expiry. For a user who logs in through single sign-on, the default and the maximum are 30 days. It ends with the token or key that creates it, unless the caller is an administrator of the user and at most one of them uses single sign-on."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
 
@@ -5121,7 +5123,7 @@ class NewToken(TypedDict):
     user: str
     """User whose permissions the token has."""
     warnings: NotRequired[list[str]]
-    """The rules that probably match nothing, with the likely corrections, and whether the token outlives its user at a single sign-on provider."""
+    """The rules that probably match nothing, with the likely corrections."""
 
 
 class NextBody(TypedDict):
@@ -9015,7 +9017,7 @@ class AuthCertificateCreateInput(TypedDict):
     request: str
     """PEM certificate signing request for an ECDSA P-256 key. Everything in it except the public key is ignored."""
     ttl: NotRequired[Duration]
-    """Validity period of the certificate, at most one year. Default: 90 days."""
+    """Validity period of the certificate, at most one year. Default: 90 days. For a user who logs in through single sign-on, the default and the maximum are 30 days."""
 
 
 AuthCertificateCreateOutput: TypeAlias = Certificate
@@ -9139,6 +9141,10 @@ class AuthKeyDeleteInput(TypedDict):
     """Service account name."""
     key: str
     """Key ID."""
+    cascade: NotRequired[bool]
+    """Also revoke the API tokens and service account keys that the key created, directly or through others."""
+    keep_created: NotRequired[bool]
+    """Keep the API tokens and service account keys that the key created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."""
 
 
 AuthKeyDeleteOutput: TypeAlias = None
@@ -9292,7 +9298,7 @@ class AuthTokenCreateInput(TypedDict):
     rules: NotRequired[list[str]]
     """Rules that restrict the token, at least one. Default: all permissions of its user."""
     ttl: NotRequired[Duration]
-    """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
+    """Lifetime of the token. Default: no expiry. For a user who logs in through single sign-on, the default and the maximum are 30 days. It ends with the token or key that creates it, unless the caller is an administrator of the user and at most one of them uses single sign-on."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
 
@@ -9306,6 +9312,8 @@ class AuthTokenDeleteInput(TypedDict):
     """Token ID: the part after nqt_."""
     cascade: NotRequired[bool]
     """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
+    keep_created: NotRequired[bool]
+    """Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."""
 
 
 AuthTokenDeleteOutput: TypeAlias = None
@@ -9324,6 +9332,8 @@ class AuthTokenRevokeInput(TypedDict):
     """Token ID: the part after nqt_."""
     cascade: NotRequired[bool]
     """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
+    keep_created: NotRequired[bool]
+    """Keep the API tokens and service account keys that the token created. If it has created some, the request fails without this or cascade, unless it is sent with one of them."""
 
 
 AuthTokenRevokeOutput: TypeAlias = Revocation
@@ -14125,7 +14135,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "auth-import": OperationInfo("POST", "/v1/auth/import", (), (), "json", True, False),
     "auth-import-digests": OperationInfo("GET", "/v1/auth/import", (), ("origin",), None, False, False),
     "auth-key-create": OperationInfo("POST", "/v1/auth/services/{service}/keys", ("service",), (), "json", True, False),
-    "auth-key-delete": OperationInfo("DELETE", "/v1/auth/services/{service}/keys/{key}", ("service", "key"), (), None, True, False),
+    "auth-key-delete": OperationInfo("DELETE", "/v1/auth/services/{service}/keys/{key}", ("service", "key"), ("cascade", "keep_created"), None, True, False),
     "auth-login": OperationInfo("POST", "/v1/auth/login", (), (), "json", True, False),
     "auth-logout": OperationInfo("POST", "/v1/auth/logout", (), (), None, True, False),
     "auth-oidc": OperationInfo("GET", "/v1/auth/oidc", (), ("return",), None, True, False),
@@ -14141,7 +14151,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "auth-session-end": OperationInfo("DELETE", "/v1/auth/sessions/{id}", ("id",), (), None, True, False),
     "auth-session-list": OperationInfo("GET", "/v1/auth/sessions", (), ("limit", "page_token", "user"), None, False, False),
     "auth-token-create": OperationInfo("POST", "/v1/auth/tokens", (), (), "json", True, False),
-    "auth-token-delete": OperationInfo("DELETE", "/v1/auth/tokens/{id}", ("id",), ("cascade",), None, True, False),
+    "auth-token-delete": OperationInfo("DELETE", "/v1/auth/tokens/{id}", ("id",), ("cascade", "keep_created"), None, True, False),
     "auth-token-list": OperationInfo("GET", "/v1/auth/tokens", (), (), None, False, False),
     "auth-token-revoke": OperationInfo("POST", "/v1/auth/tokens/{id}/revoke", ("id",), (), "json", True, False),
     "auth-user-delete": OperationInfo("DELETE", "/v1/auth/users/{user}", ("user",), (), None, True, False),

@@ -140,7 +140,7 @@ func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operatio
 	if !s.allowedOnAllUsers(ctx, auth.Admin) {
 		onlyUser = accesstable.ServicePrefix + req.Service
 	}
-	aftermath, err := s.aftermathOf(ctx, accesstable.KeySource(req.Key), onlyUser, req.Cascade, req.KeepCreated)
+	aftermath, err := s.aftermathOf(ctx, credentials.ByKey+"/"+req.Key, onlyUser, req.Cascade, req.KeepCreated)
 	if err != nil {
 		return nil, err
 	}

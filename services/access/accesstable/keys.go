@@ -55,7 +55,7 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 	eachKey(tx, func(old *AccountKey) {
 		switch {
 		case old.Expires != 0 && old.Expires <= state.RetentionTime(tx, cmd.Time):
-			expired = append(expired, KeySource(old.ID))
+			expired = append(expired, keySource(old.ID))
 		case old.Account == k.Account && (old.Expires == 0 || old.Expires > cmd.Time):
 			active = append(active, old.ID)
 		}
@@ -100,12 +100,12 @@ func applyAccountKeyDelete(tx *state.Tx, p DeleteKey) ([]byte, error) {
 		return nil, errs.New(errs.NotFound, "key: key %q not found", p.ID).With(errs.Detail{Field: "key", Value: p.ID})
 	}
 	all := readCredentials(tx)
-	descendants, err := p.check(tx, all, KeySource(p.ID), tx.Time())
+	descendants, err := p.check(tx, all, keySource(p.ID), tx.Time())
 	if err != nil {
 		return nil, err
 	}
 
-	deleted := []string{KeySource(p.ID)}
+	deleted := []string{keySource(p.ID)}
 	if p.Cascade {
 		all.markRevoked(tx, descendants)
 		deleted = append(deleted, descendants...)
@@ -118,7 +118,7 @@ func deleteAccountKeys(tx *state.Tx, account string) {
 	var sources []string
 	eachKey(tx, func(k *AccountKey) {
 		if k.Account == account {
-			sources = append(sources, KeySource(k.ID))
+			sources = append(sources, keySource(k.ID))
 		}
 	})
 	deleteCredentials(tx, sources...)

@@ -31,8 +31,7 @@ type Descendant struct{ Source, User, Name string }
 // TokenSource returns the name of an API token among all credentials.
 func TokenSource(id string) string { return credentials.ByToken + "/" + id }
 
-// KeySource returns the name of a service account key among all credentials.
-func KeySource(id string) string { return credentials.ByKey + "/" + id }
+func keySource(id string) string { return credentials.ByKey + "/" + id }
 
 // IsRevoked reports whether a credential was revoked. One that has only expired was not, nor a key that was rotated.
 func IsRevoked(r state.Reader, source string) bool {
@@ -59,7 +58,7 @@ func readCredentials(r state.Reader) credentialSet {
 		return nil
 	})
 	eachKey(r, func(k *AccountKey) {
-		all[KeySource(k.ID)] = credential{&k.Lineage, k.ID, k.Account, "", k.Expires, AccountKeys, k}
+		all[keySource(k.ID)] = credential{&k.Lineage, k.ID, k.Account, "", k.Expires, AccountKeys, k}
 	})
 	return all
 }

@@ -343,6 +343,8 @@ func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, er
 		return nil, nil, err
 	}
 
+	// Not the revision of the configuration: after a restore, that stays below the client's until the next change.
+	behind := mayLag && v.Revision() < l.minRevision // this node lags behind the client's previous node
 	e, err := l.s.effective(ctx, v, l.query, l.hash)
 	v.Release()
 	if errors.Is(err, memory.ErrBusy) { // all watches wake at once, so they must take turns
@@ -354,7 +356,6 @@ func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, er
 	}
 
 	l.lastRead = api.Effective{Area: e.Area, Group: e.Group, Hash: e.Hash, Revision: e.Revision}
-	behind := mayLag && e.Revision < l.minRevision // this node lags behind the client's previous node
 	l.first = l.first && behind
 	l.entry.set(e.Area, l.hash)
 	if e.Changed && !behind {

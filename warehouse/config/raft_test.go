@@ -7,11 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
 	"nekoq/services/testkit/leaks"
+	"nekoq/services/testkit/register"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/warehouse/areas"
@@ -234,5 +237,26 @@ func TestNoQuorum(t *testing.T) {
 		default:
 			t.Fatal(err)
 		}
+	})
+}
+
+// After a restore, the store's revision is above the one that a client has seen, but that of the configuration is not.
+func TestAStaleListenerGetsAConfigurationThatHasGoneBack(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := startNodes(t, 1)
+		leader := g.WaitLeader()
+		ctx := wait.Context(t)
+		s := g.node("n1")
+		_, err := s.Publish(ctx, api.PublishRequest{Address: api.Address{Area: "default", Group: "app", Key: "k"}, Bytes: []byte("old")})
+		require.NoError(t, err)
+		later, err := leader.Replica.Propose(ctx, register.Put("other", "write"))
+		require.NoError(t, err)
+
+		l, err := s.Listen(ctx, api.EffectiveRequest{Group: "app", Hash: "lost", Revision: later.Revision, Stale: true})
+		require.NoError(t, err)
+		defer l.Close()
+		e, err := l.Next(ctx)
+		require.NoError(t, err)
+		require.Equal(t, "old", string(e.Values[0].Bytes))
 	})
 }

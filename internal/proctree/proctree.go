@@ -45,6 +45,24 @@ type Identity struct {
 	Cgroup     string `json:"cgroup,omitempty"` // directory, if the tree has a cgroup of its own
 }
 
+// Shutdown is a graceful stop of a tree. A caller that stores it can continue it after its own restart.
+//
+// The signal goes from the top down, because a program such as Celery lets its workers finish their tasks, which
+// they would drop if they got the signal too. On Linux, a process gets the signal, and never twice,
+//
+//   - when its parent has ended or is outside the tree;
+//   - together with its parent if that is a shell, which would not pass the signal on; or else
+//   - when a fifth of the grace period is left.
+type Shutdown struct {
+	Began time.Time     `json:"began"`
+	Grace time.Duration `json:"grace"` // from Began until SIGKILL
+
+	// LeaderFirst keeps the signal from all other processes for as long as the leader runs.
+	LeaderFirst bool `json:"leader_first,omitempty"`
+	// Signalled has the start ticks of the processes that have had the signal, by PID.
+	Signalled map[int]uint64 `json:"signalled,omitempty"`
+}
+
 // Tree is a program with all the processes that it has started. It is not safe for concurrent use.
 type Tree struct {
 	id           Identity
@@ -98,6 +116,11 @@ func start(cmd *exec.Cmd, t *Tree, grace time.Duration) (*Tree, error) {
 
 // Identity returns what Find needs.
 func (t *Tree) Identity() Identity { return t.id }
+
+// Stop is StopGracefully for a new Shutdown that is not stored. A grace period of zero kills at once.
+func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
+	return t.StopGracefully(ctx, signal, &Shutdown{Began: time.Now(), Grace: grace}, func() {})
+}
 
 // Kill kills all processes, and waits a few seconds at most for their end.
 func (t *Tree) Kill() { t.terminate(0) }

@@ -49,42 +49,22 @@ func (t *Tree) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// Stop sends a signal to all processes, and kills those that remain after the grace period. A grace period
-// of zero kills at once. Stop skips processes that the caller may not signal, and fails if ctx ends first.
-func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
+// StopGracefully signals the processes, and kills those that remain after the grace period. It calls save after
+// each change of s. It skips processes that the caller may not signal, and fails if ctx ends first.
+func (t *Tree) StopGracefully(ctx context.Context, signal syscall.Signal, s *Shutdown, save func()) error {
 	if !hasProc() && t.ownsSession {
-		stopGroup(ctx, t.id.PID, signal, grace)
+		stopGroup(ctx, t.id.PID, signal, s.Grace)
 		return ctx.Err()
 	}
-	limited, cancel := context.WithTimeout(ctx, grace)
-	defer cancel()
+	t.signalTopDown(ctx, signal, s, save)
 
-	// The first round signals. Later ones wait for what was started during the shutdown.
-	for limited.Err() == nil && signalAndWait(limited, t.rescan(), signal) {
-		signal = 0
-	}
 	for ctx.Err() == nil {
-		if !signalAndWait(ctx, t.rescan(), syscall.SIGKILL) {
+		if !killAndWait(ctx, t.rescan()) {
 			t.Release()
 			return nil
 		}
 	}
 	return ctx.Err()
-}
-
-// StopLeaderFirst is like Stop, but signals the other processes only once the leader has ended.
-// They get what is left of the grace period.
-func (t *Tree) StopLeaderFirst(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
-	deadline := time.Now().Add(grace)
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-
-	// The scan also remembers the children that nothing but their living parent marks as members.
-	leader := slices.DeleteFunc(t.rescan(), func(p process) bool { return p.pid != t.id.PID })
-	if limited.Err() == nil {
-		signalAndWait(limited, leader, signal)
-	}
-	return t.Stop(ctx, signal, max(time.Until(deadline), 0))
 }
 
 // rescan returns the members, and looks at every process for that.
@@ -93,19 +73,19 @@ func (t *Tree) rescan() []process {
 	return t.members()
 }
 
-// signalAndWait signals processes and waits until they or ctx have ended. It reports whether any got the signal.
-func signalAndWait(ctx context.Context, processes []process, signal syscall.Signal) bool {
-	signalled := slices.DeleteFunc(processes, func(p process) bool { return !p.signal(signal) })
+// killAndWait kills processes and waits until they or ctx have ended. It reports whether there were any to kill.
+func killAndWait(ctx context.Context, processes []process) bool {
+	killed := slices.DeleteFunc(processes, func(p process) bool { return !p.signal(syscall.SIGKILL) })
 
 	poll := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
-	for _, p := range signalled {
+	for _, p := range killed {
 		for p.isRunning() {
 			if !sleep.For(ctx, poll.Next()) {
 				return true
 			}
 		}
 	}
-	return len(signalled) > 0
+	return len(killed) > 0
 }
 
 func (p process) signal(signal syscall.Signal) bool {

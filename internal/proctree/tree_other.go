@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
-	"time"
 )
 
 type tracking struct{ leader *os.Process }
@@ -27,10 +26,10 @@ func (t *Tree) start(cmd *exec.Cmd) error {
 	return err
 }
 
-// Stop sends a signal to the process group, and kills it after the grace period. It fails if ctx ends first.
-func (t *Tree) Stop(ctx context.Context, signal syscall.Signal, grace time.Duration) error {
+// StopGracefully sends a signal to the process group, and kills it after the grace period. It fails if ctx ends first.
+func (t *Tree) StopGracefully(ctx context.Context, signal syscall.Signal, s *Shutdown, _ func()) error {
 	if t.leader != nil {
-		stopGroup(ctx, t.leader.Pid, signal, grace)
+		stopGroup(ctx, t.leader.Pid, signal, s.Grace)
 	}
 	return ctx.Err()
 }

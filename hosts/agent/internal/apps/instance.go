@@ -44,6 +44,8 @@ type record struct {
 	Restarts   int                `json:"restarts,omitempty"`
 	Crashes    crashes            `json:"crashes,omitempty"`
 	Message    string             `json:"message,omitempty"`
+
+	Shutdown *supervise.Shutdown `json:"shutdown,omitempty"` // nil unless the processes are being stopped
 }
 
 // instance is one run of an app.
@@ -93,6 +95,9 @@ func (a *app) adopt() {
 	}
 
 	_ = supervise.KillStrays(a.m.ctx, a.checkTag()) // fails only after Close
+	if r.Shutdown != nil && !a.resumeShutdown(r) {
+		return
+	}
 	process, ok := supervise.Adopt(r.Process)
 	if !ok {
 		_ = supervise.KillStrays(a.m.ctx, a.tag) // fails only after Close
@@ -121,6 +126,19 @@ func (a *app) adopt() {
 	}
 	a.telemetry.Serve(a.Active.Env)
 	a.monitor()
+}
+
+// resumeShutdown finishes the stop that the last agent has begun, and reports false if Close interrupts it too.
+// A new stop would signal the processes a second time, or kill them at once because their script has ended.
+func (a *app) resumeShutdown(r record) bool {
+	a.instance = &instance{record: r, process: supervise.AdoptStopping(r.Process), health: api.InstanceStarting}
+	if _, err := a.serveSidecar(a.Active); err != nil {
+		a.logger.Warn("the app stops without its sidecar", "error", err)
+	}
+	a.publish() // the stop can take long
+
+	a.end(r.Shutdown.Grace)
+	return a.instance == nil
 }
 
 // writesToDeletedSpool reports whether a process has a spool that only the last agent could still read.
@@ -170,9 +188,12 @@ func (a *app) start() {
 		return
 	}
 	a.logger.Info("started the process", "release", i.Release, "pid", i.Process.PID)
+	a.saveRecord()
+}
 
-	// If this fails, the next agent finds the process by its tag and restarts it.
-	text, _ := json.Marshal(&i.record)
+// saveRecord stores the record of the instance. Without one, the next agent finds the process by its tag and restarts it.
+func (a *app) saveRecord() {
+	text, _ := json.Marshal(&a.instance.record)
 	if err := a.m.Reserve.Lend(func() error { return os.WriteFile(a.path(processFile), text, 0o600) }); err != nil {
 		a.logger.Warn("cannot record the process", "error", err)
 	}
@@ -363,22 +384,32 @@ func (a *app) end(grace time.Duration) {
 	a.socket = ""
 	a.m.mu.Unlock()
 
-	if i.stopProcesses(a.m.ctx, grace) != nil {
+	if a.stopProcesses(grace) != nil {
 		return
 	}
 	i.removeSocket()
 	a.instance = nil
 }
 
-// stopProcesses stops the processes as the release that started them says. It fails only if ctx ends first.
-func (i *instance) stopProcesses(ctx context.Context, grace time.Duration) error {
-	switch {
-	case i.process == nil:
+// stopProcesses stops the processes as the release that started them says. It fails only after Close.
+func (a *app) stopProcesses(grace time.Duration) error {
+	i := a.instance
+	if i.process == nil {
 		return nil
-	case i.Stop.MainFirst:
-		return i.process.StopMainFirst(ctx, i.Stop.SignalName(), grace)
 	}
-	return i.process.Stop(ctx, i.Stop.SignalName(), grace)
+
+	if i.Shutdown == nil {
+		i.Shutdown = &supervise.Shutdown{Began: time.Now(), Grace: grace, LeaderFirst: i.Stop.MainFirst}
+	}
+	if err := i.process.StopGracefully(a.m.ctx, i.Stop.SignalName(), i.Shutdown, a.saveRecord); err != nil {
+		return err
+	}
+
+	if wasSaved := len(i.Shutdown.Signalled) > 0; wasSaved {
+		i.Shutdown = nil
+		a.saveRecord()
+	}
+	return nil
 }
 
 // exited handles the end of the main process.

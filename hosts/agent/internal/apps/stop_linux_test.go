@@ -32,6 +32,24 @@ func TestStopSignalAndGracePeriod(t *testing.T) {
 	require.False(t, alive(s.PID))
 }
 
+// The script ends at the signal, and its worker, which reports each signal, is still draining when the agent restarts.
+func TestNextAgentContinuesAStop(t *testing.T) {
+	r := newRig(t)
+	r.deploy(1, r.script(1, `exec 2>&-
+		sh -c 'trap "echo signalled" TERM; echo ready; until [ -e "$NEKOQ_DATA_DIR/done" ]; do sleep 0.05; done; echo drained'
+		exit`))
+	r.awaitLog(1)
+	next := r.script(2, "echo next; "+idle)
+	r.apply(api.AppTask{Run: next, Step: 2, MayUndo: true})
+	r.awaitLog(2)
+
+	r.restartAgent()
+	r.await(func(s api.InstanceReport) bool { return s.Release == 1 })
+	r.touch(dataDir, "done")
+	require.Zero(t, r.deploy(2, next).Restarts)
+	require.Equal(t, []string{"ready", "signalled", "drained", "next"}, r.awaitLog(4))
+}
+
 // withPool is the rest of a script whose child reports SIGTERM. The child prints its PID once it is ready.
 const withPool = `exec 2>&-
 	sh -c 'trap "echo child signalled; exit" TERM; echo $$; while :; do sleep 0.05; done' &

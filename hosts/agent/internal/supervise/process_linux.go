@@ -75,6 +75,18 @@ func Adopt(id Identity) (*Process, bool) {
 	return p, ok
 }
 
+// AdoptStopping is Adopt for a process whose shutdown has begun. If that process has ended, as a script does
+// at the signal, the others keep running, and the result is Done.
+func AdoptStopping(id Identity) *Process {
+	tree := proctree.Find(id)
+	p, ok := watch(tree)
+	if !ok {
+		p = &Process{tree: tree, done: make(chan struct{})}
+		close(p.done)
+	}
+	return p
+}
+
 // KillStrays kills the processes with a tag. It finds them even if the agent died before recording their leader.
 func KillStrays(ctx context.Context, tag string) error {
 	return proctree.Find(Identity{Tag: tag}).Stop(ctx, syscall.SIGKILL, 0)
@@ -89,9 +101,9 @@ func (p *Process) Stop(ctx context.Context, signal string, grace time.Duration) 
 	return p.awaitEnd(ctx)
 }
 
-// StopMainFirst is like Stop, but signals what the process has started only once the process itself has ended.
-func (p *Process) StopMainFirst(ctx context.Context, signal string, grace time.Duration) error {
-	if err := p.tree.StopLeaderFirst(ctx, unix.SignalNum(signal), grace); err != nil {
+// StopGracefully is like Stop, but begins or continues a shutdown, and calls save after each change of that.
+func (p *Process) StopGracefully(ctx context.Context, signal string, s *Shutdown, save func()) error {
+	if err := p.tree.StopGracefully(ctx, unix.SignalNum(signal), s, save); err != nil {
 		return err
 	}
 	return p.awaitEnd(ctx)

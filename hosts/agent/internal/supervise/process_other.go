@@ -16,14 +16,19 @@ func Start(Spec) (*Process, error) { return nil, errUnsupported }
 // Adopt finds nothing, since nothing can have been started.
 func Adopt(Identity) (*Process, bool) { return nil, false }
 
+// AdoptStopping finds nothing, since nothing can have been started.
+func AdoptStopping(Identity) *Process { return nil }
+
 // KillStrays finds nothing, since nothing can have been started.
 func KillStrays(context.Context, string) error { return nil }
 
 // Stop fails: it needs Linux.
 func (p *Process) Stop(context.Context, string, time.Duration) error { return errUnsupported }
 
-// StopMainFirst fails: it needs Linux.
-func (p *Process) StopMainFirst(context.Context, string, time.Duration) error { return errUnsupported }
+// StopGracefully fails: it needs Linux.
+func (p *Process) StopGracefully(context.Context, string, *Shutdown, func()) error {
+	return errUnsupported
+}
 
 // MemoryAbove measures nothing: it needs Linux.
 func (p *Process) MemoryAbove(int64) (used int64, above bool) { return 0, false }

@@ -31,6 +31,9 @@ type Spec struct {
 // Identity names a process across restarts of the agent.
 type Identity = proctree.Identity
 
+// Shutdown is the progress of a graceful stop, which the next agent can continue.
+type Shutdown = proctree.Shutdown
+
 // User is an account to run a process as.
 type User struct {
 	Name, Home string

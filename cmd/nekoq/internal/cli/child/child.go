@@ -17,7 +17,7 @@ import (
 )
 
 // Run runs c and returns a non-zero exit code as an exit.Status, with 128+N for signal N. When c's
-// context ends, all its processes get SIGTERM, and SIGKILL after c.WaitDelay (runTree has
+// context ends, its processes get SIGTERM from the top down, and SIGKILL after c.WaitDelay (runTree has
 // the exceptions). On Linux, c also gets SIGTERM if this process dies.
 func Run(c *exec.Cmd) error { return RunUntil(context.Background(), c) }
 

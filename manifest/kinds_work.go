@@ -215,7 +215,6 @@ var appKind = define(kindOf[*api.AppItem]{
 				inputs:  inputs,
 				blocked: a.Blocked,
 				idle:    a.Blocked != "" && a.Current == 0,
-				warning: when(a.Warning != "", "has a warning: "+a.Warning),
 				omits: []omission{
 					{"packages", uint64(len(a.Latest.Spec.Package))},
 					oneIf(a.State == hosts.AppStopped, "stops"),

@@ -663,20 +663,11 @@ func TestManifestRejectsOptionsThatItCannotHonour(t *testing.T) {
 	})
 }
 
-func TestApplyWarnsOfCeleryWithoutMainFirst(t *testing.T) {
+func TestAppWithMainFirstAppliesOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		m := newManifests(t)
-		const app = "apps:\n  - name: tasks\n    command: [/usr/bin/celery, worker]\n"
-		const corrected = app + "    stop: {main_first: true}\n"
-		notes := func(text string, options applyOptions) string {
-			applied, err := m.try(text, options)
-			require.NoError(t, err)
-			return strings.Join(applied.Notes, "\n")
-		}
-
-		require.Contains(t, notes(app, applyOptions{DryRun: true}), "stop.main_first")
-		require.Contains(t, notes(app, applyOptions{}), "stop.main_first")
-		require.NotContains(t, notes(corrected, applyOptions{DryRun: true}), "stop.main_first")
-		require.Contains(t, strings.Join(m.apply(corrected, applyOptions{}), "\n"), "stop.main_first")
+		const app = "apps:\n  - name: tasks\n    command: [/usr/bin/celery, worker]\n    stop: {main_first: true}\n"
+		require.NotEmpty(t, m.apply(app, applyOptions{}))
+		require.Empty(t, m.apply(app, applyOptions{}))
 	})
 }

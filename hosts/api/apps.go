@@ -180,7 +180,7 @@ type App struct {
 	Instances []Instance `json:"instances,omitzero" doc:"State on each host. Not in lists."`
 	Owner     string     `json:"owner,omitempty" doc:"User with whose permissions the app acts. Absent if it was applied without authentication."`
 	Blocked   string     `json:"blocked,omitempty" doc:"Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."`
-	Warning   string     `json:"warning,omitempty" doc:"Why the newest definition may not do what its author expects, and the remedy."`
+	Warning   string     `json:"warning,omitempty" doc:"Always empty."`
 	Revision  uint64     `json:"revision,omitempty" doc:"Store revision of the last change, which includes the progress of a rollout."`
 }
 

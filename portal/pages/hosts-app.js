@@ -31,7 +31,6 @@ export function AppPage({area, name, url}) {
 			${app.current && t`Release ${app.current}` + ' · '}${t`healthy on ${num(app.healthy)} of ${many(app.hosts, '1 host', '{} hosts')}`}
 			${app.owner && ' · ' + t`acts as ${app.owner}`}</span></p>
 		${app.blocked && html`<p class="note warn wraps">${t`The app gets no new configuration or hosts: ${app.blocked}`}</p>`}
-		${app.warning && html`<p class="note warn sentence">${app.warning}</p>`}
 		${app.failure && html`<p class="note bad wraps sentence">${app.failure}</p>`}
 		${app.rollout && html`<${Progress} app=${app} rollout=${app.rollout} />`}
 		<${Tabs} label=${t`App`} at=${current.href} tabs=${tabs.map((tab) => [tab.name, tab.href])} />

@@ -30,7 +30,7 @@ import {api, base, formatLabels, LabelList, refreshMs, State} from './hosts-part
 
 /**
  * @typedef {AppRef & {state: string, current?: number, latest: Release, rollout?: Rollout, failure?: string,
- *   hosts: number, healthy: number, instances?: Instance[], owner?: string, blocked?: string, warning?: string, revision?: number}} App
+ *   hosts: number, healthy: number, instances?: Instance[], owner?: string, blocked?: string, revision?: number}} App
  */
 
 /** @type {(app: AppRef, operation?: string) => string} */

@@ -131,7 +131,6 @@ func (a *appView) describe(hosts []*table.Host) (*api.App, error) {
 	if out.Latest, err = describeRelease(latest); err != nil {
 		return nil, err
 	}
-	out.Warning = warningOf(&out.Latest.Spec)
 
 	for i := range instances {
 		instance := instances[i].describe()

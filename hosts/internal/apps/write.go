@@ -120,7 +120,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 }
 
 // keepMainFirst copies stop.main_first from the app's definition, if the caller is a Go client or CLI that does not
-// know it. Such a client drops the option when it reads an app, and the next restart would kill running tasks.
+// know it. Such a client drops the option when it reads an app, and the app would no longer stop as its author wants.
 func (s *Service) keepMainFirst(ctx context.Context, view *state.View, ref api.AppRef, spec *api.AppSpec) error {
 	if !wire.ClientPredates(ctx, wire.MessagesWithMainFirst) {
 		return nil

@@ -43,15 +43,6 @@ func TestAppApplyFollowsTheOutcomeOfItsRelease(t *testing.T) {
 	})
 }
 
-func TestAppApplyPrintsTheWarningOfTheServer(t *testing.T) {
-	shop := api.App{AppRef: api.AppRef{Name: "shop"}, Hosts: 1, Warning: "set stop.main_first"}
-	s := serveScript(t, script{api.ApplyApp.Method: {api.AppliedApp{App: shop}}})
-
-	r := run(t, setup{connect: s.connect, stdin: "name: shop\ncommand: [/bin/celery]"}, "app", "apply", "-f", "-")
-	assert.Equal(t, exit.OK, r.code)
-	assert.Contains(t, r.errOut, "warning: app shop: set stop.main_first")
-}
-
 func TestAppNameWithoutAnArea(t *testing.T) {
 	in := func(area, name string) api.App { return api.App{AppRef: api.AppRef{Area: area, Name: name}} }
 	notFound := errs.New(errs.NotFound, "no such app")

@@ -148,7 +148,6 @@ func printApp(t *output.Table, s *api.App) {
 	t.OptionalRow("failure", s.Failure)
 	t.OptionalRow("owner", s.Owner)
 	t.OptionalRow("blocked", s.Blocked)
-	t.OptionalRow("warning", s.Warning)
 	t.Row("healthy", fmt.Sprintf("%d of %s", s.Healthy, output.Count(s.Hosts, "host")))
 
 	t.Text("\n")

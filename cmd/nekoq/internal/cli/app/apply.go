@@ -55,9 +55,6 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 		if applied.Changed {
 			text = fmt.Sprintf("%s: created release %d", shortName(applied.AppRef), applied.Latest.Number)
 		}
-		if applied.Warning != "" {
-			a.Warn([]string{"app " + shortName(applied.AppRef) + ": " + applied.Warning})
-		}
 		if applied.State == api.AppStopped && !applied.Changed {
 			a.Notef(`the app is stopped; start it with "nekoq app restart %s"`, shortName(applied.AppRef))
 		}

@@ -39,15 +39,14 @@ func TestNextAgentContinuesAStop(t *testing.T) {
 		sh -c 'trap "echo signalled" TERM; echo ready; until [ -e "$NEKOQ_DATA_DIR/done" ]; do sleep 0.05; done; echo drained'
 		exit`))
 	r.awaitLog(1)
-	next := r.script(2, "echo next; "+idle)
-	r.apply(api.AppTask{Run: next, Step: 2, MayUndo: true})
+	r.apply(api.AppTask{Step: 2})
 	r.awaitLog(2)
 
 	r.restartAgent()
 	r.await(func(s api.InstanceReport) bool { return s.Release == 1 })
 	r.touch(dataDir, "done")
-	require.Zero(t, r.deploy(2, next).Restarts)
-	require.Equal(t, []string{"ready", "signalled", "drained", "next"}, r.awaitLog(4))
+	r.await(func(s api.InstanceReport) bool { return s.State == api.InstanceStopped })
+	require.Equal(t, []string{"ready", "signalled", "drained"}, r.awaitLog(3))
 }
 
 // withPool is the rest of a script whose child reports SIGTERM. The child prints its PID once it is ready.

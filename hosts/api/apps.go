@@ -85,7 +85,7 @@ type AppSpec struct {
 	Hosts   map[string]string `json:"hosts,omitempty" maxCount:"64" maxKeyBytes:"63" maxBytes:"256" doc:"The app runs on the hosts in its area or below it that have all of these labels."`
 	Package map[string]string `json:"package,omitempty" maxCount:"16" maxKeyBytes:"65" maxBytes:"64" doc:"SHA-256 of an uploaded package by platform, such as linux/amd64, or any."`
 	Command []string          `json:"command,omitempty" maxCount:"256" maxBytes:"4096" maxTotalBytes:"65536" doc:"Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar."`
-	User    string            `json:"user,omitempty" maxBytes:"63" doc:"User to run as. Defaults to the agent's user."`
+	User    string            `json:"user,omitempty" maxBytes:"63" doc:"User to run as, who may also call through the app's sidecar. Defaults to the agent's user."`
 	Env     map[string]string `json:"env,omitempty" maxCount:"256" maxKeyBytes:"256" maxBytes:"32768" maxTotalBytes:"131072" secret:"in_config" doc:"Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."`
 	Service *ServiceSpec      `json:"service,omitempty" doc:"Registers the app in discovery."`
 	Restart RestartSpec       `json:"restart,omitzero" doc:"Reasons for a restart, besides the end of the process."`

@@ -137,15 +137,15 @@ func checkReleasePath(field, name string) error {
 }
 
 func (s *AppSpec) validateProcess() error {
+	if s.User != "" && !userPattern.MatchString(s.User) {
+		return errs.Invalid("user", s.User, "the name of a user on the hosts")
+	}
 	if len(s.Command) == 0 {
 		return s.validateSidecarOnly()
 	}
 
 	if err := s.validateCommand("command", s.Command); err != nil {
 		return err
-	}
-	if s.User != "" && !userPattern.MatchString(s.User) {
-		return errs.Invalid("user", s.User, "the name of a user on the hosts")
 	}
 	if slices.Contains(s.Handles, "command") {
 		return errs.Invalid("handles", "command", "a message type other than the built-in command")
@@ -179,8 +179,8 @@ func (s *AppSpec) validateCommand(field string, command []string) error {
 func (s *AppSpec) validateSidecarOnly() error {
 	hasRestart := s.Restart.Memory != "" || s.Restart.Unhealthy != 0 || len(s.Restart.OnChange) > 0
 	switch {
-	case len(s.Package) > 0 || s.User != "" || len(s.Env) > 0 || len(s.Handles) > 0 || hasRestart:
-		return errs.Invalid("command", "", "a program to run: package, user, env, restart and handles need one")
+	case len(s.Package) > 0 || len(s.Env) > 0 || len(s.Handles) > 0 || hasRestart:
+		return errs.Invalid("command", "", "a program to run: package, env, restart and handles need one")
 	case len(s.Uses) == 0:
 		return errs.Invalid("command", "", "a program to run, or uses for an app that is only a sidecar")
 	case s.Service != nil && s.Service.Port == 0:

@@ -15,7 +15,7 @@ func TestValidateSpec(t *testing.T) {
 		`"user": "shop"`:                                      "",
 		`"command": [], "uses": ["orders"]`:                   "",
 		`"command": []`:                                       "command",
-		`"command": [], "uses": ["a"], "user": "shop"`:        "command",
+		`"command": [], "uses": ["a"], "user": "shop"`:        "",
 		`"command": [], "uses": ["a"], "service": {}`:         "service.port",
 		`"command": ["bin/shop"]`:                             "command",
 		`"command": ["a/../../shop"]`:                         "command",

@@ -34,5 +34,8 @@ func (t *Tree) StopGracefully(ctx context.Context, signal syscall.Signal, s *Shu
 	return ctx.Err()
 }
 
+// Users returns none, because only Linux lists the processes.
+func (t *Tree) Users() []int { return nil }
+
 // Release leaves the remaining processes running.
 func (t *Tree) Release() {}

@@ -16,6 +16,7 @@ import (
 
 	"nekoq/hosts/agent/internal/applog"
 	"nekoq/hosts/agent/internal/relay"
+	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
 	"nekoq/internal/leader"
 	"nekoq/services/datafile"
@@ -74,6 +75,7 @@ type app struct {
 	changed leader.Signal
 
 	telemetry *relay.App
+	users     supervise.Users // who may call through its sidecar
 
 	// Guarded by m.mu.
 	wanted  *api.AppTask // nil if the app is to be removed

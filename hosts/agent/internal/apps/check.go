@@ -59,7 +59,7 @@ func (a *app) runCheckCommand(ctx context.Context, release *api.HostRelease, i *
 	defer cancel()
 	return supervise.Run(ctx, supervise.Spec{
 		Path: a.program(release, *check.Command), Args: *check.Command, Env: a.environment(release, i, user, i.urls),
-		Dir: a.workDir(release), User: user, Tag: a.checkTag(),
+		Dir: a.workDir(release), User: user, Tag: a.checkTag(), Users: &a.users,
 	}, maxCheckOutputBytes)
 }
 

@@ -115,11 +115,12 @@ func (a *app) serveSidecar(release *api.HostRelease) (urls map[string]string, er
 	var uses []string
 	if release != nil {
 		uses = release.Spec.Uses
+		_ = a.users.SetNamed(release.Spec.User) // launch reports a missing user
 	}
 	if a.hook != nil {
 		uses = slices.Concat(uses, a.hook.Uses)
 	}
-	return a.m.sidecar.Serve(a.ref, uses, a.telemetry)
+	return a.m.sidecar.Serve(a.ref, uses, &a.users, a.telemetry)
 }
 
 func (a *app) hookTag() string { return a.tag + "-hook" }
@@ -149,7 +150,9 @@ func (a *app) hookProcess(release *api.HostRelease) (spec supervise.Spec, err er
 		dir = "/"
 	}
 	env := a.environment(release, &instance{}, user, urls)
-	return supervise.Spec{Path: a.program(release, command), Args: command, Env: env, Dir: dir, User: user, Tag: a.hookTag()}, err
+	return supervise.Spec{
+		Path: a.program(release, command), Args: command, Env: env, Dir: dir, User: user, Tag: a.hookTag(), Users: &a.users,
+	}, err
 }
 
 func (h *hook) openOutput() (err error) {
@@ -197,6 +200,7 @@ func (h *hook) run(ctx context.Context, spec supervise.Spec) (err error) {
 
 func (h *hook) resume(ctx context.Context) {
 	if process, ok := supervise.Adopt(h.Process); ok {
+		h.app.users.Add(process)
 		h.await(ctx, process)
 	} else if supervise.KillStrays(ctx, h.app.hookTag()) == nil {
 		h.end(api.Lost, "the agent was not running when the command ended; it may have taken effect, and is not repeated")

@@ -108,6 +108,7 @@ func (a *app) adopt() {
 		return
 	}
 
+	a.users.Add(process)
 	a.logger.Info("adopted the process", "release", r.Release, "pid", r.Process.PID)
 	a.instance = &instance{record: r, process: process, health: api.InstanceStarting}
 	if !current {
@@ -132,6 +133,7 @@ func (a *app) adopt() {
 // A new stop would signal the processes a second time, or kill them at once because their script has ended.
 func (a *app) resumeShutdown(r record) bool {
 	a.instance = &instance{record: r, process: supervise.AdoptStopping(r.Process), health: api.InstanceStarting}
+	a.users.Add(a.instance.process)
 	if _, err := a.serveSidecar(a.Active); err != nil {
 		a.logger.Warn("the app stops without its sidecar", "error", err)
 	}
@@ -204,6 +206,9 @@ func (a *app) launch(i *instance) (err error) {
 	if err := a.m.Allow(a.ref, spec.User); err != nil {
 		return err
 	}
+	if err := a.users.SetNamed(spec.User); err != nil {
+		return err
+	}
 	if i.urls, err = a.serveSidecar(a.Active); err != nil {
 		return err
 	}
@@ -240,7 +245,7 @@ func (a *app) launch(i *instance) (err error) {
 	i.Files = fileVersions(spec.Restart.OnChange)
 	i.process, err = supervise.Start(supervise.Spec{
 		Path: a.program(a.Active, spec.Command), Args: spec.Command, Env: a.environment(a.Active, i, user, i.urls),
-		Dir: a.workDir(a.Active), User: user, Output: output, Tag: a.tag,
+		Dir: a.workDir(a.Active), User: user, Output: output, Tag: a.tag, Users: &a.users,
 	})
 	if err == nil {
 		i.Process = i.process.Identity()

@@ -84,7 +84,7 @@ func (t *timings) backoff(failures int) time.Duration {
 
 // proxy is the sidecar.
 type proxy interface {
-	Serve(app api.AppRef, uses []string, telemetry *relay.App) (env map[string]string, err error)
+	Serve(app api.AppRef, uses []string, users sidecar.Users, telemetry *relay.App) (env map[string]string, err error)
 	ListenTelemetry() (net.Listener, error)
 	Remove(app api.AppRef)
 	Close()

@@ -25,6 +25,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/hosts/agent/internal/relay"
+	"nekoq/hosts/agent/internal/sidecar"
 	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
@@ -184,7 +185,7 @@ func (r *rig) Register(_ context.Context, entry client.Registration) (func(conte
 	}, nil
 }
 
-func (r *rig) Serve(app api.AppRef, uses []string, _ *relay.App) (map[string]string, error) {
+func (r *rig) Serve(app api.AppRef, uses []string, _ sidecar.Users, _ *relay.App) (map[string]string, error) {
 	r.with(func() { r.served[app] = uses })
 	env := map[string]string{}
 	for _, service := range uses {

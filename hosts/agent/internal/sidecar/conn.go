@@ -19,7 +19,8 @@ const (
 // appListener accepts appConns.
 type appListener struct {
 	net.Listener
-	ctx context.Context // of the route
+	ctx       context.Context // of the route
+	admission func(net.Conn) func() error
 }
 
 func (l appListener) Accept() (net.Conn, error) {
@@ -27,13 +28,14 @@ func (l appListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &appConn{Conn: conn, ctx: l.ctx}, nil
+	return &appConn{Conn: conn, ctx: l.ctx, checkCaller: l.admission(conn)}, nil
 }
 
 // appConn is a connection from an app, with the controls over HTTP/1 that http.Server lacks.
 type appConn struct {
 	net.Conn
 	ctx              context.Context
+	checkCaller      func() error
 	muted, abandoned atomic.Bool
 }
 

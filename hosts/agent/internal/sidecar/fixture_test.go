@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -32,6 +34,13 @@ import (
 func TestMain(m *testing.M) { leaks.Main(m) }
 
 var shop = api.AppRef{Area: "prod", Name: "shop"}
+
+// onlyUser is the Users of an app with one user.
+type onlyUser int
+
+func (u onlyUser) Has(uid int) bool { return uid == int(u) }
+
+var appUser = onlyUser(os.Geteuid())
 
 // fakeCluster has the same instances for every service. The tests in test/hosts use a real one.
 type fakeCluster struct {
@@ -85,6 +94,9 @@ func openSidecar(t testing.TB, dir string, c cluster) *Sidecar {
 	require.NoError(t, err)
 	t.Cleanup(s.Close)
 
+	if virtual.Network(t) != nil || runtime.GOOS != "linux" {
+		s.ownerOf = func(net.Conn) (int, error) { return int(appUser), nil }
+	}
 	if virtual.Network(t) != nil {
 		s.store.listenOn = func(port int) (net.Listener, error) { return loopback.For(t).Listen(fmt.Sprint("127.0.0.1:", port)) }
 		s.transports = newTransports(loopback.Transport(t).DialContext)
@@ -95,7 +107,7 @@ func openSidecar(t testing.TB, dir string, c cluster) *Sidecar {
 // serveOrders returns the URL at which shop calls orders.
 func serveOrders(t testing.TB, s *Sidecar) string {
 	t.Helper()
-	env, err := s.Serve(shop, []string{"orders"}, nil)
+	env, err := s.Serve(shop, []string{"orders"}, appUser, nil)
 	require.NoError(t, err)
 	return env["ORDERS_URL"]
 }
@@ -122,7 +134,7 @@ func tracedSidecarFor(t testing.TB, addresses ...string) (string, <-chan ptrace.
 	telemetry := relay.New(relay.Options{Export: export, Logger: slog.New(slog.DiscardHandler)}).Add(shop.Name, "key")
 	t.Cleanup(telemetry.Close)
 
-	env, err := openSidecar(t, t.TempDir(), newCluster(addresses...)).Serve(shop, []string{"orders"}, telemetry)
+	env, err := openSidecar(t, t.TempDir(), newCluster(addresses...)).Serve(shop, []string{"orders"}, appUser, telemetry)
 	require.NoError(t, err)
 	return env["ORDERS_URL"], spans
 }

@@ -15,6 +15,11 @@ import (
 
 // ServeHTTP forwards a request of the app.
 func (r *route) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if err := appConnOf(req).checkCaller(); err != nil {
+		w.Header().Set("Connection", "close") // so that the next attempt is judged anew
+		r.proxyError(w, req, err)
+		return
+	}
 	if err := checkBrowser(req); err != nil {
 		writeProblem(w, req, http.StatusForbidden, err)
 		return

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"nekoq/client"
 	"nekoq/client/balance"
 	"nekoq/hosts/agent/internal/relay"
@@ -73,6 +75,10 @@ type route struct {
 	budget     budget
 	telemetry  *relay.App
 
+	users        Users
+	ownerOf      func(net.Conn) (uid int, err error)
+	rejectionLog rate.Sometimes
+
 	instances    *balance.Group
 	hasInstances *latch
 	token        atomic.Pointer[string]
@@ -82,7 +88,7 @@ type route struct {
 	tasks  sync.WaitGroup
 }
 
-func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) {
+func (s *Sidecar) openRoute(key routeKey, users Users, telemetry *relay.App) (*route, error) {
 	ln, saved, err := s.store.listen(key)
 	if err != nil {
 		return nil, err
@@ -93,6 +99,7 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 		routeKey: key, url: "http://" + ln.Addr().String(), transports: s.transports, telemetry: telemetry, cancel: cancel,
 		logger:    s.logger.With("app", key.app.String(), "service", key.service),
 		instances: balance.NewGroup(balance.Options{}), hasInstances: newLatch(), hasToken: newLatch(),
+		users: users, ownerOf: s.ownerOf, rejectionLog: rate.Sometimes{Interval: time.Minute},
 	}
 	if saved.Token != nil {
 		r.setToken(*saved.Token)
@@ -110,7 +117,7 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 	r.tasks.Go(func() { r.followInstances(ctx, s.cluster) })
 	r.tasks.Go(func() { r.renewToken(ctx, s.cluster, s.store) })
 	r.tasks.Go(func() {
-		if err := r.server.Serve(appListener{ln, ctx}); err != http.ErrServerClosed {
+		if err := r.server.Serve(appListener{ln, ctx, r.admission}); err != http.ErrServerClosed {
 			r.logger.Error("a sidecar port has stopped accepting connections", "url", r.url, "error", err)
 		}
 	})

@@ -1,5 +1,6 @@
 // Package sidecar lets apps call services through loopback ports, one for each service that an app
-// uses. It resolves the service, adds the app's access token, balances and retries.
+// uses. It resolves the service, adds the app's access token, balances and retries. Only root and the app's
+// own users may call.
 //
 // Ports and tokens are kept on disk, and instances in the cache of the client
 // (client.NamingConfig.CacheDir), so the sidecar also starts while the cluster is down.
@@ -19,6 +20,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/hosts/agent/internal/relay"
+	"nekoq/hosts/agent/internal/sockowner"
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
 )
@@ -36,6 +38,7 @@ type Sidecar struct {
 	logger     *slog.Logger
 	store      *store
 	transports transports
+	ownerOf    func(net.Conn) (uid int, err error)
 
 	mu     sync.Mutex
 	routes map[routeKey]*route // nil after Close
@@ -66,15 +69,15 @@ func open(dir string, c cluster, logger *slog.Logger) (*Sidecar, error) {
 		return nil, err
 	}
 	transports := newTransports((&net.Dialer{Timeout: dialTimeout}).DialContext)
-	return &Sidecar{cluster: c, logger: logger, store: store, transports: transports, routes: map[routeKey]*route{}}, nil
+	return &Sidecar{cluster: c, logger: logger, store: store, transports: transports, ownerOf: sockowner.Peer, routes: map[routeKey]*route{}}, nil
 }
 
 // Serve opens a port for each service in uses, closes the app's other ports, and returns environment
 // variables such as ORDERS_URL. It is idempotent and does not wait for the cluster. Calls are
-// traced unless telemetry is nil.
+// traced unless telemetry is nil. All calls for an app must pass the same users and telemetry.
 //
 // A port stays the same across restarts of the agent, unless another program has taken it meanwhile.
-func (s *Sidecar) Serve(app api.AppRef, uses []string, telemetry *relay.App) (env map[string]string, err error) {
+func (s *Sidecar) Serve(app api.AppRef, uses []string, users Users, telemetry *relay.App) (env map[string]string, err error) {
 	app.Area = cmp.Or(app.Area, api.DefaultArea)
 	services := map[string]string{} // by variable
 	for _, service := range uses {
@@ -95,7 +98,7 @@ func (s *Sidecar) Serve(app api.AppRef, uses []string, telemetry *relay.App) (en
 	for name, service := range services {
 		key := routeKey{app, service}
 		if s.routes[key] == nil {
-			r, err := s.openRoute(key, telemetry)
+			r, err := s.openRoute(key, users, telemetry)
 			if err != nil {
 				return nil, err
 			}

@@ -23,13 +23,13 @@ import (
 
 func TestServeOpensOnePortForEachService(t *testing.T) {
 	s := openSidecar(t, t.TempDir(), newCluster(provider(t, echoToken)))
-	env, err := s.Serve(shop, []string{"orders", "order-api.v2", "orders"}, nil)
+	env, err := s.Serve(shop, []string{"orders", "order-api.v2", "orders"}, appUser, nil)
 	require.NoError(t, err)
 	require.Len(t, env, 2)
 	require.Regexp(t, `^http://127\.0\.0\.1:\d+$`, env["ORDER_API_V2_URL"])
 	require.NotEqual(t, env["ORDERS_URL"], env["ORDER_API_V2_URL"])
 
-	other, err := s.Serve(api.AppRef{Name: "shop"}, []string{"orders"}, nil)
+	other, err := s.Serve(api.AppRef{Name: "shop"}, []string{"orders"}, appUser, nil)
 	require.NoError(t, err)
 	require.NotEqual(t, env["ORDERS_URL"], other["ORDERS_URL"], "an app of another area has its own port")
 
@@ -42,10 +42,10 @@ func TestServeOpensOnePortForEachService(t *testing.T) {
 	require.Error(t, err)
 	require.Equal(t, "token-1", get(t, other["ORDERS_URL"]).body)
 
-	_, err = s.Serve(shop, []string{"a-b", "a.b"}, nil)
+	_, err = s.Serve(shop, []string{"a-b", "a.b"}, appUser, nil)
 	require.ErrorContains(t, err, `"a-b" and "a.b" both give the variable A_B_URL`)
 	s.Close()
-	_, err = s.Serve(shop, []string{"orders"}, nil)
+	_, err = s.Serve(shop, []string{"orders"}, appUser, nil)
 	require.Equal(t, errs.ShuttingDown, errs.CodeOf(err))
 }
 
@@ -140,7 +140,7 @@ func TestRequestWithoutFirstTokenNamesTheCause(t *testing.T) {
 		r := s.routes[routeKey{shop, "orders"}]
 		wait.For(t, "a response that names the cause", func() bool {
 			w := httptest.NewRecorder()
-			r.ServeHTTP(w, httptest.NewRequestWithContext(ended, http.MethodGet, url, nil))
+			r.forward(w, httptest.NewRequestWithContext(ended, http.MethodGet, url, nil))
 			return w.Code == http.StatusServiceUnavailable &&
 				strings.Contains(w.Body.String(), "no access token of app prod/shop for orders yet") && strings.Contains(w.Body.String(), "no server responds")
 		})

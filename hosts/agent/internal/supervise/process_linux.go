@@ -19,6 +19,13 @@ import (
 
 // Start starts a process in a new session, and in a new cgroup if the agent's is delegated.
 func Start(spec Spec) (*Process, error) {
+	if spec.Users == nil {
+		return start(spec)
+	}
+	return spec.Users.start(func() (*Process, error) { return start(spec) })
+}
+
+func start(spec Spec) (*Process, error) {
 	tree, err := spawn(spec)
 	if errors.Is(err, unix.ENOENT) && unix.Access(spec.Path, unix.F_OK) == nil && unix.Access(spec.Dir, unix.F_OK) == nil {
 		return nil, fmt.Errorf("start %s: the file exists, but its interpreter or dynamic loader is not on this host", spec.Path)

@@ -26,6 +26,8 @@ type Spec struct {
 
 	// Tag is unique to the app on this machine and safe as a file name. All its processes inherit it.
 	Tag string
+	// Users, unless it is nil, has the users of the processes until they are released.
+	Users *Users
 }
 
 // Identity names a process across restarts of the agent.
@@ -78,12 +80,25 @@ func LookupUser(name string) (User, error) {
 	return u, nil
 }
 
+// lookupUID is like LookupUser, but also finds the accounts that the agent cannot run processes as.
+func lookupUID(name string) (int, error) {
+	if name == "" {
+		return os.Geteuid(), nil
+	}
+	account, err := user.Lookup(name)
+	if err != nil {
+		return 0, fmt.Errorf("cannot find user %q on this host: %w", name, err)
+	}
+	return strconv.Atoi(account.Uid)
+}
+
 // Process is a started or adopted process. It leads a session.
 type Process struct {
 	tree  *proctree.Tree
 	pidfd *os.File
 	done  chan struct{}
 	exit  string
+	users *Users // nil if it is in no such set
 }
 
 // Identity returns what Adopt needs.
@@ -99,7 +114,12 @@ func (p *Process) Exit() string { return p.exit }
 func (p *Process) Succeeded() bool { return p.exit == describeExit(0) }
 
 // Release stops watching the process and leaves it running.
-func (p *Process) Release() { _ = p.pidfd.Close() }
+func (p *Process) Release() {
+	_ = p.pidfd.Close()
+	if p.users != nil {
+		p.users.remove(p)
+	}
+}
 
 func describeExit(status syscall.WaitStatus) string {
 	if status.Signaled() {

@@ -109,12 +109,25 @@ type Task struct {
 	RetryOf  string             `json:"retry_of,omitempty" doc:"For an attached cluster: the key of the first task that this one repeats."`
 
 	RepeatsSuccesses bool `json:"repeats_successes,omitempty" doc:"For an attached cluster: true if the retry omits only the hosts whose success came late."`
+
+	Pacing *TaskPacing `json:"pacing,omitempty" doc:"For an attached cluster: how to pace its hosts. The time left then applies to each of them."`
+}
+
+// TaskPacing is what is left of a command's Pacing when the turn of an attached cluster comes.
+type TaskPacing struct {
+	Batch       string             `json:"batch,omitempty" doc:"Hosts in each batch. A percentage is one of the cluster's own hosts."`
+	MaxFailed   *int               `json:"max_failed,omitempty" doc:"How many more hosts may fail."`
+	Expire      operation.Duration `json:"expire,omitempty" doc:"How long to wait for offline hosts."`
+	StartWithin operation.Duration `json:"start_within,omitempty" doc:"Time within which the first batch must begin, if there is a limit."`
+	EndWithin   operation.Duration `json:"end_within,omitempty" doc:"Time within which all hosts must end, if there is a limit."`
 }
 
 // TaskRef names a Task.
 type TaskRef struct {
 	ID  uint64 `json:"id,string" doc:"ID of the command."`
 	Key string `json:"key" maxBytes:"64" doc:"Key of the task."`
+
+	Paced bool `json:"paced,omitempty" doc:"For an attached cluster: true if it follows the task's pacing."`
 }
 
 // Permit tells a host whether work that it was sent may begin now. It may unless Refusal or Wait is set.

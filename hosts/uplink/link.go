@@ -102,6 +102,8 @@ type session struct {
 	mu     clock.Mutex
 	parent table.Parent
 	creds  enrol.Credentials
+
+	serving sync.Map // keys of the tasks in progress
 }
 
 // run returns why the session has ended.
@@ -157,9 +159,15 @@ func (s *session) run(ctx context.Context, turn int) error {
 		}
 
 		for _, task := range next.Tasks {
+			// The parent repeats a paced task whenever it renews the deadline.
+			if _, isRepeated := s.serving.LoadOrStore(task.Key, true); isRepeated {
+				continue
+			}
+
 			task.Path = append(task.Path, parentID)
 			deadline := s.Clock.Now().Add(time.Duration(task.TimeLeft))
 			running.Go(func() error {
+				defer s.serving.Delete(task.Key)
 				if err := s.serve(ctx, &task, deadline); err != nil {
 					stop(err)
 				}

@@ -57,6 +57,10 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 		Selector: api.Selector{All: len(task.Labels) == 0, Labels: task.Labels, Deep: true},
 		Message:  task.Message, Key: task.Key, Path: task.Path,
 	}
+	if task.Pacing != nil {
+		pace(&request, task.Pacing, s.Clock.Now())
+	}
+
 	var command uint64
 	err := s.retry(ctx, func() (err error) {
 		command, err = s.dispatch(ctx, task, &request, deadline)
@@ -87,18 +91,33 @@ func (s *session) execute(ctx context.Context, task *api.Task, deadline time.Tim
 	return summarise(slices.Collect(maps.Values(results)))
 }
 
+// pace gives a request the pacing of a task that has just arrived.
+func pace(r *api.DispatchRequest, pacing *api.TaskPacing, now time.Time) {
+	r.Batch, r.MaxFailed, r.Expire = pacing.Batch, pacing.MaxFailed, pacing.Expire
+	if pacing.StartWithin > 0 {
+		r.StartBy = now.Add(time.Duration(pacing.StartWithin))
+	}
+	if pacing.EndWithin > 0 {
+		r.Deadline = now.Add(time.Duration(pacing.EndWithin) - hopTime)
+	}
+}
+
 // confirm waits for the parent's decision whether hosts may begin a task.
 func (s *session) confirm(ctx context.Context, task *api.Task) (*permit.Response, error) {
 	return permit.Await(ctx, func(ctx context.Context) (*api.Permit, error) {
-		return client.Call(ctx, s.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key})
+		return client.Call(ctx, s.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key, Paced: task.Pacing != nil})
 	})
 }
 
 // cancelWithParent cancels the command of a task once the parent no longer lets hosts begin it.
 func (s *session) cancelWithParent(ctx context.Context, task *api.Task, command uint64) {
 	for s.Sleep(ctx, confirmInterval) {
-		if response, err := s.confirm(ctx, task); err != nil || response.Refusal == "" {
+		response, err := s.confirm(ctx, task)
+		if err != nil || response.Refusal == "" {
 			continue
+		}
+		if task.Pacing != nil && response.Refusal == table.MissedStart {
+			continue // only this cluster knows whether its batches are under way, and it has the limit too
 		}
 		if _, err := s.Commands.Cancel(ctx, &api.CommandRequest{Command: command}); err == nil {
 			return

@@ -204,6 +204,9 @@ const (
 	LimitsInUse    = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
 	RequestedRuns  = 7 // a requested run that cannot be queued fails
 
+	// Hosts.
+	PacedClusters = 7 // the batch, max_failed and expire of a deep command hold for the hosts of attached clusters
+
 	// IDs.
 	DroppedBlocks = 7 // every node drops the leased blocks of a segment that is set
 

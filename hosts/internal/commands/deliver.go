@@ -74,14 +74,18 @@ func taskKeys(view *state.View, running []table.Deadline) (keys []string, err er
 }
 
 // taskOf returns nil for a command that its owner may no longer run on the host. Its result then times out.
+// That of a paced cluster would not, so such a cluster gets the task, and the refusal when it asks to begin.
 func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (*api.Task, error) {
 	c, err := table.GetCommand(view, d.Command)
 	if err != nil {
 		return nil, err
 	}
 	spec, err := table.GetSpec(view, d.Command)
-	if err != nil || !s.ownerMay(spec, host.Ref()) {
+	if err != nil {
 		return nil, err
+	}
+	if !s.ownerMay(spec, host.Ref()) && !spec.Paces(host) {
+		return nil, nil
 	}
 
 	now := s.LeaderTime(view).UnixNano()
@@ -91,6 +95,9 @@ func (s *Service) taskOf(view *state.View, host *table.Host, d table.Deadline) (
 		task.Labels, task.Path = spec.Selector.Labels, spec.Path
 		task.RepeatsSuccesses = spec.RepeatsSuccesses
 		task.RetryOf, err = originKey(view, spec)
+	}
+	if spec.Paces(host) {
+		task.Pacing = table.PacingLeft(c, spec, now)
 	}
 	return task, err
 }
@@ -127,6 +134,10 @@ func (s *Service) confirm(ctx context.Context, r *api.TaskRef) (*api.Permit, err
 			permit.Refusal = spec.Owner.User + " may no longer run the command on this host"
 			return nil
 		}
+		if spec.Paces(host) && spec.Batch != "" && !r.Paced && !api.IsFinal(res.State) {
+			permit.Refusal = tooOldForBatch
+			return nil
+		}
 		*permit = earlier.Restrict(table.DecideBegin(c, spec, res, host, s.LeaderTime(view).UnixNano()))
 		if mustWait && permit.Refusal == "" {
 			*permit = api.Permit{Wait: true}
@@ -149,6 +160,7 @@ var reportable = []string{api.OK, api.Failed, api.Refused, api.TimedOut, api.Los
 func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.Empty, error) {
 	var host *table.Host
 	var wanted, halted bool
+	var extraFailures int
 	find := func(view *state.View) (err error) {
 		if host, err = agents.Caller(ctx, view); err != nil {
 			return err
@@ -167,7 +179,8 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 
 		wanted = table.Accepts(res) || table.AcceptsLate(view, r.ID, res, host, r.Outcome)
 		halted = wasHalted(view, c, r)
-		return nil
+		extraFailures, err = extraFailuresOf(view, r)
+		return err
 	}
 	// The task may have come from a node that is ahead of this one.
 	err := s.Read(ctx, replica.Stale, find)
@@ -197,7 +210,7 @@ func (s *Service) report(ctx context.Context, r *api.ResultReport) (*operation.E
 		}
 	}
 	res, err := replica.Submit(ctx, s.Replica, table.KindResult,
-		record.Encode(&table.Report{Command: r.ID, Host: host.Name, Outcome: outcome}))
+		record.Encode(&table.Report{Command: r.ID, Host: host.Name, Outcome: outcome, ExtraFailures: extraFailures}))
 	if res.Changed {
 		s.reported.WithLabelValues(outcome.State).Inc()
 	}

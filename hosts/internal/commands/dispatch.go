@@ -93,8 +93,10 @@ func (s *Service) dispatch(ctx context.Context, r *api.DispatchRequest, only map
 		if err := linkAttempt(view, r, &p.Spec); err != nil {
 			return err
 		}
-		p.Hosts, err = s.selectHosts(view, &r.Selector, only)
-		return err
+		if p.Hosts, err = s.selectHosts(view, &r.Selector, only); err != nil {
+			return err
+		}
+		return setPacing(view, &p.Spec, p.Hosts)
 	})
 	if err != nil {
 		return nil, err
@@ -113,12 +115,6 @@ func (s *Service) dispatch(ctx context.Context, r *api.DispatchRequest, only map
 		p.Spec.Selector.All, p.Spec.Selector.Hosts = false, nil
 		for _, h := range p.Hosts {
 			p.Spec.Selector.Hosts = append(p.Spec.Selector.Hosts, h.Name)
-		}
-	}
-	p.Spec.BatchSize = len(p.Hosts)
-	if r.Batch != "" {
-		if p.Spec.BatchSize, err = api.BatchSize("batch", r.Batch, len(p.Hosts)); err != nil {
-			return nil, err
 		}
 	}
 	c, _, err := replica.SubmitFor[table.Command](ctx, s.Replica, table.KindDispatch, p)

@@ -11,11 +11,14 @@ import (
 
 // HaltReason returns why no further host may begin a command, or "".
 func HaltReason(c *Command, spec *Spec) string {
-	if failed := c.Done - c.Outcomes[api.OK]; c.Cancelled == "" && spec.MaxFailed >= 0 && failed > spec.MaxFailed {
+	if c.Cancelled == "" && spec.MaxFailed >= 0 && c.failed() > spec.MaxFailed {
 		return fmt.Sprintf("more than max_failed = %d hosts did not succeed", spec.MaxFailed)
 	}
 	return c.Cancelled
 }
+
+// failed returns the number of hosts that count towards Spec.MaxFailed.
+func (m *Command) failed() int { return m.Done - m.Outcomes[api.OK] + m.ExtraFailures }
 
 // decideTurn returns the next state of a result whose turn has come. host is nil if it was removed,
 // and has open unfinished commands.
@@ -43,6 +46,8 @@ func decideReturn(c *Command, spec *Spec, expired bool) string {
 		return api.Offline
 	case c.Running >= spec.BatchSize || HaltReason(c, spec) != "":
 		return api.Queued
+	case c.Running > 0 && spec.batchesClusters(): // it, or what runs, may be a cluster
+		return api.Queued
 	}
 	return api.Running
 }
@@ -50,6 +55,9 @@ func decideReturn(c *Command, spec *Spec, expired bool) string {
 // DecideBegin returns whether a host that was sent a command may begin it at a time.
 func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api.Permit {
 	left := spec.endsAt(res.Started) - now
+	if spec.Paces(host) {
+		left = spec.endsAt(now) - now
+	}
 	halt := HaltReason(c, spec)
 	switch {
 	case api.IsFinal(res.State):
@@ -73,11 +81,16 @@ func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api
 // MissedStart is the refusal for a host that asks to begin after Spec.StartBy.
 const MissedStart = "the job's start_within has passed"
 
-// missesStart reports whether it is too late to begin a command. Batches continue once a host may have executed it.
+// missesStart reports whether it is too late to begin a command.
 func missesStart(c *Command, spec *Spec, now int64) bool {
+	return hasStartLimit(c, spec) && now > spec.StartBy
+}
+
+// hasStartLimit reports whether Spec.StartBy applies. Batches continue once a host may have executed the command.
+func hasStartLimit(c *Command, spec *Spec) bool {
 	executed := c.Done - c.Outcomes[api.Refused] - c.Outcomes[api.Offline] - c.Outcomes[api.Skipped]
 	isUnderWay := spec.Batch != "" && executed > 0
-	return spec.StartBy != 0 && now > spec.StartBy && !isUnderWay
+	return spec.StartBy != 0 && !isUnderWay
 }
 
 // unreported returns an outcome without a report. If the command was sent to the host, it is lost instead.

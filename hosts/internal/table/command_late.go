@@ -117,6 +117,7 @@ func applyLateResult(tx *state.Tx, p *Report) error {
 	detail := fmt.Sprintf("command %d (%s): %s replaces %s", e.ID, e.Name, outcome.State, res.State)
 	noteHost(tx, host.Area, host.Name, "revise", detail)
 	e.replace(res, outcome)
+	e.ExtraFailures += p.ExtraFailures
 	_, err = e.advance()
 	return err
 }

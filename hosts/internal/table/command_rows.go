@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -51,6 +52,8 @@ type Spec struct {
 	Series string
 	// RepeatsSuccesses makes a retry omit only the hosts whose success came late, as those of jobs do.
 	RepeatsSuccesses bool
+	// PacesClusters passes Batch, MaxFailed and Expire down to the attached clusters among the hosts.
+	PacesClusters bool
 }
 
 // OriginOf returns the origin of the command with this Spec and ID.
@@ -85,6 +88,11 @@ func (s *Spec) Fields(c *record.Codec) {
 	if c.More(s.isAttempt()) {
 		s.attemptFields(c)
 	}
+	s.taggedFields(c)
+}
+
+func (s *Spec) taggedFields(c *record.Codec) {
+	record.Tagged(c, 450, clusterversion.PacedClusters, &s.PacesClusters, (*record.Codec).Bool)
 }
 
 func (s *Spec) fieldsWithoutOwner(c *record.Codec) {
@@ -124,6 +132,7 @@ type Command struct {
 	Rewound           int64  // replaces a Created that lay in the future, as the start of its expiry
 	User              string // whose share Weight counts for; "" if not recorded
 	Assumed           int    // its rows in Assumptions
+	ExtraFailures     int    // sum of Report.ExtraFailures
 }
 
 // Fields is the stored form.
@@ -151,6 +160,7 @@ func (m *Command) Fields(c *record.Codec) {
 	if c.More(m.Assumed != 0) {
 		record.Int(c, &m.Assumed)
 	}
+	record.Tagged(c, 451, clusterversion.PacedClusters, &m.ExtraFailures, record.Int[int])
 }
 
 // TaskKey identifies the command outside the cluster. IDs alone repeat after a restore.

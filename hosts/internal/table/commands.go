@@ -49,6 +49,7 @@ func (d *Dispatch) Fields(c *record.Codec) {
 	if c.Since(clusterversion.LateResults, d.Spec.isAttempt()) {
 		d.Spec.attemptFields(c)
 	}
+	d.Spec.taggedFields(c)
 }
 
 // Report is the outcome of a command on a host.
@@ -56,6 +57,9 @@ type Report struct {
 	Command uint64
 	Host    string
 	Outcome Outcome
+
+	// ExtraFailures is how many hosts of a paced cluster have failed besides the one that its Outcome counts as.
+	ExtraFailures int
 }
 
 // Fields is the stored form.
@@ -63,6 +67,7 @@ func (r *Report) Fields(c *record.Codec) {
 	c.Uint(&r.Command)
 	c.String(&r.Host)
 	r.Outcome.Fields(c)
+	record.Tagged(c, 452, clusterversion.PacedClusters, &r.ExtraFailures, record.Int[int])
 }
 
 // CommandRef names a command.
@@ -102,6 +107,7 @@ func registerCommands(reg *state.Registry) {
 	reg.Handle(KindCancel, "host_command_cancel", clusterversion.Hosts, statetable.Decoded(applyCancel))
 	reg.Handle(KindPrune, "host_command_prune", clusterversion.Hosts, statetable.Decoded(applyPrune))
 	state.Payload[Dispatch](reg, KindDispatch)
+	state.Payload[Report](reg, KindResult)
 	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)
 	reg.Essential(KindExpire, KindCancel, KindPrune)
@@ -180,6 +186,7 @@ func applyResult(tx *state.Tx, p Report) ([]byte, error) {
 	}
 
 	e.finish(res, outcome)
+	e.ExtraFailures += p.ExtraFailures
 	if e.spec.Origin != 0 { // no retry selects a host that the first command has succeeded on in time
 		e.recordSuccess(res)
 	}
@@ -206,7 +213,9 @@ func applyExpire(tx *state.Tx, p Deadline) ([]byte, error) {
 		return nil, err
 	}
 
-	switch {
+	switch renewed := e.spec.endsAt(tx.Time()); {
+	case p.Running && host.Online && e.spec.Paces(host) && renewed > tx.Time():
+		e.open(res, api.Running, renewed) // the cluster enforces the timeout on each of its hosts, and then reports
 	case p.Running && host.Online:
 		e.assume(res, Outcome{State: api.TimedOut, Error: "the host sent no result by the deadline"})
 	case p.Running && !e.expired():

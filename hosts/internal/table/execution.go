@@ -39,9 +39,9 @@ func loadOpen(tx *state.Tx, id uint64, host string) (*execution, *Result, error)
 }
 
 // expires is when the command stops waiting for offline hosts.
-func (e *execution) expires() int64 { return cmp.Or(e.Rewound, e.Created) + e.spec.Expire }
+func (m *Command) expires(spec *Spec) int64 { return cmp.Or(m.Rewound, m.Created) + spec.Expire }
 
-func (e *execution) expired() bool { return e.tx.Time() >= e.expires() }
+func (e *execution) expired() bool { return e.tx.Time() >= e.expires(e.spec) }
 
 func (e *execution) addWeight(n int) {
 	if n > 0 {
@@ -76,7 +76,7 @@ func (e *execution) open(res *Result, next string, deadline int64) {
 }
 
 // wait parks a result until its host is online. It does not hold up later batches.
-func (e *execution) wait(res *Result) { e.open(res, api.Waiting, e.expires()) }
+func (e *execution) wait(res *Result) { e.open(res, api.Waiting, e.expires(e.spec)) }
 
 // start sends the command to a host, if that can take it.
 func (e *execution) start(res *Result) error {
@@ -162,10 +162,15 @@ func (e *execution) skipRest(why string) error {
 func (e *execution) startBatch() error {
 	var batch []*Result
 	err := ScanResults(e.tx, e.ID, e.NextHost, func(res *Result) bool {
-		if res.State == api.Queued {
+		if res.State != api.Queued {
+			return true
+		}
+
+		runsAlone := e.runsAlone(res)
+		if len(batch) == 0 || !runsAlone {
 			batch = append(batch, res)
 		}
-		return len(batch) < e.spec.BatchSize
+		return !runsAlone && len(batch) < e.spec.BatchSize
 	})
 	if err != nil {
 		return err

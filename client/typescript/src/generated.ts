@@ -482,7 +482,7 @@ export interface App {
   rollout?: Rollout;
   /** State of the app. */
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
-  /** Why the newest definition may not do what its author expects, and the remedy. */
+  /** Always empty. */
   warning?: string;
 }
 
@@ -515,7 +515,7 @@ export interface AppItem {
   stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
-  /** User to run as. Defaults to the agent's user. */
+  /** User to run as, who may also call through the app's sidecar. Defaults to the agent's user. */
   user?: string;
   /** Services to call through the sidecar. Each gives a variable such as ORDERS_URL. */
   uses?: string[];
@@ -555,7 +555,7 @@ export interface AppSpec {
   stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
-  /** User to run as. Defaults to the agent's user. */
+  /** User to run as, who may also call through the app's sidecar. Defaults to the agent's user. */
   user?: string;
   /** Services to call through the sidecar. Each gives a variable such as ORDERS_URL. */
   uses?: string[];
@@ -603,7 +603,7 @@ export interface AppliedApp {
   rollout?: Rollout;
   /** State of the app. */
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
-  /** Why the newest definition may not do what its author expects, and the remedy. */
+  /** Always empty. */
   warning?: string;
 }
 
@@ -731,7 +731,7 @@ export interface AppsApplyBody {
   stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
-  /** User to run as. Defaults to the agent's user. */
+  /** User to run as, who may also call through the app's sidecar. Defaults to the agent's user. */
   user?: string;
   /** Services to call through the sidecar. Each gives a variable such as ORDERS_URL. */
   uses?: string[];
@@ -7640,7 +7640,7 @@ export interface Step {
 export interface StopSpec {
   /** Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s. */
   grace?: string;
-  /** Signal only the main process at first, and the others once it has ended, all within one grace period. Use it if the main process lets its workers finish, as Celery does. */
+  /** Signal no other process while the main process runs. Use it for a shell script that passes the signal on itself. */
   main_first?: boolean;
   /** Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional. */
   signal?: string;
@@ -8834,7 +8834,7 @@ export interface AppsApplyInput {
   stop?: StopSpec;
   /** How releases are rolled out. */
   update?: UpdateSpec;
-  /** User to run as. Defaults to the agent's user. */
+  /** User to run as, who may also call through the app's sidecar. Defaults to the agent's user. */
   user?: string;
   /** Services to call through the sidecar. Each gives a variable such as ORDERS_URL. */
   uses?: string[];

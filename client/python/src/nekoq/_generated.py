@@ -464,7 +464,7 @@ class App(TypedDict):
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
     """State of the app."""
     warning: NotRequired[str]
-    """Why the newest definition may not do what its author expects, and the remedy."""
+    """Always empty."""
 
 
 class AppItem(TypedDict):
@@ -497,7 +497,7 @@ class AppItem(TypedDict):
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
-    """User to run as. Defaults to the agent's user."""
+    """User to run as, who may also call through the app's sidecar. Defaults to the agent's user."""
     uses: NotRequired[list[str]]
     """Services to call through the sidecar. Each gives a variable such as ORDERS_URL."""
 
@@ -537,7 +537,7 @@ class AppSpec(TypedDict):
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
-    """User to run as. Defaults to the agent's user."""
+    """User to run as, who may also call through the app's sidecar. Defaults to the agent's user."""
     uses: NotRequired[list[str]]
     """Services to call through the sidecar. Each gives a variable such as ORDERS_URL."""
 
@@ -585,7 +585,7 @@ class AppliedApp(TypedDict):
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
     """State of the app."""
     warning: NotRequired[str]
-    """Why the newest definition may not do what its author expects, and the remedy."""
+    """Always empty."""
 
 
 class AppliedManifest(TypedDict):
@@ -713,7 +713,7 @@ class AppsApplyBody(TypedDict):
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
-    """User to run as. Defaults to the agent's user."""
+    """User to run as, who may also call through the app's sidecar. Defaults to the agent's user."""
     uses: NotRequired[list[str]]
     """Services to call through the sidecar. Each gives a variable such as ORDERS_URL."""
 
@@ -7471,7 +7471,7 @@ class StopSpec(TypedDict):
     grace: NotRequired[str]
     """Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."""
     main_first: NotRequired[bool]
-    """Signal only the main process at first, and the others once it has ended, all within one grace period. Use it if the main process lets its workers finish, as Celery does."""
+    """Signal no other process while the main process runs. Use it for a shell script that passes the signal on itself."""
     signal: NotRequired[str]
     """Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."""
 
@@ -8641,7 +8641,7 @@ class AppsApplyInput(TypedDict):
     update: NotRequired[UpdateSpec]
     """How releases are rolled out."""
     user: NotRequired[str]
-    """User to run as. Defaults to the agent's user."""
+    """User to run as, who may also call through the app's sidecar. Defaults to the agent's user."""
     uses: NotRequired[list[str]]
     """Services to call through the sidecar. Each gives a variable such as ORDERS_URL."""
 

@@ -215,7 +215,9 @@ func applyExpire(tx *state.Tx, p Deadline) ([]byte, error) {
 
 	switch renewed := e.spec.endsAt(tx.Time()); {
 	case p.Running && host.Online && e.spec.Paces(host) && renewed > tx.Time():
-		e.open(res, api.Running, renewed) // the cluster enforces the timeout on each of its hosts, and then reports
+		// The cluster enforces the timeout on each of its hosts, and then reports.
+		e.open(res, api.Running, renewed)
+		e.Running++
 	case p.Running && host.Online:
 		e.assume(res, Outcome{State: api.TimedOut, Error: "the host sent no result by the deadline"})
 	case p.Running && !e.expired():

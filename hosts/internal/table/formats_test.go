@@ -28,7 +28,17 @@ func TestFormats(t *testing.T) {
 	samples = append(samples, lateSamples()...)
 	samples = append(samples, appliedSamples()...)
 	samples = append(samples, escapeSamples()...)
+	samples = append(samples, pacingSamples()...)
 	formats.Check(t, registerWithEveryArea, samples)
+}
+
+// pacingSamples have the fields for attached clusters.
+func pacingSamples() []formats.Command {
+	spec := Spec{Selector: api.Selector{All: true, Deep: true}, Message: api.Message{Command: "disk"}, Batch: "1", BatchSize: 1, PacesClusters: true}
+	return []formats.Command{
+		sampleOf(KindDispatch, &Dispatch{Spec: spec, Hosts: []HostRef{{Name: "eu"}}}),
+		sampleOf(KindResult, &Report{Host: "eu", Outcome: Outcome{State: api.Failed}, ExtraFailures: 2}),
+	}
 }
 
 // escapeSamples raise the cluster version, after which a release can escape the values in its files.

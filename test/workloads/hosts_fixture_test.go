@@ -27,11 +27,15 @@ func (s *site) invite(labels map[string]string) string {
 
 // host enrols a scripted host with the label role.
 func (s *site) host(name, role string) *scriptedHost {
-	request := api.EnrolRequest{HostRequest: api.HostRequest{Host: name}, Hardware: name}
+	return s.join(api.EnrolRequest{HostRequest: api.HostRequest{Host: name}, Hardware: name}, role)
+}
+
+// join enrols a scripted host or cluster, and opens its stream.
+func (s *site) join(request api.EnrolRequest, role string) *scriptedHost {
 	creds, err := enrol.JoinThrough(s.t.Context(), loopback.For(s.t).Dial, s.invite(map[string]string{"role": role}), enrol.NewSecret(), request)
 	require.NoError(s.t, err)
 
-	h := &scriptedHost{t: s.t, client: s.connectWith(creds.ClientConfig(name))}
+	h := &scriptedHost{t: s.t, client: s.connectWith(creds.ClientConfig(request.Hardware))}
 	h.stream, err = client.Watch(s.t.Context(), h.client, &api.WatchAssignments, func() *api.Hello { return &api.Hello{} })
 	require.NoError(s.t, err)
 	_, err = h.stream.Next(s.t.Context())

@@ -145,3 +145,14 @@ func TestExpireIsPassedDown(t *testing.T) {
 		require.InDelta(t, time.Hour, time.Duration(passed.Expire), float64(time.Minute))
 	})
 }
+
+func TestChildThatWouldIgnoreTheBatchMayNotBegin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		root := startHosts(t)
+		old := root.join(api.EnrolRequest{HostRequest: api.HostRequest{Host: "old"}, Hardware: "old", Cluster: true}, "web")
+		root.dispatch(inBatches("1"))
+
+		task := old.nextTask()
+		require.Contains(t, succeed(t, old.client, &api.ConfirmTask, &api.TaskRef{ID: task.ID, Key: task.Key}).Refusal, "too old for batch")
+	})
+}

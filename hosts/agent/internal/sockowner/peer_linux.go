@@ -85,24 +85,36 @@ func requestFor(source, destination *net.TCPAddr) *request {
 	return r
 }
 
+// netlink is the socket of all requests, since opening one costs several times as much as a request.
+var netlink struct {
+	sync.Mutex
+	isOpen bool
+	fd     int
+}
+
 // ask sends a request to the kernel, which queues the response before the write returns.
 func ask(r *request) (*response, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return nil, os.NewSyscallError("socket", err)
+	netlink.Lock()
+	defer netlink.Unlock()
+	if !netlink.isOpen {
+		fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
+		if err != nil {
+			return nil, os.NewSyscallError("socket", err)
+		}
+		netlink.fd, netlink.isOpen = fd, true
 	}
-	defer unix.Close(fd)
 
 	message, _ := binary.Append(nil, binary.NativeEndian, r) // its size is fixed
-	if _, err := unix.Write(fd, message); err != nil {
+	if _, err := unix.Write(netlink.fd, message); err != nil {
 		return nil, os.NewSyscallError("write", err)
 	}
 
 	// The buffer cuts off the attributes that follow a response. An error, which quotes the request, also fills it.
 	var found response
 	message = make([]byte, binary.Size(&found))
-	n, err := unix.Read(fd, message)
+	n, err := unix.Read(netlink.fd, message)
 	if err != nil {
+		_, netlink.isOpen = unix.Close(netlink.fd), false // or the next request could get this response
 		return nil, os.NewSyscallError("read", err)
 	}
 	if _, err := binary.Decode(message[:n], binary.NativeEndian, &found); err != nil {

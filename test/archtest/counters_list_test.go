@@ -45,7 +45,7 @@ var otherCounters = []struct {
 		"scheduling/internal/table.Run.Attempt", "scheduling/internal/table.Run.Losses",
 	}},
 	{"it counts within a command, and a restore ends all commands that are open", []string{
-		"hosts/internal/table.Command.Done", "hosts/internal/table.Command.Weight",
+		"hosts/internal/table.Command.Done", "hosts/internal/table.Command.ExtraFailures", "hosts/internal/table.Command.Weight",
 	}},
 
 	// Numbers that others see, and that return to their restored values. docs/reference/backup.md names them.

@@ -24,7 +24,7 @@ func TestAccess(t *testing.T) {
 	page.Click("Roles")
 	page.Click("New role …")
 	page.Fill("Name", "shop")
-	page.Fill("Rules", "allow read key/shop/*\ndeny read key/shop/secret/*\ndeny * secret/billing/*\nallow read mqtt/tills/%c/#")
+	page.Fill("Rules", "allow read key/shop/*\ndeny read key/shop/secret/*\nallow read secret/billing/*\nallow read mqtt/tills/%c/#")
 	page.WaitText("Allows reading: every MQTT topic that matches “tills/%c/#”.")
 	page.WaitText("Allows reading: every key whose name begins with “shop/”.")
 	page.WaitGone("Only through")

@@ -107,6 +107,7 @@ func TestPermissionsForWebhooksAndJobAlerts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		asRoot(n, &mq.SetQueue, &mq.SetQueueRequest{Queue: "bills"})
+		asRoot(n, &areas.Create, &areas.CreateRequest{Name: "us"})
 		alice := n.aliceWith("allow * *", "deny read queue/bills", "deny write topic/closed", "deny read job/us/*")
 
 		assertForbidden(n, alice, &mq.SetWebhook, &mq.Webhook{Queue: "bills", URL: "http://127.0.0.1:1"})

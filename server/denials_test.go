@@ -38,6 +38,7 @@ import (
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
+	areas "nekoq/warehouse/areas/api"
 )
 
 // denyNode is a node with all listeners and authentication enabled. root has the password "secret".
@@ -61,7 +62,9 @@ func newDenyNode(t *testing.T) *denyNode {
 
 	enableAuth(t, n.App)
 	n.root = n.as(basic("root", "secret"))
+	call(n, n.root, &areas.Create, &areas.CreateRequest{Name: "a"}) // a new deny rule must match an area
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "not-a", Rules: rulesWithout("a")})
+	call(n, n.root, &areas.Delete, &areas.DeleteRequest{Name: "a"})
 	call(n, n.root, &api.SetRole, &api.SetRoleRequest{Role: "lookup", Rules: []string{"allow read service via dns", "deny read service/default/a* via dns"}})
 	addUser(t, n.App, "mallory", "sesame")
 	call(n, n.root, &api.SetGroup, &api.SetUserGroupRequest{Group: "staff", Add: []string{"mallory"}, Roles: &[]string{"not-a"}})
@@ -80,7 +83,7 @@ func rulesWithout(name string) []string {
 		} else {
 			rules = append(rules, "deny * "+kind+"/"+name+"*")
 		}
-		if policy.HasAreas(kind) { // where requests name no area
+		if policy.HasAreas(kind) && kind != "area" { // where requests name no area
 			rules = append(rules, "deny * "+kind+"/default/"+name+"*")
 		}
 	}

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"nekoq/services/access/accesstable"
@@ -13,20 +14,31 @@ import (
 
 const rootArea = "default"
 
+// areaTree returns the areas as the request sees them, or nil if the node has only the root.
+func (s *Service) areaTree(ctx context.Context) Areas {
+	if p := auth.FromContext(ctx); p.Areas != nil { // the request is a manifest, which may have created areas
+		return p.Areas
+	}
+	return s.authorizer.currentAreas()
+}
+
+// sortedAreas returns the names of all areas of a tree, which may be nil.
+func sortedAreas(tree Areas) []string {
+	all := []string{rootArea}
+	if tree != nil {
+		all = append(all, tree.Below(rootArea)...)
+	}
+	slices.Sort(all)
+	return all
+}
+
 // knownAreas returns the sorted names of the areas that a warning may reveal to the caller: those in which it
 // has a permission, or all if it may change a role.
 func (s *Service) knownAreas(ctx context.Context) []string {
-	tree := s.authorizer.currentAreas()
-	if tree == nil {
-		return []string{rootArea}
-	}
-	p := auth.FromContext(ctx)
-	if p.Areas != nil { // the request is a manifest, which may have created areas
-		tree = p.Areas
-	}
-	all := append(tree.Below(rootArea), rootArea)
-	slices.Sort(all)
+	tree := s.areaTree(ctx)
+	all := sortedAreas(tree)
 
+	p := auth.FromContext(ctx)
 	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
 	if s.IsOff() || isInternal(p.Door) || len(s.See(p, api.SetRole.Needs(&api.SetRoleRequest{})[0])) > 0 {
 		return all
@@ -48,6 +60,39 @@ func mayUseArea(perms *accesstable.Rights, p *auth.Principal, tree Areas, area s
 		}
 	}
 	return false
+}
+
+// checkDenyRules rejects a new deny rule of a role that denies nothing, because its author believes that something
+// is protected. The rules that the role has already are not judged, so that it can still be applied and changed.
+func (s *Service) checkDenyRules(ctx context.Context, role string, rules []policy.Rule) error {
+	if !slices.ContainsFunc(rules, func(r policy.Rule) bool { return r.Deny }) {
+		return nil
+	}
+
+	// This read also brings the areas of this node up to date, one of which another node may just have created.
+	d, err := s.store.linearizableDirectory(ctx)
+	if err != nil {
+		return err
+	}
+	stored, _ := d.Role(role)
+	storedRules, _ := policy.ParseAll("rules", stored.Rules) // validated when they were stored
+	areas := sortedAreas(s.areaTree(ctx))
+
+	for i := range rules {
+		r := &rules[i]
+		if !r.DeniesNothing(areas) || slices.ContainsFunc(storedRules, func(old policy.Rule) bool { return old.Text == r.Text }) {
+			continue
+		}
+
+		field := fmt.Sprintf("rules[%d]", i)
+		help := "correct or remove it"
+		if r.Area() != "" && !slices.Contains(areas, r.Area()) {
+			help = "correct it, or create its area first"
+		}
+		return errs.New(errs.InvalidArgument, "%s: a deny rule must protect something, so %s: %s", field, help, r.Warning(areas)).
+			With(errs.Detail{Field: field, Value: r.Text, Help: help})
+	}
+	return nil
 }
 
 func warningsOf(rules []policy.Rule, areas []string) (warnings []string) {

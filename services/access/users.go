@@ -358,6 +358,10 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkDenyRules(ctx, req.Role, rules); err != nil {
+		return nil, err
+	}
+
 	texts := make([]string, len(rules))
 	for i := range rules {
 		texts[i] = rules[i].Text

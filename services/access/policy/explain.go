@@ -23,6 +23,8 @@ var listenerKinds = map[string]string{
 // nameParts is the number of parts in the full names of a kind that begins with an area.
 var nameParts = map[string]int{"config": 3, "secret": 3, "service": 2, "job": 2, "host": 2, "app": 2, "package": 2, "worker": 2}
 
+const onlyExactName = "matches only this exact name, and nothing below it"
+
 // Name returns the name or prefix that the rule covers, and how: "all", "name", "prefix", "range" or "filter".
 func (r *Rule) Name() (name, match string) {
 	if len(r.filter) > 0 {
@@ -65,6 +67,35 @@ func (r *Rule) Warning(areas []string) string {
 	return fmt.Sprintf("the rule %q %s; did you mean %q?", r.Text, problem, corrected)
 }
 
+// DeniesNothing reports whether r is a deny rule that cannot protect what it was written for. Its Warning says why.
+//
+// A name that only looks like a pattern, as in topic/orders/#, is not judged, because in some protocol an object
+// may have just that name.
+func (r *Rule) DeniesNothing(areas []string) bool {
+	if problem, _ := r.findSlip(areas); !r.Deny || problem == "" {
+		return false
+	}
+
+	name, _ := r.Name()
+	mayBeLiteral := r.Kind == MQTT || r.Kind == "topic" || r.Kind == "queue"
+	return !mayBeLiteral || r.endsInSlash() || !r.isServed() || isHosted(r.Kind, name)
+}
+
+// endsInSlash reports whether the rule covers a single name that ends in /, where its author meant all below it.
+func (r *Rule) endsInSlash() bool {
+	name, match := r.Name()
+	isSingleName := match == "name" || match == "filter"
+	return isSingleName && strings.HasSuffix(name, "/")
+}
+
+// isServed reports whether one of the rule's listeners serves its kind.
+func (r *Rule) isServed() bool {
+	servesKind := func(listener string) bool {
+		return listenerKinds[listener] == "" || r.Kind == "*" || slices.Contains(strings.Fields(listenerKinds[listener]), r.Kind)
+	}
+	return len(r.Doors) == 0 || slices.ContainsFunc(r.Doors, servesKind)
+}
+
 // QueueWarning says that some rules deny reading an MQTT filter, but allow a queue that may have its messages.
 // It is "" if they do not.
 func QueueWarning(rules []Rule) string {
@@ -82,12 +113,9 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	resource := r.Kind + "/" + r.Names.String()
 	isName := match == "name"
 	known, hasFixedNames := fixedNames[r.Kind]
-	servesKind := func(listener string) bool {
-		return listenerKinds[listener] == "" || r.Kind == "*" || slices.Contains(strings.Fields(listenerKinds[listener]), r.Kind)
-	}
 
 	switch {
-	case len(r.Doors) > 0 && !slices.ContainsFunc(r.Doors, servesKind):
+	case !r.isServed():
 		return "matches nothing, because no " + r.Kind + " is served via " + strings.Join(r.Doors, ","), ""
 	case r.Kind == "secret" && r.Actions&(canRead|canAdmin) == 0:
 		return "matches nothing, because the rules on config decide who may change a secret", "config/" + r.Names.String()
@@ -104,8 +132,8 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 		return r.findAreaSlip(name, areas)
 	case r.Kind == "topic" && (strings.Contains(name, "/") || strings.HasSuffix(name, ".>")):
 		return findTopicSlip(name)
-	case isName && strings.HasSuffix(name, "/"):
-		return "matches only this exact name, and nothing below it", resource + "*"
+	case r.endsInSlash():
+		return onlyExactName, resource + "*"
 	case isName && (strings.Count(name, "/")+1 < nameParts[r.Kind] || slices.Contains(known, name+"/")):
 		return "matches nothing, because the name is incomplete", resource + "/*"
 	case isName && r.Kind == "queue" && strings.HasSuffix(name, ".>"), isName && strings.HasSuffix(name, ".#"):

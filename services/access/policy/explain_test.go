@@ -7,6 +7,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestDeniesNothing(t *testing.T) {
+	deniesNothing := func(text string) bool {
+		r, err := Parse("rule", text)
+		require.NoError(t, err)
+		return r.DeniesNothing([]string{"default", "eu"})
+	}
+
+	for _, text := range []string{
+		"deny * secret/billing/*", "deny * job/report", "deny * area/us", "deny * config/eu/billing", "deny write secret/eu/*",
+		"deny * key/payroll/", "deny * queue/orders/", "deny * topic/orders/", "deny * mqtt/plant/", "deny * vhost/shop/queue/", "deny * vhost/shop/orders",
+		"deny * lease/7", "deny * auth/users", "deny * system/backups", "deny * key via dns", "deny * queue via etcd",
+	} {
+		require.True(t, deniesNothing(text), text)
+	}
+
+	for _, text := range []string{
+		"allow * secret/billing/*", "allow * key/payroll/", "deny * secret/eu/billing/*", "deny * key/payroll/*", "deny * key/payroll", "deny * *",
+		"deny * topic/orders/#", "deny * topic/orders/*", "deny * topic/orders.>", "deny * queue/orders.#", "deny * mqtt/plant/*", "deny * vhost/shop/*",
+	} {
+		require.False(t, deniesNothing(text), text)
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	areas := []string{"default", "eu", "eu-west"}
 	warning := func(resource string) string {

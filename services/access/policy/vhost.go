@@ -157,6 +157,10 @@ func (r *Rule) findHostSlip() (problem, corrected string) {
 		return "matches nothing, because the objects of the virtual host / have kinds of their own", corrected
 	}
 
+	if r.endsInSlash() {
+		return onlyExactName, r.Kind + "/" + r.Names.String() + "*"
+	}
+
 	administersHost := r.Names == NameSpan(vhost.Escape(host)) && r.Actions&canAdmin != 0
 	parts := []Span{OpenSpan(host), replySpan(host), queuesSpan(host), topicsSpan(host)}
 	if administersHost || slices.ContainsFunc(parts, r.Names.overlaps) {

@@ -39,7 +39,7 @@ func (l *loader) handleRetired(key string, raw any, origin string) bool {
 	return true
 }
 
-// Ignored returns a warning for each setting that was given and has no effect.
+// Ignored returns a warning for each setting that was given and has no effect, or not the intended one.
 func (l *Loaded) Ignored() []string {
 	var warnings []string
 	for _, key := range slices.Sorted(maps.Keys(l.ignored)) {
@@ -48,6 +48,9 @@ func (l *Loaded) Ignored() []string {
 	if l.Cluster.Peer.JoinToken != "" && !l.Insecure {
 		warnings = append(warnings,
 			"cluster.join_token is ignored: only an insecure cluster uses it; add nodes to a secure cluster with `nekoq cluster invite`")
+	}
+	for _, key := range slices.Sorted(maps.Keys(l.unexpandedSecrets())) {
+		warnings = append(warnings, describeUnexpanded(key))
 	}
 	return warnings
 }

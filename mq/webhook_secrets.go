@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"nekoq/internal/sealed"
+	"nekoq/internal/unexpanded"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
@@ -56,11 +57,40 @@ func (h *webhooks) encryptSecrets(ctx context.Context, req *api.Webhook, hook *t
 		return err
 	}
 	defer view.Release()
+	if err := h.checkExpanded(view, req, sent); err != nil {
+		return err
+	}
 	if err := h.restoreSecrets(view, req, hook, sent); err != nil {
 		return err
 	}
 	hook.URL, err = sealed.Sealer{Keys: h.keys, ClusterVersion: view.ClusterVersion()}.URL(webhookPurpose(id)+"/url", hook.URL, "")
 	return err
+}
+
+// checkExpanded rejects a new secret such as ${SIGNING_KEY}. sent has the headers of the request.
+func (h *webhooks) checkExpanded(view *state.View, req *api.Webhook, sent map[string]string) error {
+	// The secrets of a new webhook, and those whose key is lost, count as new.
+	id := groupKey{req.Queue, req.Group}
+	stored, _ := topology.ReadWebhook(view, req.Queue, req.Group)
+	stored.URL, _ = sealed.Open(h.keys, webhookPurpose(id)+"/url", stored.URL)
+	_ = transformWebhookSecrets(id, &stored, h.keys.OpenText)
+
+	for _, name := range slices.Sorted(maps.Keys(sent)) {
+		if err := unexpanded.Check("headers."+name, sent[name], stored.Headers[name]); err != nil {
+			return err
+		}
+	}
+	if err := unexpanded.Check("url", req.URL, stored.URL); err != nil {
+		return err
+	}
+	if err := unexpanded.Check("secret", req.Secret, stored.Secret); err != nil {
+		return err
+	}
+
+	if req.PreviousSecret == stored.Secret { // a rotation, which is the way to replace such a key
+		return nil
+	}
+	return unexpanded.Check("previous_secret", req.PreviousSecret, stored.PreviousSecret)
 }
 
 // restoreSecrets puts the stored secrets in place of redacted ones. sent has the headers of the request.

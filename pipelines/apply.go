@@ -193,6 +193,9 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if err != nil {
 		return err
 	}
+	if err := checkExpanded(c.spec, c.old); err != nil {
+		return err
+	}
 	if err := validateSubmitted(c.spec); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
@@ -45,6 +46,17 @@ func literals(spec *api.Spec) map[string]string {
 		}
 	}
 	return values
+}
+
+// checkExpanded rejects a new literal credential such as ${DB_PASSWORD}. old is decrypted, and nil for a new pipeline.
+func checkExpanded(spec, old *api.Spec) error {
+	before := literals(old)
+	for field, c := range spec.Credentials() {
+		if err := unexpanded.Check(field, c.Value, before[field]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // unseal decrypts the literal credentials. Those that cannot be decrypted become Hidden.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/internal/sealed"
+	"nekoq/internal/unexpanded"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -133,6 +134,14 @@ func (al *alerter) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 	}
 
 	old.URL, _ = sealed.Open(al.keys, alarmURLPurpose(a.Name), old.URL) // a URL whose key is lost can still be replaced
+	oldSecret, _ := al.keys.OpenText(alarmPurpose(a.Name), old.Secret)
+	if err := unexpanded.Check("url", a.URL, old.URL); err != nil {
+		return err
+	}
+	if err := unexpanded.Check("secret", a.Secret, oldSecret); err != nil {
+		return err
+	}
+
 	if a.Secret == hidden && (old.Secret == "" || a.URL != outgoing.RedactURL(old.URL)) {
 		return outgoing.ErrSecretNeeded("secret", "url")
 	}

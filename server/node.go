@@ -103,6 +103,10 @@ type node struct {
 
 // newNode creates the parts of the platform that need neither the data directory nor a port.
 func newNode(cfg configs.Config, deps Deps) (*node, error) {
+	if err := checkFirstSettings(&cfg); err != nil {
+		return nil, err
+	}
+
 	n := &node{
 		cfg: cfg, deps: deps, clock: cmp.Or(deps.Clock, clock.System()), background: newBackground(), lifetime: newLifetime(cfg.Node.ID),
 		catalog: catalog{instances: byType{}, listeners: map[string]runningListener{}},

@@ -3,12 +3,15 @@ package server
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"sync"
 	"syscall"
 
 	"nekoq/configs"
+	"nekoq/server/internal/datadir"
 	"nekoq/services/errs"
 )
 
@@ -39,10 +42,25 @@ func (s *settings) subscribe(fn func(*configs.Config)) {
 	fn(&s.current.Config)
 }
 
+// checkFirstSettings rejects secrets that are variables if the node has never started. Otherwise they get only a
+// warning, because an upgrade must not keep a node down.
+func checkFirstSettings(cfg *configs.Config) error {
+	if cfg.Node.DataDir != "" {
+		if _, err := os.Stat(filepath.Join(cfg.Node.DataDir, datadir.StateFile)); !errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	return cfg.CheckSecrets(nil /* running */)
+}
+
 // apply implements App.Reload.
 func (s *settings) apply(next *configs.Loaded) (applied, restart []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	if err := next.CheckSecrets(&s.current.Config); err != nil {
+		return nil, nil, err
+	}
 
 	// The new values must be valid together with the old values of the settings that need a restart.
 	merged, applied, restart := s.current.TakeOver(next)

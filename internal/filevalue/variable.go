@@ -26,8 +26,8 @@ var (
 	configReference = regexp.MustCompile(`\$\$|\$\{[\w.-]+/[^}]+\}`)
 )
 
-// warnOfVariable warns if a literal secret looks like a variable. It keeps its meaning, because it may be a real
-// password. For the same reason the warning does not quote it.
+// warnOfVariable warns if a literal secret looks like a variable, or contains one. The cluster rejects only a new
+// secret that is wholly one, because any other may be a real password. For the same reason the warning does not quote it.
 func (r *Reader) warnOfVariable(v bind.Value) {
 	text := v.Node.Text
 	remedy := "write {env: NAME} or {file: PATH} in place of the whole value"
@@ -57,6 +57,6 @@ func (r *Reader) warnOfVariable(v bind.Value) {
 	}
 
 	if variable.MatchString(text) {
-		r.warnings.add(v, "looks like a variable, but is used as it is written; "+remedy)
+		r.warnings.add(v, "looks like a variable, which NekoQ does not expand; "+remedy)
 	}
 }

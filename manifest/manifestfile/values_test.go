@@ -136,7 +136,7 @@ func TestLiteralsThatLookLikeVariables(t *testing.T) {
 	} {
 		warnings := warningsOf(t, user, literal)
 		require.Len(t, warnings, 1, literal)
-		assert.Equal(t, "a.yaml: line 2: password: looks like a variable, but is used as it is written; "+
+		assert.Equal(t, "a.yaml: line 2: password: looks like a variable, which NekoQ does not expand; "+
 			"write {env: NAME} or {file: PATH} in place of the whole value", warnings[0])
 	}
 

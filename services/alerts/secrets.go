@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/errs"
@@ -28,6 +29,14 @@ func (s *Service) sealDestination(ctx context.Context, r *api.Rule) (to table.De
 		return to, err
 	}
 	storedURL, _ := s.deps.Keys.OpenText(urlPurpose(r.Name), stored.URL) // A URL whose key is lost can still be replaced.
+
+	storedSecret, _ := s.deps.Keys.OpenText(secretPurpose(r.Name), stored.Secret)
+	if err := unexpanded.Check("url", r.URL, storedURL); err != nil {
+		return to, err
+	}
+	if err := unexpanded.Check("secret", r.Secret, storedSecret); err != nil {
+		return to, err
+	}
 
 	url, err := outgoing.RestoreURL("url", r.URL, storedURL)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -55,6 +56,21 @@ func (s *Service) encrypt(
 		}
 	}
 	return s.seal(a, c, b)
+}
+
+// checkExpanded rejects a secret content such as ${DB_PASSWORD}, unless the item has it already.
+func (s *Service) checkExpanded(v state.Reader, row *table.Row, a api.Address, c *api.Content, b []byte) error {
+	if c.Refs || !unexpanded.Is(string(b)) { // NekoQ expands ${GROUP/KEY}
+		return nil
+	}
+
+	for existing, key := range row.CurrentContents {
+		stored, _ := table.Content(v, key)
+		if plain, err := decryptContent(s.keys, a, existing, stored); err == nil && bytes.Equal(plain, b) {
+			return nil
+		}
+	}
+	return unexpanded.Error("content")
 }
 
 // seal is encrypt with a new ciphertext.

@@ -104,6 +104,9 @@ func (s *Service) prepareContent(
 	if err != nil || !isSecret {
 		return c, b, row.SchemaHash(), err
 	}
+	if err := s.checkExpanded(v, row, a, &c, b); err != nil {
+		return c, nil, "", err
+	}
 	c, stored, err = s.encrypt(ctx, v, row, a, c, b)
 	return c, stored, row.SchemaHash(), err
 }

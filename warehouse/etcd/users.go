@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -146,6 +147,10 @@ func (s *Door) passwordHash(ctx context.Context, password, hash string) ([]byte,
 		}
 		return b, grpcError(ctx, credentials.CheckHash(b))
 	}
+	if unexpanded.Is(password) {
+		return nil, status.Error(codes.InvalidArgument, "password: "+unexpanded.Problem+"; give the password itself")
+	}
+
 	b, err := s.deps.Passwords.HashBcrypt(ctx, password, s.cfg.BcryptCost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
 		return nil, status.Error(codes.Unknown, err.Error())

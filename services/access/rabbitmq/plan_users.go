@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -224,6 +225,10 @@ func (p *plan) hash(ctx context.Context, c passwordChange) ([]byte, error) {
 		if matches {
 			return old, nil
 		}
+	}
+
+	if unexpanded.Is(c.password) {
+		return nil, unexpanded.Error("password")
 	}
 	return p.Passwords.Hash(ctx, c.password)
 }

@@ -95,6 +95,7 @@ type comparison struct {
 
 func newComparison(e *entry, now *object, stored *table.Item, r receipts) *comparison {
 	fields := fielddiff.Compare(e.old.item, now.item)
+	hideFormerValues(fields)
 	fields = append(fields, compareInputs(e, now)...)
 
 	// Secrets do not read back, so without a receipt they count as replaced. Someone who may only read has no

@@ -41,6 +41,17 @@ func secretsOf(sent, shown any) (secrets string, hidden []fielddiff.FieldChange)
 	return fielddiff.Text(differences), hidden
 }
 
+// hideFormerValues hides the earlier value of each field that has become secret. It may be the same secret, or
+// one that is still valid, and the report often ends up in the log of a CI job.
+func hideFormerValues(changes []fielddiff.FieldChange) {
+	hidden := fielddiff.Text(outgoing.Hidden)
+	for i, c := range changes {
+		if c.After == hidden && c.Before != "" {
+			changes[i].Before = hidden
+		}
+	}
+}
+
 // receipts issues and verifies the receipts of one user.
 //
 // A service does not tell whether a secret equals the stored one, because that would confirm a guess.

@@ -9,11 +9,14 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
+	"nekoq/internal/unexpanded"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
 	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
 	"nekoq/services/seal"
@@ -27,10 +30,13 @@ func redactCheck(c api.Check) api.Check {
 	}
 	c.Target = outgoing.RedactURL(c.Target)
 
+	secrets := secretNamesOf(&c)
+	c.SecretHeaders = secrets.Field()
+
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
 		headers[name] = values
-		if outgoing.IsSecretName(name) {
+		if secrets.Covers(name) {
 			headers[name] = []string{outgoing.Hidden}
 		}
 	}
@@ -48,13 +54,31 @@ func redactResults(results []api.CheckResult) []api.CheckResult {
 	return results
 }
 
-func isRedactedHeader(name string, values []string) bool {
-	return slices.Contains(values, outgoing.Hidden) && outgoing.IsSecretName(name)
+// secretNamesOf returns the headers that a check declares secret. An encrypted check needs no list of them,
+// because they are the ones that it stores redacted.
+func secretNamesOf(c *api.Check) (names outgoing.SecretNames) {
+	if c.Headers[secretsHeader] == nil {
+		return outgoing.NamesIn(c.SecretHeaders)
+	}
+
+	for name, values := range c.Headers {
+		if isHidden(values) && !outgoing.IsSecretName(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func isHidden(values []string) bool { return slices.Contains(values, outgoing.Hidden) }
+
+func isRedactedHeader(c *api.Check, name string) bool {
+	return isHidden(c.Headers[name]) && secretNamesOf(c).Covers(name)
 }
 
 func hasRedactedSecrets(c api.Check) bool {
-	for name, values := range c.Headers {
-		if isRedactedHeader(name, values) {
+	for name := range c.Headers {
+		if isRedactedHeader(&c, name) {
 			return true
 		}
 	}
@@ -91,7 +115,11 @@ func restoreCheck(field string, c, old *api.Check) error {
 
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
-		if isRedactedHeader(name, values) {
+		// sameDestination cannot see a change of a secret header, and a comparison would confirm a guess.
+		if outgoing.IsRoutingHeader(name) && secretNamesOf(c).Covers(name) && !isHidden(values) {
+			return outgoing.ErrSecretNeeded(field, "header "+name)
+		}
+		if isRedactedHeader(c, name) {
 			values = old.Headers[name]
 			if values == nil {
 				return outgoing.ErrSecretNeeded(field, "header "+name)
@@ -114,6 +142,78 @@ type checkSealer struct {
 	keys       *seal.Keyring
 	auth       auth.Authorizer // nil allows everything
 	isUpgraded func() bool     // reports whether every node can read encrypted checks
+	version    func() uint32   // of the cluster
+}
+
+// resolveSecretNames gives a check of a request the secret headers that must be stored. old is the stored check of
+// the same name, and zero if there is none.
+func (x *checkSealer) resolveSecretNames(field string, c, old *api.Check) error {
+	field += ".secret_headers"
+	names, err := outgoing.UpdateSecretNames(field, c.SecretHeaders, secretNamesOf(old), c.Headers, isHidden)
+	c.SecretHeaders = names.Field()
+	switch {
+	case err != nil || len(names) == 0:
+		return err
+	case c.Type != "http":
+		return errs.Invalid(field, names[0], "none, because only an http check sends headers")
+	case x.version() >= clusterversion.DeclaredSecrets:
+		return nil
+	}
+
+	// An older node would store the value in plain text again. A file that has stored it before must still apply.
+	for _, name := range names {
+		if !slices.Equal(c.Headers[name], old.Headers[name]) {
+			return state.ErrVersionTooOld("keeping the header "+name+" secret", clusterversion.DeclaredSecrets, x.version())
+		}
+	}
+	c.SecretHeaders = nil
+	return nil
+}
+
+// checkExpanded rejects a new secret such as ${API_TOKEN}. old is as for resolveSecretNames.
+func (x *checkSealer) checkExpanded(field string, c, old *api.Check) error {
+	opened, _ := x.open(*old) // secrets whose key is lost count as new
+	if err := unexpanded.Check(field+".target", c.Target, opened.Target); err != nil {
+		return err
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(c.Headers)) {
+		values := c.Headers[name]
+		isNewSecret := secretNamesOf(c).Covers(name) && !slices.Equal(values, opened.Headers[name])
+		if isNewSecret && slices.ContainsFunc(values, unexpanded.Is) {
+			return unexpanded.Error(field + ".headers." + name)
+		}
+	}
+	return nil
+}
+
+// sealDefinition is seal for the check of a service or of a persistent instance. Only these are judged by
+// checkExpanded: a program registers its ephemeral instance anew at each start, and must not fail after an upgrade.
+func (x *checkSealer) sealDefinition(field string, c *api.Check, stored []api.Check) error {
+	old := checkNamed(c.Name, stored)
+	if err := x.resolveSecretNames(field, c, &old); err != nil {
+		return err
+	}
+	if err := x.checkExpanded(field, c, &old); err != nil {
+		return err
+	}
+	return x.seal(field, c, stored)
+}
+
+// sealEphemeral is seal for the check of an ephemeral instance.
+func (x *checkSealer) sealEphemeral(field string, c *api.Check, stored []api.Check) error {
+	if err := x.resolveSecretNames(field, c, new(checkNamed(c.Name, stored))); err != nil {
+		return err
+	}
+	return x.seal(field, c, stored)
+}
+
+// checkNamed returns the first check with a name, or the zero value.
+func checkNamed(name string, checks []api.Check) api.Check {
+	if i := slices.IndexFunc(checks, func(c api.Check) bool { return c.Name == name }); i >= 0 {
+		return checks[i]
+	}
+	return api.Check{}
 }
 
 // seal converts a check of a request to its stored form. stored are the checks that it may replace.
@@ -139,9 +239,11 @@ func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error
 		return nil // the secrets stay in plain text, since older nodes could not decrypt them
 	}
 
-	if mayCompare && old.Headers[secretsHeader] != nil && sameSecrets(*c, opened) {
+	isUnchanged := sameSecrets(*c, opened) && slices.Equal(secretNamesOf(c), secretNamesOf(&opened))
+	if mayCompare && old.Headers[secretsHeader] != nil && isUnchanged {
 		c.Target = old.Target
 		c.Headers = old.Headers
+		c.SecretHeaders = nil
 		return nil
 	}
 	*c, err = x.encrypt(*c)
@@ -151,7 +253,8 @@ func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error
 // sealChecks seals the checks of a registration. Its redacted secrets come from the instance that it
 // replaces, or from the check of its service.
 func (s *Service) sealChecks(x *registry.Registration) error {
-	if !slices.ContainsFunc(x.Spec.Checks, hasSecrets) {
+	mayHaveSecrets := func(c api.Check) bool { return len(c.Headers) > 0 || c.SecretHeaders != nil || hasSecrets(c) }
+	if !slices.ContainsFunc(x.Spec.Checks, mayHaveSecrets) {
 		return nil
 	}
 
@@ -163,8 +266,12 @@ func (s *Service) sealChecks(x *registry.Registration) error {
 	})
 	stored = append(stored, s.catalog.serviceChecks(x.Area, lower)...)
 
+	sealCheck := s.sealer.sealEphemeral
+	if x.Spec.Persistent {
+		sealCheck = s.sealer.sealDefinition
+	}
 	for i := range x.Spec.Checks {
-		if err := s.sealer.seal("checks", &x.Spec.Checks[i], stored); err != nil {
+		if err := sealCheck("checks", &x.Spec.Checks[i], stored); err != nil {
 			return err
 		}
 	}
@@ -191,6 +298,7 @@ func (x *checkSealer) encrypt(c api.Check) (api.Check, error) {
 
 	c = redactCheck(c)
 	c.Headers[secretsHeader] = []string{text}
+	c.SecretHeaders = nil // see secretNamesOf
 	return c, err
 }
 
@@ -212,6 +320,7 @@ func (x *checkSealer) open(c api.Check) (_ api.Check, err error) {
 
 	var secrets checkSecrets
 	err = json.Unmarshal([]byte(text), &secrets)
+	c.SecretHeaders = secretNamesOf(&c).Field()
 	c.Target = secrets.Target
 	c.Headers = secrets.Headers
 	return c, err

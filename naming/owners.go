@@ -22,6 +22,12 @@ const consulDataPrefix = `{"consul":`
 // isUpgraded reports whether every node can read owners and encrypted checks.
 func (s *Service) isUpgraded() bool { return hasVersion(s.deps.Replica, clusterversion.InstanceOwners) }
 
+// clusterVersion returns 0 if the state cannot be read.
+func (s *Service) clusterVersion() uint32 {
+	version, _ := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
+	return version
+}
+
 // recordsPersistentClients reports whether every node can store the client of a persistent instance.
 func recordsPersistentClients(r replica.Viewer) bool {
 	return hasVersion(r, clusterversion.InstanceClients)

@@ -56,7 +56,7 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		if err := normalizeCheck("check.", &check); err != nil {
 			return nil, err
 		}
-		if err := s.sealer.seal("check", &check, s.catalog.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
+		if err := s.sealer.sealDefinition("check", &check, s.catalog.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
 			return nil, err
 		}
 		spec.Check = new(storedCheck(&check))

@@ -178,9 +178,14 @@ func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.De
 
 	change.Action = "changed"
 	if s.mayReadJob(ctx, d.Area, d.Name) { // the diff shows the stored definition
-		change.Diff = diff(old.Definition, d.Definition)
-		before, _ := decodeRedactedSpec(old.Definition) // Diff shows an error
-		after, _ := decodeRedactedSpec(d.Definition)
+		after, err := decodeRedactedSpec(d.Definition)
+		if err != nil {
+			return nil, err
+		}
+		earlier := concealLike(after, old.Definition)
+		before, _ := decodeRedactedSpec(earlier) // Diff shows an error
+
+		change.Diff = diff(earlier, d.Definition)
 		change.Fields = fielddiff.Shorten(fielddiff.Compare(before, after))
 	}
 	return change, nil

@@ -41,6 +41,12 @@ func (s *Service) buildDefinition(
 	if err != nil {
 		return nil, err
 	}
+	if spec, err = resolveSecretNames(r, area, name, spec); err != nil {
+		return nil, err
+	}
+	if err := s.checkExpanded(r, area, name, spec); err != nil {
+		return nil, err
+	}
 
 	d := &table.Definition{Area: area, Name: name, SendsEmail: spec.Email != nil}
 	if err := s.setRules(&d.Rules, area, spec); err != nil {

@@ -142,7 +142,12 @@ func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, ho
 		return endingFromError(err), false
 	}
 
-	x := exchange{transport: ex.transport, names: headerSpellings(texts.headers), redirects: a.spec.Target.HTTP.Redirects}
+	x := exchange{
+		transport: ex.transport,
+		names:     headerSpellings(texts.headers),
+		redirects: a.spec.Target.HTTP.Redirects,
+		secrets:   namedValuesOf(a.spec).secrets(),
+	}
 	if a.failsWhenLost() {
 		x.transport = ex.singleUse // a target that closes an idle connection would look like a lost response
 	}

@@ -30,8 +30,9 @@ var errResend = errors.New("the connection was closed")
 // got a response.
 type exchange struct {
 	transport http.RoundTripper
-	names     map[string]string // canonical header name → the job's spelling
-	redirects int               // redirects that may still be followed
+	names     map[string]string    // canonical header name → the job's spelling
+	redirects int                  // redirects that may still be followed
+	secrets   outgoing.SecretNames // headers that no other server may get
 
 	redirected      bool
 	sent, responded atomic.Bool // progress of the latest request
@@ -107,6 +108,6 @@ func (x *exchange) checkRedirect(next *http.Request, via []*http.Request) error 
 	if next.URL.Host == first.URL.Host {
 		next.Host = first.Host
 	}
-	outgoing.ConfineSecrets(next, via)
+	outgoing.ConfineSecrets(next, via, x.secrets...)
 	return nil
 }

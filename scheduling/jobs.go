@@ -360,24 +360,30 @@ func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*
 		return nil, err
 	}
 
+	_, newest, err := newestSpec(view, api.AreaOf(req.Area), req.Job)
+	if err != nil {
+		return nil, err
+	}
+
 	page := &api.VersionList{Versions: []api.Version{}}
 	var newer []byte // the definition listed last, whose diff needs the next older version
 	var decodeErr error
 	err = table.EachVersion(view, job, cursorNumber(req.Cursor()), func(number uint64, stored *table.Version) bool {
+		definition := concealLike(newest, stored.Definition)
 		if newer != nil {
-			page.Versions[len(page.Versions)-1].Diff = diff(stored.Definition, newer)
+			page.Versions[len(page.Versions)-1].Diff = diff(definition, newer)
 		}
 		if operation.IsPageFull(&req.Page, page.Versions) {
 			page.GoOnAt(uint64Key(number + 1))
 			return false
 		}
-		spec, err := decodeRedactedSpec(stored.Definition)
+		spec, err := decodeRedactedSpec(definition)
 		decodeErr = err
 		if err != nil {
 			return false
 		}
 		page.Versions = append(page.Versions, api.Version{Version: number, Spec: *spec, Changed: stampToAPI(&stored.Stamp)})
-		newer = stored.Definition
+		newer = definition
 		return true
 	})
 	return page, cmp.Or(err, decodeErr)
@@ -397,8 +403,12 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 			err = errs.New(errs.NotFound, "version: %s has no version %d; the last %d are kept", req.Job, req.Version, table.MaxVersions).
 				With(errs.Detail{Field: "version"})
 		}
+		var newest *api.JobSpec
 		if err == nil {
-			spec, err = decryptSpec(s.keys, area, req.Job, stored.Definition)
+			_, newest, err = newestSpec(v, area, req.Job)
+		}
+		if err == nil {
+			spec, err = decryptSpec(s.keys, area, req.Job, concealLike(newest, stored.Definition))
 		}
 		if err == nil {
 			fillOptions(spec, head, v.ClusterVersion()) // unset ones would keep the values that are to be undone

@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"strings"
@@ -42,6 +43,9 @@ func redactorOf(spec *api.JobSpec, texts *rendered) *outgoing.Redactor {
 		for name, value := range named {
 			r.AddNamed(name, value)
 		}
+	}
+	for _, name := range namedValuesOf(spec).secrets() {
+		r.Add(cmp.Or(texts.headers[name], texts.env[name]))
 	}
 	return r
 }

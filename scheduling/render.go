@@ -39,6 +39,7 @@ type templateVars struct {
 type text struct {
 	field, source string
 	template      *template.Template // nil for a plain text
+	isSecret      bool
 }
 
 // texts holds the compiled texts of a definition. An unset text is nil.
@@ -55,15 +56,15 @@ type texts struct {
 var actionPattern = regexp.MustCompile(`\{\{.*?\}\}`)
 
 // compile parses a text. It checks a template against the limits, and instruments it so that rendering is bounded.
-func (c *compiler) compile(field, source string) (*text, error) {
+func (c *compiler) compile(field, source string, isSecret bool) (*text, error) {
 	if source == "" {
 		return nil, nil
 	}
+	compiled := &text{field: field, source: source, isSecret: isSecret}
 	if !strings.Contains(source, "{{") {
-		return &text{field: field, source: source}, nil
+		return compiled, nil
 	}
 
-	compiled := &text{field: field, source: source}
 	c.templates++
 	if c.source += len(source); c.source > api.MaxSpec {
 		return nil, errs.New(errs.TooLarge, "%s: the templates of the job have %d bytes or more, over the limit of %d for its definition",
@@ -102,7 +103,7 @@ func (c *compiler) compile(field, source string) (*text, error) {
 func (t *text) invalid(err error) error {
 	message, source := strings.TrimPrefix(err.Error(), "template: "), t.source
 	switch {
-	case outgoing.IsSecretName(t.field):
+	case t.isSecret:
 		message, source, err = "the template is invalid or cannot be rendered; details are withheld because the value is secret", hidden, nil
 	case t.field == "target.http.url":
 		source = outgoing.RedactURL(source)
@@ -150,14 +151,16 @@ func compileTexts(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err err
 	c := compiler{scratch: scratch, params: paramUse{names: map[string]bool{}}}
 	compileOne := func(field, source string) (compiled *text) {
 		if err == nil {
-			compiled, err = c.compile(field, source)
+			compiled, err = c.compile(field, source, false /* isSecret */)
 		}
 		return compiled
 	}
 	compileMap := func(field string, from map[string]string) map[string]*text {
 		all := map[string]*text{}
 		for _, name := range slices.Sorted(maps.Keys(from)) {
-			all[name] = compileOne(field+"."+name, from[name])
+			if err == nil {
+				all[name], err = c.compile(field+"."+name, from[name], namedValuesOf(spec).secrets().Covers(name))
+			}
 		}
 		return all
 	}

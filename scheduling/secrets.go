@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"nekoq/internal/sealed"
+	"nekoq/internal/unexpanded"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
@@ -56,21 +57,33 @@ func mapSecrets(spec *api.JobSpec, transform func(name, text string) (string, er
 	return &changed, err
 }
 
-// mapSealed is mapSecrets for the fields of package sealed: "url", and the "message header NAME" with a secret.
+// mapSealed is mapSecrets for the fields of package sealed, which stay plain text in a cluster without a key:
+// "url", the "message header NAME" with a secret, and each "header NAME" or "env NAME" that is declared secret.
 func mapSealed(spec *api.JobSpec, transform func(name, text string) (string, error)) (_ *api.JobSpec, err error) {
-	changed := *spec
-	if spec.Target.HTTP != nil {
-		changed.Target.HTTP = new(*spec.Target.HTTP)
-		changed.Target.HTTP.URL, err = transform("url", spec.Target.HTTP.URL)
-	}
-	if spec.Target.Message != nil {
-		target := new(*spec.Target.Message)
-		changed.Target.Message, target.Headers = target, maps.Clone(target.Headers)
-		for name, value := range target.Headers {
-			if err == nil && value != "" && outgoing.IsSecretName(name) {
-				target.Headers[name], err = transform("message header "+name, value)
+	declared := namedValuesOf(spec).secrets()
+	isOnlyDeclared := func(name string) bool { return slices.Contains(declared, name) && !outgoing.IsSecretName(name) }
+	mapNamed := func(kind string, all map[string]string, isSealed func(name string) bool) map[string]string {
+		out := maps.Clone(all)
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if err == nil && all[name] != "" && isSealed(name) {
+				out[name], err = transform(kind+" "+name, all[name])
 			}
 		}
+		return out
+	}
+
+	changed := *spec
+	switch t := &changed.Target; {
+	case t.HTTP != nil:
+		t.HTTP = new(*t.HTTP)
+		t.HTTP.URL, err = transform("url", t.HTTP.URL)
+		t.HTTP.Headers = mapNamed("header", t.HTTP.Headers, isOnlyDeclared)
+	case t.Message != nil:
+		t.Message = new(*t.Message)
+		t.Message.Headers = mapNamed("message header", t.Message.Headers, declared.Covers)
+	case t.Command != nil:
+		t.Command = new(*t.Command)
+		t.Command.Env = mapNamed("env", t.Command.Env, isOnlyDeclared)
 	}
 	return &changed, err
 }
@@ -153,8 +166,8 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 	return encoded, err
 }
 
-// restoreSealed checks that hidden secrets keep their destination, and puts back the parts of a URL and
-// the headers of a message, which are decrypted in stored.
+// restoreSealed checks that hidden secrets keep their destination, and puts back the fields of mapSealed,
+// which are decrypted in stored.
 func restoreSealed(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error) {
 	field := firstHidden(spec)
 	if field == "" {
@@ -170,18 +183,65 @@ func restoreSealed(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error
 		return nil, outgoing.ErrSecretNeeded(field, changed)
 	}
 
+	storedValues := namedValuesOf(stored).values
 	return mapSealed(spec, func(name, text string) (string, error) {
-		header := strings.TrimPrefix(name, "message header ")
+		name = strings.TrimPrefix(name, "message ")
+		_, key, _ := strings.Cut(name, " ")
 		switch {
 		case name == "url":
 			return stored.Target.HTTP.URL, nil
 		case text != hidden:
 			return text, nil
-		case stored.Target.Message.Headers[header] == "":
-			return "", outgoing.ErrSecretNeeded("header "+header, "header "+header)
+		case storedValues[key] == "":
+			return "", outgoing.ErrSecretNeeded(name, name)
 		}
-		return stored.Target.Message.Headers[header], nil
+		return storedValues[key], nil
 	})
+}
+
+// checkExpanded rejects a new secret such as ${API_TOKEN}.
+func (s *Service) checkExpanded(r state.Reader, area, job string, spec *api.JobSpec) error {
+	variables := unexpandedSecrets(spec)
+	if len(variables) == 0 {
+		return nil
+	}
+	before, _, err := newestSpec(r, area, job)
+	if err != nil {
+		return err
+	}
+
+	// The secrets of a new job, and those whose key is lost, count as new.
+	var accepted map[string]string
+	if stored, err := decryptSpec(s.keys, area, job, before); err == nil {
+		accepted = unexpandedSecrets(stored)
+	}
+	for _, field := range slices.Sorted(maps.Keys(variables)) {
+		if variables[field] != accepted[field] {
+			return unexpanded.Error(field)
+		}
+	}
+	return nil
+}
+
+// unexpandedSecrets returns the secrets of a decrypted definition that are variables, by field.
+func unexpandedSecrets(spec *api.JobSpec) map[string]string {
+	variables := map[string]string{}
+	if t := spec.Target.HTTP; t != nil {
+		if unexpanded.IsInTemplate(t.URL) {
+			variables["target.http.url"] = t.URL
+		}
+		if unexpanded.Is(t.Secret) {
+			variables["target.http.secret"] = t.Secret
+		}
+	}
+
+	named := namedValuesOf(spec)
+	for name, value := range named.values {
+		if unexpanded.IsInTemplate(value) && named.secrets().Covers(name) {
+			variables[named.field+"."+name] = value
+		}
+	}
+	return variables
 }
 
 // newestSpec returns a job's newest definition, both encoded and decoded. It is empty if the job does not exist.
@@ -225,13 +285,10 @@ func firstHidden(spec *api.JobSpec) string {
 	}
 
 	texts := secretTexts(spec)
-	if t := spec.Target.Message; t != nil {
-		for name, value := range t.Headers {
-			if outgoing.IsSecretName(name) {
-				texts["header "+name] = value
-			}
-		}
-	}
+	_, _ = mapSealed(spec, func(name, text string) (string, error) {
+		texts[strings.TrimPrefix(name, "message ")] = text
+		return text, nil
+	})
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		if texts[name] == hidden {
 			return name

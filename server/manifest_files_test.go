@@ -78,7 +78,10 @@ func TestManifestTakesAReferenceForEverythingThatItHides(t *testing.T) {
 
 // The test above knows only the fields of its file. This one finds a new secret by its name or its description.
 func TestManifestFieldsThatLookSecretHaveTheTag(t *testing.T) {
-	notSecret := []string{"bindings headers", "config secret"}
+	notSecret := []string{
+		"bindings headers", "config secret", "services check.secret_headers", "instances checks[].secret_headers",
+		"jobs target.http.secret_headers", "jobs target.message.secret_headers", "jobs target.command.secret_env",
+	}
 	looksSecret := regexp.MustCompile(`\(hidden\)|never returned|stored encrypted`)
 
 	schema := newManifestSchema(t)
@@ -105,11 +108,10 @@ func TestManifestShowsNoValueOfAReference(t *testing.T) {
 		m.apply(fmt.Sprintf(job, "earlier"), applyOptions{})
 
 		files := readWithSecrets(t, fmt.Sprintf(job, "{env: HEADER}"))
-		require.Len(t, files.Warnings(), 1)
-		assert.Contains(t, files.Warnings()[0], "target.http.headers.X-Shop: the cluster stores this value unencrypted")
+		assert.Empty(t, files.Warnings())
 		planned, err := files.Apply(t.Context(), m.Client, applyOptions{DryRun: true})
 		require.NoError(t, err)
-		assert.Equal(t, []fielddiff.FieldChange{{Path: "target.http.headers.X-Shop", Before: `"(hidden)"`, After: `"(hidden)"`}}, planned.Changes[0].Fields)
+		assert.Contains(t, planned.Changes[0].Fields, fielddiff.FieldChange{Path: "target.http.headers.X-Shop", Before: `"(hidden)"`, After: `"(hidden)"`})
 
 		_, err = readWithSecrets(t, "queues: [{name: q}]\nwebhooks: [{queue: q, url: {env: NO_URL}}]").Apply(t.Context(), m.Client, applyOptions{})
 		require.ErrorContains(t, err, `line 2: webhooks "q": url:`)

@@ -199,10 +199,11 @@ const (
 	SoleReaders       = 7 // of two pipelines that are put on one consumer group at the same time, one is rejected
 
 	// Jobs and IDs.
-	FollowUpRuns   = 7 // a dependent job that is busy runs once more when it ends
-	LateOneTimeRun = 7 // a job whose time has just passed runs, and an older time is recorded as missed
-	LimitsInUse    = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
-	RequestedRuns  = 7 // a requested run that cannot be queued fails
+	DeclaredSecrets = 7 // a job or a check lists the headers and variables that are secret whatever their names
+	FollowUpRuns    = 7 // a dependent job that is busy runs once more when it ends
+	LateOneTimeRun  = 7 // a job whose time has just passed runs, and an older time is recorded as missed
+	LimitsInUse     = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
+	RequestedRuns   = 7 // a requested run that cannot be queued fails
 
 	// Hosts.
 	PacedClusters = 7 // the batch, max_failed and expire of a deep command hold for the hosts of attached clusters

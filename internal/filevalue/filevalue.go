@@ -21,7 +21,8 @@ import (
 const (
 	// Always marks a field whose value, or whose confidential part, is hidden.
 	Always = "true"
-	// ByName marks a map whose values are hidden if their names say that they are secret.
+	// ByName marks a map whose values are hidden if their names say that they are secret, or if they come from
+	// references. Package bind lists the latter in the field that the tag "secretNames" names.
 	ByName = "by_name"
 	// ByFlag marks a field that is hidden if the field "secret" beside it is true.
 	ByFlag = "by_flag"

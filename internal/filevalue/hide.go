@@ -13,7 +13,7 @@ import (
 )
 
 // secrets holds the values of references, to keep them out of what a command prints. The cluster hides only what it
-// takes for a secret, which leaves out a URL without a password or a header with an ordinary name.
+// takes for a secret, which leaves out the host and the ordinary path of a URL.
 type secrets struct {
 	texts    map[string]bool
 	redactor outgoing.Redactor

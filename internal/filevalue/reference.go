@@ -9,7 +9,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
 )
@@ -73,11 +72,6 @@ func (r *Reader) checkDestination(v bind.Value) error {
 	case ByFlag:
 		if flag := bind.Lookup(v.Struct, "secret"); flag == nil || flag.Kind == format.Null {
 			return v.Error("a reference needs secret: true, or secret: false to store its value unencrypted")
-		}
-	case ByName:
-		if !outgoing.IsSecretName(v.Key) {
-			r.warnings.add(v, "the cluster stores this value unencrypted and shows it to readers, because its name does not mark it "+
-				"as secret; use a name that contains token, secret, password or credential")
 		}
 	}
 	return nil

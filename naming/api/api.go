@@ -83,7 +83,7 @@ type Check struct {
 	Type      string              `json:"type" enum:"http,tcp,grpc,ttl,static" doc:"Check type. http: a 2xx status passes and 429 warns. tcp: a connection succeeds. grpc: the gRPC health service. ttl: the instance reports its own status. static: the check of a persistent instance keeps its initial status."`
 	Target    string              `json:"target,omitempty" maxBytes:"8192" secret:"true" doc:"What to check: a URL for http, or host:port for tcp and grpc (grpc may add /SERVICE). Default: the instance's address and port."`
 	Method    string              `json:"method,omitempty" maxBytes:"64" doc:"Request method of an http check. Default: GET."`
-	Headers   map[string][]string `json:"headers,omitempty" maxCount:"256" maxKeyBytes:"1024" maxBytes:"16384" maxTotalBytes:"65536" secret:"by_name" doc:"Request headers of an http check."`
+	Headers   map[string][]string `json:"headers,omitempty" maxCount:"256" maxKeyBytes:"1024" maxBytes:"16384" maxTotalBytes:"65536" secret:"by_name" secretNames:"SecretHeaders" doc:"Request headers of an http check."`
 	Body      string              `json:"body,omitempty" maxBytes:"65536" doc:"Request body of an http check."`
 	TLSVerify *bool               `json:"tls_verify,omitempty" doc:"Verify the target's TLS certificate. Default: true."`
 	Interval  operation.Duration  `json:"interval,omitempty" doc:"Interval between checks, or the time within which a ttl check must be reported. Default: 10s."`
@@ -93,6 +93,8 @@ type Check struct {
 	// RemoveAfter removes an ephemeral instance once this check has been critical for this long.
 	RemoveAfter operation.Duration `json:"remove_after,omitempty" doc:"How long the check may be critical before the instance is removed. Default: never removed."`
 	Initial     string             `json:"initial,omitempty" enum:"passing,warning,critical" doc:"Status before the first result. Default: passing for ttl checks and persistent instances, otherwise critical."`
+
+	SecretHeaders *[]string `json:"secret_headers,omitempty" maxCount:"256" maxBytes:"1024" maxTotalBytes:"65536" doc:"Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."`
 	CheckOptions
 }
 

@@ -130,12 +130,14 @@ type HTTPTarget struct {
 	Service   string            `json:"service,omitempty" maxBytes:"255" doc:"Service to look up through discovery, in the job's area."`
 	Addresses []string          `json:"addresses,omitempty" maxCount:"1000" maxBytes:"512" doc:"Addresses (host:port) that routing chooses from, replacing the host in url."`
 	Method    string            `json:"method,omitempty" maxBytes:"64" doc:"HTTP method. Default POST."`
-	Headers   map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Request headers; the values are templates. Responses show the values of sensitive headers, such as Authorization, X-Api-Key or Shop-Token, as (hidden); sending (hidden) keeps the stored value."`
+	Headers   map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" secretNames:"SecretHeaders" template:"true" doc:"Request headers; the values are templates. Responses show the values of sensitive headers, such as Authorization, X-Api-Key or Shop-Token, as (hidden); sending (hidden) keeps the stored value."`
 	Body      string            `json:"body,omitempty" maxBytes:"262144" doc:"Template of the request body. Defaults to the run's parameters as JSON."`
 	Secret    string            `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Key for the signature in the webhook-signature header (standardwebhooks.com). Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Success   []string          `json:"success,omitempty" maxCount:"500" maxBytes:"64" doc:"Status codes that count as success, such as 200 or 2xx. Default 2xx."`
 	Contains  string            `json:"contains,omitempty" maxBytes:"262144" doc:"Text that the response must contain."`
 	Redirects int               `json:"redirects,omitempty" minimum:"0" maximum:"10" doc:"Maximum redirects to follow. Default 0: a redirect is treated as the final response."`
+
+	SecretHeaders *[]string `json:"secret_headers,omitempty" maxCount:"1024" maxBytes:"1024" maxTotalBytes:"262144" doc:"Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."`
 }
 
 // MessageTarget publishes a message. Its deduplication ID is derived from the run ID, so the topic stores
@@ -143,8 +145,10 @@ type HTTPTarget struct {
 type MessageTarget struct {
 	Topic   string            `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Key     string            `json:"key,omitempty" maxBytes:"8192" doc:"Template of the routing key."`
-	Headers map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Message headers; the values are templates."`
+	Headers map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" secretNames:"SecretHeaders" template:"true" doc:"Message headers; the values are templates."`
 	Content string            `json:"content,omitempty" maxBytes:"262144" doc:"Template of the message body. Defaults to the run's parameters as JSON."`
+
+	SecretHeaders *[]string `json:"secret_headers,omitempty" maxCount:"1024" maxBytes:"1024" maxTotalBytes:"262144" doc:"Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."`
 }
 
 // WorkerTarget assigns the run to a worker that polls the named queue.
@@ -157,9 +161,11 @@ type WorkerTarget struct {
 type CommandTarget struct {
 	Program string            `json:"program" maxBytes:"1024" doc:"Path of the program, exactly as listed in scheduling.commands."`
 	Args    []string          `json:"args,omitempty" maxCount:"4096" maxBytes:"262144" maxTotalBytes:"262144" doc:"Command-line arguments; each is a template."`
-	Env     map[string]string `json:"env,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" template:"true" doc:"Environment variables in addition to PATH; the values are templates. Sensitive variables, such as DB_PASSWORD, are hidden like sensitive headers."`
+	Env     map[string]string `json:"env,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" secret:"by_name" secretNames:"SecretEnv" template:"true" doc:"Environment variables in addition to PATH; the values are templates. Sensitive variables, such as DB_PASSWORD, are hidden like sensitive headers."`
 	Dir     string            `json:"dir,omitempty" maxBytes:"4096" doc:"Working directory of the program."`
 	Stdin   string            `json:"stdin,omitempty" maxBytes:"262144" doc:"Template of the program's standard input."`
+
+	SecretEnv *[]string `json:"secret_env,omitempty" maxCount:"1024" maxBytes:"1024" maxTotalBytes:"262144" doc:"Names of further variables whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."`
 }
 
 // Values of JobSpec.Concurrency, the policy for a run that is due while another run of the job is active.

@@ -15,11 +15,11 @@ webhooks:
 alerts:
   - {name: backlog, on: backlog, target: work, url: {env: HTTP_URL}, secret: {env: SIGNING_KEY}}
 services:
-  - {name: shop, check: {type: http, target: {env: HTTP_URL}, headers: {Authorization: [{env: HEADER}]}}}
+  - {name: shop, check: {type: http, target: {env: HTTP_URL}, headers: {Authorization: [{env: HEADER}], X-Shop: [{env: HEADER}]}}}
 jobs:
-  - {name: post, target: {http: {url: {env: HTTP_URL}, secret: {env: SIGNING_KEY}, headers: {Authorization: {env: HEADER}}}}}
-  - {name: publish, target: {message: {topic: events, headers: {Token: {env: HEADER}}}}}
-  - {name: dump, target: {command: {program: /bin/true, env: {DB_PASSWORD: {env: PASSWORD}}}}}
+  - {name: post, target: {http: {url: {env: HTTP_URL}, secret: {env: SIGNING_KEY}, headers: {Authorization: {env: HEADER}, X-Shop: {env: HEADER}}}}}
+  - {name: publish, target: {message: {topic: events, headers: {Token: {env: HEADER}, Shop: {env: HEADER}}}}}
+  - {name: dump, target: {command: {program: /bin/true, env: {DB_PASSWORD: {env: PASSWORD}, DSN: {env: DATABASE_URL}}}}}
 pipelines:
   - name: post
     labels: {runtime: none}

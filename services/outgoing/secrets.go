@@ -54,8 +54,9 @@ func IsSecretName(name string) bool { return secretName.MatchString(name) }
 func isSecretHeader(name string) bool { return IsSecretName(name) && name != "Nekoq-Token" }
 
 // ConfineSecrets removes secret headers from a redirected request if any request of the chain has left
-// the scheme, host and port of the first. Call it from http.Client.CheckRedirect.
-func ConfineSecrets(next *http.Request, via []*http.Request) {
+// the scheme, host and port of the first. Call it from http.Client.CheckRedirect. declared names the
+// headers that are secret although their names do not say so.
+func ConfineSecrets(next *http.Request, via []*http.Request, declared ...string) {
 	first := via[0].URL
 	isCrossOrigin := func(r *http.Request) bool { return r.URL.Scheme != first.Scheme || r.URL.Host != first.Host }
 	if !isCrossOrigin(next) && !slices.ContainsFunc(via, isCrossOrigin) {
@@ -63,7 +64,8 @@ func ConfineSecrets(next *http.Request, via []*http.Request) {
 	}
 
 	for name := range next.Header {
-		if isSecretHeader(name) || name == "Referer" || name == "Webhook-Signature" {
+		isDeclared := slices.ContainsFunc(declared, func(d string) bool { return strings.EqualFold(d, name) })
+		if isDeclared || isSecretHeader(name) || name == "Referer" || name == "Webhook-Signature" {
 			delete(next.Header, name)
 		}
 	}

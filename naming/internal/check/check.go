@@ -53,7 +53,7 @@ func (r *Runner) httpClient(c *api.Check) *http.Client {
 		case len(via) >= maxRedirects:
 			return fmt.Errorf("stopped after %d redirects", maxRedirects)
 		}
-		outgoing.ConfineSecrets(next, via)
+		outgoing.ConfineSecrets(next, via, outgoing.NamesIn(c.SecretHeaders)...)
 		return nil
 	}}
 }
@@ -64,6 +64,11 @@ func redactor(c *api.Check) *outgoing.Redactor {
 	r.AddURL(c.Target)
 	for name, values := range c.Headers {
 		r.AddNamed(name, values...)
+	}
+	for _, name := range outgoing.NamesIn(c.SecretHeaders) {
+		for _, value := range c.Headers[name] {
+			r.Add(value)
+		}
 	}
 	return r
 }

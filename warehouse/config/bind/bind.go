@@ -238,6 +238,8 @@ func (d *decoder) decodeStruct(dst reflect.Value, n *format.Node, loc location) 
 			return err
 		}
 	}
+
+	declareReferences(dst, n)
 	return nil
 }
 

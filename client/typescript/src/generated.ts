@@ -1243,6 +1243,8 @@ export interface Check {
   passes?: number;
   /** How long the check may be critical before the instance is removed. Default: never removed. */
   remove_after?: string;
+  /** Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay. */
+  secret_headers?: string[];
   /** What to check: a URL for http, or host:port for tcp and grpc (grpc may add /SERVICE). Default: the instance's address and port. */
   target?: string;
   /** Timeout of one check. Default: 5s, or the interval if that is shorter. */
@@ -1288,6 +1290,8 @@ export interface CheckResult {
   passes?: number;
   /** How long the check may be critical before the instance is removed. Default: never removed. */
   remove_after?: string;
+  /** Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay. */
+  secret_headers?: string[];
   /** When the status last changed. */
   since?: string;
   /** Status of the check. */
@@ -1494,6 +1498,8 @@ export interface CommandTarget {
   env?: Record<string, string>;
   /** Path of the program, exactly as listed in scheduling.commands. */
   program: string;
+  /** Names of further variables whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay. */
+  secret_env?: string[];
   /** Template of the program's standard input. */
   stdin?: string;
 }
@@ -2690,6 +2696,8 @@ export interface HTTPTarget {
   redirects?: number;
   /** Key for the signature in the webhook-signature header (standardwebhooks.com). Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
+  /** Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay. */
+  secret_headers?: string[];
   /** Service to look up through discovery, in the job's area. */
   service?: string;
   /** Status codes that count as success, such as 200 or 2xx. Default 2xx. */
@@ -4473,6 +4481,8 @@ export interface MessageTarget {
   headers?: Record<string, string>;
   /** Template of the routing key. */
   key?: string;
+  /** Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay. */
+  secret_headers?: string[];
   /** Name of the topic. */
   topic: string;
 }
@@ -15030,7 +15040,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "naming-list": { "limit": "", "page_token": "", "area": "", "prefix": "", "search": "", "tag": "", "index": "", "wait": "" },
   "naming-query": { "service": "", "area": "", "exact": "", "healthy": "", "tag": "", "any_tag": "", "no_tag": "", "versions": "", "zone": "", "zone_only": "", "where": "", "disabled": "", "subscriber": "", "index": "", "wait": "" },
   "naming-query-many": { "any_tag": "", "area": "", "disabled": "", "exact": "", "healthy": "", "no_tag": "", "services": "", "tag": "", "versions": "", "where": "", "zone": "", "zone_only": "" },
-  "Check": { "body": "", "failures": "", "follow_redirects": "", "headers": "", "initial": "", "interval": "", "localhost": "", "method": "", "name": "", "passes": "", "remove_after": "", "target": "", "timeout": "", "tls": "", "tls_server_name": "", "tls_verify": "", "type": "", "undamped": "", "warn_after": "" },
+  "Check": { "body": "", "failures": "", "follow_redirects": "", "headers": "", "initial": "", "interval": "", "localhost": "", "method": "", "name": "", "passes": "", "remove_after": "", "secret_headers": "", "target": "", "timeout": "", "tls": "", "tls_server_name": "", "tls_verify": "", "type": "", "undamped": "", "warn_after": "" },
   "Port": { "name": "", "port": "" },
   "Registration": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
   "naming-register": { "client": "", "forever": "", "instances": "Registration", "new": "", "remove_after": "", "tokens": "", "unhealthy_after": "" },
@@ -15109,10 +15119,10 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Retry": { "max_wait": "", "most": "", "wait": "" },
   "Routing": { "key": "", "mode": "", "shards": "" },
   "Schedule": { "after_end": "", "at": "", "cron": "", "end": "", "every": "", "exclude": "", "include": "", "jitter": "", "quartz": "", "start": "", "zone": "" },
-  "CommandTarget": { "args": "", "dir": "", "env": "", "program": "", "stdin": "" },
+  "CommandTarget": { "args": "", "dir": "", "env": "", "program": "", "secret_env": "", "stdin": "" },
   "HostsTarget": { "all": "", "area": "", "args": "", "batch": "", "bound_to_run": "", "command": "", "deep": "", "expire": "", "input": "", "labels": "", "max_failed": "", "names": "", "timeout": "", "type": "" },
-  "HTTPTarget": { "addresses": "", "body": "", "contains": "", "headers": "", "method": "", "redirects": "", "secret": "", "service": "", "success": "", "url": "" },
-  "MessageTarget": { "content": "", "headers": "", "key": "", "topic": "" },
+  "HTTPTarget": { "addresses": "", "body": "", "contains": "", "headers": "", "method": "", "redirects": "", "secret": "", "secret_headers": "", "service": "", "success": "", "url": "" },
+  "MessageTarget": { "content": "", "headers": "", "key": "", "secret_headers": "", "topic": "" },
   "WorkerTarget": { "input": "", "queue": "" },
   "Target": { "command": "CommandTarget", "hosts": "HostsTarget", "http": "HTTPTarget", "message": "MessageTarget", "worker": "WorkerTarget" },
   "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "start_within": "", "target": "Target", "timeout": "" },

@@ -1189,6 +1189,8 @@ class Check(TypedDict):
     """Consecutive successes after which the check is passing. Default: 1."""
     remove_after: NotRequired[str]
     """How long the check may be critical before the instance is removed. Default: never removed."""
+    secret_headers: NotRequired[list[str]]
+    """Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."""
     target: NotRequired[str]
     """What to check: a URL for http, or host:port for tcp and grpc (grpc may add /SERVICE). Default: the instance's address and port."""
     timeout: NotRequired[str]
@@ -1234,6 +1236,8 @@ class CheckResult(TypedDict):
     """Consecutive successes after which the check is passing. Default: 1."""
     remove_after: NotRequired[str]
     """How long the check may be critical before the instance is removed. Default: never removed."""
+    secret_headers: NotRequired[list[str]]
+    """Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."""
     since: NotRequired[str]
     """When the status last changed."""
     status: Literal["passing", "warning", "critical"]
@@ -1440,6 +1444,8 @@ class CommandTarget(TypedDict):
     """Environment variables in addition to PATH; the values are templates. Sensitive variables, such as DB_PASSWORD, are hidden like sensitive headers."""
     program: str
     """Path of the program, exactly as listed in scheduling.commands."""
+    secret_env: NotRequired[list[str]]
+    """Names of further variables whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."""
     stdin: NotRequired[str]
     """Template of the program's standard input."""
 
@@ -2591,6 +2597,8 @@ class HTTPTarget(TypedDict):
     """Maximum redirects to follow. Default 0: a redirect is treated as the final response."""
     secret: NotRequired[str]
     """Key for the signature in the webhook-signature header (standardwebhooks.com). Responses show it as (hidden); sending (hidden) keeps the stored key."""
+    secret_headers: NotRequired[list[str]]
+    """Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."""
     service: NotRequired[str]
     """Service to look up through discovery, in the job's area."""
     success: NotRequired[list[str]]
@@ -4352,6 +4360,8 @@ class MessageTarget(TypedDict):
     """Message headers; the values are templates."""
     key: NotRequired[str]
     """Template of the routing key."""
+    secret_headers: NotRequired[list[str]]
+    """Names of further headers whose values are encrypted and shown as (hidden). A file adds those that come from a reference. Without this field, the stored names stay."""
     topic: str
     """Name of the topic."""
 

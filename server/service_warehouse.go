@@ -67,7 +67,8 @@ func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 		Cluster: w.system.Cluster, ClusterID: w.cluster.displayID, Advertise: w.cfg.EtcdAdvertise(), Alone: !w.isCluster(),
 		Door: w.inbound.Door(compEtcd), TLS: w.certs.TLS.Mode(compEtcd) == tlsdoor.Required, InProcess: w.deps.InProcess,
 		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
-		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
+		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey,
+		SessionKey: w.access.SessionKey, NewSessionKey: w.access.NewSessionKey,
 		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,
 		Admit: w.admitListener, FullNodes: w.fullNodes,
 	}, w.cfg.Etcd)

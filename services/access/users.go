@@ -206,7 +206,11 @@ func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self
 		}
 	}
 	steps = append(steps, func(ctx context.Context) error {
-		return s.store.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
+		secret, err := s.NewSessionKey()
+		if err != nil {
+			return err
+		}
+		return s.store.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: secret})
 	})
 
 	// A retry has fewer steps, so it could not read the first result. It changes nothing anyway.

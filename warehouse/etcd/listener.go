@@ -86,6 +86,8 @@ type Deps struct {
 	Passwords *credentials.Passwords
 	// SessionKey decrypts the key that signs login tokens. If it is nil, the key is used as stored.
 	SessionKey func(*accesstable.Directory) []byte
+	// NewSessionKey returns the stored form of a new such key. If it is nil, the key is stored in plaintext.
+	NewSessionKey func() ([]byte, error)
 	// CheckKey verifies a key's secret and returns its service account. If it is nil, service accounts cannot log in.
 	CheckKey func(ctx context.Context, key, secret, addr string) (account string, err error)
 	// AllowMetrics authorizes a request for /metrics; nil allows all.

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"crypto/rand"
 	"strings"
 	"sync"
 	"time"
@@ -173,4 +174,14 @@ func (s *Door) sessionKey(users *accesstable.Directory) []byte {
 		return users.Secret
 	}
 	return s.deps.SessionKey(users)
+}
+
+// newSessionKey returns the stored form of a new key that signs login tokens.
+func (s *Door) newSessionKey() ([]byte, error) {
+	if s.deps.NewSessionKey != nil {
+		return s.deps.NewSessionKey()
+	}
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // never fails
+	return key, nil
 }

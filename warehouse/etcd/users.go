@@ -3,7 +3,6 @@ package etcd
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"slices"
@@ -55,8 +54,10 @@ func (s *Door) proposeAsRoot(ctx context.Context, resource string, kind command.
 
 // AuthEnable implements etcd's Auth. The user root must exist and have the role root.
 func (s *Door) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
-	secret := make([]byte, 32)
-	_, _ = rand.Read(secret) // never fails
+	secret, err := s.newSessionKey()
+	if err != nil {
+		return nil, grpcError(ctx, err)
+	}
 	h, err := s.changeAuth(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: secret})
 	return &pb.AuthEnableResponse{Header: h}, err
 }

@@ -27,6 +27,8 @@ type Restoration struct {
 	Warnings *[]string
 	// Counters collects the calls of ReportCounter, unless it is nil.
 	Counters *[]ResumedCounter
+	// Withdrawn collects the calls of ReportWithdrawal, unless it is nil.
+	Withdrawn *[]Withdrawal
 
 	// Lossless is set after a handover: the original has stopped, and this state has all its writes.
 	Lossless bool
@@ -46,6 +48,8 @@ type Restoration struct {
 type Copy struct {
 	Cluster string
 	State   *View
+	// IsSequel says that the cluster was made from the restored state, or from a later one of the original.
+	IsSequel bool
 }
 
 // OtherCopies returns the elements of Copies.
@@ -63,6 +67,20 @@ func (r *Restoration) LaterStates() (states []*View) {
 	}
 	for _, c := range r.OtherCopies() {
 		states = append(states, c.State)
+	}
+	return states
+}
+
+// Sequels returns the later states that have all writes of the restored one. What one of them lacks was deleted
+// since, so a hook can tell which access was withdrawn.
+func (r *Restoration) Sequels() (states []*View) {
+	if r.Later != nil && r.Later.Revision() >= r.Revision { // damage may have ended its replay early
+		states = append(states, r.Later)
+	}
+	for _, c := range r.OtherCopies() {
+		if c.IsSequel {
+			states = append(states, c.State)
+		}
 	}
 	return states
 }
@@ -90,6 +108,21 @@ type ResumedCounter struct {
 func (r *Restoration) ReportCounter(c ResumedCounter) {
 	if r.Counters != nil {
 		*r.Counters = append(*r.Counters, c)
+	}
+}
+
+// Withdrawal is access that the restored state granted, and that a hook has withdrawn because a sequel has.
+type Withdrawal struct {
+	Subject string // such as "user ann"
+	Effect  string // such as "stays disabled"
+	// The stored work of this user, or that which was applied with this credential, is blocked. Both may be empty.
+	User, Credential string
+}
+
+// ReportWithdrawal tells the operator of access that a hook has withdrawn. It does not change the state.
+func (r *Restoration) ReportWithdrawal(w Withdrawal) {
+	if r.Withdrawn != nil {
+		*r.Withdrawn = append(*r.Withdrawn, w)
 	}
 }
 

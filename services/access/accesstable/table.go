@@ -276,6 +276,7 @@ func Register(reg *state.Registry) {
 	reg.Table(UserRoles, "auth_user_roles")
 	reg.Table(Successors, "auth_successors")
 	reg.OnRestored(resumeRevision)
+	reg.OnRestored(keepAccessWithdrawn)
 
 	reg.Handle(KindEnable, "auth_enable", 1, authApplier(applyEnable))
 	reg.Handle(KindDisable, "auth_disable", 1, authApplier(applyDisable))

@@ -286,6 +286,9 @@ func TestBackupUnderLoadIsRestored(t *testing.T) {
 			if table.Name == "numgen_meta" {
 				table.Rows += 2 // the sequence and the segment
 			}
+			if table.Name == "system" {
+				table.Rows++ // the hold
+			}
 			require.LessOrEqual(t, now.Rows, table.Rows+1, table.Name)
 		}
 	}

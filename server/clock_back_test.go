@@ -79,6 +79,7 @@ func TestEveryServiceResumesWhenTheClockComesBack(t *testing.T) {
 			require.NoError(s.t, err)
 			s.restored = true
 			s.node.Start()
+			s.do("POST /v1/system/cluster/resume", nil)
 		},
 	} {
 		virtual.Run(t, name, func(t *testing.T) {

@@ -3,16 +3,23 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 
 	"nekoq/configs"
 	"nekoq/hosts"
 	"nekoq/internal/backup/recovery"
+	"nekoq/mq"
 	"nekoq/mq/broker"
+	"nekoq/pipelines"
+	"nekoq/scheduling"
 	"nekoq/server/internal/offline"
+	"nekoq/services/access/accesstable"
+	"nekoq/services/alerts"
 	"nekoq/services/backup"
 	"nekoq/services/backup/api"
+	"nekoq/services/owner"
 	"nekoq/services/state"
 )
 
@@ -62,7 +69,8 @@ func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writ
 	return backupFiles(log, report).Verify(ctx, in, scratch)
 }
 
-// RestoreBackup restores a backup into an empty data directory. log and report are as for VerifyBackup.
+// RestoreBackup restores a backup into an empty data directory. The copy is held until the cluster is resumed.
+// log and report are as for VerifyBackup.
 func RestoreBackup(
 	ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64),
 ) (*api.Restored, error) {
@@ -76,8 +84,22 @@ func Recovery(log io.Writer, report func(done, total int64), warnf func(format s
 		RecentPackages: hosts.RecentPackages,
 		EventLogs:      broker.EventLogs,
 		KnownStreams:   broker.KnownStreams,
+		AreRelated:     accesstable.ShareCredentials,
+		OwnedWork:      ownedWork,
 		Warnf:          warnf,
 	}
+}
+
+// ownedWork returns the stored work of all services.
+func ownedWork(view *state.View) (all []owner.Work, err error) {
+	for _, list := range []func(*state.View) ([]owner.Work, error){
+		scheduling.OwnedWork, pipelines.OwnedWork, mq.OwnedWork, alerts.OwnedWork, hosts.OwnedWork,
+	} {
+		work, listErr := list(view)
+		all = append(all, work...)
+		err = errors.Join(err, listErr)
+	}
+	return all, err
 }
 
 // A restore skips the sequences of streams only if their folder has this method.
@@ -94,6 +116,7 @@ func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
 			owners[t.Name] = cmp.Or(owners[t.Name], owner)
 		}
 	})
+	reg.OnRestored(hosts.KeepKeysWithdrawn)
 
 	return &backup.Files{
 		Registry: reg, Report: report, RestorePackage: hosts.RestorePackage,

@@ -320,7 +320,7 @@ func (s *scripts) checkRestore(t *testing.T, from *process.Nekoq, restore func(t
 	})
 }
 
-// restoreFrom starts a LocalSwitch from a backup that cli takes of another node.
+// restoreFrom starts a LocalSwitch from a backup that cli takes of another node, and ends its hold.
 func (c *cluster) restoreFrom(cli string, from *process.Nekoq) {
 	t, n, file := c.T, c.Nodes[0], filepath.Join(c.Dir, "release.nqb")
 	run := func(bin string, args ...string) {
@@ -336,6 +336,7 @@ func (c *cluster) restoreFrom(cli string, from *process.Nekoq) {
 	require.NoError(t, os.WriteFile(filepath.Join(n.Dir, key), []byte(readFile(t, filepath.Join(from.Dir, key))), 0o600))
 	n.Token = from.Token
 	c.Start()
+	c.MustNekoq("cluster", "resume")
 }
 
 // upgrade restarts a node with the current build.

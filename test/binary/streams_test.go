@@ -274,6 +274,7 @@ func (c *streamCluster) restore() {
 	require.NoError(c.T, os.MkdirAll(filepath.Dir(keyFile), 0o700))
 	require.NoError(c.T, os.WriteFile(keyFile, []byte(key), 0o600))
 	c.Start()
+	c.operate(c.first, "cluster", "resume")
 }
 
 // recoverOne destroys all nodes but one, and makes that the first of a new cluster.

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
@@ -10,14 +11,14 @@ import (
 	"nekoq/services/state"
 )
 
-// laterStates are the states in a store that may have issued numbers after the restored one.
+// laterStates are the states in a store that may have issued numbers, or withdrawn access, after the restored one.
 type laterStates struct {
 	end    *state.View // of the restored cluster's backups, unless that is the restored moment
 	copies []state.Copy
 }
 
 // laterReader reads the later states for a restore. One that cannot be read fails no restore, because the
-// counters then still jump by the clock.
+// counters then still jump by the clock, and the operator can withdraw access again.
 type laterReader struct {
 	*Tool
 	own     *backuprepo.Repo // of the restored cluster
@@ -85,13 +86,18 @@ func (l *laterReader) replayToEnd(ctx context.Context, repo *backuprepo.Repo, m 
 	r := &replayer{Tool: l.Tool, repo: repo, machine: m}
 	catalog, err := repo.Scan(ctx, nil)
 	if err == nil && len(catalog.Bases) > 0 {
-		err = r.travel(ctx, routeToEnd(catalog), "", &api.Restored{})
+		err = r.travelTowardsEnd(ctx, catalog)
 	}
 
 	switch {
 	case err == nil:
 	case repo == l.own && isUnusable(err):
-		l.Warnf("IDs resume by an estimate, because the end of the backup cannot be read: %s", errs.From(err).Message)
+		known := l.out.Moment
+		if r.moment.After(known) {
+			known = r.moment
+		}
+		l.warnf("access that was withdrawn after %s works again, and IDs resume by an estimate, because the end of the backup cannot be read: %s",
+			backuprepo.FormatTime(known), errs.From(err).Message)
 	case repo != l.own && ctx.Err() == nil:
 		l.warnOfUnread(repo.Cluster, err)
 	default:
@@ -100,9 +106,23 @@ func (l *laterReader) replayToEnd(ctx context.Context, repo *backuprepo.Repo, m 
 	return !r.moment.IsZero(), nil
 }
 
+// travelTowardsEnd replays the newest period that has a usable full backup. If that is not the last period, it returns
+// why, and the state is that of the earlier period's end.
+func (r *replayer) travelTowardsEnd(ctx context.Context, c backuprepo.Catalog) error {
+	rt := routeToEnd(c)
+	err := r.travel(ctx, rt, "", &api.Restored{})
+	if earlier := slices.Index(c.Bases, rt.bases[len(rt.bases)-1]); earlier > 0 && isUnusable(err) && r.moment.IsZero() {
+		c.Bases = c.Bases[:earlier]
+		if fallbackErr := r.travelTowardsEnd(ctx, c); isTransient(fallbackErr) {
+			return fallbackErr
+		}
+	}
+	return err
+}
+
 func (l *laterReader) warnOfUnread(cluster string, err error) {
-	l.warnf("if cluster %s is another copy of this one, counters may repeat its numbers, because its backups cannot be read to their end: %s",
-		cluster, errs.From(err).Message)
+	l.warnf("if cluster %s is another copy of this one, counters may repeat its numbers, and access that it has withdrawn may work, "+
+		"because its backups cannot be read to their end: %s", cluster, errs.From(err).Message)
 }
 
 func (l *laterReader) warnf(format string, args ...any) {

@@ -96,7 +96,7 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 
 	// This trial keeps the CA where no cluster finds it.
 	trial := &api.Restored{Dir: filepath.Join(s.dir, Unpromoted)}
-	if err := keepSecrets(s.machine, Options{KeepCA: true, Keys: s.repo.Keys}, trial); err != nil {
+	if err := keepSecrets(s.machine, nil /* end */, Options{KeepCA: true, Keys: s.repo.Keys}, trial); err != nil {
 		return err
 	}
 
@@ -190,7 +190,7 @@ func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []stri
 	if out.LostStreams, err = s.lostStreams(s.machine, streams); err != nil {
 		return err
 	}
-	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: !s.status.Drill}, out); err != nil {
+	if err := keepSecrets(s.machine, nil /* end */, Options{Hold: hold, KeepCA: !s.status.Drill}, out); err != nil {
 		return err
 	}
 	return s.update(func(status *Standby) {

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/peer/trust"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -42,6 +43,10 @@ type Tool struct {
 	EventLogs func(*state.View) []logtail.Topic
 	// KnownStreams returns the sorted streams that existed at the moment of a state. It may be nil.
 	KnownStreams func(*state.View) ([]string, error)
+	// AreRelated reports whether one state stems from the other, or both from a third. If it is nil, none are.
+	AreRelated func(a, b state.Reader) bool
+	// OwnedWork returns the stored work of a state. It may be nil.
+	OwnedWork func(*state.View) ([]owner.Work, error)
 	// Warnf reports what the user should know, although the work goes on.
 	Warnf func(format string, args ...any)
 }
@@ -53,11 +58,11 @@ type Options struct {
 	Keys *seal.Keyring
 }
 
-// Restore restores a backup into an empty data directory. The restored state belongs to no cluster, and
-// its revisions and IDs continue above any that the original can have reached by now. The staging
+// Restore restores a backup into an empty data directory. The restored state is held, it belongs to no cluster,
+// and its revisions and IDs continue above any that the original can have reached by now. The staging
 // directory of an interrupted restore is discarded.
 func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Restored, error) {
-	return (&Tool{Files: *f}).RestoreFile(ctx, in, dir, Options{})
+	return (&Tool{Files: *f}).RestoreFile(ctx, in, dir, Options{Hold: true})
 }
 
 // RestoreFile is Files.Restore with options.
@@ -82,7 +87,7 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 		if out.LostStreams, err = t.lostStreams(m, out.Streams); err != nil {
 			return err
 		}
-		return finish(ctx, m, laterStates{}, o, out)
+		return t.finish(ctx, m, laterStates{}, o, out)
 	})
 }
 
@@ -191,16 +196,24 @@ func moveIntoPlace(dir, staging string) error {
 }
 
 // finish applies the options, and makes the state that of a new cluster.
-func finish(ctx context.Context, m *state.Machine, later laterStates, o Options, out *api.Restored) (err error) {
-	if err := keepSecrets(m, o, out); err != nil {
+func (t *Tool) finish(ctx context.Context, m *state.Machine, later laterStates, o Options, out *api.Restored) error {
+	if err := keepSecrets(m, later.end, o, out); err != nil {
 		return err
 	}
-	if o.KeepCA && !out.KeptCA {
+	isCAWithdrawn := len(out.Withdrawn) > 0
+	if o.KeepCA && !out.KeptCA && !isCAWithdrawn {
 		return errs.New(errs.FailedPrecond, "the backup has no CA, because it is of a LocalSwitch or an insecure cluster; omit --keep-ca")
 	}
+	if err := t.markSequels(m, later.copies, out); err != nil {
+		return err
+	}
 
-	r := state.Restoration{Now: time.Now(), Held: o.Hold, Later: later.end, Copies: &later.copies}
-	return makeNewAndReport(ctx, m, r, out)
+	var withdrawn []state.Withdrawal
+	r := state.Restoration{Now: time.Now(), Held: o.Hold, Later: later.end, Copies: &later.copies, Withdrawn: &withdrawn}
+	if err := makeNewAndReport(ctx, m, r, out); err != nil {
+		return err
+	}
+	return t.reportWithdrawn(m, withdrawn, out)
 }
 
 // makeNewAndReport calls MakeNew, and adds to out what the operator must know.
@@ -237,7 +250,8 @@ func warnOfBuckets(r *state.Restoration, streams []api.Stream) {
 }
 
 // keepSecrets stores the keys and the CA in the data directory, and describes the state as it is before MakeNew.
-func keepSecrets(m *state.Machine, o Options, out *api.Restored) error {
+// end is the newest state of the original, or nil.
+func keepSecrets(m *state.Machine, end *state.View, o Options, out *api.Restored) error {
 	return withView(m, func(view *state.View) error {
 		out.AtRevision = view.Revision()
 		out.Held = o.Hold
@@ -246,7 +260,7 @@ func keepSecrets(m *state.Machine, o Options, out *api.Restored) error {
 		}
 		keys, err := mergeKeys(out.Dir, o.Keys)
 		if err == nil && o.KeepCA {
-			out.KeptCA, err = trust.KeepAuthorities(view, out.Dir, keys)
+			err = keepCA(view, end, keys, out)
 		}
 		return err
 	})

@@ -40,7 +40,7 @@ func (t *Tool) RestoreURL(ctx context.Context, repo *backuprepo.Repo, at Moment,
 		out.Incomplete = append(out.Incomplete, lacking...)
 
 		reader := laterReader{Tool: t, own: repo, scratch: staging, out: out}
-		return reader.read(ctx, reader.sources(ctx, rt.catalog, at), func(later laterStates) error { return finish(ctx, m, later, o, out) })
+		return reader.read(ctx, reader.sources(ctx, rt.catalog, at), func(later laterStates) error { return t.finish(ctx, m, later, o, out) })
 	})
 }
 

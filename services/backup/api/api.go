@@ -196,8 +196,28 @@ type Restored struct {
 	KeptCA bool `json:"kept_ca"`
 	// Counters has the ID generators that count. It is empty after a handover, which changes none of them.
 	Counters []ResumedCounter `json:"counters,omitempty"`
+	// Withdrawn lists the access that was withdrawn after Moment, as far as later backups tell, and stays so in the copy.
+	Withdrawn []Withdrawal `json:"withdrawn,omitempty"`
+	// Blocked lists the stored work that does not run because of Withdrawn.
+	Blocked []BlockedWork `json:"blocked,omitempty"`
 	// Warnings name the counters that could not jump as usual, and what else the operator must attend to.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Withdrawal is a user or a credential that a restore has not given its access back.
+type Withdrawal struct {
+	// Subject is a kind and a name, such as "user ann".
+	Subject string `json:"subject"`
+	// Effect says what has become of it, such as "stays disabled".
+	Effect string `json:"effect"`
+}
+
+// BlockedWork is a job, pipeline, webhook, alert rule or app that waits until a permitted user applies it again.
+type BlockedWork struct {
+	// Subject is a kind and a name, such as "job shop/report".
+	Subject string `json:"subject"`
+	// Cause is the Subject of the Withdrawal that blocks it.
+	Cause string `json:"cause"`
 }
 
 // ResumedCounter says where the counter of an ID generator continues after a restore.

@@ -40,8 +40,8 @@ func TestBackupCommands(t *testing.T) {
 	says(exit.Error, "not empty", "restore", file, "--data-dir", data)
 	says(0, "has no backup directory", "backup", "list")
 	says(0, "none: set backup.url", "backup", "status")
-	says(0, "runs its jobs, webhooks", "restore", file, "--data-dir", t.TempDir())
-	says(0, "the copy is held", "restore", file, "--data-dir", t.TempDir(), "--hold")
+	says(0, "the copy is held", "restore", file, "--data-dir", t.TempDir())
+	says(0, `"held": false`, "restore", file, "--data-dir", t.TempDir(), "--hold=false", "-o", "json")
 	says(exit.Error, "the backup has no CA", "restore", file, "--data-dir", t.TempDir(), "--keep-ca")
 	require.Contains(t, run(t, s, "restore", file, "--data-dir", t.TempDir(), "--at", "1m").errOut, "--at needs a URL")
 

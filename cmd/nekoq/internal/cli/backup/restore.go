@@ -39,11 +39,13 @@ func RestoreCommand(state *invocation.State) *cobra.Command {
 		Use: "restore FILE|URL", Short: "Restore a backup into an empty data directory", Args: cobra.ExactArgs(1),
 		Long: `Restore a backup into an empty data directory, without a server. "nekoq serve --data-dir DIR" then
 runs it as LocalSwitch or as the first node of a new cluster. The cluster ID is new, so nodes of the
-old cluster cannot connect.
+old cluster cannot connect. The copy is held until "nekoq cluster resume", so that it does not repeat
+the original's jobs and webhooks.
 
 From a URL, all services return to the same moment, by default the newest, and so do the messages of
-event logs. Other JetStream streams return to the last full backup before it. The copy is held until
-"nekoq cluster resume".
+event logs. Other JetStream streams return to the last full backup before it. Credentials that were
+revoked after that moment stay revoked, and users stay disabled. A password that has changed since
+must be reset, except root's.
 
 Revisions, fencing tokens and IDs resume far above those in the backup, because later ones may have
 been issued. A generator with --after-restore wait waits for "nekoq id set" instead. Leases restart
@@ -67,7 +69,7 @@ are skipped. NATS clients that watch a bucket need a restart.`,
 	r.src.register(cmd)
 	r.moment.register(cmd)
 	r.node.Add(cmd, "empty data directory to restore into")
-	cmd.Flags().BoolVar(&r.options.Hold, "hold", false, "run no "+heldWork+" until the cluster is resumed (default true for a URL)")
+	cmd.Flags().BoolVar(&r.options.Hold, "hold", true, "run no "+heldWork+" until the cluster is resumed")
 	cmd.Flags().BoolVar(&r.options.KeepCA, "keep-ca", false, "keep the CA for the new cluster, so that clients need no new files; needs the cluster key")
 	return cmd
 }
@@ -96,7 +98,7 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 			return err
 		}
 
-		r.options.Keys, r.options.Hold = repo.Keys, r.options.Hold || !cmd.Flags().Changed("hold")
+		r.options.Keys = repo.Keys
 		restored, err := r.tool("restored").RestoreURL(ctx, repo, at, r.dir, r.options)
 		if err != nil {
 			return err
@@ -147,11 +149,6 @@ func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {
 }
 
 func (r *restore) print(restored *api.Restored, summary ...string) error {
-	if !restored.Held {
-		r.Notef("warning: once started, the copy runs its jobs, webhooks, pipelines, rollouts and alerts, " +
-			"and repeats what the original has done since; to prevent that, restore with --hold")
-	}
-
 	return r.Print(restored, func(t *output.Table) {
 		for _, line := range summary {
 			t.Row(line)
@@ -174,6 +171,7 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 
 func printRestored(t *output.Table, r *api.Restored) {
 	printCounters(t, r.Counters)
+	printWithdrawn(t, r)
 	printOmissions(t, r.Incomplete)
 	for _, name := range r.LostStreams {
 		t.Row("warning: stream " + name + " is lost: it existed at that moment, but the copy lacks it")
@@ -183,6 +181,25 @@ func printRestored(t *output.Table, r *api.Restored) {
 	}
 	if r.Held {
 		t.Row(heldNotice)
+	}
+}
+
+// printWithdrawn lists the access that stays withdrawn, and the work that is blocked by that.
+func printWithdrawn(t *output.Table, r *api.Restored) {
+	if len(r.Withdrawn) > 0 {
+		t.Row("WITHDRAWN SINCE", "IN THE COPY")
+	}
+	for _, w := range r.Withdrawn {
+		t.Row(w.Subject, w.Effect)
+	}
+
+	if len(r.Blocked) == 0 {
+		return
+	}
+	t.Row("to run the following work, apply it again as a user who has the permissions that it needs")
+	t.Row("BLOCKED", "BECAUSE OF")
+	for _, b := range r.Blocked {
+		t.Row(b.Subject, b.Cause)
 	}
 }
 

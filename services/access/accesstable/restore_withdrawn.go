@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -201,7 +202,7 @@ func (c *carryOver) accountKeys() error {
 func (c *carryOver) withdraw(source, subject, user string, expires int64) bool {
 	hasExpired := expires != 0 && expires <= c.tx.Time()
 	switch {
-	case IsRevoked(c.sequel, source) && c.tx.AtLeastVersion(RevokeSince):
+	case IsRevoked(c.sequel, source) && c.tx.AtLeastVersion(clusterversion.Revocations):
 		c.tx.Put(Revoked, []byte(source), []byte(user))
 		c.restoration.ReportWithdrawal(state.Withdrawal{Subject: subject, Effect: "stays revoked", Credential: source})
 	case IsRevoked(c.sequel, source):

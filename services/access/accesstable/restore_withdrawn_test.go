@@ -131,7 +131,7 @@ func TestGoingBackKeepsAccessWithdrawn(t *testing.T) {
 			lost:  []string{"child", "parent"}, reported: []string{"token child of ann", "token parent of ann"},
 		},
 		"a deleted key": {
-			since: []step{{KindAccountKeyDelete, &Name{"k1"}}},
+			since: []step{{KindAccountKeyDelete, &DeleteKey{ID: "k1"}}},
 			lost:  []string{"k1"}, reported: []string{"key k1 of service/shop"},
 		},
 		"a disabled user": {

@@ -30,7 +30,7 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 		out.Roles = perms.AllRoles()
 		out.Groups = perms.GroupNames()
 		out.Token = p.Shown.Token
-		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Draft, auth.Admin)
+		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Draft, auth.Publish, auth.Consume, auth.Admin)
 		out.Reads = allowedKinds(perms, &p, auth.Read)
 	} else if !d.Enabled {
 		out.Changes = policy.Kinds()
@@ -385,6 +385,9 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 		return nil, err
 	}
 	if err := s.checkDenyRules(ctx, req.Role, rules); err != nil {
+		return nil, err
+	}
+	if err := s.store.checkRuleVersion(ctx, rules); err != nil {
 		return nil, err
 	}
 

@@ -50,7 +50,7 @@ must be reset, except root's.
 Revisions, fencing tokens and IDs resume far above those in the backup, because later ones may have
 been issued. A generator with --after-restore wait waits for "nekoq id set" instead. Leases restart
 with their full TTL, unacknowledged messages are redelivered, and job runs missed since the backup
-are skipped. NATS clients that watch a bucket need a restart.`,
+are skipped.`,
 		Example: `  nekoq restore monday.nqb --data-dir nekoq-data
   ssh store 'cat monday.nqb' | nekoq restore - --data-dir nekoq-data
   nekoq restore s3://backups/shop --key cluster.key --data-dir nekoq-data --at 10m`,

@@ -60,7 +60,6 @@ at backup.url cannot tell. A held cluster stays held.`,
 			return a.PrintResponse(err, s, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s is the first node of a new cluster; revisions resume at %d", s.NodeID, revision))
 				t.Row("start it as usual, and join the other nodes with empty data directories")
-				t.Row("restart the NATS clients that watch a bucket, or they keep values that this node never had")
 				if oldClusterID != "" {
 					t.Row("the cluster has a new CA: clients need its secrets/ca.pem")
 				}

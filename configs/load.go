@@ -13,6 +13,7 @@ import (
 
 	"github.com/knadh/koanf/v2"
 
+	"nekoq/internal/backup/inherited"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/warehouse/config/api"
@@ -58,9 +59,9 @@ type Loaded struct {
 	ignored map[string]string // origins of retired keys
 }
 
-// Origin returns where a key's value came from: "default", "file:<path>", "env:<name>", "--set" or the
-// name of a flag. A budget that was lowered to fit the memory limit has the origin "default for N MiB of
-// memory".
+// Origin returns where a key's value came from: "default", "file:<path>", "env:<name>", "--set", "backup"
+// or the name of a flag. A budget that was lowered to fit the memory limit has the origin "default for
+// N MiB of memory".
 func (l *Loaded) Origin(key string) string {
 	if o, ok := l.origins[key]; ok {
 		return o
@@ -116,6 +117,7 @@ func Load(src Source) (*Loaded, error) {
 	for _, f := range src.Flags {
 		l.setText(f.Key, f.Value, f.Name, f.Name)
 	}
+	l.inherit(inherited.Read(l.out.Node.DataDir))
 	l.out.deriveDefaults()
 	l.out.fitLargeMessages()
 	l.out.fitMemory(src.Memory)

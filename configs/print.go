@@ -44,13 +44,13 @@ func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 // FileName is the name of the configuration file in the data directory of a node that the CLI has set up.
 const FileName = "nekoq.toml"
 
-// PrintSet writes the keys that were given with --set as loadable TOML. It includes secrets.
+// PrintSet writes the keys that were given with --set, or inherited from a backup, as loadable TOML. It includes secrets.
 func (l *Loaded) PrintSet(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	for _, s := range schema {
 		headerWritten := s.name == ""
 		for _, f := range s.fields {
-			if l.Origin(f.key) != "--set" {
+			if origin := l.Origin(f.key); origin != "--set" && origin != originBackup {
 				continue
 			}
 			if !headerWritten {

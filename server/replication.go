@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,7 +18,6 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica/local"
 	"nekoq/services/replica/raftnode"
-	"nekoq/warehouse"
 	"nekoq/warehouse/areas"
 )
 
@@ -78,7 +76,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	p, err := peer.New(peer.Deps{
 		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.inbound.Door("cluster"),
 		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
-		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved, HandOver: namingWiring{r.node}.handOver, JoinSettings: r.joinSettings(),
+		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved, HandOver: namingWiring{r.node}.handOver, JoinSettings: r.cfg.InheritedSettings(),
 	}, r.cfg.Cluster.Peer)
 	if err != nil {
 		return err
@@ -118,17 +116,6 @@ func (r *replication) useDiskAlarm(alarm func() disk.Alarm) {
 		Name: "nekoq_disk_level",
 		Help: "What this node's lack of space rejects: 0 nothing, 1 publishes to backlogs, 2 all publishes, 3 all writes that free no space.",
 	}, func() float64 { return float64(alarm().Level) }))
-}
-
-// joinSettings passes automatic compaction on to new nodes, because the settings of whichever node leads apply.
-func (r *replication) joinSettings() []string {
-	switch c := r.cfg.Warehouse; c.CompactMode {
-	case warehouse.CompactPeriodic:
-		return []string{"warehouse.compact_mode=periodic", fmt.Sprint("warehouse.compact_retention=", c.CompactRetention)}
-	case warehouse.CompactRevision:
-		return []string{"warehouse.compact_mode=revision", fmt.Sprint("warehouse.compact_revisions=", c.CompactRevisions)}
-	}
-	return nil
 }
 
 // changesAccess reports whether a command can take a permission away. A message that is not in the log could

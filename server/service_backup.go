@@ -61,6 +61,7 @@ type backupSources struct{ *node }
 
 func (s backupSources) describe(m *api.Manifest) {
 	m.ClusterID, m.NodeID, m.Software = s.cluster.displayID(), s.cfg.Node.ID, version
+	m.Settings = s.cfg.InheritedSettings()
 	for _, k := range s.keys.Keys() {
 		m.ClusterKeys = append(m.ClusterKeys, k.ID())
 	}

@@ -24,8 +24,9 @@ var unaccounted = map[string]string{
 	"server/internal/datadir":   "the directory itself, an empty marker and an ID",
 	"server/internal/offline":   "the recovery of a stopped node",
 
-	"internal/backup/recovery": "no node runs on the directory yet",
-	"internal/natsserver":      "the recovery of a stopped node",
+	"internal/backup/inherited": "no node runs on the directory yet",
+	"internal/backup/recovery":  "no node runs on the directory yet",
+	"internal/natsserver":       "the recovery of a stopped node",
 
 	"services/sandbox":  "it writes to /proc",
 	"internal/proctree": "it writes to /sys/fs/cgroup, and empty files to the temporary directory",

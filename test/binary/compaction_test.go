@@ -10,12 +10,29 @@ import (
 	"nekoq/configs"
 )
 
-func TestOnlyANewClusterCompactsByDefault(t *testing.T) {
+func TestANewClusterCompactsByDefaultAndARestoredOneAsItsOriginal(t *testing.T) {
 	t.Parallel()
 	t.Run("new", func(t *testing.T) {
 		t.Parallel()
 		for _, n := range startCluster(t, 3).Nodes {
 			require.Contains(t, readFile(t, filepath.Join(n.Dir, configs.FileName)), `compact_mode = "periodic"`, n.ID)
+		}
+	})
+
+	t.Run("restored", func(t *testing.T) {
+		t.Parallel()
+		original := startCluster(t, 1, "warehouse.compact_mode=revision", "warehouse.compact_revisions=777")
+		file := filepath.Join(original.Dir, "original.nqb")
+		original.MustNekoq("backup", file)
+
+		c := prepareCluster(t, 3)
+		key := filepath.Join(original.Nodes[0].Dir, "secrets", "cluster.key")
+		c.MustNekoq("restore", file, "--key", key, "--data-dir", c.Nodes[0].Dir)
+		c.Start()
+		for _, n := range c.Nodes {
+			settings := readFile(t, filepath.Join(n.Dir, configs.FileName))
+			require.Contains(t, settings, `compact_mode = "revision"`, n.ID)
+			require.Contains(t, settings, "compact_revisions = 777", n.ID)
 		}
 	})
 

@@ -4317,6 +4317,8 @@ export interface Manifest {
   packages?: PackageFile[];
   /** Store revision of the backup, excluding the streams. */
   revision: number;
+  /** Settings that a restored copy takes over, as KEY=VALUE: those of the automatic compaction of keys. */
+  settings?: string[];
   /** NekoQ version that created the backup. */
   software: string;
   /** Size of the state in bytes. */

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/backup/inherited"
 	"nekoq/internal/backup/logtail"
 	"nekoq/internal/resume"
-	"nekoq/internal/statetable"
 	"nekoq/services/backup/api"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
@@ -122,7 +122,11 @@ func (t *Tool) stage(dir string, fill func(m *state.Machine, staging string, out
 	if err := os.MkdirAll(staging, 0o700); err != nil {
 		return nil, dirError(dir, err)
 	}
-	if err := t.withState(staging, state.Logged, func(m *state.Machine) error { return fill(m, staging, out) }); err != nil {
+	err = t.withState(staging, state.Logged, func(m *state.Machine) error { return fill(m, staging, out) })
+	if err == nil {
+		err = dirError(dir, inherited.Save(staging, out.Manifest.Settings))
+	}
+	if err != nil {
 		_ = os.RemoveAll(filepath.Join(dir, Unfinished))
 		return nil, errs.From(err)
 	}
@@ -228,25 +232,7 @@ func makeNewAndReport(ctx context.Context, m *state.Machine, r state.Restoration
 	for _, c := range counters {
 		out.Counters = append(out.Counters, api.ResumedCounter(c))
 	}
-	if !r.Lossless {
-		warnOfBuckets(&r, out.Streams)
-	}
 	return nil
-}
-
-// warnOfBuckets names the buckets and object stores among the restored streams. Their watchers resume after the last
-// sequence that they have seen, and NATS cannot tell them that a value has gone back.
-func warnOfBuckets(r *state.Restoration, streams []api.Stream) {
-	var buckets []string
-	for _, stream := range streams {
-		if kind, name, _ := strings.Cut(stream.Name, "_"); name != "" && (kind == "KV" || kind == "OBJ") {
-			buckets = append(buckets, name)
-		}
-	}
-	if len(buckets) > 0 {
-		r.Warnf("restart the NATS clients that watch these buckets once they use this copy, "+
-			"or they keep values that the restore has undone: %s", statetable.Abridge(buckets))
-	}
 }
 
 // keepSecrets stores the keys and the CA in the data directory, and describes the state as it is before MakeNew.

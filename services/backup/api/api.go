@@ -76,7 +76,8 @@ type Manifest struct {
 	LeftOutPackages []string      `json:"left_out_packages,omitempty" doc:"Hashes of the packages that are missing because no intact copy could be reached."`
 	LeftOutOther    []string      `json:"left_out_other,omitempty" doc:"Descriptions of other missing data, such as that of a service that is disabled on the node."`
 
-	Continuous bool `json:"continuous,omitempty" doc:"Whether the log is uploaded beside this backup."`
+	Continuous bool     `json:"continuous,omitempty" doc:"Whether the log is uploaded beside this backup."`
+	Settings   []string `json:"settings,omitempty" doc:"Settings that a restored copy takes over, as KEY=VALUE: those of the automatic compaction of keys."`
 }
 
 // Bytes returns the uncompressed size of the backup, as estimated when it started.

@@ -4198,6 +4198,8 @@ class Manifest(TypedDict):
     """Packages of the current and previous releases of apps."""
     revision: int
     """Store revision of the backup, excluding the streams."""
+    settings: NotRequired[list[str]]
+    """Settings that a restored copy takes over, as KEY=VALUE: those of the automatic compaction of keys."""
     software: str
     """NekoQ version that created the backup."""
     state_bytes: int

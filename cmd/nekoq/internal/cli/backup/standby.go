@@ -239,6 +239,10 @@ func checkNotFounded(s *recovery.Standby, dir string) error {
 
 // found creates the cluster in the directory of a promoted standby, and prints the result.
 func (p *promotion) found(s *recovery.Standby, printSummary func(*output.Table, *recovery.Standby)) error {
+	if err := p.founding.Inherit(s.Promoted.Manifest.Settings); err != nil {
+		return s.ExplainFailure(err)
+	}
+
 	node, err := p.founding.Create(p.State)
 	result := struct {
 		*cluster.NodeInfo

@@ -20,6 +20,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/serve"
 	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/configs"
+	"nekoq/internal/backup/inherited"
 	"nekoq/scheduling/crontab"
 	"nekoq/services/access/credentials"
 	"nekoq/services/datafile"
@@ -104,6 +105,7 @@ func saveSettings(l *configs.Loaded, heading string) error {
 	if err := datafile.Replace(path, []byte(text.String())); err != nil {
 		return errs.DataFile(path, err, "")
 	}
+	inherited.Remove(l.Node.DataDir)
 	return nil
 }
 
@@ -253,6 +255,9 @@ func (f *Founding) Prepare(a *invocation.State) error {
 	}
 	return a.CheckNewContext(l.Node.DataDir)
 }
+
+// Inherit takes over the settings of a backup's original, unless the flags have set them. Call it after Prepare.
+func (f *Founding) Inherit(settings []string) error { return f.settings.Inherit(settings) }
 
 // Create writes the settings and the secrets of the first node.
 func (f *Founding) Create(a *invocation.State) (info *NodeInfo, err error) {

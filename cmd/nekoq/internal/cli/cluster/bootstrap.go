@@ -66,7 +66,12 @@ func (n *newNodeFlags) loadSettings(a *invocation.State, base ...string) (*confi
 	if n.dir != "" {
 		src.Flags = append(src.Flags, configs.Flag{Name: "--data-dir", Key: "node.data_dir", Value: n.dir})
 	}
-	return configs.Load(src)
+
+	loaded, err := configs.Load(src)
+	if err != nil {
+		return loaded, err
+	}
+	return loaded, loaded.CheckSecrets(nil /* running */)
 }
 
 // listenSettings returns KEY=VALUE settings that make the listeners that are enabled by default reachable

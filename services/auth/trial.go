@@ -9,7 +9,7 @@ type Trial struct{ exceeded atomic.Bool }
 // Covers reports whether the permission to read r may stand in for the action. It is false for a nil Trial, and for
 // secrets, whose administrators may confirm a guess.
 func (t *Trial) Covers(a Action, r Resource) bool {
-	changes := a == Write || a == Delete || a == Draft || a == Admin
+	changes := a != Read && a != Watch
 	return t != nil && changes && r.Kind != "secret"
 }
 

@@ -36,7 +36,7 @@ var withoutScenario = map[string]string{
 		scheduling: job_delete run_kill calendar_set calendar_delete limit_set limit_delete alarm_delete
 		system: session_open session_close member_remove member_promote leader_transfer finalize resume handover compare_hashes invite
 		system: security_change clients_redirect clients_refuse maintenance task_cancel set_forget
-		traces: export sampling_set sampling_delete
+		traces: export node_weights sampling_set sampling_delete
 		warehouse: put delete delete_range copy txn lease_grant lease_keepalive lease_revoke compact rollback quota_set limit_set defrag
 		warehouse: lock_acquire lock_release election_acquire election_release import`,
 

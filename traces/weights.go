@@ -25,7 +25,7 @@ const (
 	// encodedWeightBytes is the size of a trace ID and a float64.
 	encodedWeightBytes = 16 + 8
 
-	maxWeightsPerCall = 20_000
+	maxWeightsPerCall = 20_000 // as many as weightsRequest allows
 	maxUnsentWeights  = 250_000
 
 	weightsInterval = time.Second
@@ -41,13 +41,12 @@ var nodeWeights = operation.Call[weightsRequest, operation.Empty]{
 
 type weightsRequest struct {
 	operation.OnNode
-	Weights []byte `json:"weights" doc:"For each trace, its ID and its weight as a little-endian float64."`
+	Weights []byte `json:"weights" maxBytes:"480000" doc:"For each trace, its ID and its weight as a little-endian float64."`
 }
 
 func (s *Service) receiveWeights(_ context.Context, r *weightsRequest) (*operation.Empty, error) {
-	if len(r.Weights)%encodedWeightBytes != 0 || len(r.Weights) > maxWeightsPerCall*encodedWeightBytes {
-		return nil, errs.New(errs.InvalidArgument, "weights: %d bytes are not up to %d entries of %d bytes",
-			len(r.Weights), maxWeightsPerCall, encodedWeightBytes)
+	if len(r.Weights)%encodedWeightBytes != 0 {
+		return nil, errs.New(errs.InvalidArgument, "weights: %d bytes are not a whole number of entries of %d bytes", len(r.Weights), encodedWeightBytes)
 	}
 
 	var weights []stats.TraceWeight

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/errs"
 )
 
-const variable = `(?:\$\{\s*[A-Za-z_][^{}]*\}` + // shells and Compose
+const variable = `(?:\$\{\s*[A-Za-z_](?:[^{}]|\$\{[^{}]*\})*\}` + // shells and Compose, also with another as the default
 	`|\$\([A-Za-z_][^()]*\)` + // Kubernetes, make and Azure Pipelines
 	`|\$?\{\{[^{}]*[A-Za-z][^{}]*\}\})` // Helm, Ansible and GitHub Actions
 

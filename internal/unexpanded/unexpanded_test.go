@@ -8,7 +8,7 @@ import (
 
 func TestIs(t *testing.T) {
 	for _, secret := range []string{
-		"${PASSWORD}", "${PASSWORD}\n", "${PASSWORD:-x}", "${env:PASSWORD}", "$(PASSWORD)", "$(cat password)", "{{ password }}",
+		"${PASSWORD}", "${PASSWORD}\n", "${PASSWORD:-x}", "${A:-${B}}", "${env:PASSWORD}", "$(PASSWORD)", "$(cat password)", "{{ password }}",
 		"{{.Values.password}}", "${{ secrets.PASSWORD }}", "Bearer ${TOKEN}", "postgres://ann:${PASSWORD}@db/shop",
 		"https://$(TOKEN)@shop.example", "nats://${USER}:{{ password }}@a:4222", "https://a/?b=1&access_token=${TOKEN}", "/health?api_key=${KEY}&b=1",
 	} {

@@ -58,7 +58,7 @@ func (s *Service) encrypt(
 	return s.seal(a, c, b)
 }
 
-// checkExpanded rejects a secret content such as ${DB_PASSWORD}, unless the item has it already.
+// checkExpanded rejects a secret content such as ${DB_PASSWORD}, unless the item has it as a secret already.
 func (s *Service) checkExpanded(v state.Reader, row *table.Row, a api.Address, c *api.Content, b []byte) error {
 	if c.Refs || !unexpanded.Is(string(b)) { // NekoQ expands ${GROUP/KEY}
 		return nil
@@ -66,7 +66,7 @@ func (s *Service) checkExpanded(v state.Reader, row *table.Row, a api.Address, c
 
 	for existing, key := range row.CurrentContents {
 		stored, _ := table.Content(v, key)
-		if plain, err := decryptContent(s.keys, a, existing, stored); err == nil && bytes.Equal(plain, b) {
+		if plain, err := decryptContent(s.keys, a, existing, stored); err == nil && existing.Secret && bytes.Equal(plain, b) {
 			return nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -51,9 +52,17 @@ func (s *Service) expiryAfter(ctx context.Context, user string, ttl time.Duratio
 	}
 	end := record.UnixNano(s.clock.Now().Add(ttl))
 
-	// Without this, an administrator who has left could let each token create its successor, for ever.
 	caller := auth.FromContext(ctx)
-	if limit := s.expiryOf(caller.Shown); isLimited && limit != 0 && s.sso.limitsCredentialsOf(caller.Name) {
+	if !isLimited || !s.sso.limitsCredentialsOf(caller.Name) {
+		return end, nil
+	}
+
+	// Without this, an administrator who has left could let each credential create its successor, for ever.
+	if kind, _ := credentials.SplitBy(caller.Shown.By); kind == credentials.ByUser {
+		return 0, errs.New(errs.Forbidden, "a client certificate of %s cannot create credentials for %s, who logs in through single sign-on; "+
+			"log in at the provider first", caller.Name, user)
+	}
+	if limit := s.expiryOf(caller.Shown); limit != 0 {
 		end = min(end, limit)
 	}
 	return end, nil

@@ -2,6 +2,8 @@ package access
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
+	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -135,5 +138,23 @@ func TestStoredTokensGetThirtyDaysFromTheUpgrade(t *testing.T) {
 
 		f.pass(month)
 		require.Empty(t, sso.judgeShortenedTokens(root))
+	})
+}
+
+func TestACertificateOfASingleSignOnUserCreatesNoSuccessor(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newProviderFixture(t)
+		created, err := f.service.UserCreated(t.Context(), "ann")
+		require.NoError(t, err)
+		certificate := auth.Shown{Revision: math.MaxUint64, By: fmt.Sprint(credentials.ByUser, "/", created)}
+		caller := auth.NewContext(t.Context(), auth.Principal{Name: "ann", Door: "http", Shown: certificate})
+
+		_, err = f.service.createToken(caller, &api.CreateTokenRequest{})
+		require.ErrorContains(t, err, "log in at the provider first")
+		_, err = f.service.CredentialLifetime(caller, "ann", 0)
+		require.ErrorContains(t, err, "log in at the provider first")
+
+		_, err = f.service.CredentialLifetime(caller, "service/ci", 0)
+		require.NoError(t, err)
 	})
 }

@@ -66,6 +66,9 @@ func TestOnlyANewDenyRuleThatDeniesNothingIsRejected(t *testing.T) {
 
 	require.NoError(t, setRole("team", "allow read key/a", rule), "the role has the rule already")
 	require.Error(t, setRole("other", rule))
+
+	_, err := client.Call(t.Context(), root, &api.CreateToken, &api.CreateTokenRequest{User: "root", Rules: []string{"allow read *", rule}})
+	require.ErrorContains(t, err, "rules[1]: a deny rule must protect something")
 }
 
 func TestDenyRuleOfAManifestCountsItsAreas(t *testing.T) {

@@ -62,8 +62,8 @@ func mayUseArea(perms *accesstable.Rights, p *auth.Principal, tree Areas, area s
 	return false
 }
 
-// checkDenyRules rejects a new deny rule of a role that denies nothing, because its author believes that something
-// is protected. The rules that the role has already are not judged, so that it can still be applied and changed.
+// checkDenyRules rejects a new deny rule that denies nothing, because its author believes that something is protected.
+// The rules that a role has already are not judged, so that it can still be applied and changed. For a token, role is "".
 func (s *Service) checkDenyRules(ctx context.Context, role string, rules []policy.Rule) error {
 	if !slices.ContainsFunc(rules, func(r policy.Rule) bool { return r.Deny }) {
 		return nil

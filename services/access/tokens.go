@@ -84,6 +84,9 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkDenyRules(ctx, "", rules); err != nil {
+		return nil, err
+	}
 	if err := s.store.checkRuleVersion(ctx, rules); err != nil {
 		return nil, err
 	}

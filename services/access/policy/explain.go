@@ -132,6 +132,9 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 		return r.findAreaSlip(name, areas)
 	case r.Kind == "topic" && (strings.Contains(name, "/") || strings.HasSuffix(name, ".>")):
 		return findTopicSlip(name)
+	case match != "range" && nameParts[r.Kind] > 0 && strings.Count(name, "/") >= nameParts[r.Kind]:
+		parts := strings.Split(name, "/")[:nameParts[r.Kind]]
+		return "matches nothing, because the name has too many parts", r.Kind + "/" + strings.Join(parts, "/")
 	case r.endsInSlash():
 		return onlyExactName, resource + "*"
 	case isName && (strings.Count(name, "/")+1 < nameParts[r.Kind] || slices.Contains(known, name+"/")):

@@ -17,6 +17,7 @@ func TestDeniesNothing(t *testing.T) {
 	for _, text := range []string{
 		"deny * secret/billing/*", "deny * job/report", "deny * area/us", "deny * config/eu/billing", "deny write secret/eu/*",
 		"deny * key/payroll/", "deny * queue/orders/", "deny * topic/orders/", "deny * mqtt/plant/", "deny * vhost/shop/queue/", "deny * vhost/shop/orders",
+		"deny * job/eu/billing/*", "deny * service/eu/billing/", "deny * config/eu/billing/password/*", "deny * app/eu/shop/web",
 		"deny * lease/7", "deny * auth/users", "deny * system/backups", "deny * key via dns", "deny * queue via etcd",
 	} {
 		require.True(t, deniesNothing(text), text)
@@ -53,6 +54,7 @@ func TestWarnings(t *testing.T) {
 		"system/mq": "system/mq/*", "queue/orders.>": "queue/orders.*", "worker/mail": "worker/default/mail",
 		"topic/orders.>": "topic/orders", "topic/orders/#": "topic/orders", "topic/orders/*": "topic/orders",
 		"topic/orders/private/*": "", "topic/orders/+/eu": "", "topic/orders.private.>": "",
+		"job/eu/billing/*": "job/eu/billing", "secret/eu/billing/db/": "secret/eu/billing/db",
 		"config/billing": "config/default/billing/*",
 		"app/us/shop":    "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
 	} {

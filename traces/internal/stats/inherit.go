@@ -11,9 +11,12 @@ import (
 // decision, and their spans say nothing of a rate. Counted once each, they would show a tenth of their requests
 // behind a service that is sampled at 10 %.
 //
-// So a span without a rate inherits the weight of its trace. That weight usually arrives last, because a parent ends
-// after its children, and often on another node. A span is therefore counted once at intake, and remembered. When
-// the weight arrives, the difference is added to the minute in which the span was counted.
+// So a span without a rate inherits the weight of its trace's root. No other span sets it: a service that samples by
+// itself would inflate the counts of its callers.
+//
+// The root usually arrives last, because a parent ends after its children, and often on another node. A span is
+// therefore counted once at intake, and remembered. When the weight arrives, the difference is added to the minute
+// in which the span was counted.
 
 const (
 	// Weights and spans are remembered in two generations. The older one is dropped when the newer one has this

@@ -77,6 +77,17 @@ func TestSpanThatDeclaresItsWeightInheritsNone(t *testing.T) {
 	require.EqualValues(t, 1, f.count("bank", Minute))
 }
 
+func TestServiceThatSamplesByItselfDoesNotInflateItsCallers(t *testing.T) {
+	f := open(t, t.TempDir(), 0)
+	f.add("shop", 10, downstreamRequest)
+	f.add("bank", 1, func(n int, span ptrace.Span) {
+		downstreamRequest(n, span)
+		sampledRoot(n, span)
+	})
+	require.EqualValues(t, 10, f.count("shop", Minute))
+	require.EqualValues(t, 10, f.count("bank", Minute))
+}
+
 func TestInheritanceIsBounded(t *testing.T) {
 	var h inheritance
 	for n := range 2*generationEntries + 1 {

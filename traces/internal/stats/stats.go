@@ -149,10 +149,12 @@ func (s *Stats) Add(user string, traces ptrace.Traces) (learnt []TraceWeight) {
 				at := cell{s.names.admitFor(user, key, now), minuteOf(span, now)}
 
 				weight, isDeclared := declaredWeight(span)
-				if !isDeclared {
+				isRoot, ofTrace := span.ParentSpanID().IsEmpty(), TraceWeight{span.TraceID(), weight}
+				if isRoot && weight > 1 && s.inherited.addWeight(ofTrace, now) {
+					learnt = append(learnt, ofTrace)
+				}
+				if !isRoot && !isDeclared {
 					weight = s.inheritWeight(span, at, now)
-				} else if w := (TraceWeight{span.TraceID(), weight}); weight > 1 && s.inherited.addWeight(w, now) {
-					learnt = append(learnt, w)
 				}
 				batch.At(at).add(durationOf(span), weight, hasFailed(span))
 
@@ -169,9 +171,6 @@ func (s *Stats) Add(user string, traces ptrace.Traces) (learnt []TraceWeight) {
 // inheritWeight returns the weight of a span that declares none. If that of its trace is not known yet, it returns
 // 1, and remembers the span for a correction.
 func (s *Stats) inheritWeight(span ptrace.Span, at cell, now time.Time) float64 {
-	if span.ParentSpanID().IsEmpty() {
-		return 1 // a root follows no other sampler's decision
-	}
 	if weight, ok := s.inherited.weightOf(span.TraceID()); ok {
 		return weight
 	}

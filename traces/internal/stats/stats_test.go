@@ -133,10 +133,8 @@ func TestPercentilesAreWithinTwoPercent(t *testing.T) {
 
 func TestWeight(t *testing.T) {
 	weightOf := func(span ptrace.Span) float64 {
-		if weight, ok := declaredWeight(span); ok {
-			return weight
-		}
-		return 1
+		weight, _ := declaredWeight(span)
+		return weight
 	}
 
 	for state, want := range map[string]float64{

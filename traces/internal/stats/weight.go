@@ -13,13 +13,14 @@ import (
 const maxWeight = 1e5
 
 // declaredWeight returns how many spans a sampled span says that it stands for: its adjusted count.
+// If it does not say, the weight is 1.
 func declaredWeight(span ptrace.Span) (float64, bool) {
 	probability, ok := traceStateProbability(span.TraceState().AsRaw())
 	if !ok {
 		probability, ok = jaegerProbability(span.Attributes())
 	}
 	if !ok {
-		return 0, false
+		return 1, false
 	}
 	return min(1/probability, maxWeight), true
 }

@@ -12,6 +12,7 @@ import (
 )
 
 const variable = `(?:\$\{\s*[A-Za-z_](?:[^{}]|\$\{[^{}]*\})*\}` + // shells and Compose, also with another as the default
+	`|\$[A-Z]+(?:_[A-Z0-9]+)+` + // without braces only a name such as $DB_PASSWORD, which no real password is
 	`|\$\([A-Za-z_][^()]*\)` + // Kubernetes, make and Azure Pipelines
 	`|\$?\{\{[^{}]*[A-Za-z][^{}]*\}\})` // Helm, Ansible and GitHub Actions
 

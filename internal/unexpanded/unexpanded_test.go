@@ -8,7 +8,7 @@ import (
 
 func TestIs(t *testing.T) {
 	for _, secret := range []string{
-		"${PASSWORD}", "${PASSWORD}\n", "${PASSWORD:-x}", "${A:-${B}}", "${env:PASSWORD}", "$(PASSWORD)", "$(cat password)", "{{ password }}",
+		"${PASSWORD}", "${PASSWORD}\n", "${PASSWORD:-x}", "${A:-${B}}", "$DB_PASSWORD", "${env:PASSWORD}", "$(PASSWORD)", "$(cat password)", "{{ password }}",
 		"{{.Values.password}}", "${{ secrets.PASSWORD }}", "Bearer ${TOKEN}", "postgres://ann:${PASSWORD}@db/shop",
 		"https://$(TOKEN)@shop.example", "nats://${USER}:{{ password }}@a:4222", "https://a/?b=1&access_token=${TOKEN}", "/health?api_key=${KEY}&b=1",
 	} {
@@ -16,7 +16,7 @@ func TestIs(t *testing.T) {
 	}
 
 	for _, secret := range []string{
-		"", "(hidden)", "pa$word", "$PASSWORD", "x${a}y", "${a}${b}", "$${PASSWORD}", "${}", "$(1)", "{{}}", "{a}", `{"a":{"b":1}}`,
+		"", "(hidden)", "pa$word", "$PASSWORD", "$K7_xQ", "$DB_PASSWORD!", "x${a}y", "${a}${b}", "$${PASSWORD}", "${}", "$(1)", "{{}}", "{a}", `{"a":{"b":1}}`,
 		"{{a}} and {{b}}", "user: ann\npassword: ${PASSWORD}", "postgres://${USER}:real@db/shop", "postgres://ann:x${a}@db", "https://a/${PATH}?q=${Q}",
 	} {
 		assert.False(t, Is(secret), secret)

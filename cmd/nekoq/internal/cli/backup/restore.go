@@ -78,6 +78,8 @@ const (
 	heldWork   = "jobs, webhooks, pipelines, rollouts, alerts or backups"
 	heldNotice = "the copy is held: it runs no " + heldWork + " until `nekoq cluster resume`"
 
+	fileAccessNotice = "a file knows nothing of later changes: revoke again any credential, user or password that was withdrawn since"
+
 	countersNotice = "counters jump ahead by the clock; after a burst of IDs that is in no backup, " +
 		"check that NEXT is above the highest number in use, and correct it with `nekoq id set`"
 )
@@ -144,8 +146,9 @@ func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.print(restored, fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d",
-		r.dir, output.UTC(restored.Manifest.Taken), output.Count(len(restored.Streams), "stream"), restored.Revision))
+	summary := fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d",
+		r.dir, output.UTC(restored.Manifest.Taken), output.Count(len(restored.Streams), "stream"), restored.Revision)
+	return r.print(restored, summary, fileAccessNotice)
 }
 
 func (r *restore) print(restored *api.Restored, summary ...string) error {

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 var bootID = sync.OnceValue(func() string {
@@ -26,6 +29,7 @@ var hasProc = sync.OnceValue(func() bool {
 type process struct {
 	pid, parent, session int
 	startTicks           uint64
+	caught               uint64 // a bit for each signal that has a handler
 	ended                bool
 	status               syscall.WaitStatus
 }
@@ -39,6 +43,24 @@ func (p process) isRunning() bool {
 	return err == nil && now.is(p) && !now.ended
 }
 
+func (p process) catches(signal syscall.Signal) bool {
+	return p.caught&(1<<uint(signal-1)) != 0
+}
+
+// awaitNextTick waits until a new tick of the clock for start times has begun, and returns it. Without the wait,
+// a process that starts just before the call and one that starts just after it would have the same start time.
+func awaitNextTick() uint64 {
+	const tick = 10 * time.Millisecond // USER_HZ
+	sinceBoot := func() time.Duration {
+		var now unix.Timespec
+		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now)
+		return time.Duration(now.Nano())
+	}
+
+	time.Sleep(tick - sinceBoot()%tick)
+	return uint64(sinceBoot() / tick)
+}
+
 func readProcess(pid int) (process, error) {
 	text, err := readProc(pid, "stat")
 	if err != nil {
@@ -46,7 +68,7 @@ func readProcess(pid int) (process, error) {
 	}
 
 	// The fields are numbered as in proc_pid_stat(5). The second may contain spaces and parentheses.
-	const state, parent, session, threads, startTime, exitCode = 3, 4, 6, 20, 22, 52
+	const state, parent, session, threads, startTime, sigcatch, exitCode = 3, 4, 6, 20, 22, 34, 52
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) <= exitCode-state {
 		return process{}, fmt.Errorf("/proc/%d/stat has too few fields", pid)
@@ -58,6 +80,7 @@ func readProcess(pid int) (process, error) {
 
 	return process{
 		pid: pid, parent: int(number(parent)), session: int(number(session)), startTicks: number(startTime),
+		caught: number(sigcatch),
 		ended:  strings.ContainsAny(fields[0], "ZX") && number(threads) <= 1, // the state is only that of the main thread
 		status: syscall.WaitStatus(number(exitCode)),
 	}, nil

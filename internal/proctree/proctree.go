@@ -53,6 +53,8 @@ type Identity struct {
 //   - when its parent has ended or is outside the tree;
 //   - together with its parent if that is a shell, which would not pass the signal on; or else
 //   - when a fifth of the grace period is left.
+//
+// The reader of a pipe waits for its writers, and what the program starts to clean up gets only SIGKILL.
 type Shutdown struct {
 	Began time.Time     `json:"began"`
 	Grace time.Duration `json:"grace"` // from Began until SIGKILL
@@ -61,6 +63,8 @@ type Shutdown struct {
 	LeaderFirst bool `json:"leader_first,omitempty"`
 	// Signalled has the start ticks of the processes that have had the signal, by PID.
 	Signalled map[int]uint64 `json:"signalled,omitempty"`
+	// CleanupTicks is when the first process that can react got the signal, on the clock of start ticks.
+	CleanupTicks uint64 `json:"cleanup_ticks,omitempty"`
 }
 
 // Tree is a program with all the processes that it has started. It is not safe for concurrent use.

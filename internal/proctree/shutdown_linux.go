@@ -25,7 +25,8 @@ func (t *Tree) signalTopDown(ctx context.Context, signal syscall.Signal, s *Shut
 	defer cancelPatience()
 
 	poll := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
-	for signalledAll := false; ctx.Err() == nil; {
+	readers := pipeReaders{}
+	for ctx.Err() == nil {
 		running := slices.DeleteFunc(t.rescan(), func(p process) bool { return !p.signal(0) })
 		if len(running) == 0 {
 			return
@@ -37,19 +38,21 @@ func (t *Tree) signalTopDown(ctx context.Context, signal syscall.Signal, s *Shut
 		case s.LeaderFirst && leader >= 0:
 			due = running[leader : leader+1]
 		case patience.Err() == nil:
-			due, nextRound = s.topmost(running), patience
-		case !signalledAll:
-			due, signalledAll = running, true
+			readers.update(running)
+			due, nextRound = s.topmost(running, readers), patience
 		default:
-			due = s.topmost(running)
+			clear(readers)
+			due = slices.DeleteFunc(slices.Clone(running), s.isCleanup)
 		}
 		if s.signalOnce(due, signal) {
 			save()
+			continue // one of them may have started a process between the scan and its signal
 		}
 
-		// The end of a process makes its children due.
-		for sleep.For(nextRound, poll.Next()) {
-			if slices.ContainsFunc(running, func(p process) bool { return !p.isRunning() }) {
+		// The end of a process makes its children due, and the end of a pipe its reader.
+		for scanned := time.Now(); sleep.For(nextRound, poll.Next()); {
+			pipesAreDue := len(readers) > 0 && time.Since(scanned) > drainTime/2
+			if pipesAreDue || slices.ContainsFunc(running, func(p process) bool { return !p.isRunning() }) {
 				break
 			}
 		}
@@ -63,27 +66,40 @@ func (t *Tree) isLeader(p process) bool {
 // topmost returns the processes that have no running parent in the tree, and those that only shells separate
 // from there. Parents come first, so that a script cannot go on from an ended step to the next.
 //
-// It leaves out a shell that has had the signal, with all below it. What that shell has started since, such as
-// the commands of a trap, is its way to shut down.
-func (s *Shutdown) topmost(running []process) (due []process) {
+// It leaves out the cleanup and the readers of pipes, with all below them.
+func (s *Shutdown) topmost(running []process, readers pipeReaders) (due []process) {
 	isRunning := map[int]bool{}
 	children := map[int][]process{}
 	for _, p := range running {
 		isRunning[p.pid] = true
-		children[p.parent] = append(children[p.parent], p)
+		if !readers.has(p) {
+			children[p.parent] = append(children[p.parent], p)
+		}
 	}
 
 	for _, p := range running {
-		if !isRunning[p.parent] && !s.hasSignalled(p) {
+		if !isRunning[p.parent] && !s.isCleanup(p) && !readers.has(p) {
 			due = append(due, p)
 		}
 	}
 	for i := 0; i < len(due); i++ {
-		if p := due[i]; p.isShell() {
-			due = append(due, children[p.pid]...)
+		parent := due[i]
+		if !parent.isShell() {
+			continue
+		}
+		for _, child := range children[parent.pid] {
+			// A shell that has not had the signal is still at its ordinary work, however new the child is.
+			if !s.hasSignalled(parent) || !s.isCleanup(child) {
+				due = append(due, child)
+			}
 		}
 	}
 	return due
+}
+
+// isCleanup reports whether a process may have been started in answer to the signal, as the commands of a trap are.
+func (s *Shutdown) isCleanup(p process) bool {
+	return s.CleanupTicks != 0 && p.startTicks >= s.CleanupTicks
 }
 
 // signalOnce signals those of the processes that have not had the signal, and reports whether there were any.
@@ -93,7 +109,16 @@ func (s *Shutdown) signalOnce(processes []process, signal syscall.Signal) (sent 
 		s.Signalled = map[int]uint64{}
 	}
 	for _, p := range processes {
-		if !s.hasSignalled(p) && p.signal(signal) {
+		if s.hasSignalled(p) {
+			continue
+		}
+
+		// A shell without a trap just ends, so even a command that it starts in its last instant is no cleanup.
+		justEnds := p.isShell() && !p.catches(signal)
+		if s.CleanupTicks == 0 && !justEnds {
+			s.CleanupTicks = awaitNextTick()
+		}
+		if p.signal(signal) {
 			s.Signalled[p.pid], sent = p.startTicks, true
 		}
 	}

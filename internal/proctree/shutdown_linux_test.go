@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -166,6 +167,85 @@ func TestCommandsOfATrapGetNoSignal(t *testing.T) {
 	require.Len(t, finish().Signalled, 2)
 }
 
+func TestCleanupGetsNoSignal(t *testing.T) {
+	const cleanup = "echo cleaning; sleep 0.2 && echo cleaned"
+	traps := map[string]string{
+		"in the foreground": cleanup + "; exit",
+		"in the background": "(" + cleanup + ") & exit",
+	}
+	for name, trap := range traps {
+		text := `trap "` + trap + `" TERM; ` + task
+
+		for _, passed := range []time.Duration{0, 50 * time.Minute} {
+			t.Run(fmt.Sprint(name, " after ", passed), func(t *testing.T) {
+				s := startScript(t, text)
+				finish := s.stop(passed)
+				s.expect("cleaning")
+				s.expect("cleaned")
+				require.Len(t, finish().Signalled, 2)
+			})
+		}
+
+		t.Run(name+" after a restart", func(t *testing.T) {
+			s := startScript(t, text)
+			ctx, interrupt := context.WithCancel(t.Context())
+			first := &Shutdown{Grace: time.Hour, Began: time.Now()}
+			require.ErrorIs(t, s.StopGracefully(ctx, syscall.SIGTERM, first, interrupt), context.Canceled)
+			s.expect("cleaning")
+
+			stored, err := json.Marshal(first)
+			require.NoError(t, err)
+			var next Shutdown
+			require.NoError(t, json.Unmarshal(stored, &next))
+			next.Began = next.Began.Add(-50 * time.Minute)
+			require.NoError(t, Find(s.id).StopGracefully(wait.Context(t), syscall.SIGTERM, &next, func() {}))
+			s.expect("cleaned")
+		})
+	}
+}
+
+func TestCommandThatStartsJustBeforeTheSignalGetsIt(t *testing.T) {
+	for name, trap := range map[string]string{"without a trap": "", "with a trap": "trap exit TERM; "} {
+		t.Run(name, func(t *testing.T) {
+			s := startScript(t, trap+`echo ready; read line; sh -c 'echo started; read line'; exit`)
+			scanned := s.members()
+			_, err := fmt.Fprintln(s.input)
+			require.NoError(t, err)
+			s.expect("started")
+
+			shutdown := &Shutdown{Grace: time.Hour, Began: time.Now()}
+			require.True(t, shutdown.signalOnce(scanned, syscall.SIGTERM))
+			require.Equal(t, trap != "", shutdown.CleanupTicks != 0, "only a trap can start a cleanup")
+			require.NoError(t, s.StopGracefully(wait.Context(t), syscall.SIGTERM, shutdown, func() {}))
+			require.Len(t, shutdown.Signalled, 2)
+		})
+	}
+}
+
+func TestScriptThatKeepsStartingCommandsEnds(t *testing.T) {
+	s := startScript(t, `echo ready; for i in $(seq 200); do sleep 3600 & done; wait`)
+	s.stop(0)()
+	require.False(t, s.output.Scan())
+	require.NoError(t, s.output.Err(), "a command still holds the output")
+}
+
+func TestReaderOfAPipeOutlivesTheWriter(t *testing.T) {
+	// The reader says that the script is ready, so that both ends of the pipe are in place.
+	const reader = `{ read line; echo $line; cat; }`
+	s := startScript(t, drain+task+" | "+reader)
+	finish := s.stop(0)
+	s.expect("draining")
+
+	require.NoError(t, s.input.Close())
+	s.expect("finished")
+	finish()
+}
+
+func TestReaderThatIgnoresTheEndOfItsInputGetsTheSignal(t *testing.T) {
+	s := startScript(t, task+` | { read line; echo $line; exec sleep 3600; }`)
+	require.Len(t, s.stop(0)().Signalled, 3)
+}
+
 func TestNoProcessGetsTheSignalTwice(t *testing.T) {
 	s := startScript(t, "exec "+drain+task)
 	shutdown := &Shutdown{Grace: time.Hour, Began: time.Now()}
@@ -176,7 +256,7 @@ func TestNoProcessGetsTheSignalTwice(t *testing.T) {
 	// The next run leaves the worker alone, also when all processes are due.
 	running := Find(s.id).members()
 	require.Len(t, running, 2)
-	require.Empty(t, shutdown.topmost(running))
+	require.False(t, shutdown.signalOnce(shutdown.topmost(running, nil), syscall.SIGTERM))
 	require.False(t, shutdown.signalOnce(running[:1], syscall.SIGTERM))
 	require.True(t, shutdown.signalOnce(running, syscall.SIGTERM))
 	require.False(t, shutdown.signalOnce(running, syscall.SIGTERM))

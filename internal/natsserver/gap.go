@@ -6,9 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats-server/v2/server/archive"
 
 	"nekoq/services/datafile"
 )
@@ -26,12 +24,12 @@ const maxGapInFile = 64 << 10
 // SkipInSnapshot rewrites a snapshot in the current format, so that the restored stream continues after the
 // sequence that newLast returns for its state. That must not be below the state's last sequence.
 func SkipInSnapshot(stream string, content io.Reader, newLast func(*server.StreamState) uint64) (io.ReadCloser, error) {
-	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: true}
-	var state server.StreamState
-	if _, err := r.decode(&state); err != nil {
+	r, err := readVerbatim(stream, content)
+	if err != nil {
 		return nil, err
 	}
 
+	state := r.State
 	if last := newLast(&state); last > state.LastSeq {
 		state.FirstSeq = max(state.FirstSeq, 1) // zero is only for a stream that was never used
 		state.LastSeq = last

@@ -5,9 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats-server/v2/server/archive"
 )
 
 // Reissue gives some messages of a snapshot new sequences, so that a reader beyond its end gets them again.
@@ -22,15 +20,15 @@ type Reissue struct {
 // PlanReissue reads a snapshot in the current format. It selects the last message of each subject that has a
 // prefix, or all messages if that is "".
 func PlanReissue(stream string, content io.Reader, prefix string) (*Reissue, server.StreamState, error) {
-	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: true}
-	if _, err := r.decode(&r.State); err != nil {
+	r, err := readVerbatim(stream, content)
+	if err != nil {
 		return nil, r.State, err
 	}
 
 	plan := &Reissue{}
 	lastOf := map[string]uint64{}
 	messages := 0
-	err := r.EachMessage(func(e *Entry) error {
+	err = r.EachMessage(func(e *Entry) error {
 		if e.Sequence == 0 { // a consumer
 			return nil
 		}
@@ -66,14 +64,8 @@ func (p *Reissue) Position(old uint64) uint64 {
 
 // Apply returns the rewritten snapshot, which must be closed. open is called for each pass over the original.
 func (p *Reissue) Apply(stream string, open func() io.Reader) io.ReadCloser {
-	read := func() (*SnapshotReader, error) {
-		r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(open())), keepOrigins: true}
-		_, err := r.decode(&r.State)
-		return r, err
-	}
-
 	return rewrite(strings.NewReader(""), func(w *SnapshotWriter) error {
-		r, err := read()
+		r, err := readVerbatim(stream, open())
 		if err != nil {
 			return err
 		}
@@ -81,7 +73,7 @@ func (p *Reissue) Apply(stream string, open func() io.Reader) io.ReadCloser {
 			return err
 		}
 
-		if r, err = read(); err != nil {
+		if r, err = readVerbatim(stream, open()); err != nil {
 			return err
 		}
 		return p.writeMoved(w, r)

@@ -82,6 +82,13 @@ func ReadSnapshot(stream string, content io.Reader, maxConsumers int) (*Snapshot
 	return r, nil
 }
 
+// readVerbatim reads the state of a snapshot. Its consumers and messages follow as entries, unchanged.
+func readVerbatim(stream string, content io.Reader) (*SnapshotReader, error) {
+	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: true}
+	_, err := r.decode(&r.State)
+	return r, err
+}
+
 // EachMessage visits the remaining messages.
 func (r *SnapshotReader) EachMessage(visit func(*Entry) error) error {
 	for {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,6 +76,29 @@ func (p *Positions) Finish(stream string, content io.Reader) error {
 	})
 	p.AsOf = math.MaxUint64
 	return err
+}
+
+// MovePositionsInHeaders rewrites a snapshot in the current format, so that the header of each message from a source
+// has the position that move returns. A stream with memory storage has no other record of its positions.
+func MovePositionsInHeaders(stream string, content io.Reader, move func(origin string, position uint64) uint64) (io.ReadCloser, error) {
+	r, err := readVerbatim(stream, content)
+	if err != nil {
+		return nil, err
+	}
+
+	return rewrite(content, func(w *SnapshotWriter) error {
+		if err := w.WriteState(r.State); err != nil {
+			return err
+		}
+		return r.EachMessage(func(e *Entry) error {
+			if m := originHeader.FindSubmatchIndex(e.Header); m != nil {
+				origin, start, end := string(e.Header[m[2]:m[3]]), m[4], m[5]
+				position, _ := strconv.ParseUint(string(e.Header[start:end]), 10, 64) // they are digits
+				e.Header = slices.Concat(e.Header[:start], strconv.AppendUint(nil, move(origin, position), 10), e.Header[end:])
+			}
+			return w.Write(e)
+		})
+	}), nil
 }
 
 // Store writes the positions into the directory of a restored stream. The server loads them when an update

@@ -27,8 +27,8 @@ type Folder struct {
 	mirrors   mirrors           // those restored so far
 
 	reissued map[string]*natsserver.Reissue // of the restored buckets
-	// isSourcing is set in the scratch folder for the copy of a stored stream; see takesPartInSourcing.
-	isSourcing func() bool
+	// storedObstacle is set in the scratch folder for the copy of a stored stream; see the function.
+	storedObstacle func() string
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server

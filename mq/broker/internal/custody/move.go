@@ -95,7 +95,7 @@ func (m *Mover) moveStreams(dir string) {
 	m.deps.Parking.Unpark(m.ctx, old.conn, true /* forMove */)
 	unmoved := m.moveFrom(old.conn)
 	old.Close()
-	if unmoved > 0 || m.ctx.Err() != nil || len(m.deps.Parking.parked()) > 0 {
+	if unmoved > 0 || m.ctx.Err() != nil || len(parkedFiles(m.deps.Parking.store)) > 0 {
 		return
 	}
 	if left := natsserver.StoredStreams(dir); len(left) > 0 {
@@ -145,7 +145,7 @@ func (m *Mover) moveFrom(from *nats.Conn) (unmoved int) {
 	m.announcements.End(embedded.MovingStream + "*")
 	infos = originsFirst(infos)
 
-	m.deps.Unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(m.deps.Parking.parked()) > 0)
+	m.deps.Unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(parkedFiles(m.deps.Parking.store)) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {

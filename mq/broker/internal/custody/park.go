@@ -95,8 +95,8 @@ func (p *Parking) ParkAll(ctx context.Context, conn *nats.Conn, streams []server
 	}
 }
 
-func (p *Parking) parked() (paths []string) {
-	dir := filepath.Join(p.store, parkedDir)
+func parkedFiles(store string) (paths []string) {
+	dir := filepath.Join(store, parkedDir)
 	files, _ := os.ReadDir(dir) // it usually does not exist
 	for _, file := range files {
 		if filepath.Ext(file.Name()) == "" { // a crash may have left a temporary file
@@ -106,10 +106,27 @@ func (p *Parking) parked() (paths []string) {
 	return paths
 }
 
+// parkedHeads returns those of the parked files that can be read. Unpark reports the others.
+func parkedHeads(store string) (heads []parkedHead) {
+	for _, path := range parkedFiles(store) {
+		file, err := os.Open(path)
+		if err != nil {
+			continue
+		}
+
+		var head parkedHead
+		if json.NewDecoder(file).Decode(&head) == nil {
+			heads = append(heads, head)
+		}
+		_ = file.Close() // it was only read
+	}
+	return heads
+}
+
 // Unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
 // repeated, it also ends the parking.
 func (p *Parking) Unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
-	for _, path := range p.parked() {
+	for _, path := range parkedFiles(p.store) {
 		err := p.unparkFile(context.WithoutCancel(ctx), conn, path, forMove)
 		if err == nil && !forMove {
 			err = os.Remove(path)

@@ -44,6 +44,16 @@ func (m mirrors) inMemory(stream string) (found string) {
 	return found
 }
 
+// hasOrigin reports whether one of them mirrors a stream.
+func (m mirrors) hasOrigin(stream string) bool {
+	for _, config := range m {
+		if config.Mirror.Name == stream {
+			return true
+		}
+	}
+	return false
+}
+
 func (m mirrors) follows(mirror, stream string) bool {
 	for range len(m) { // mirrors may form a cycle
 		config, isMirror := m[mirror]
@@ -107,14 +117,20 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 
 // resume is ResumeStream for a snapshot in the current format, of a stream that issues sequences.
 func (f *Folder) resume(ctx context.Context, req streamHead, content io.Reader, saved, now time.Time) (warning string, _ error) {
+	if req.Config.Storage == server.MemoryStorage && len(req.Config.Sources) > 0 {
+		moved, err := natsserver.MovePositionsInHeaders(req.Config.Name, content, f.positionIn)
+		if err != nil {
+			return "", err
+		}
+		defer moved.Close()
+		content = moved
+	}
+
 	if watchedPrefix(&req.Config) == "" {
 		return f.skipSequences(ctx, req, content, saved, now)
 	}
 
-	prefix, obstacle := chooseReissued(&req.Config)
-	if f.isSourcing != nil && f.isSourcing() {
-		obstacle = "it has sources or is one"
-	}
+	prefix, obstacle := f.chooseReissued(&req.Config)
 	if obstacle == "" {
 		return f.resumeBucket(ctx, req, content, prefix, saved, now)
 	}

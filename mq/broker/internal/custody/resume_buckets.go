@@ -18,8 +18,8 @@ import (
 )
 
 // A watcher of a bucket or an object store reconnects after the last sequence that it has seen. If that write was
-// lost, NATS has no way to tell it, and it would keep the lost value until the key is written again. The current
-// values therefore move beyond the skipped sequences, where every watcher finds them as its next updates.
+// lost, NATS has no way to tell it, and it would keep the lost value until the key is written again. The values
+// therefore move beyond the skipped sequences, where every watcher finds them as its next updates.
 
 // watchedPrefix returns the start of the subjects that the watchers of a stream read, or "" if it is no bucket or
 // object store.
@@ -40,19 +40,32 @@ func watchedPrefix(config *server.StreamConfig) string {
 
 // chooseReissued returns the prefix for natsserver.PlanReissue. If no message can move, obstacle says why.
 //
-// Earlier values stay, or a watcher would pass through all of them again. But memory storage cannot hold a gap after
-// them, and with a maximum age, they would keep the older messages behind them from expiring. The chunks of objects
-// must stay in any case, because a mirror would get them twice, and serve both copies as one object.
-func chooseReissued(config *server.StreamConfig) (prefix, obstacle string) {
+// A bucket moves whole, although a watcher then passes through its history: expiry and readers that start at a time
+// need the messages in the order of their times. The chunks of objects stay, because a mirror on another server would
+// get them twice, and serve both copies as one object. But memory storage cannot hold a gap after them, and with
+// a maximum age, they would keep the older descriptions behind them from expiring.
+func (f *Folder) chooseReissued(config *server.StreamConfig) (prefix, obstacle string) {
+	if f.storedObstacle != nil {
+		if obstacle := f.storedObstacle(); obstacle != "" {
+			return "", obstacle
+		}
+	}
+
 	switch {
-	case config.Storage == server.FileStorage && config.MaxAge == 0:
-		return watchedPrefix(config), ""
+	case f.mirrors.hasOrigin(config.Name):
+		return "", hasMirror
 	case strings.HasPrefix(config.Name, "KV_"):
 		return "", ""
+	case config.Storage == server.FileStorage && config.MaxAge == 0:
+		return watchedPrefix(config), ""
 	default:
 		return "", "it is an object store with memory storage or a TTL"
 	}
 }
+
+// hasMirror is an obstacle because the mirror would take the moved messages for new ones. It would double its
+// history, and give them to its own readers again.
+const hasMirror = "it has a mirror"
 
 func watcherWarning(stream, obstacle string) string {
 	return fmt.Sprintf("the watchers of %s keep any values that were lost, because %s; restart them", stream, obstacle)
@@ -104,18 +117,47 @@ func (f *Folder) resumeBucket(ctx context.Context, req streamHead, content io.Re
 func (f *Folder) passReissued(positions *natsserver.Positions) {
 	for key, position := range positions.Read {
 		origin, _, _ := strings.Cut(key, " ")
-		if plan := f.reissued[origin]; plan != nil {
-			positions.Read[key] = plan.Position(position)
-		}
+		positions.Read[key] = f.positionIn(origin, position)
 	}
 }
 
-// takesPartInSourcing reports whether a stream in the store of a stopped server has sources, or is one. The positions
-// in those stay in their files, where passReissued does not reach them.
-func takesPartInSourcing(store, stream string) bool {
-	isStream := func(source *jetstream.StreamSource) bool { return source.Name == stream }
-	readsIt := func(other string) bool {
-		return slices.ContainsFunc(natsserver.StoredConfig(store, other).Sources, isStream)
+// positionIn returns where a reader of a restored stream continues.
+func (f *Folder) positionIn(stream string, old uint64) uint64 {
+	if plan := f.reissued[stream]; plan != nil {
+		return plan.Position(old)
 	}
-	return len(natsserver.StoredConfig(store, stream).Sources) > 0 || slices.ContainsFunc(natsserver.StoredStreams(store), readsIt)
+	return old
+}
+
+// storedObstacle says why the messages of a stream in the store of a stopped server cannot move, or returns "". The
+// positions of sources and consumers stay in their files, where a natsserver.Reissue does not reach them.
+func storedObstacle(store, stream string) string {
+	const isSourcing, hasDurable = "it has sources or is one", "it has a durable consumer"
+	if len(natsserver.StoredConfig(store, stream).Sources) > 0 {
+		return isSourcing
+	}
+
+	for _, name := range natsserver.StoredStreams(store) {
+		other := natsserver.StoredConfig(store, name)
+		if slices.ContainsFunc(other.Sources, func(s *jetstream.StreamSource) bool { return s.Name == stream }) {
+			return isSourcing
+		}
+		if other.Mirror != nil && other.Mirror.External == nil && other.Mirror.Name == stream {
+			return hasMirror
+		}
+	}
+
+	for _, parked := range parkedHeads(store) {
+		if slices.ContainsFunc(parked.Config.Sources, func(s *server.StreamSource) bool { return s.Name == stream }) {
+			return isSourcing
+		}
+		if len(parked.Consumers) > 0 && parked.Consumers[0].Stream == stream {
+			return hasDurable
+		}
+	}
+
+	if natsserver.HasDurableConsumer(store, stream) {
+		return hasDurable
+	}
+	return ""
 }

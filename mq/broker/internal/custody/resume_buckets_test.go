@@ -3,12 +3,17 @@ package custody
 import (
 	"bytes"
 	"encoding/json"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/testkit/wait"
 )
 
@@ -58,7 +63,7 @@ func TestAWatcherGetsTheRestoredValuesAgain(t *testing.T) {
 		want   []string
 	}{
 		"by default":             {jetstream.KeyValueConfig{}, current},
-		"with history":           {jetstream.KeyValueConfig{History: 5}, current},
+		"with history":           {jetstream.KeyValueConfig{History: 5}, withHistory},
 		"with history and a TTL": {jetstream.KeyValueConfig{History: 5, TTL: time.Hour}, withHistory},
 		"in memory":              {jetstream.KeyValueConfig{Storage: jetstream.MemoryStorage}, current},
 	} {
@@ -121,59 +126,214 @@ func TestAWatcherGetsTheRestoredObjectsAgain(t *testing.T) {
 	require.Equal(t, content, restored)
 }
 
-// withCopies returns a folder whose bucket "b" has a mirror, and is the source of a bucket that has overwritten its key.
-func withCopies(t *testing.T) *testFolder {
+func TestARestoredBucketKeepsTheOrderOfItsTimes(t *testing.T) {
+	t.Parallel()
+	original := openTestFolder(t, t.TempDir())
+	bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5})
+	original.put(bucket, "old", "1")
+	first, err := original.stream("KV_b").GetMsg(t.Context(), original.put(bucket, "new", "1"))
+	require.NoError(t, err)
+	original.put(bucket, "new", "2")
+
+	f, _ := resumed(t, restoredAt, original.save("KV_b"))
+	since := jetstream.ConsumerConfig{Durable: "since", DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &first.Time}
+	_, err = f.js.CreateConsumer(t.Context(), "KV_b", since)
+	require.NoError(t, err)
+	require.Equal(t, []string{"$KV.b.new", "$KV.b.new"}, f.drain("KV_b", "since"))
+}
+
+// drain acknowledges what a durable consumer has left, including its pending messages, and returns their subjects.
+func (f *testFolder) drain(stream, name string) (subjects []string) {
+	consumer, err := f.js.Consumer(f.t.Context(), stream, name)
+	require.NoError(f.t, err)
+	config := consumer.CachedInfo().Config
+	config.AckWait = 100 * time.Millisecond
+	consumer, err = f.js.UpdateConsumer(f.t.Context(), stream, config)
+	require.NoError(f.t, err)
+
+	seen := map[uint64]bool{} // a slow machine may get a message twice
+	for {
+		info, err := consumer.Info(f.t.Context())
+		require.NoError(f.t, err)
+		if info.NumPending == 0 && info.NumAckPending == 0 {
+			return subjects
+		}
+
+		m, err := consumer.Next(jetstream.FetchMaxWait(wait.Timeout))
+		require.NoError(f.t, err)
+		require.NoError(f.t, m.DoubleAck(f.t.Context()))
+		meta, err := m.Metadata()
+		require.NoError(f.t, err)
+		if !seen[meta.Sequence.Stream] {
+			subjects = append(subjects, m.Subject())
+		}
+		seen[meta.Sequence.Stream] = true
+	}
+}
+
+// consume creates a consumer that gets one message for each of acks, and acknowledges it if that is true.
+func (f *testFolder) consume(stream string, config jetstream.ConsumerConfig, acks ...bool) {
+	config.AckWait = time.Hour
+	consumer, err := f.js.CreateConsumer(f.t.Context(), stream, config)
+	require.NoError(f.t, err)
+	for _, ack := range acks {
+		m, err := consumer.Next(jetstream.FetchMaxWait(wait.Timeout))
+		require.NoError(f.t, err)
+		if ack {
+			require.NoError(f.t, m.DoubleAck(f.t.Context()))
+		}
+	}
+}
+
+func TestDurableConsumersOfABucketNeitherRepeatNorSkip(t *testing.T) {
+	t.Parallel()
+	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
+		original := openTestFolder(t, t.TempDir())
+		bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5, Storage: storage})
+		for _, key := range []string{"a", "b", "c", "c"} {
+			original.put(bucket, key, "v")
+		}
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "done"}, true, true, true, true)
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "new", DeliverPolicy: jetstream.DeliverNewPolicy})
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "unused"})
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "behind"}, true, true)
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "first-pending"}, false, true, true)
+		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "second-pending"}, true, false, true, true)
+		original.consume("KV_b", jetstream.ConsumerConfig{Name: "watcher", InactiveThreshold: time.Hour}, true, true, true, true)
+
+		f, warnings := resumed(t, restoredAt, original.save("KV_b"))
+		require.Empty(t, warnings)
+		all := []string{"$KV.b.a", "$KV.b.b", "$KV.b.c", "$KV.b.c"}
+		for name, want := range map[string][]string{
+			"done":           nil,
+			"new":            nil,
+			"unused":         all,
+			"behind":         {"$KV.b.c", "$KV.b.c"},
+			"first-pending":  {"$KV.b.a", "$KV.b.c"},
+			"second-pending": {"$KV.b.b"},
+			"watcher":        all,
+		} {
+			require.ElementsMatch(t, want, f.drain("KV_b", name), "%s in %s", name, storage)
+		}
+	}
+}
+
+func TestADurableConsumerOfAnObjectStoreSkipsNoChunk(t *testing.T) {
+	t.Parallel()
+	original := openTestFolder(t, t.TempDir())
+	original.create(jetstream.StreamConfig{Name: "OBJ_o", Subjects: []string{"$O.o.C.>", "$O.o.M.>"}}, 0)
+	for _, subject := range []string{"$O.o.C.1", "$O.o.M.1", "$O.o.C.2", "$O.o.M.2"} {
+		original.publish(subject)
+	}
+	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "done"}, true, true, true, true)
+	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "behind"}, true, false)
+	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "pending"}, true, true, false, true)
+
+	f, _ := resumed(t, restoredAt, original.save("OBJ_o"))
+	require.Empty(t, f.drain("OBJ_o", "done"))
+	require.ElementsMatch(t, []string{"$O.o.M.1", "$O.o.C.2", "$O.o.M.2"}, f.drain("OBJ_o", "behind"))
+	require.Equal(t, []string{"$O.o.C.2"}, f.drain("OBJ_o", "pending"))
+}
+
+func TestAMirrorDoesNotGetTheValuesOfItsBucketTwice(t *testing.T) {
+	t.Parallel()
+	original := openTestFolder(t, t.TempDir())
+	bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5})
+	original.put(bucket, "k", "1")
+	original.put(bucket, "k", "2")
+	original.createBucket(jetstream.KeyValueConfig{Bucket: "mirror", History: 5, Mirror: &jetstream.StreamSource{Name: "b"}})
+	wait.For(t, "the values are copied", func() bool { return original.state("KV_mirror").Msgs == 2 })
+
+	f, warnings := resumed(t, restoredAt, original.save("KV_mirror"), original.save("KV_b"))
+	require.Equal(t, []string{watcherWarning("KV_b", hasMirror)}, warnings)
+
+	f = f.restart("KV_mirror")
+	next := f.put(f.bucket("b"), "k", "3")
+	wait.For(t, "the mirror has followed", func() bool { return f.state("KV_mirror").LastSeq == next })
+	require.Equal(t, []uint64{1, 2, next}, f.read("KV_mirror", jetstream.ConsumerConfig{}))
+}
+
+// withSuccessor returns a folder whose bucket "b" is the source of a bucket that has overwritten one of its two keys.
+func withSuccessor(t *testing.T, storage jetstream.StorageType) *testFolder {
 	f := openTestFolder(t, t.TempDir())
-	f.put(f.createBucket(jetstream.KeyValueConfig{Bucket: "b"}), "k", "old")
-	f.createBucket(jetstream.KeyValueConfig{Bucket: "mirror", Mirror: &jetstream.StreamSource{Name: "b"}})
-	successor := f.createBucket(jetstream.KeyValueConfig{Bucket: "successor", Sources: []*jetstream.StreamSource{{Name: "b"}}})
-	wait.For(t, "the value is copied", func() bool { return f.state("KV_mirror").Msgs == 1 && f.state("KV_successor").Msgs == 1 })
+	bucket := f.createBucket(jetstream.KeyValueConfig{Bucket: "b"})
+	f.put(bucket, "k", "old")
+	f.put(bucket, "other", "1")
+
+	successor := f.createBucket(jetstream.KeyValueConfig{Bucket: "successor", Storage: storage, Sources: []*jetstream.StreamSource{{Name: "b"}}})
+	wait.For(t, "the values are copied", func() bool { return f.state("KV_successor").Msgs == 2 })
 	f.put(successor, "k", "own")
 	return f
 }
 
-// requireOwnValue makes the successor of withCopies read its source to the end.
+// reopen opens a closed folder as a node does, with its memory streams.
+func (f *testFolder) reopen() *testFolder {
+	f = openTestFolder(f.t, f.dataDir)
+	NewParking(filepath.Dir(f.dir), new(atomic.Bool), slog.New(slog.DiscardHandler)).Unpark(f.t.Context(), f.temporary.conn, false)
+	return f
+}
+
+// requireOwnValue makes the successor of withSuccessor read its source to the end.
 func (f *testFolder) requireOwnValue() {
 	f.put(f.bucket("b"), "next", "1")
-	wait.For(f.t, "the next value is copied", func() bool { return f.state("KV_successor").Msgs == 2 })
+	wait.For(f.t, "the next value is copied", func() bool { return f.state("KV_successor").Msgs == 3 })
 	entry, err := f.bucket("successor").Get(f.t.Context(), "k")
 	require.NoError(f.t, err)
 	require.Equal(f.t, "own", string(entry.Value()))
 }
 
-func TestAMirrorGetsTheRestoredValuesAgainButASourceIsNotReadTwice(t *testing.T) {
+func TestARestoredBucketIsNotReadTwiceAsASource(t *testing.T) {
 	t.Parallel()
-	original := withCopies(t)
-	successor := original.save("KV_successor")
-	positions, err := positionsOf(t.Context(), original.temporary.conn, original.stream("KV_successor").CachedInfo())
-	require.NoError(t, err)
-	head, err := parseHead(successor.head)
-	require.NoError(t, err)
-	head.Positions = positions
-	successor.head, err = json.Marshal(head)
-	require.NoError(t, err)
+	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
+		t.Run(storage.String(), func(t *testing.T) {
+			original := withSuccessor(t, storage)
+			successor := original.save("KV_successor")
+			positions, err := positionsOf(t.Context(), original.temporary.conn, original.stream("KV_successor").CachedInfo())
+			require.NoError(t, err)
+			head, err := parseHead(successor.head)
+			require.NoError(t, err)
+			head.Positions = positions
+			successor.head, err = json.Marshal(head)
+			require.NoError(t, err)
 
-	f, warnings := resumed(t, restoredAt, original.save("KV_mirror"), original.save("KV_b"), successor)
-	require.Empty(t, warnings)
-	f = f.restart("KV_successor")
-	f.requireOwnValue()
-
-	next := lastAfterLoss(restoredAt) + 1
-	wait.For(t, "the mirror has followed", func() bool { return f.state("KV_mirror").LastSeq == next+1 })
-	require.Equal(t, []uint64{next, next + 1}, f.read("KV_mirror", jetstream.ConsumerConfig{}))
+			f, warnings := resumed(t, restoredAt, original.save("KV_b"), successor)
+			require.Empty(t, warnings)
+			f.Close()
+			f.reopen().requireOwnValue()
+		})
+	}
 }
 
-func TestStoredBucketsGiveTheirValuesAgainUnlessTheyAreSourced(t *testing.T) {
+func TestStoredBucketsGiveTheirValuesAgainUnlessOthersWouldReadThemTwice(t *testing.T) {
 	t.Parallel()
-	f := withCopies(t)
-	f.put(f.createBucket(jetstream.KeyValueConfig{Bucket: "alone"}), "k", "v")
-	warnings, err := f.ResumeStored(t.Context(), restoredAt)
-	require.NoError(t, err)
-	require.Len(t, warnings, 2)
-	require.Contains(t, warnings[0], "the watchers of KV_b ")
-	require.Contains(t, warnings[1], "the watchers of KV_successor ")
+	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
+		t.Run(storage.String(), func(t *testing.T) {
+			f := withSuccessor(t, storage)
+			for _, name := range []string{"alone", "consumed", "mirrored"} {
+				f.put(f.createBucket(jetstream.KeyValueConfig{Bucket: name}), "k", "v")
+			}
+			f.createBucket(jetstream.KeyValueConfig{Bucket: "mirror", Mirror: &jetstream.StreamSource{Name: "mirrored"}})
+			f.consume("KV_consumed", jetstream.ConsumerConfig{Durable: "feed", MemoryStorage: storage == jetstream.MemoryStorage}, true)
+			for _, name := range []string{"KV_successor", "KV_consumed"} {
+				var info server.StreamInfo
+				require.NoError(t, natsserver.Over(f.temporary.conn).Call(t.Context(), "STREAM.INFO."+name, nil, &info))
+				require.NoError(t, park(t.Context(), f.temporary.conn, f.dir, &info.Config))
+			}
+			f.Close()
 
-	f = openTestFolder(t, f.dataDir)
-	require.Equal(t, []string{"k=v"}, f.updatesAfter("alone", 20))
-	f.requireOwnValue()
+			warnings, err := openTestFolder(t, f.dataDir).ResumeStored(t.Context(), restoredAt)
+			require.NoError(t, err)
+			require.Len(t, warnings, 4) // one is about the successor
+			require.Subset(t, warnings, []string{
+				watcherWarning("KV_b", "it has sources or is one"),
+				watcherWarning("KV_consumed", "it has a durable consumer"),
+				watcherWarning("KV_mirrored", "it has a mirror"),
+			})
+
+			f = f.reopen()
+			require.Equal(t, []string{"k=v"}, f.updatesAfter("alone", 20))
+			require.Empty(t, f.drain("KV_consumed", "feed"))
+			f.requireOwnValue()
+		})
+	}
 }

@@ -122,7 +122,7 @@ func (c *messageCopy) run(ctx context.Context) (warning string, _ error) {
 		return "", err
 	}
 
-	to.isSourcing = func() bool { return takesPartInSourcing(c.store, c.stream) }
+	to.storedObstacle = func() string { return storedObstacle(c.store, c.stream) }
 	warning, err = c.transfer(ctx, from, to)
 	to.Close()
 	if err != nil {

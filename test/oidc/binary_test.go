@@ -173,7 +173,7 @@ func TestBinaryLogsInAtACertifiedProvider(t *testing.T) {
 			status, _ := s.nekoq.Nekoq("auth", "status", "--token", token)
 			require.Contains(t, status, "system:operator")
 			created, _ := s.nekoq.Nekoq("auth", "token", "create", "--token", token)
-			require.Contains(t, created, "stays valid if oidc/ada@example.com is removed")
+			require.Contains(t, created, "the token expires at", "a token must not outlast its user at the provider")
 
 			require.Equal(t, []string{"system:operator", "system:reader"}, s.logInWithBrowser())
 			require.Contains(t, s.asRoot("auth", "user", "list"), "system:operator (sso)")

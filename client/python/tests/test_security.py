@@ -116,12 +116,12 @@ def test_documented_permissions_suffice(secure: Secure, connect: Connect, name: 
     )
     with pytest.raises(nekoq.ForbiddenError, match="write"):
         reader.ids.next(name)
-    with pytest.raises(nekoq.ForbiddenError, match="write"):
+    with pytest.raises(nekoq.ForbiddenError, match="consume"):
         reader.mq.consume(name, print)
 
     rules = (
         "allow write id/*",
-        "allow read,write queue/*",
+        "allow read,consume queue/*",
         "allow write lock/*",
         "allow write lease",
     )

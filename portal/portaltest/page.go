@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,15 +36,26 @@ type Look struct {
 type Page struct {
 	t      testing.TB
 	ctx    context.Context
+	close  func()
 	server string
 
 	mu         sync.Mutex
-	pageErrors []string
+	pageErrors []string // failed requests, and other errors that the browser has logged
+	faults     []string // exceptions and console.error calls, which Expect does not allow
+	recoveries []string
 	expected   []string
+	warnings   int
 }
 
 // Open opens a path in a new browser session, and waits until the page has loaded.
 func (s *Server) Open(path string, look ...Look) *Page {
+	s.t.Helper()
+	p := s.newSession(look...)
+	p.Go(path)
+	return p
+}
+
+func (s *Server) newSession(look ...Look) *Page {
 	s.t.Helper()
 	display := Look{}
 	if len(look) > 0 {
@@ -68,7 +80,6 @@ func (s *Server) Open(path string, look ...Look) *Page {
 	if display.Language != "" {
 		p.runOnLoad(fmt.Sprintf("localStorage.setItem('language', %q)", display.Language))
 	}
-	p.Go(path)
 	return p
 }
 
@@ -84,13 +95,57 @@ func (p *Page) OpenTab(path string) *Page {
 func newPage(parent context.Context, t testing.TB, server string, options ...chromedp.ContextOption) *Page {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(parent, options...)
-	p := &Page{t: t, ctx: ctx, server: server}
+	p := &Page{t: t, ctx: ctx, close: cancel, server: server}
 	require.NoError(t, chromedp.Do(ctx)) // the tab ends with the context of its first Do
-	t.Cleanup(func() { cancel(); p.checkErrors() })
+	t.Cleanup(func() {
+		p.awaitRejections()
+		cancel()
+		p.checkErrors()
+	})
 
 	require.NoError(t, chromedp.Listen(ctx, p.recordErrors))
+	require.NoError(t, chromedp.Listen(ctx, p.acceptWarning))
+	p.runOnLoad(rejectionsScript)
 	p.runOnLoad(actionsScript)
 	return p
+}
+
+//go:embed rejections.js
+var rejectionsScript string
+
+// awaitRejections gives the page its time to show the writes that have failed. The tab may be closed or loading.
+func (p *Page) awaitRejections() {
+	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
+	defer cancel()
+	_ = execute(ctx, "window.portaltestRejections?.()")
+}
+
+// acceptWarning lets the page go when the browser asks whether to leave it.
+func (p *Page) acceptWarning(event any) {
+	if _, ok := event.(*page.EventJavascriptDialogOpening); !ok {
+		return
+	}
+
+	p.mu.Lock()
+	p.warnings++
+	p.mu.Unlock()
+	go func() { // a listener must not wait for the browser
+		_, _ = chromedp.Call(p.ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: true})
+	}()
+}
+
+// LeaveWarnings returns how often the browser has warned that leaving the page loses something.
+func (p *Page) LeaveWarnings() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.warnings
+}
+
+// Close leaves the portal and closes the tab.
+func (p *Page) Close() {
+	p.t.Helper()
+	p.navigate("/manual/")
+	p.close()
 }
 
 // runOnLoad runs a script in each document that the tab loads, before the document's own.
@@ -105,8 +160,14 @@ func (p *Page) runOnLoad(script string) {
 // Go loads a path in the same tab, as an external link would.
 func (p *Page) Go(path string) {
 	p.t.Helper()
-	p.do(chromedp.Navigate(p.server + path))
+	p.navigate(path)
 	p.Settle()
+}
+
+func (p *Page) navigate(path string) {
+	p.t.Helper()
+	p.awaitRejections()
+	p.do(chromedp.Navigate(p.server + path))
 }
 
 // Settle waits until the fonts have loaded and the page shows no loading indicator.
@@ -229,7 +290,14 @@ func (p *Page) CheckAccess() {
 	require.Empty(p.t, found, "axe-core")
 }
 
-// Expect allows page errors that contain text, for a test that provokes them.
+// ExpectRecovery allows a write whose URL contains path to fail without an alert, because the page then takes another way.
+func (p *Page) ExpectRecovery(path string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.recoveries = append(p.recoveries, path)
+}
+
+// Expect allows failed requests whose error or URL contains text, for a test that provokes them.
 func (p *Page) Expect(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -262,13 +330,14 @@ func (p *Page) recordErrors(event any) {
 	case *runtime.EventExceptionThrown:
 		text := ev.ExceptionDetails.Text
 		if ev.ExceptionDetails.Exception != nil {
-			text += " " + ev.ExceptionDetails.Exception.Description
+			preview, _ := json.Marshal(ev.ExceptionDetails.Exception.Preview)
+			text += " " + ev.ExceptionDetails.Exception.Description + " " + string(preview)
 		}
-		p.pageErrors = append(p.pageErrors, text)
+		p.faults = append(p.faults, text)
 	case *runtime.EventConsoleAPICalled:
 		if ev.Type == "error" {
 			args, _ := json.Marshal(ev.Args)
-			p.pageErrors = append(p.pageErrors, "console.error "+string(args))
+			p.faults = append(p.faults, "console.error "+string(args))
 		}
 	case *cdplog.EventEntryAdded:
 		if ev.Entry.Level == "error" {
@@ -276,7 +345,7 @@ func (p *Page) recordErrors(event any) {
 		}
 	case *network.EventRequestWillBeSent:
 		if url := ev.Request.URL; !strings.HasPrefix(url, p.server+"/") && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "blob:") {
-			p.pageErrors = append(p.pageErrors, "a request to "+url)
+			p.faults = append(p.faults, "a request to "+url)
 		}
 	}
 }
@@ -285,12 +354,13 @@ func (p *Page) checkErrors() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, message := range p.pageErrors {
-		isExpected := false
-		for _, e := range p.expected {
-			isExpected = isExpected || strings.Contains(message, e)
+		if !slices.ContainsFunc(p.expected, func(text string) bool { return strings.Contains(message, text) }) {
+			p.t.Errorf("the browser logged an error: %s", message)
 		}
-		if !isExpected {
-			p.t.Errorf("the page said an error: %s", message)
+	}
+	for _, message := range p.faults {
+		if !slices.ContainsFunc(p.recoveries, func(path string) bool { return strings.Contains(message, path) }) {
+			p.t.Errorf("the page has a fault: %s", message)
 		}
 	}
 }

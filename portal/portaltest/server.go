@@ -7,7 +7,8 @@
 //	page.WaitText("Delete this key?")
 //
 // Every step waits for its target, and fails the test on a timeout. The test also fails if a page has
-// logged an unexpected error or contacted another host.
+// logged an unexpected error, left a promise unhandled, kept quiet about a rejected write, or contacted
+// another host.
 package portaltest
 
 import (
@@ -26,8 +27,9 @@ import (
 
 // Server is a NekoQ server whose HTTP listener is at URL.
 type Server struct {
-	URL string
-	t   testing.TB
+	URL   string
+	t     testing.TB
+	token string // root's, after EnableAuth
 }
 
 // Start runs a LocalSwitch for one test. change adjusts its settings. If $PORTAL_FILES is set, the pages
@@ -68,6 +70,9 @@ func (s *Server) Try(method, path, body string) (status int, respBody string) {
 	require.NoError(s.t, err)
 	if body != "" && strings.HasPrefix(body, "{") && method != http.MethodPut {
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if s.token != "" {
+		req.Header.Set("Authorization", "Bearer "+s.token)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	require.NoError(s.t, err)

@@ -1,6 +1,7 @@
 // What differs between two texts: in one column (Diff), or side by side (Sides). What differs within a line is marked.
 import {html, useMemo} from '../lib/preact.js';
 import {t} from './text.js';
+import {compareOpaque, Opaque} from './values.js';
 
 const largestTable = 4e6; // cells; beyond it the whole middle is shown as replaced
 
@@ -85,7 +86,21 @@ const shownLines = (from, to) => markWithinLines(compareLines(from, to).map(([si
 
 const context = 3; // equal lines around each change
 
-export function Diff({from, to}) {
+const hasOpaque = ({from, to}) => from instanceof Opaque || to instanceof Opaque;
+
+// OpaqueSides stands for a comparison with a secret or a binary value, which have no lines.
+function OpaqueSides({from, to, left = t`Before`, right = t`After`}) {
+	const show = (value) => value instanceof Opaque ? html`<span class="soft">${value.description}</span>` : html`<span>${escapeControls(value)}</span>`;
+	return html`<div class="sides opaque" tabindex="0" role="group" aria-label=${t`changes`}>
+		<div class="head">${left}</div><div class="head">${right}</div>
+		<div>${show(from)}</div><div>${show(to)}</div><div class="gap">${compareOpaque(from, to)}</div></div>`;
+}
+
+// Diff and Sides take texts, or the opaque values of values.js.
+export const Diff = (props) => html`<${hasOpaque(props) ? OpaqueSides : TextDiff} ...${props} />`;
+export const Sides = (props) => html`<${hasOpaque(props) ? OpaqueSides : TextSides} ...${props} />`;
+
+function TextDiff({from, to}) {
 	const lines = useMemo(() => shownLines(from, to), [from, to]);
 	if (from === to) return html`<p class="empty">${t`No differences.`}</p>`;
 
@@ -120,9 +135,9 @@ function Side({line, number, is}) {
 	return html`<div class=${sign === ' ' ? equal : is}><i>${line[number]}${sign}</i><span>${markedLine(text, line.mark)}</span></div>`;
 }
 
-// Sides shows the old text on the left and the new one on the right. left and right say what they are; with always they stand
+// TextSides shows the old text on the left and the new one on the right. left and right say what they are; with always they stand
 // there even when nothing differs.
-export function Sides({from, to, left, right, always}) {
+function TextSides({from, to, left, right, always}) {
 	const pairs = useMemo(() => pairLines(shownLines(from, to)), [from, to]);
 	if (from === to && !always) return html`<p class="empty">${t`No differences.`}</p>`;
 

@@ -44,7 +44,10 @@ export function usePlacement(problem) {
 		const path = problem.errors?.[0]?.field ?? problem.detail?.match(leadingPaths)?.[1] ?? '';
 		const field = problem.code === 'already_exists' && findField(form, 'name') || findField(form, path);
 		setPlaced(Boolean(field));
-		if (!field) return;
+		if (!field) {
+			if (ref.current.closest('form, dialog')) ref.current.scrollIntoView({block: 'nearest'});
+			return;
+		}
 
 		const text = problem.code === 'invalid_argument' && field.invalid || reword(problem.detail ?? '', form);
 		field.setErrors((old) => [...old, text]);

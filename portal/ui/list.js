@@ -2,83 +2,13 @@
 // several rows be chosen and acted on together. Filter and order stand in the address, so that they can be shared.
 import {html, useEffect, useMemo, useRef, useState} from '../lib/preact.js';
 import {setQuery} from './address.js';
-import {follow, onLive} from './live.js';
-import {read, showCall} from './server.js';
 import {Problem} from './parts.js';
-import {isDown, retryPause} from './standing.js';
+import {pageSize, useRows} from './rows.js';
+import {useAction} from './server.js';
 import {many, num, t} from './text.js';
 
-const pageSize = 500;      // rows of one request
 const firstRows = 100;     // rows drawn before one scrolls
 const searchedRows = 20_000; // so many are looked at for a filter or an order
-
-// useRows loads the pages of a list operation one after the other: more() the next one. An operation without pages gives the
-// whole list. What failed is asked again by itself.
-function useRows(path, field, of, whole, every, loaded, keep) {
-	const [state, set] = useState({rows: [], next: '', done: false, cut: false, error: null});
-	const now = useRef(null); // the list that is shown: {signal, reading, again, failed, paged}
-
-	const load = async (rows, token, list) => {
-		const mark = path.includes('?') ? '&' : '?', page = `${mark}limit=${pageSize}${token && '&page_token=' + encodeURIComponent(token)}`;
-		try {
-			await read(path + (whole ? '' : page), list.signal, (data) => {
-				if (list !== now.current) return;
-				const next = data.next_page_token ?? '';
-				set({rows: rows.concat((data[field] ?? []).filter(keep)), next, done: !next, cut: Boolean(data.filtered), error: null});
-				loaded?.(data);
-			});
-			list.failed = false;
-		} catch (error) {
-			if (list !== now.current) return;
-			set((old) => ({...old, error}));
-			list.failed = isDown(error);
-		}
-	};
-
-	// begin reads the first page anew. Several changes in a row cost one more request, not many.
-	const begin = async () => {
-		const list = now.current;
-		if (!list) return;
-		if (list.reading) { list.again = true; return; }
-		clearTimeout(list.timer);
-		list.reading = true;
-		list.paged = false;
-		await load([], '', list);
-		list.reading = false;
-		if (list !== now.current) return;
-
-		if (list.again || list.failed) list.timer = setTimeout(begin, list.again ? 0 : retryPause);
-		else if (every) list.timer = setTimeout(poll, every);
-		list.again = false;
-	};
-
-	// poll skips a hidden tab, and a list with several pages loaded, which would shrink to its first page.
-	const poll = () => {
-		if (document.hidden || now.current.paged) now.current.timer = setTimeout(poll, every);
-		else begin();
-	};
-
-	useEffect(() => {
-		const leaving = new AbortController(), list = now.current = {signal: leaving.signal}, hide = showCall(path);
-		begin();
-		const leave = of && follow(of, ({polled}) => polled && list.paged || begin());
-		const leaveLive = onLive((live) => live && list.failed && begin());
-		return () => {
-			now.current = null;
-			clearTimeout(list.timer);
-			leaving.abort();
-			if (leave) leave();
-			leaveLive();
-			hide();
-		};
-	}, [path, of, every]);
-
-	const more = () => {
-		now.current.paged = true;
-		return load(state.rows, state.next, now.current);
-	};
-	return {...state, reload: begin, more};
-}
 
 // matches judges a filter: words that must all be there, -word for those that must not, column:word for one column.
 export function matches(filter, row, columns) {
@@ -123,7 +53,7 @@ function useChoice(idOf, shown) {
 //	path, field   the operation and the member of its answer that has the rows, such as generators
 //	whole         the operation gives all rows at once, without pages
 //	of            subject of the live stream that tells of changes
-//	every         milliseconds between reloads, for a list without such a subject
+//	every         milliseconds between reloads, for a list without such a subject; by default 10 s
 //	loaded(data)  receives each response, for its other fields
 //	keep(row)     false for a row that the list leaves out
 //	listsOwn      users always see their own items, so the empty text also holds for a filtered list
@@ -131,10 +61,11 @@ function useChoice(idOf, shown) {
 //	unlisted      [{name, value(row)}]: what the filter searches besides the columns
 //	idOf(row)     needed for actions
 //	open(row)     click or Enter on a row
-//	actions       [{name, run(rows, done), danger}] on the chosen rows
+//	actions       [{name, run(rows, done), danger}] on the chosen rows, which opens a dialog, or
+//	              [{name, write(rows), done(rows)}], which acts at once: done gives the sentence that confirms it
 //	empty         what stands there when there is nothing, with the way to make the first one
 export function List({url, path, whole, field, of, every, loaded, columns, unlisted = [], idOf, open, actions, empty, listsOwn, name = field, keep = () => true}) {
-	const list = useRows(path, field, of, whole, every, loaded, keep), [limit, setLimit] = useState(firstRows);
+	const list = useRows({path, field, of, whole, every, loaded, keep}), [limit, setLimit] = useState(firstRows), {busy, run} = useAction();
 	const filter = url.searchParams.get('filter') ?? '', [order, down] = (url.searchParams.get('sort') ?? '').split(' ');
 	const column = columns.find((c) => c.name === order && c.value);
 
@@ -144,12 +75,17 @@ export function List({url, path, whole, field, of, every, loaded, columns, unlis
 
 	// A filter or an order needs the rows that are not here yet, up to a bound that is named below.
 	const wanted = (filter || column) && list.rows.length < searchedRows || limit > found.length;
-	useEffect(() => { if (!list.done && list.next && wanted && !list.error) list.more(); }, [list.next, wanted]);
+	useEffect(() => { if (!list.done && list.next && wanted && !list.error) list.more(); }, [list.rows, list.next, wanted]);
 
 	if (!list.rows.length && !list.done) return list.error ? html`<${Problem} error=${list.error} retry=${list.reload} />`
 		: html`<div aria-busy="true" role="progressbar" aria-label=${t`loading`}><div class="wait"></div><div class="wait"></div></div>`;
 	if (!list.rows.length) return html`<div class="empty">${list.cut && !listsOwn ? t`You do not have permission to view these items.` : empty}</div>`;
 	const picked = found.filter((row) => choice.chosen.has(idOf?.(row)));
+	const finish = () => { choice.clear(); list.reload(); };
+	const act = async (action) => {
+		if (!action.write) action.run(picked, finish);
+		else if (await run(() => action.write(picked), action.done(picked))) finish();
+	};
 	return html`<div class="list">
 		<div class="row tools"><input type="search" aria-label=${t`Filter`} placeholder=${t`Filter: word, -word, column:word`} value=${filter}
 				onInput=${(e) => setQuery({filter: e.target.value})} />
@@ -158,7 +94,7 @@ export function List({url, path, whole, field, of, every, loaded, columns, unlis
 				${list.done && shown.length === found.length ? t`Select all` : t`Select the first ${num(shown.length)}`}</button>`}
 			${actions && picked.length > 0 && html`<button class="bare" onClick=${choice.clear}>${t`Select none`}</button>`}
 			${actions && picked.length > 0 && html`<strong>${many(picked.length, '1 selected', '{} selected')}</strong>${actions.map((a) =>
-				html`<button data-writes class=${a.danger ? 'danger' : ''} onClick=${() => a.run(picked, () => { choice.clear(); list.reload(); })}>${a.name}</button>`)}`}
+				html`<button data-writes class=${a.danger ? 'danger' : ''} disabled=${busy} onClick=${() => act(a)}>${a.name}</button>`)}`}
 			<button class="bare push" onClick=${() => exportRows(found, name)}>${t`Export list`}</button></div>
 		${list.error && html`<${Problem} error=${list.error} retry=${list.reload} />`}
 		<${Rows} ...${{columns, shown, open, idOf, choice: actions && choice, order, down}} />

@@ -2,8 +2,10 @@
 import {html, useEffect, useState} from '../lib/preact.js';
 import {Dialog, Field, Problem} from './parts.js';
 import {call, logIns, useAction} from './server.js';
+import {Signal, useSignal} from './signal.js';
 import {isDown, retryPause} from './standing.js';
 import {t} from './text.js';
+import {forgetUser, hasLoggedIn, otherTabLoggedIn, setUser as setBrowserUser} from './user.js';
 
 // LogIn asks for a name and a password, or a token, when the server wants to know who asks.
 export function LogIn() {
@@ -17,43 +19,66 @@ export function LogIn() {
 
 	const submit = async (e) => {
 		e.preventDefault();
-		if (!busy && await run(() => call('POST', '/v1/auth/login', token ? {token} : {user, password}))) {
-			setToken('');
-			setPassword('');
-			logIns.done();
-		}
+		const session = !busy && await run(() => call('POST', '/v1/auth/login', token ? {token} : {user, password}));
+		if (!session) return;
+
+		setToken('');
+		setPassword('');
+		setBrowserUser(session.user);
+		logIns.done();
 	};
-	const close = () => now?.user === 'anonymous' ? logIns.done(false) : openAgain((n) => n + 1);
-	return html`<${Dialog} key=${round} kind="box" label=${t`Log in`} close=${close}><form onSubmit=${submit}>
+	const close = () => {
+		if (now?.user !== 'anonymous') openAgain((n) => n + 1);
+		else if (hasLoggedIn()) forgetUser();
+		else logIns.done(false);
+	};
+
+	// After an expired session, the page is hidden until its user is back. The provider then opens in another tab, so that this
+	// one keeps its unsaved edits.
+	const hasExpired = hasLoggedIn();
+	return html`<${Dialog} key=${round} kind=${hasExpired ? 'box expired' : 'box'} label=${t`Log in`} close=${close}><form onSubmit=${submit}>
 		<h1>${t`Log in`}</h1><p>${t`Authentication is required. Your action continues after you log in.`}</p>
 		<${Field} name="user" label=${t`User`}><input name="user" value=${user} autocomplete="username" autofocus onInput=${(e) => setUser(e.target.value)} /><//>
 		<${Field} name="password" label=${t`Password`}><input name="password" type="password" value=${password} autocomplete="current-password" onInput=${(e) => setPassword(e.target.value)} /><//>
 		<${Field} name="token" label=${t`Or an API token`}><input name="token" type="password" value=${token} autocomplete="off" placeholder="nqt_…" onInput=${(e) => setToken(e.target.value)} /><//>
 		${error && html`<${Problem} error=${error} />`}
-		<p class="row ends">${elsewhere && html`<a class="push" href=${'/v1/auth/oidc?return=' + encodeURIComponent(location.pathname + location.search)}>${t`Log in with ${elsewhere}`}</a>`}
+		<p class="row ends">${elsewhere && html`<a class="push" target=${hasExpired ? '_blank' : undefined} href=${'/v1/auth/oidc?return=' + encodeURIComponent(location.pathname + location.search)}>${t`Log in with ${elsewhere}`}</a>`}
 			<button class="main" disabled=${busy || !token && !(user && password)}>${busy ? t`Working …` : t`Log in`}</button></p>
 	</form><//>`;
 }
 
 // self is who one is here, as the server says it, for all that show it.
-const self = {now: null, listeners: new Set()};
-const askSelf = () => call('GET', '/v1/auth').then((answer) => {
-	self.now = answer;
-	self.listeners.forEach((listener) => listener(answer));
-}, (error) => {
-	if (isDown(error)) setTimeout(askSelf, retryPause);
-});
+const self = {now: null, hasAsked: false, changed: new Signal(), retry: undefined};
+const isNamed = (answer) => Boolean(answer.user) && answer.user !== 'anonymous';
+
+async function askSelf() {
+	clearTimeout(self.retry);
+	try {
+		self.now = await call('GET', '/v1/auth');
+		if (!self.now.enabled) setBrowserUser('');
+		else if (isNamed(self.now)) setBrowserUser(self.now.user);
+		else if (hasLoggedIn()) logIns.wait();
+	} catch (error) {
+		if (isDown(error)) self.retry = setTimeout(askSelf, retryPause);
+	}
+	self.hasAsked = true;
+	self.changed.notify();
+}
+
 logIns.others.add(askSelf);
+otherTabLoggedIn.listen(() => logIns.wanted && logIns.done());
+addEventListener('focus', askSelf); // the cookie may have changed outside the portal
 askSelf();
 
 export function useSelf() {
-	const [now, set] = useState(self.now);
-	useEffect(() => {
-		self.listeners.add(set);
-		set(self.now);
-		return () => self.listeners.delete(set);
-	}, []);
-	return now;
+	useSignal(self.changed);
+	return self.now;
+}
+
+// useHasAskedSelf tells whether the server has said who one is, or has failed to.
+export function useHasAskedSelf() {
+	useSignal(self.changed);
+	return self.hasAsked;
 }
 
 // useReading tells whether one may look at a place and change nothing there. Its buttons with data-writes are hidden then.
@@ -70,13 +95,14 @@ export function useMay(does, kind) {
 
 // Self says as whom one is here, with the way out; nothing while identities are off.
 export function Self() {
-	const now = useSelf();
+	const now = useSelf(), {busy, run} = useAction();
 	if (!now?.user) return null;
 	if (now.user === 'anonymous') {
 		const enter = async () => await logIns.wait() && location.reload();
 		return html`<span class="self"><button class="bare" onClick=${enter}>${t`Log in`}</button></span>`;
 	}
 
-	const leave = () => call('POST', '/v1/auth/logout').then(() => location.reload());
-	return html`<span class="self">${now.user} <button class="bare" onClick=${leave}>${t`Log out`}</button></span>`;
+	const hasEnded = (error) => { if (error.status !== 401) throw error; };
+	const leave = () => run(() => call('POST', '/v1/auth/logout').catch(hasEnded).then(forgetUser));
+	return html`<span class="self">${now.user} <button class="bare" disabled=${busy} onClick=${leave}>${t`Log out`}</button></span>`;
 }

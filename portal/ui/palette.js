@@ -1,7 +1,7 @@
 // The palette: one box for places, whatever the search finds, and actions. On a phone it is the menu, too.
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go, pathOf} from './address.js';
-import {call, useGet} from './server.js';
+import {call, useAction, useGet} from './server.js';
 import {useMay} from './login.js';
 import {chooseScheme, schemes} from './look.js';
 import {places} from './places.js';
@@ -10,7 +10,8 @@ import {chooseLanguage, language, languages, t} from './text.js';
 
 // actions can be found by their names from every page.
 const actions = () => [
-	{name: t`Run a consistency check on all nodes`, changes: 'system', run: () => call('POST', '/v1/system/cluster/hashes').then(() => go('/portal/cluster'))},
+	{name: t`Run a consistency check on all nodes`, changes: 'system', done: t`The consistency check has run.`,
+		run: () => call('POST', '/v1/system/cluster/hashes').then(() => go('/portal/cluster'))},
 	...Object.entries(languages).filter(([code]) => code !== language).map(([code, name]) => ({name, run: () => chooseLanguage(code)})),
 	...Object.entries(schemes()).map(([code, name]) => ({name, run: () => chooseScheme(code)})),
 ];
@@ -35,7 +36,7 @@ function useLater(value, wait) {
 // useSearch gives {results, partial, looked_at}: names at once, and a moment later contents too. What was found before stays
 // until there is something new, so that nothing flickers while one types.
 function useSearch(words) {
-	const ask = (late, more) => useGet(late && `/v1/search?q=${encodeURIComponent(late)}${more}`).data;
+	const ask = (late, more) => useGet(late && `/v1/search?q=${encodeURIComponent(late)}${more}`, {once: true}).data;
 	const names = ask(useLater(words, 80), '&limit=12&names=true'), all = ask(useLater(words, 250), '&limit=20');
 	const last = useRef(null);
 	last.current = words ? all ?? (names?.results.length ? names : last.current) : null;
@@ -71,7 +72,8 @@ export function Palette({close}) {
 	const search = useSearch(words), results = groupKinds(search.results), found = offer(words, results, mayChange);
 	const isPartial = search.partial || results.length < search.results.length;
 
-	const choose = (f) => { close(); f.run(); };
+	const {run} = useAction();
+	const choose = (f) => { close(); f.done ? run(f.run, f.done) : f.run(); };
 	const press = (e) => {
 		const by = {ArrowDown: 1, ArrowUp: -1}[e.key];
 		if (by) { e.preventDefault(); move((at + by + found.length) % found.length); }

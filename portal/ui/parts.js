@@ -1,6 +1,8 @@
 // The parts that every page is made of.
 import {createContext, html, useContext, useEffect, useErrorBoundary, useRef, useState} from '../lib/preact.js';
+import {Conflict} from './edit.js';
 import {useFieldError, usePlacement} from './field-errors.js';
+import {problemOf, reportFailure, reportSuccess, useShownProblem} from './outcomes.js';
 import {ago, moment, t} from './text.js';
 import {useAction} from './server.js';
 
@@ -26,6 +28,7 @@ export function Answer({of, empty, none, children}) {
 // Problem shows what the server refused: at the Field that it names, or else here with the page that explains the code.
 export function Problem({error, retry}) {
 	const {ref, placed} = usePlacement(error);
+	useShownProblem(error);
 	if (placed) return html`<div ref=${ref} hidden></div>`;
 
 	return html`<div ref=${ref} class="note bad" role="alert">
@@ -72,14 +75,26 @@ export function Dialog({kind = 'drawer', label, close, children}) {
 	return html`<dialog ref=${ref} class=${kind} aria-label=${label} onClose=${close} onMouseDown=${closeOutside} onInput=${noteTyping}>${children}</dialog>`;
 }
 
-// Confirm asks before something is done that can't be undone, and does it. What would be lost is said by children; a word to
-// type belongs to what destroys much.
-export function Confirm({title, action, verb, word, danger, ready: may = true, close, children}) {
+// ActionButton makes a change that needs no question. done is the sentence that confirms it.
+export function ActionButton({action, done, disabled, children, ...button}) {
+	const {busy, run} = useAction();
+	return html`<button data-writes type="button" ...${button} disabled=${busy || disabled} onClick=${() => run(action, done)}>${children}</button>`;
+}
+
+// CopyButton copies a text. Browsers offer the clipboard only on HTTPS and localhost, so elsewhere there is no button.
+export function CopyButton({text, children, ...button}) {
+	const copy = () => navigator.clipboard.writeText(text).then(() => reportSuccess(t`Copied`), (error) => reportFailure(problemOf(error)));
+	return navigator.clipboard && html`<button type="button" ...${button} onClick=${copy}>${children}</button>`;
+}
+
+// Confirm asks before something is done that can't be undone, and does it. children say exactly what will happen, and to what;
+// a word to type belongs to what destroys much. done is the sentence that confirms it afterwards.
+export function Confirm({title, action, verb, done = t`${verb}: done.`, word, danger, ready: may = true, close, children}) {
 	const [typed, type] = useState(''), {busy, error, run} = useAction();
 	const ready = !busy && may && (!word || typed === word);
 	const submit = async (e) => {
 		e.preventDefault();
-		if (ready && await run(action)) close();
+		if (ready && await run(action, done)) close();
 	};
 	return html`<${Dialog} kind="box" label=${title} close=${close}><form onSubmit=${submit}>
 		<h1>${title}</h1>${children}${error && html`<${Problem} error=${error} />`}
@@ -94,18 +109,21 @@ export function Confirm({title, action, verb, word, danger, ready: may = true, c
 const NameTaken = createContext(false);
 
 // Form is a dialog with fields and one action. With creates, the action is a create-only request and one field is a NameField.
-export function Form({title, verb, ready = true, danger, creates, kind = 'box', submit, close, children}) {
+// With edit, which is that of useEdit, it shows a conflict and waits for the user's choice. done confirms the action afterwards.
+export function Form({title, verb, done = t`${verb}: done.`, ready = true, danger, creates, edit, kind = 'box', submit, close, children}) {
 	const {busy, error, run} = useAction();
 	const taken = Boolean(creates) && ['already_exists', 'revision_mismatch'].includes(error?.code);
+	const isOutdated = edit?.outdated && !busy; // what the action itself does is no conflict
+	useShownProblem(taken && error);
 	const send = async (e) => {
 		e.preventDefault();
-		if (await run(submit)) close();
+		if (await run(submit, done)) close();
 	};
 	return html`<${Dialog} kind=${kind} label=${title} close=${close}><form onSubmit=${send}><h1>${title}</h1>
 		<${NameTaken.Provider} value=${taken}>${children}<//>
-		${error && !taken && html`<${Problem} error=${error} />`}
+		${error && !taken && html`<${Problem} error=${error} />`}${isOutdated && html`<${Conflict} edit=${edit} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
-			<button data-writes class=${danger ? 'main danger' : 'main'} disabled=${busy || !ready}>${verb}</button></p></form><//>`;
+			<button data-writes class=${danger ? 'main danger' : 'main'} disabled=${busy || !ready || isOutdated}>${verb}</button></p></form><//>`;
 }
 
 // Tabs are links: each has an address. tabs are [[name, href]].

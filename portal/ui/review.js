@@ -5,6 +5,7 @@ import {Sides} from './diff.js';
 import {Badge, Dialog, Problem, useSeen} from './parts.js';
 import {useAction} from './server.js';
 import {t} from './text.js';
+import {Opaque} from './values.js';
 
 /**
  * Review shows a change and makes it when the user confirms. A newer version must be reviewed first.
@@ -12,23 +13,25 @@ import {t} from './text.js';
  * @param {object} props
  * @param {unknown} props.title
  * @param {unknown} [props.about]
- * @param {{from: string, to: string, left: unknown, right: unknown}} props.sides
+ * @param {{from: string | Opaque, to: string | Opaque, left: unknown, right: unknown}} props.sides
  * @param {Subject} [props.of] What is being changed.
  * @param {unknown} [props.choice] What the user has chosen in the dialog. The sides follow it without a warning.
  * @param {unknown} props.verb
+ * @param {unknown} [props.done] The sentence that confirms the change.
  * @param {(of: Subject) => Promise<unknown>} props.action Receives the subject as it was when the sides were shown.
  * @param {() => void} props.close
  * @param {boolean} [props.blocked]
  * @param {unknown} [props.children]
  */
-export function Review({title, about, sides, of, choice, verb, action, close, blocked, children}) {
-	const version = [of?.revision, sides.from, sides.to].join('\n'), [seen, hasNewer, look] = useSeen({sides, of, choice}, version);
+export function Review({title, about, sides, of, choice, verb, done = t`${verb}: done.`, action, close, blocked, children}) {
+	const identify = (/** @type {string | Opaque} */ side) => side instanceof Opaque ? side.identity : side;
+	const version = [of?.revision, identify(sides.from), identify(sides.to)].join('\n'), [seen, hasNewer, look] = useSeen({sides, of, choice}, version);
 	if (seen.choice !== choice) look();
 
 	const {busy, error, run, clear} = useAction(), isOld = hasNewer && !busy; // what the action itself does is no news
 	const submit = async (/** @type {Event} */ e) => {
 		e.preventDefault();
-		if (isOld) { clear(); look(); } else if (await run(() => action(seen.of))) close();
+		if (isOld) { clear(); look(); } else if (await run(() => action(seen.of), done)) close();
 	};
 	return html`<${Dialog} kind="wide" label=${title} close=${close}><form onSubmit=${submit}>
 		<h1>${title}</h1>${about && html`<p class="soft">${about}</p>`}

@@ -1,9 +1,14 @@
 // How the pages speak with the server. No page calls fetch or opens a stream by itself.
 import {useEffect, useState} from '../lib/preact.js';
 import {follow, onLive} from './live.js';
-import {isDown, noteAnswer, noteFailure, noteFiltered, retryPause} from './standing.js';
+import {clearOutcomes, problemOf, reportFailure, reportSuccess, reportWarnings} from './outcomes.js';
+import {Signal} from './signal.js';
+import {isDown, isRefused, noteAnswer, noteFailure, noteFiltered, retryPause} from './standing.js';
 import {t} from './text.js';
+import {isLeaving} from './user.js';
+import {Binary, bytesOf} from './values.js';
 
+const withoutSession = ['/v1/auth/login', '/v1/auth/logout'];
 const patience = {GET: 15_000, other: 60_000}; // ms; the server gives up after 10 s, and then says why
 
 // call sends one request and gives the answer's JSON. What the server refuses is thrown as its problem document:
@@ -14,6 +19,9 @@ export async function call(method, path, body, headers = {}, signal = undefined)
 
 // callExact is call with the response's text beside its data, which has rounded large numbers. It returns {data, text}.
 export async function callExact(method, path, body, headers = {}, signal = undefined) {
+	if (isLeaving()) return new Promise(() => {}); // it would be sent with the next user's cookie
+
+	if (body instanceof Binary) body = body.blob;
 	if (body !== undefined && typeof body !== 'string' && !(body instanceof Blob)) {
 		body = JSON.stringify(body);
 		headers = {'Content-Type': 'application/json', ...headers};
@@ -22,7 +30,8 @@ export async function callExact(method, path, body, headers = {}, signal = undef
 	let res, text;
 	const late = AbortSignal.timeout(patience[method] ?? patience.other);
 	try {
-		res = await fetch(path, {method, body, headers, signal: signal ? AbortSignal.any([late, signal]) : late});
+		// The browser's cache is a file on its disk, which must not get a revealed secret.
+		res = await fetch(path, {method, body, headers, cache: 'no-store', signal: signal ? AbortSignal.any([late, signal]) : late});
 		text = await res.text();
 	} catch {
 		throw {status: 0, detail: method === 'GET' ? t`No response from the server.`
@@ -31,7 +40,7 @@ export async function callExact(method, path, body, headers = {}, signal = undef
 
 	let data;
 	try { data = JSON.parse(text || '{}'); } catch { data = {detail: text.trim()}; }
-	if (res.status === 401 && path !== '/v1/auth/login' && !(logIns.declined && method === 'GET') && await logIns.wait()) {
+	if (res.status === 401 && !withoutSession.includes(path) && !(logIns.declined && method === 'GET') && await logIns.wait()) {
 		return callExact(method, path, body, headers, signal);
 	}
 	if (!res.ok) throw {status: res.status, detail: res.statusText, ...data};
@@ -41,7 +50,7 @@ export async function callExact(method, path, body, headers = {}, signal = undef
 // getQuietly is a GET for what a page can do without. It returns null for any failure, and never asks for a login.
 export async function getQuietly(path, signal) {
 	try {
-		const res = await fetch(path, {signal: AbortSignal.any([AbortSignal.timeout(patience.GET), signal])});
+		const res = await fetch(path, {cache: 'no-store', signal: AbortSignal.any([AbortSignal.timeout(patience.GET), signal])});
 		return res.ok ? await res.json() : null;
 	} catch {
 		return null;
@@ -124,20 +133,24 @@ export function useLastCalls() {
 	return lastCalls;
 }
 
+export const usualInterval = 10_000; // ms between two reads of what the live stream does not cover
+
 // useGet keeps the answer of a GET as {data, error, reload}, with null for what isn't there. No path, no request.
 //
 //	useGet('/v1/warehouse/status', {of: 'keys:'})      asks again when the live stream tells of a change
-//	useGet('/v1/system/history', {every: 10000})       asks again after so many ms, for figures that always change
+//	useGet('/v1/system/history', {every: 2000})        asks again after so many ms, for figures that always change
+//	useGet('/v1/auth/roles')                           asks again every 10 s
+//	useGet('/v1/search?q=shop', {once: true})          for a search, or for what cannot change
 //
 // data stays when a later request fails: the page goes on showing what it had, and its foot says since when that is old. What
-// failed is asked again by itself.
-export function useGet(path, {of = '', every = 0} = {}) {
+// failed is asked again by itself. data goes when the user may no longer read it.
+export function useGet(path, {of = '', once = false, every = of || once ? 0 : usualInterval} = {}) {
 	const [state, set] = useState({path, data: null, error: null});
 	const [round, startRound] = useState(0);
 
 	useEffect(() => {
 		if (!path) return;
-		let timer, gone = false, asking = false, askAgain = false, failed = false;
+		let timer, gone = false, asking = false, askAgain = false, failed = false, refused = false;
 		const leaving = new AbortController(); // the server need not go on for nobody
 
 		const ask = async () => {
@@ -146,16 +159,18 @@ export function useGet(path, {of = '', every = 0} = {}) {
 			clearTimeout(timer);
 			try {
 				await read(path, leaving.signal, (data) => gone || set({path, data, error: null}));
-				failed = false;
+				failed = refused = false;
 			} catch (error) {
 				if (gone) return;
-				set((old) => ({path, data: old.path === path ? old.data : null, error}));
+				set((old) => ({path, data: old.path === path && !isRefused(error) ? old.data : null, error}));
 				failed = isDown(error);
+				refused = isRefused(error);
 			}
 			asking = false;
 			if (gone) return;
 
-			const pause = askAgain ? 300 : failed ? Math.min(every || retryPause, retryPause) : every;
+			// The audit log records every denial, so a forbidden read is not repeated by the clock.
+			const pause = askAgain ? 300 : failed ? Math.min(every || retryPause, retryPause) : refused ? 0 : every;
 			askAgain = false;
 			if (pause) timer = setTimeout(askIfSeen, pause);
 		};
@@ -174,12 +189,19 @@ export function useGet(path, {of = '', every = 0} = {}) {
 		const leave = of && follow(of, follows);
 		// A stream that ends mostly means that the server is gone: who asks now learns it. When it is back, so is what failed.
 		const leaveLive = onLive((live) => { if (!live || failed) askIfSeen(); });
+		// The page may be about to leave an item that the action has deleted.
+		const leaveActions = actionEnded.listen(() => {
+			if (once || refused) return;
+			clearTimeout(timer);
+			timer = setTimeout(askIfSeen, 300);
+		});
 		return () => {
 			gone = true;
 			leaving.abort();
 			clearTimeout(timer);
 			if (leave) leave();
 			leaveLive();
+			leaveActions();
 			hide();
 		};
 	}, [path, of, every, round]);
@@ -188,22 +210,41 @@ export function useGet(path, {of = '', every = 0} = {}) {
 	return {...now, reload: () => startRound((n) => n + 1)};
 }
 
-// useAction runs something that changes the server. It gives {busy, error, run, clear}: run(promise maker) resolves to what
-// came, or to undefined after a refusal, which is then in error.
+// actionEnded fires after each action of the user, so that what the page shows is read again. After a failure too: part of
+// it may have been done, or somebody else has changed the item.
+export const actionEnded = new Signal();
+
+// useAction runs something that changes the server. It gives {busy, error, result, run, clear}.
+//
+// run(action, done) resolves to the action's result, or to undefined after a failure, which is then in error. If the page
+// does not show that error with Problem, it appears above the footer. So does done, the sentence that confirms a success.
+// It may be a function of the result.
 export function useAction() {
-	const [state, set] = useState({busy: false, error: null});
-	const run = async (action) => {
-		set({busy: true, error: null});
+	const [state, set] = useState(idle);
+	const run = async (action, done) => {
+		clearOutcomes();
+		set({...idle, busy: true});
 		try {
-			const data = await action();
-			set({busy: false, error: null});
-			return data ?? {};
-		} catch (error) {
-			set({busy: false, error: error instanceof Error ? {detail: error.message} : error});
+			const result = await action() ?? {};
+			set({...idle, result});
+			if (done) {
+				reportSuccess(typeof done === 'function' ? done(result) : done);
+				reportWarnings(result);
+			}
+			return result;
+		} catch (thrown) {
+			if (thrown instanceof TypeError || thrown instanceof ReferenceError) console.error(thrown); // a mistake of the page
+			const error = problemOf(thrown);
+			set({...idle, error});
+			reportFailure(error);
+		} finally {
+			actionEnded.notify();
 		}
 	};
-	return {...state, run, clear: () => set({busy: false, error: null})};
+	return {...state, run, clear: () => set(idle)};
 }
+
+const idle = {busy: false, error: null, result: null};
 
 // useCheck asks the server about what somebody types, with a POST that changes nothing, as soon as they rest. It gives the
 // answer to the newest body, null until there is one, and {problem} when the server refuses it.
@@ -221,12 +262,7 @@ export function useCheck(path, body) {
 	return answer;
 }
 
-// bytesOf reads a value as it comes in JSON.
-export function bytesOf(base64) {
-	const raw = atob(base64 ?? ''), bytes = new Uint8Array(raw.length);
-	for (let i = 0; i < raw.length; i++) bytes[i] = raw.charCodeAt(i);
-	return bytes;
-}
+export {bytesOf} from './values.js';
 
 // textOf reads a value that is text. Other bytes are shown as replacement characters.
 export const textOf = (base64) => new TextDecoder('utf-8', {ignoreBOM: true}).decode(bytesOf(base64));

@@ -3,11 +3,12 @@ import {html, render, useEffect, useState} from '../lib/preact.js';
 import {go, useAddress} from './address.js';
 import {GuideLink} from './guide.js';
 import {useLiveState} from './live.js';
-import {LogIn, Self, useReading} from './login.js';
+import {LogIn, Self, useHasAskedSelf, useReading} from './login.js';
 import {Look} from './look.js';
 import {Menu, Places} from './menu.js';
 import {loadModule} from './modules.js';
-import {Guard, Problem} from './parts.js';
+import {Outcomes} from './outcomes.js';
+import {CopyButton, Guard, Problem} from './parts.js';
 import {Palette} from './palette.js';
 import {places} from './places.js';
 import {useLastCalls} from './server.js';
@@ -19,6 +20,7 @@ function Shell() {
 	const url = useAddress(), [, top = '', ...parts] = url.pathname.split('/').slice(1), rest = decodeParts(parts);
 	const place = rest && places.find((p) => p.path === top), [Page, problem] = usePage(place), reading = useReading(place);
 	const [dialog, open] = useState(''), close = () => open('');
+	const isUserKnown = useHasAskedSelf(); // a page must know whose unsaved edits it may show
 	usePlaceKeys(open);
 
 	const about = rest?.filter(Boolean).join('/') || url.searchParams.get('show');
@@ -29,9 +31,9 @@ function Shell() {
 			<button class="find" onClick=${() => open('find')}>${t`Search …`} <kbd>/</kbd></button>
 			<${Places} at=${place} /><${GuideLink} /><${Look} /></nav>
 		<main data-reading=${reading || undefined}>${!place ? html`<${Nowhere} />`
-			: Page ? html`<${Guard} key=${place.path}><${Page} url=${url} rest=${rest} /><//>`
+			: Page ? isUserKnown && html`<${Guard} key=${place.path}><${Page} url=${url} rest=${rest} /><//>`
 			: problem && html`<${Problem} error=${{detail: t`This page could not be loaded. It loads automatically when the server responds.`}} retry=${() => location.reload()} />`}</main>
-		<${Foot} /><${LogIn} />
+		<${Foot} /><${LogIn} /><${Outcomes} />
 		${dialog === 'find' && html`<${Palette} close=${close} />`}${dialog === 'menu' && html`<${Menu} at=${place} close=${close} />`}</div>`;
 }
 
@@ -89,18 +91,13 @@ function Fresh() {
 
 // Foot: how fresh the page is, what runs, and the calls behind the page.
 function Foot() {
-	const {paths} = useLastCalls(), {filtered} = useStanding(), [copied, setCopied] = useState(false);
+	const {paths} = useLastCalls(), {filtered} = useStanding();
 	const curl = paths.map((path) => `curl '${location.origin}${path.replaceAll("'", '%27')}'`).join('\n');
-	const copy = async () => {
-		await navigator.clipboard.writeText(curl);
-		setCopied(true);
-		setTimeout(() => setCopied(false), 1500);
-	};
 	return html`<footer><${Fresh} /><${Tasks} /><${Self} />
 		${filtered && html`<span class="badge warn" role="status">${t`some items hidden by permissions`}</span>`}
 		<span class="soft zone">${t`Times in ${zone}`}</span>
 		${paths.length > 0 && html`<span class="call push">GET ${decodeURI(paths[0])}${paths.length > 1 && t` and ${paths.length - 1} more`}</span>
-			<button class="bare copy" onClick=${copy}>${copied ? t`Copied` : t`Copy as curl`}</button>`}</footer>`;
+			<${CopyButton} class="bare copy" text=${curl}>${t`Copy as curl`}<//>`}</footer>`;
 }
 
 await loadTexts('ui').catch(() => {}); // then it is English

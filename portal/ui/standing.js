@@ -35,6 +35,9 @@ export function noteFiltered(signal, filtered) {
 // isDown tells a server that can't answer from one that refuses.
 export const isDown = (error) => error.status === 0 || error.status >= 500 && error.code !== 'service_off';
 
+// isRefused tells that the user may not read something, or is not logged in.
+export const isRefused = (error) => error.status === 401 || error.status === 403;
+
 export const retryPause = 3000; // ms until what could not be read is asked for again
 
 // useStanding gives {dead, old}: since when the server gives no answer at all, and since when it can't confirm part of what one

@@ -1,7 +1,8 @@
 // Long work: the server does it as a task, and the foot of every page shows how far it is.
 import {html} from '../lib/preact.js';
 import {useLiveValue} from './live.js';
-import {useAction, call} from './server.js';
+import {ActionButton} from './parts.js';
+import {call} from './server.js';
 import {num, t} from './text.js';
 
 const address = (id) => '/v1/system/tasks/' + encodeURIComponent(id);
@@ -28,9 +29,8 @@ export function Tasks() {
 }
 
 function Task({task: {id, summary, subject, done, total}}) {
-	const {busy, run} = useAction();
 	return html`<span class="task" title=${subject}>${summary}
 		<progress aria-label=${summary} value=${total ? done / total : undefined}></progress>
 		${total > 0 && html`<span class="num">${t`${num(done)} of ${num(total)}`}</span>`}
-		<button class="bare" disabled=${busy} onClick=${() => run(() => call('DELETE', address(id)))}>${t`Stop`}</button></span>`;
+		<${ActionButton} class="bare" action=${() => call('DELETE', address(id))} done=${t`The task is stopping.`}>${t`Stop`}<//></span>`;
 }

@@ -89,11 +89,18 @@ func (s *Service) encodeSpec(pipeline string, plain, stored *api.Spec) ([]byte, 
 		switch {
 		case err == nil:
 			c.Value = sealed
-		case !errors.Is(err, seal.ErrNoKey) || hide(field, c.Value) != c.Value || isSealed(c.Value):
-			return nil, inField(field, err) // a cluster without a key stores only what responses show anyway
+		case !errors.Is(err, seal.ErrNoKey) || needsKey(field, c.Value):
+			return nil, inField(field, err)
 		}
 	}
 	return json.Marshal(spec)
+}
+
+// needsKey reports whether a cluster without a key must reject a credential. It stores what responses show anyway.
+// It also stores a URL that is only declared secret, or a file that has applied before would now fail.
+func needsKey(field, value string) bool {
+	value = strings.TrimSuffix(value, outgoing.SecretFragment)
+	return hide(field, value) != value || isSealed(value)
 }
 
 // inField attributes an error to a field of the definition.

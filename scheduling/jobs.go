@@ -411,6 +411,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 			spec, err = decryptSpec(s.keys, area, req.Job, concealLike(newest, stored.Definition))
 		}
 		if err == nil {
+			concealURLLike(newest, spec)                // decrypting has undone this
 			fillOptions(spec, head, v.ClusterVersion()) // unset ones would keep the values that are to be undone
 		}
 		return err

@@ -40,7 +40,8 @@ func marshalSpec(spec *api.JobSpec, before []byte) ([]byte, error) {
 	}
 
 	if isLegacy(before) {
-		if old, err := decodeSpec(before); err != nil || urlAndBody(old) == urlAndBody(spec) {
+		// Declaring the URL secret is no change of it, and must not change how the body is rendered.
+		if old, err := decodeSpec(concealLike(spec, before)); err != nil || urlAndBody(old) == urlAndBody(spec) {
 			return encoded, err
 		}
 	}

@@ -167,7 +167,14 @@ func TestLegacyTemplatesKeepWorking(t *testing.T) {
 	again, err := marshalSpec(spec, stored)
 	require.NoError(t, err)
 	assert.Equal(t, stored, again)
-	spec.Target.HTTP.URL += "&z=1"
+
+	url := spec.Target.HTTP.URL
+	spec.Target.HTTP.URL = url + "#secret"
+	declared, err := marshalSpec(spec, stored)
+	require.NoError(t, err)
+	assert.True(t, isLegacy(declared), "a URL that has only been declared secret is not new")
+
+	spec.Target.HTTP.URL = url + "&z=1"
 	changed, err := marshalSpec(spec, stored)
 	require.NoError(t, err)
 	assert.False(t, isLegacy(changed))

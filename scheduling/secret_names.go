@@ -84,11 +84,11 @@ func resolveSecretNames(r state.Reader, area, job string, spec *api.JobSpec) (*a
 	return withSecretNames(spec, nil), nil
 }
 
-// concealLike returns an earlier definition with the names that a later one declares secret.
+// concealLike returns an earlier definition with the names and the URL that a later one declares secret.
 // Otherwise the history and the diff of a job would show a secret from before it was declared one.
 func concealLike(later *api.JobSpec, definition []byte) []byte {
 	declared := namedValuesOf(later).secrets()
-	if len(declared) == 0 {
+	if len(declared) == 0 && !hasSecretURL(later) {
 		return definition
 	}
 	spec, err := decodeSpec(definition)
@@ -96,8 +96,22 @@ func concealLike(later *api.JobSpec, definition []byte) []byte {
 		return definition // the caller reports this when it decodes it
 	}
 
+	concealURLLike(later, spec)
+
 	earlier := namedValuesOf(spec)
 	names := slices.DeleteFunc(slices.Concat(earlier.secrets(), declared), func(name string) bool { return earlier.values[name] == "" })
 	concealed, _ := json.Marshal(withSecretNames(spec, sortedUnique(names))) // it was JSON before
 	return concealed
+}
+
+// concealURLLike declares the URL of an earlier definition secret, in place, if that of a later one is.
+func concealURLLike(later, earlier *api.JobSpec) {
+	if t := earlier.Target.HTTP; t != nil && hasSecretURL(later) {
+		t.URL = outgoing.DeclareSecret(t.URL)
+	}
+}
+
+// hasSecretURL works for an encrypted URL too, which is stored with its redacted form at the end.
+func hasSecretURL(spec *api.JobSpec) bool {
+	return spec.Target.HTTP != nil && outgoing.IsDeclaredSecret(spec.Target.HTTP.URL)
 }

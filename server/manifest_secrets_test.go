@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -119,5 +120,43 @@ func TestHeaderOfACheckStaysSecret(t *testing.T) {
 
 		m.apply(fmt.Sprintf(text, secretMark, "other.example"), applyOptions{})
 		assert.NotContains(t, fielddiff.Text(call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Manifest), secretMark)
+	})
+}
+
+func TestURLFromAReferenceShowsOnlyItsHost(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const text = `
+queues: [{name: work}]
+webhooks: [{queue: work, url: URL, disabled: true}]
+alerts: [{name: backlog, on: backlog, target: work, url: URL}]
+services: [{name: shop, check: {type: http, target: URL}}]
+instances: [{service: shop, addresses: [127.0.0.1], port: 1, checks: [{type: http, target: URL}]}]
+jobs: [{name: j, target: {http: {url: URL}}}]
+pipelines: [{name: p, labels: {runtime: none}, source: {queue: work}, sink: {http: {url: URL}}}]`
+
+		// The word does not look secret. The second URL was encrypted before, but only its token was hidden.
+		const word, shown = "xyzzy", "http://127.0.0.1:1/(hidden)#secret"
+		for _, url := range []string{"http://127.0.0.1:1/ping/xyzzy", "http://127.0.0.1:1/ping?k=xyzzy&token=1"} {
+			m := newManifests(t)
+			applyReferences := func() *api.AppliedManifest {
+				referring := strings.NewReader(strings.ReplaceAll(text, "URL", "{env: HOOK}"))
+				files, err := manifestfile.ReadWith([]string{"-"}, referring, func(string) string { return url })
+				require.NoError(t, err)
+				applied, err := files.Apply(t.Context(), m.Client, applyOptions{})
+				require.NoError(t, err)
+				return applied
+			}
+
+			m.apply(strings.ReplaceAll(text, "URL", strconv.Quote(url)), applyOptions{})
+			require.Contains(t, m.export(), word)
+
+			assert.NotContains(t, fielddiff.Text(applyReferences()), word)
+			assert.Equal(t, strings.Count(text, "URL"), strings.Count(m.export(), shown))
+			assert.Empty(t, m.apply(m.export(), applyOptions{}))
+			assert.Empty(t, applyReferences().Changes)
+
+			call(t, m.Client, &jobs.Rollback, &jobs.RollbackRequest{Job: "j", Version: 1})
+			assert.NotContains(t, fielddiff.Text(call(t, m.Client, &jobs.ListVersions, &jobs.VersionsRequest{Job: "j"})), word)
+		}
 	})
 }

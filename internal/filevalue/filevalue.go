@@ -21,6 +21,9 @@ import (
 const (
 	// Always marks a field whose value, or whose confidential part, is hidden.
 	Always = "true"
+	// HTTPURL marks a URL of which the cluster hides only what looks secret, unless it is declared secret.
+	// One that comes from a reference is; see outgoing.SecretFragment.
+	HTTPURL = "http_url"
 	// ByName marks a map whose values are hidden if their names say that they are secret, or if they come from
 	// references. Package bind lists the latter in the field that the tag "secretNames" names.
 	ByName = "by_name"

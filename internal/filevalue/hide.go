@@ -12,8 +12,8 @@ import (
 	"nekoq/services/outgoing"
 )
 
-// secrets holds the values of references, to keep them out of what a command prints. The cluster hides only what it
-// takes for a secret, which leaves out the host and the ordinary path of a URL.
+// secrets holds the values of references, to keep them out of what a command prints. The cluster's errors may quote
+// them, and it shows the host of a URL.
 type secrets struct {
 	texts    map[string]bool
 	redactor outgoing.Redactor
@@ -67,12 +67,16 @@ func (r *Reader) HideChanges(changes []fielddiff.FieldChange) {
 	}
 
 	for i, c := range changes {
-		if r.Reveals(c.Before) || r.Reveals(c.After) {
+		if r.Reveals(c.Before) || r.Reveals(c.After) || hasSecretURL(c.After) {
 			changes[i].Before = hide(c.Before)
 			changes[i].After = hide(c.After)
 		}
 	}
 }
+
+// hasSecretURL reports whether a piece of JSON has a URL that is declared secret. The cluster has hidden most of it,
+// so Reveals does not recognise it.
+func hasSecretURL(piece string) bool { return strings.Contains(piece, outgoing.SecretFragment+`"`) }
 
 // HideError returns err without the values of references. No file may be read afterwards.
 func (r *Reader) HideError(err error) error {

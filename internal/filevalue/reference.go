@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
 )
@@ -61,7 +62,16 @@ func (r *Reader) resolve(v bind.Value) (*format.Node, error) {
 		text = strings.ReplaceAll(text, "{{", literalBraces)
 	}
 	r.resolved.add(text)
+	if isHTTPURL(v) {
+		text = outgoing.DeclareSecret(text)
+		r.resolved.add(text)
+	}
 	return &format.Node{Kind: format.Scalar, Line: v.Node.Line, Text: text, Quoted: true}, nil
+}
+
+// isHTTPURL knows the URL of a pipeline's sink by its path, because all credentials of a pipeline share one tag.
+func isHTTPURL(v bind.Value) bool {
+	return v.Tag.Get("secret") == HTTPURL || strings.HasSuffix(v.Path, "sink.http.url.value")
 }
 
 // checkDestination keeps a secret from being stored unencrypted without its sender's knowledge.

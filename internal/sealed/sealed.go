@@ -67,8 +67,7 @@ func Open(keys *seal.Keyring, purpose, stored string) (string, error) {
 // RedactURL returns a stored URL as responses show it.
 func RedactURL(stored string) string {
 	if ciphertext.MatchString(stored) {
-		_, redacted, _ := strings.Cut(stored, " ")
-		return redacted
+		_, stored, _ = strings.Cut(stored, " ") // an earlier release may have hidden less of it
 	}
 	return outgoing.RedactURL(stored)
 }

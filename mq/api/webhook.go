@@ -11,7 +11,7 @@ import (
 type Webhook struct {
 	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	URL      string             `json:"url" maxBytes:"2048" secret:"true" doc:"URL that receives each message as a POST request. A 2xx response acknowledges the message."`
+	URL      string             `json:"url" maxBytes:"2048" secret:"http_url" doc:"URL that receives each message as a POST request. A 2xx response acknowledges the message."`
 	Secret   string             `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."`
 	Signed   bool               `json:"signed,omitempty" doc:"Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged."`
 	Parallel int                `json:"parallel,omitempty" doc:"Maximum concurrent requests, from 1 to 100. Default 4."`

@@ -81,7 +81,7 @@ const StaticCheck = "static"
 type Check struct {
 	Name      string              `json:"name,omitempty" maxBytes:"255" doc:"Check name, unique within the instance. Default: the check type."`
 	Type      string              `json:"type" enum:"http,tcp,grpc,ttl,static" doc:"Check type. http: a 2xx status passes and 429 warns. tcp: a connection succeeds. grpc: the gRPC health service. ttl: the instance reports its own status. static: the check of a persistent instance keeps its initial status."`
-	Target    string              `json:"target,omitempty" maxBytes:"8192" secret:"true" doc:"What to check: a URL for http, or host:port for tcp and grpc (grpc may add /SERVICE). Default: the instance's address and port."`
+	Target    string              `json:"target,omitempty" maxBytes:"8192" secret:"http_url" doc:"What to check: a URL for http, or host:port for tcp and grpc (grpc may add /SERVICE). Default: the instance's address and port."`
 	Method    string              `json:"method,omitempty" maxBytes:"64" doc:"Request method of an http check. Default: GET."`
 	Headers   map[string][]string `json:"headers,omitempty" maxCount:"256" maxKeyBytes:"1024" maxBytes:"16384" maxTotalBytes:"65536" secret:"by_name" secretNames:"SecretHeaders" doc:"Request headers of an http check."`
 	Body      string              `json:"body,omitempty" maxBytes:"65536" doc:"Request body of an http check."`

@@ -126,7 +126,7 @@ type Target struct {
 // HTTPTarget sends an HTTP request. The request has the headers Nekoq-Run, Nekoq-Attempt, Nekoq-Due and
 // Nekoq-Token, which let the receiver reject duplicates.
 type HTTPTarget struct {
-	URL       string            `json:"url" maxBytes:"4096" secret:"true" template:"true" doc:"URL template. With service, use the service name as the host: http://orders/close."`
+	URL       string            `json:"url" maxBytes:"4096" secret:"http_url" template:"true" doc:"URL template. With service, use the service name as the host: http://orders/close."`
 	Service   string            `json:"service,omitempty" maxBytes:"255" doc:"Service to look up through discovery, in the job's area."`
 	Addresses []string          `json:"addresses,omitempty" maxCount:"1000" maxBytes:"512" doc:"Addresses (host:port) that routing chooses from, replacing the host in url."`
 	Method    string            `json:"method,omitempty" maxBytes:"64" doc:"HTTP method. Default POST."`

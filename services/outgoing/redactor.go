@@ -89,6 +89,11 @@ func (r *Redactor) addLocation(u *url.URL) {
 
 // AddURL adds the parts of a URL that RedactURL hides, except for a user name that comes with a password.
 func (r *Redactor) AddURL(text string) {
+	text, isDeclared := strings.CutSuffix(text, SecretFragment)
+	if isDeclared {
+		r.addPathAndQuery(text)
+	}
+
 	for _, sp := range secretSpans(text) {
 		part := text[sp[0]:sp[1]]
 		if strings.HasPrefix(text[sp[1]:], "@") {

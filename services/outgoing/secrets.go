@@ -77,7 +77,7 @@ func IsRoutingHeader(name string) bool { return routingHeader.MatchString(name) 
 
 // RedactURL replaces the possibly secret parts of a URL with Hidden: user and password, path segments
 // that look like tokens, and query values other than short words and numbers. The URL may be only a path,
-// or a Go template, whose actions are preserved.
+// or a Go template, whose actions are preserved. If it ends in SecretFragment, the whole path and query are hidden.
 func RedactURL(text string) string { return hideSpans(text, secretSpans(text)) }
 
 // span is a half-open range of byte offsets.
@@ -97,13 +97,20 @@ func hideSpans(text string, spans []span) string {
 	return out.String() + text[copied:]
 }
 
-// secretSpans returns the parts of a URL that may be secret.
-func secretSpans(text string) (spans []span) {
-	masked := templateAction.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
-	parts := malformedURLParts.FindStringSubmatchIndex(masked)
+// splitURL returns a URL with NUL bytes in place of its template actions, and the offsets of its urlParts.
+func splitURL(text string) (masked string, parts []int) {
+	masked = templateAction.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
+	parts = malformedURLParts.FindStringSubmatchIndex(masked)
 	if parts == nil {
 		parts = urlParts.FindStringSubmatchIndex(masked)
 	}
+	return masked, parts
+}
+
+// secretSpans returns the parts of a URL that may be secret.
+func secretSpans(text string) (spans []span) {
+	text, isDeclared := strings.CutSuffix(text, SecretFragment)
+	masked, parts := splitURL(text)
 
 	hide := func(from, to int) {
 		for _, run := range literalRun.FindAllStringIndex(masked[from:to], -1) {
@@ -113,6 +120,10 @@ func secretSpans(text string) (spans []span) {
 
 	if parts[2] >= 0 {
 		hide(parts[2], parts[3])
+	}
+	if isDeclared {
+		hide(min(parts[4]+1, len(masked)), len(masked)) // the / or ? that ends the host stays
+		return spans
 	}
 
 	path := masked[parts[4]:parts[5]]

@@ -99,7 +99,7 @@ type Rule struct {
 	Above      float64            `json:"above,omitempty" doc:"Threshold: a fraction for error_rate and disk, seconds for p99 and oldest_message, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 and oldest_message require it. A manifest file may give them a duration such as 500ms or 10m."`
 	Window     operation.Duration `json:"window,omitempty" doc:"For error_rate and p99: the period that is evaluated, 1m to 24h. Defaults to 5m."`
 	For        operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s."`
-	URL        string             `json:"url,omitempty" maxBytes:"2048" secret:"true" doc:"URL that receives each notification as a JSON POST request."`
+	URL        string             `json:"url,omitempty" maxBytes:"2048" secret:"http_url" doc:"URL that receives each notification as a JSON POST request."`
 	Secret     string             `json:"secret,omitempty" maxBytes:"4096" secret:"true" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
 	Topic      string             `json:"topic,omitempty" maxBytes:"521" doc:"Topic that receives each notification as a message, with the state as its routing key."`
 	Email      string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`

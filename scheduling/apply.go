@@ -184,6 +184,9 @@ func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.De
 		}
 		earlier := concealLike(after, old.Definition)
 		before, _ := decodeRedactedSpec(earlier) // Diff shows an error
+		if becomesSecretURL(old.Definition, after) {
+			before.Target.HTTP.URL = hidden // both URLs may look alike now, and the change would name no field
+		}
 
 		change.Diff = diff(earlier, d.Definition)
 		change.Fields = fielddiff.Shorten(fielddiff.Compare(before, after))

@@ -115,3 +115,9 @@ func concealURLLike(later, earlier *api.JobSpec) {
 func hasSecretURL(spec *api.JobSpec) bool {
 	return spec.Target.HTTP != nil && outgoing.IsDeclaredSecret(spec.Target.HTTP.URL)
 }
+
+// becomesSecretURL reports whether a later definition declares its URL secret, and an earlier one has a URL that is not.
+func becomesSecretURL(definition []byte, later *api.JobSpec) bool {
+	earlier, err := decodeSpec(definition)
+	return err == nil && earlier.Target.HTTP != nil && !hasSecretURL(earlier) && hasSecretURL(later)
+}

@@ -3,6 +3,8 @@ package portal_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/portal/portaltest"
 )
 
@@ -17,9 +19,15 @@ func TestAccess(t *testing.T) {
 	page.WaitText("Authentication is disabled: every client has full access")
 	page.Click("Enable authentication …")
 	page.Fill("Password for root", "secret")
+	page.Fill("Repeat the password", "sekret")
+	page.WaitText("The passwords differ.")
+	page.Click("Enable")
+	require.Contains(t, server.Do("GET", "/v1/auth", ""), `"enabled":false`)
+	page.Fill("Repeat the password", "secret")
 	page.Click("Enable")
 	page.WaitText("Authentication is enabled")
 	page.WaitText("Log out")
+	waitIn(page, "tbody tr", "root")
 
 	page.Click("Roles")
 	page.Click("New role …")
@@ -30,15 +38,15 @@ func TestAccess(t *testing.T) {
 	page.WaitGone("Only through")
 	page.CheckAccess()
 	page.Click("Save")
-	page.WaitText("The role was saved with warnings")
-	page.WaitText(`did you mean "secret/default/billing/*"?`)
-	page.Click("Done")
+	waitIn(page, ".toasts", `did you mean "secret/default/billing/*"?`)
+	page.Click("Dismiss")
 	page.WaitText("deny read key/shop/secret/*")
 
 	page.Click("Users")
 	page.Click("New user …")
 	page.Fill("Name", "alice")
 	page.Fill("Password", "sesame")
+	page.Fill("Repeat the password", "sesame")
 	page.Click("shop")
 	page.Click("Save")
 	page.WaitText("alice")
@@ -137,4 +145,56 @@ func TestNewRoleKeepsAnExistingOne(t *testing.T) {
 		page.WaitText("allow read key/payroll/*")
 	}
 	page.WaitText("This name is already in use.")
+}
+
+func TestOrdinaryUserRevokesOwnCredentials(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.EnableAuth()
+	server.AddUser("ann", "allow read key/shop/*")
+	page := server.OpenAs("ann", "/portal/access")
+	page.Expect("401")
+	page.Expect("403")
+
+	page.Click("New token …")
+	page.Fill("Name", "laptop")
+	page.Click("Create")
+	page.Click("Done")
+	page.Click("Select all")
+	page.Click("Revoke …")
+	waitIn(page, "dialog", "laptop (ann)")
+	submit(page)
+	page.WaitText("No API tokens yet.")
+	require.NotContains(t, server.Do("GET", "/v1/auth/tokens", ""), "laptop")
+
+	page.Click("Sessions")
+	page.WaitText("this browser")
+	page.Click("Select all")
+	page.Click("Revoke …")
+	page.Click("Revoke")
+	page.WaitText("Authentication is required")
+}
+
+func TestRoleEditShowsAConflict(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/auth/roles/shop", `{"rules":["allow read key/shop/*"]}`)
+	page := server.Open("/portal/access?show=roles")
+	page.Expect("409")
+	page.Expect("412")
+
+	page.Click("shop")
+	page.Fill("Description", "for the tills")
+	server.Do("PUT", "/v1/auth/roles/shop", `{"rules":["allow read key/shop/*","deny read key/shop/cards/*"]}`)
+	page.Eval(`document.querySelector('dialog button.main').click()`) // a reload may have disabled it already
+	waitIn(page, ".conflict", "deny read key/shop/cards/*")
+	waitIn(page, ".conflict", "for the tills")
+	page.CheckAccess()
+	page.Picture("access-conflict")
+
+	page.Click("Continue with my changes")
+	submit(page)
+	stored := server.Do("GET", "/v1/auth/roles", "")
+	require.Contains(t, stored, "deny read key/shop/cards/*")
+	require.Contains(t, stored, "for the tills")
 }

@@ -1,13 +1,15 @@
 // @ts-check
 // Service accounts and their keys. The server returns a key's secret only once, when it creates the key.
 import {html, useState} from '../lib/preact.js';
+import {callEach, Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
+import {useShownProblem} from '../ui/outcomes.js';
 import {Badge, Confirm, Dialog, Field, Form, Problem, Table, When} from '../ui/parts.js';
-import {call, useAction} from '../ui/server.js';
+import {call, useAction, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {CreatedChoice} from './access-created.js';
-import {Choices} from './access-users.js';
+import {changesOf, Choices, useEntry} from './access-users.js';
 
 /** @typedef {{key: string, created: string, expires?: string}} Key */
 /** @typedef {{service: string, roles: string[], description?: string, disabled?: boolean, keys: Key[]}} Account */
@@ -22,11 +24,7 @@ const accountPath = (name) => '/v1/auth/services/' + encodeURIComponent(name);
 /** @param {{url: URL}} props */
 export function Accounts({url}) {
 	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
-	const [version, setVersion] = useState(0);
-	const close = () => {
-		setDialog(null);
-		setVersion((n) => n + 1);
-	};
+	const close = () => setDialog(null);
 	/** @param {NewKey} key */
 	const showSecret = (key) => setDialog(html`<${Secret} created=${key} close=${close} />`);
 
@@ -43,12 +41,12 @@ export function Accounts({url}) {
 
 	/** @param {Account} account */
 	const edit = (account) => setDialog(html`<${EditAccount} account=${account} showSecret=${showSecret} close=${close} />`);
-	/** @param {Account[]} accounts */
-	const remove = (accounts) => setDialog(html`<${DeleteAccounts} accounts=${accounts} close=${close} />`);
+	/** @type {(accounts: Account[], done: () => void) => void} */
+	const remove = (accounts, done) => setDialog(html`<${DeleteAccounts} accounts=${accounts} done=${done} close=${close} />`);
 
 	return html`<p class="row"><span class="soft">${t`An application authenticates with the access key and secret of its service account.`}</span>
 			<button data-writes class="push" onClick=${() => setDialog(html`<${NewAccount} showSecret=${showSecret} close=${close} />`)}>${t`New service account …`}</button></p>
-		<${List} key=${version} url=${url} path="/v1/auth/services" whole field="accounts" columns=${columns} idOf=${(/** @type {Account} */ account) => account.service}
+		<${List} url=${url} path="/v1/auth/services" whole field="accounts" columns=${columns} idOf=${(/** @type {Account} */ account) => account.service}
 			open=${edit} actions=${[{name: t`Delete …`, danger: true, run: remove}]} empty=${t`No service accounts yet.`} />
 		${dialog}`;
 }
@@ -82,6 +80,7 @@ function NewAccount({showSecret, close}) {
 	};
 
 	const taken = /** @type {{code?: string} | null} */ (error)?.code === 'already_exists';
+	useShownProblem(taken && error);
 	return html`<${Dialog} kind="box" label=${t`New service account`} close=${close}><form onSubmit=${submit}><h1>${t`New service account`}</h1>
 		<${Field} name="service name" label=${t`Name`} hint=${t`Usually the application's name, such as orders.`} error=${taken && t`This name is already in use.`}>
 			<input class="mono" value=${account.service} readonly=${created} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => change({service: e.target.value})} /><//>
@@ -92,19 +91,21 @@ function NewAccount({showSecret, close}) {
 }
 
 /** @param {{account: Account, showSecret: (key: NewKey) => void, close: () => void}} props */
-function EditAccount({account: stored, showSecret, close}) {
-	const [changes, setChanges] = useState(/** @type {Partial<Account>} */ ({}));
-	const account = {...stored, ...changes}, [{roles: seen}] = useState(stored);
-	const save = () => call('PUT', accountPath(account.service), {...changes, if_roles: changes.roles && seen});
-	/** @param {Partial<Account>} fields */
-	const change = (fields) => setChanges({...changes, ...fields});
+function EditAccount({account: opened, showSecret, close}) {
+	const list = /** @type {{accounts: Account[]} | null} */ (useGet('/v1/auth/services').data);
+	const stored = list?.accounts.find(({service}) => service === opened.service) ?? opened;
 
-	return html`<${Form} title=${t`Service account ${account.service}`} verb=${t`Save`} submit=${save} close=${close}>
+	const edit = useEntry({roles: stored.roles, description: stored.description ?? '', disabled: stored.disabled ?? false});
+	const account = {...stored, ...edit.value}, change = edit.set;
+	const save = () => call('PUT', accountPath(account.service), changesOf(edit, false));
+
+	return html`<${Form} title=${t`Service account ${account.service}`} edit=${edit} verb=${t`Save`}
+			done=${t`Saved service account ${account.service}.`} submit=${save} close=${close}>
 		<${Managed} list="service_accounts" item=${account} explain />
 		<${AccountFields} account=${account} change=${change} />
 		<label class="row"><input type="checkbox" checked=${account.disabled} onChange=${(/** @type {InputEvent} */ e) => change({disabled: e.target.checked})} />
 			${t`Disabled: deny all requests`}</label>
-		<${Keys} account=${stored} unsaved=${Object.keys(changes).length > 0} showSecret=${showSecret} /><//>`;
+		<${Keys} account=${stored} unsaved=${edit.changed} showSecret=${showSecret} /><//>`;
 }
 
 /**
@@ -112,7 +113,7 @@ function EditAccount({account: stored, showSecret, close}) {
  * @param {{account: Account, unsaved: boolean, showSecret: (key: NewKey) => void}} props
  */
 function Keys({account, unsaved, showSecret}) {
-	const [keys, setKeys] = useState(account.keys);
+	const {keys} = account;
 	const [revoking, setRevoking] = useState('');
 	const [choice, choose] = useState('');
 	const {busy, error, run} = useAction();
@@ -123,8 +124,9 @@ function Keys({account, unsaved, showSecret}) {
 		if (key) showSecret(key);
 	};
 	const revoke = async () => {
-		if (!await run(() => call('DELETE', `${path}/${revoking}${choice && `?${choice}=true`}`))) return;
-		setKeys(keys.filter(({key}) => key !== revoking));
+		const remove = () => call('DELETE', `${path}/${revoking}${choice && `?${choice}=true`}`);
+		if (!await run(remove, t`Revoked access key ${revoking}.`)) return;
+
 		setRevoking('');
 		choose('');
 	};
@@ -158,11 +160,11 @@ function Secret({created, close}) {
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
 }
 
-/** @param {{accounts: Account[], close: () => void}} props */
-function DeleteAccounts({accounts, close}) {
+/** @param {{accounts: Account[], done: () => void, close: () => void}} props */
+function DeleteAccounts({accounts, done, close}) {
 	const names = accounts.map((account) => account.service);
-	const remove = () => Promise.all(names.map((name) => call('DELETE', accountPath(name))));
+	const remove = () => callEach(accounts, ({service}) => service, ({service}) => call('DELETE', accountPath(service))).then(done);
 
 	return html`<${Confirm} danger title=${many(names.length, 'Delete 1 service account?', 'Delete {} service accounts?')} verb=${t`Delete`} action=${remove} close=${close}>
-		<p class="mono">${names.join(', ')}</p><p>${t`This also revokes their access keys and tokens.`}</p><//>`;
+		<${Names} names=${names} /><p>${t`This also revokes their access keys and tokens.`}</p><//>`;
 }

@@ -1,14 +1,15 @@
 // Tokens: what programs show in place of a password.
 import {html, useState} from '../lib/preact.js';
+import {callEach, Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
 import {Badge, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
-import {many, t} from '../ui/text.js';
+import {many, moment, t} from '../ui/text.js';
 import {CreatedChoice} from './access-created.js';
 import {RuleMeanings} from './access-rules.js';
 
 export function Tokens({url}) {
-	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [round, begin] = useState(0);
+	const [asked, ask] = useState(false), [doomed, doom] = useState(null);
 	const columns = [
 		{name: 'name', head: t`Name`, value: (k) => k.name ?? ''},
 		{name: 'user', head: t`User`, value: (k) => k.user, cell: (k) => html`<span class="mono">${k.user}</span>`},
@@ -32,15 +33,15 @@ export function Tokens({url}) {
 		}
 		leave(choice === 'cascade' ? [] : created.filter((c) => !doomed.rows.some((row) => row.id === c.id)));
 		doomed.done();
-		return {};
 	};
 	return html`<p class="row"><span class="soft">${t`An API token has its user's permissions or a subset of them, and can be revoked individually.`}</span>
 			<button class="push" onClick=${() => ask(true)}>${t`New token …`}</button></p>
 		${left.length > 0 && html`<p class="note warn" role="status">${t`These credentials were created with a revoked token, and are still valid: ${left.map((c) => `${c.id} (${c.user})`).join(', ')}`}</p>`}
-		<${List} listsOwn key=${round} url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
+		<${List} listsOwn url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: confirm}]} />
-		${asked && html`<${NewToken} close=${() => { ask(false); begin(round + 1); }} />`}
+		${asked && html`<${NewToken} close=${() => ask(false)} />`}
 		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`} action=${revoke} close=${() => doom(null)}>
+			<${Names} names=${doomed.rows.map((k) => `${k.name || k.id} (${k.user})`)} />
 			<p>${t`Requests with a revoked token are rejected on all protocols.`} ${t`Work that was applied with it is blocked until it is applied again.`}</p>
 			<${CreatedChoice} value=${choice} set=${choose} /><//>`}`;
 }
@@ -54,11 +55,12 @@ export function Sessions({url}) {
 		{name: 'created', head: t`Logged in`, value: (s) => s.created, cell: (s) => html`<${When} at=${s.created} />`},
 		{name: 'until', head: t`Expires`, value: (s) => s.until, cell: (s) => html`<${When} at=${s.until} />`},
 	];
-	const end = () => Promise.all(doomed.rows.map((row) => call('DELETE', '/v1/auth/sessions/' + row.id))).then(() => { doomed.done(); return {}; });
-	return html`<${List} url=${url} path="/v1/auth/sessions" field="sessions" columns=${columns} idOf=${(s) => s.id} empty=${t`No active sessions.`}
+	const nameOf = (s) => `${s.user}, ${s.own ? t`this browser` : s.address ?? s.how}, ${moment(s.created)}`;
+	const end = () => callEach(doomed.rows, nameOf, (row) => call('DELETE', '/v1/auth/sessions/' + row.id)).then(doomed.done);
+	return html`<${List} listsOwn url=${url} path="/v1/auth/sessions" field="sessions" columns=${columns} idOf=${(s) => s.id} empty=${t`No active sessions.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
 		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 session?', 'Revoke {} sessions?')} verb=${t`Revoke`} action=${end} close=${() => doom(null)}>
-			<p>${t`The user must log in again.`}</p><//>`}`;
+			<${Names} names=${doomed.rows.map(nameOf)} /><p>${t`The user must log in again.`}</p><//>`}`;
 }
 
 // NewToken shows the token once, since the server keeps nothing that could show it again.

@@ -1,11 +1,12 @@
 // Access: who may do what, and who has done what. /portal/access?show=roles is one of its tabs.
 import {html, useState} from '../lib/preact.js';
 import {useMay} from '../ui/login.js';
-import {Answer, Field, Form, Tabs} from '../ui/parts.js';
+import {Answer, Form, Tabs} from '../ui/parts.js';
 import {call, logIns, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {Accounts} from './access-accounts.js';
 import {Audit} from './access-audit.js';
+import {NewPassword} from './access-password.js';
 import {Test} from './access-test.js';
 import {Sessions, Tokens} from './access-tokens.js';
 import {Groups, Roles, Users} from './access-users.js';
@@ -24,7 +25,7 @@ export default function Access({url}) {
 		[t`Groups`, base + '?show=groups'], [t`Roles`, base + '?show=roles'], ...own, [t`Audit log`, base + '?show=audit']];
 	return html`<${Sentence} />
 		<${Tabs} label=${t`Access control`} at=${show ? `${base}?show=${show}` : base} tabs=${tabs} />
-		<section class="first"><${Part} url=${url} /></section>`;
+		<section class="first" data-own=${['tokens', 'sessions'].includes(show) || undefined}><${Part} url=${url} /></section>`;
 }
 
 // Sentence says whether names count here, and switches that on.
@@ -34,7 +35,7 @@ function Sentence() {
 		? html`<h1>${t`Authentication is enabled`}</h1>`
 		: html`<div class="row"><h1>${t`Authentication is disabled: every client has full access`}</h1>
 			<button data-writes class="main push" onClick=${() => ask(true)}>${t`Enable authentication …`}</button></div>`}<//>
-		${asked && html`<${Enable} close=${() => { ask(false); self.reload(); }} />`}`;
+		${asked && html`<${Enable} close=${() => ask(false)} />`}`;
 }
 
 // Enable makes the user root, and logs in as it, so that whoever does this goes on.
@@ -46,8 +47,8 @@ function Enable({close}) {
 		logIns.done();
 		return session;
 	};
-	return html`<${Form} title=${t`Enable authentication`} verb=${t`Enable`} ready=${password} submit=${submit} close=${close}>
+	return html`<${Form} title=${t`Enable authentication`} verb=${t`Enable`} done=${t`Authentication is enabled. You are logged in as root.`} ready=${password} submit=${submit} close=${close}>
 		<p>${t`Every request will need credentials, on all protocols. Unauthenticated clients are rejected immediately, so create their users and tokens first.`}</p>
-		<${Field} name="password root_password" label=${t`Password for root`} hint=${t`root has all permissions. If it already exists, enter its current password.`}>
-			<input type="password" autocomplete="new-password" value=${password} autofocus onInput=${(e) => type(e.target.value)} /><//><//>`;
+		<${NewPassword} name="password root_password" label=${t`Password for root`} value=${password} set=${type}
+			hint=${t`root has all permissions. If it already exists, this becomes its password.`} /><//>`;
 }

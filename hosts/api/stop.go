@@ -14,7 +14,7 @@ type StopSpec struct {
 	Signal string             `json:"signal,omitempty" maxBytes:"16" doc:"Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."`
 	Grace  operation.Duration `json:"grace,omitempty" doc:"Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."`
 
-	MainFirst bool `json:"main_first,omitempty" doc:"Signal no other process while the main process runs. Use it for a shell script that passes the signal on itself."`
+	MainFirst bool `json:"main_first,omitempty" doc:"Signal no other process while the main process runs. Use it for a shell script that keeps its program running for a while after the signal."`
 }
 
 var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGKILL"}

@@ -27,11 +27,19 @@ var hasProc = sync.OnceValue(func() bool {
 
 // process is what /proc/PID/stat said at one moment.
 type process struct {
-	pid, parent, session int
-	startTicks           uint64
-	caught               uint64 // a bit for each signal that has a handler
-	ended                bool
-	status               syscall.WaitStatus
+	pid, parent, group, session int
+	startTicks                  uint64
+	childFaults                 uint64    // the page faults of the children that it has reaped
+	caught                      signalSet // those that have a handler
+	sleeping, paused, ended     bool
+	status                      syscall.WaitStatus
+}
+
+// signalSet has a bit for each signal.
+type signalSet uint64
+
+func (s signalSet) has(signal syscall.Signal) bool {
+	return s&(1<<uint(signal-1)) != 0
 }
 
 func (p process) is(other process) bool {
@@ -44,7 +52,16 @@ func (p process) isRunning() bool {
 }
 
 func (p process) catches(signal syscall.Signal) bool {
-	return p.caught&(1<<uint(signal-1)) != 0
+	return p.caught.has(signal)
+}
+
+// pendingSignals returns those that were sent to the process, and that it has not received yet.
+func (p process) pendingSignals() signalSet {
+	status, _ := readProc(p.pid, "status")
+	_, rest, _ := strings.Cut(status, "\nShdPnd:\t")
+	digits, _, _ := strings.Cut(rest, "\n")
+	pending, _ := strconv.ParseUint(digits, 16, 64)
+	return signalSet(pending)
 }
 
 // awaitNextTick waits until a new tick of the clock for start times has begun, and returns it. Without the wait,
@@ -68,7 +85,7 @@ func readProcess(pid int) (process, error) {
 	}
 
 	// The fields are numbered as in proc_pid_stat(5). The second may contain spaces and parentheses.
-	const state, parent, session, threads, startTime, sigcatch, exitCode = 3, 4, 6, 20, 22, 34, 52
+	const state, parent, group, session, childFaults, threads, startTime, sigcatch, exitCode = 3, 4, 5, 6, 11, 20, 22, 34, 52
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) <= exitCode-state {
 		return process{}, fmt.Errorf("/proc/%d/stat has too few fields", pid)
@@ -79,8 +96,9 @@ func readProcess(pid int) (process, error) {
 	}
 
 	return process{
-		pid: pid, parent: int(number(parent)), session: int(number(session)), startTicks: number(startTime),
-		caught: number(sigcatch),
+		pid: pid, parent: int(number(parent)), group: int(number(group)), session: int(number(session)),
+		startTicks: number(startTime), childFaults: number(childFaults), caught: signalSet(number(sigcatch)),
+		sleeping: fields[0] == "S", paused: fields[0] == "T",
 		ended:  strings.ContainsAny(fields[0], "ZX") && number(threads) <= 1, // the state is only that of the main thread
 		status: syscall.WaitStatus(number(exitCode)),
 	}, nil

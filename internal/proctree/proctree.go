@@ -51,7 +51,7 @@ type Identity struct {
 // they would drop if they got the signal too. On Linux, a process gets the signal, and never twice,
 //
 //   - when its parent has ended or is outside the tree;
-//   - together with its parent if that is a shell, which would not pass the signal on; or else
+//   - right after its parent if that is a shell, unless the shell's trap passes the signal on; or else
 //   - when a fifth of the grace period is left.
 //
 // The reader of a pipe waits for its writers, and what the program starts to clean up gets only SIGKILL.

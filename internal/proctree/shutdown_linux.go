@@ -44,7 +44,7 @@ func (t *Tree) signalTopDown(ctx context.Context, signal syscall.Signal, s *Shut
 			clear(readers)
 			due = slices.DeleteFunc(slices.Clone(running), s.isCleanup)
 		}
-		if s.signalOnce(due, signal) {
+		if s.signalOnce(ctx, due, signal) {
 			save()
 			continue // one of them may have started a process between the scan and its signal
 		}
@@ -103,23 +103,32 @@ func (s *Shutdown) isCleanup(p process) bool {
 }
 
 // signalOnce signals those of the processes that have not had the signal, and reports whether there were any.
-// Many programs take a second signal as the order to drop their work.
-func (s *Shutdown) signalOnce(processes []process, signal syscall.Signal) (sent bool) {
+// Many programs take a second signal as the order to drop their work. Parents must come first.
+func (s *Shutdown) signalOnce(ctx context.Context, processes []process, signal syscall.Signal) (sent bool) {
 	if s.Signalled == nil {
 		s.Signalled = map[int]uint64{}
 	}
-	for _, p := range processes {
-		if s.hasSignalled(p) {
-			continue
-		}
+	processes = slices.DeleteFunc(slices.Clone(processes), s.hasSignalled)
 
+	ctx, cancel := context.WithTimeout(ctx, min(maxPause, (s.Grace-time.Since(s.Began))/5))
+	defer cancel()
+	pauseBelowTraps(ctx, processes, signal)
+
+	for _, p := range processes {
 		// A shell without a trap just ends, so even a command that it starts in its last instant is no cleanup.
 		justEnds := p.isShell() && !p.catches(signal)
 		if s.CleanupTicks == 0 && !justEnds {
 			s.CleanupTicks = awaitNextTick()
 		}
-		if p.signal(signal) {
+
+		if p.isToldToStop(signal) || p.signal(signal) {
 			s.Signalled[p.pid], sent = p.startTicks, true
+		}
+		if p.paused {
+			p.signal(syscall.SIGCONT)
+		}
+		if p.hasTrap(signal) {
+			s.awaitTrap(ctx, p, processes, signal)
 		}
 	}
 	return sent

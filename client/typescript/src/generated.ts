@@ -7652,7 +7652,7 @@ export interface Step {
 export interface StopSpec {
   /** Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s. */
   grace?: string;
-  /** Signal no other process while the main process runs. Use it for a shell script that passes the signal on itself. */
+  /** Signal no other process while the main process runs. Use it for a shell script that keeps its program running for a while after the signal. */
   main_first?: boolean;
   /** Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional. */
   signal?: string;

@@ -7483,7 +7483,7 @@ class StopSpec(TypedDict):
     grace: NotRequired[str]
     """Time between that signal and SIGKILL, 1ms to 24h. Defaults to 10s."""
     main_first: NotRequired[bool]
-    """Signal no other process while the main process runs. Use it for a shell script that passes the signal on itself."""
+    """Signal no other process while the main process runs. Use it for a shell script that keeps its program running for a while after the signal."""
     signal: NotRequired[str]
     """Signal that asks the processes of the app to end: SIGTERM (the default), SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH or SIGKILL. The prefix SIG is optional."""
 

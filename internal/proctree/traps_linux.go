@@ -1,0 +1,97 @@
+package proctree
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
+)
+
+// maxPause limits how long the commands of a script are paused while its trap runs.
+const maxPause = 1500 * time.Millisecond
+
+// pauseBelowTraps pauses the commands of those shells among the processes that have a trap, and marks them as paused.
+//
+// A script such as
+//
+//	trap 'kill $pid; wait $pid' TERM; worker & pid=$!; wait
+//
+// passes the signal on, so ours would be the worker's second. But another script's trap only cleans up, or does not
+// run before the worker has ended, and then the worker needs ours. From outside, these shells look the same, and
+// nothing tells which signals a running process has had. Those of a paused process stay pending, where we see them.
+func pauseBelowTraps(ctx context.Context, processes []process, signal syscall.Signal) {
+	scripts := map[int]bool{} // the shells that have a trap, and the shells below them
+	for i, p := range processes {
+		if scripts[p.parent] && p.canPause() && p.signal(syscall.SIGSTOP) {
+			processes[i].paused = true
+		}
+		if p.isShell() {
+			scripts[p.pid] = scripts[p.parent] || p.catches(signal)
+		}
+	}
+
+	// A process that has not acted on SIGSTOP yet would receive SIGTERM first.
+	for _, p := range processes {
+		if p.paused {
+			p.await(ctx, func(now process) bool { return now.paused })
+		}
+	}
+}
+
+// canPause reports whether a process is in the first group of its session. In another group, it could be the job of a
+// shell with job control, which would go on to its next command. And the end of its parent could get it a SIGHUP.
+func (p process) canPause() bool {
+	return p.group == p.session
+}
+
+func (p process) hasTrap(signal syscall.Signal) bool {
+	return p.catches(signal) && p.isShell()
+}
+
+// isToldToStop reports whether a paused process will receive the signal when it continues, or another that a script
+// may send in its place.
+func (p process) isToldToStop(signal syscall.Signal) bool {
+	stopSignals := []syscall.Signal{signal, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT}
+	return p.paused && slices.ContainsFunc(stopSignals, p.pendingSignals().has)
+}
+
+// awaitTrap gives a shell that has just had the signal the time to pass it on to its paused children.
+func (s *Shutdown) awaitTrap(ctx context.Context, shell process, processes []process, signal syscall.Signal) {
+	isLeftOut := func(p process) bool { return p.parent == shell.pid && p.paused && !p.isToldToStop(signal) }
+	shell.await(ctx, func(now process) bool {
+		return !slices.ContainsFunc(processes, isLeftOut) || s.isIdle(now, processes)
+	})
+}
+
+// isIdle reports whether a shell sleeps, and not for a command of its trap. The signal has woken it, so it has
+// either run the trap as far as a "wait", or put it off until the command in the foreground has ended.
+func (s *Shutdown) isIdle(shell process, earlier []process) bool {
+	if !shell.sleeping {
+		return false
+	}
+
+	for _, pid := range listProcesses() {
+		p, err := readProcess(pid)
+		if err == nil && p.parent == shell.pid && s.isCleanup(p) && !slices.ContainsFunc(earlier, p.is) {
+			return false
+		}
+	}
+
+	// The search misses a command that the shell has reaped meanwhile.
+	now, err := readProcess(shell.pid)
+	return err == nil && now.childFaults == shell.childFaults
+}
+
+// await waits until the state of a process meets a condition, or the process or ctx has ended.
+func (p process) await(ctx context.Context, condition func(now process) bool) {
+	poll := backoff.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for {
+		now, err := readProcess(p.pid)
+		if err != nil || !now.is(p) || now.ended || condition(now) || !sleep.For(ctx, poll.Next()) {
+			return
+		}
+	}
+}

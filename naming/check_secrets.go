@@ -139,11 +139,13 @@ func routingHeaders(c *api.Check) map[string][]string {
 
 // checkSealer encrypts and decrypts the secrets of health checks.
 type checkSealer struct {
-	keys       *seal.Keyring
-	auth       auth.Authorizer // nil allows everything
-	isUpgraded func() bool     // reports whether every node can read encrypted checks
-	version    func() uint32   // of the cluster
+	keys    *seal.Keyring
+	auth    auth.Authorizer // nil allows everything
+	version func() uint32   // of the cluster
 }
+
+// mayEncrypt reports whether every node can read encrypted checks.
+func (x *checkSealer) mayEncrypt() bool { return x.version() >= clusterversion.InstanceOwners }
 
 // resolveSecretNames gives a check of a request the secret headers that must be stored. old is the stored check of
 // the same name, and zero if there is none.
@@ -235,7 +237,7 @@ func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error
 	if err := restoreCheck(field, c, &opened); err != nil {
 		return err
 	}
-	if !x.isUpgraded() {
+	if !x.mayEncrypt() {
 		return nil // the secrets stay in plain text, since older nodes could not decrypt them
 	}
 
@@ -332,7 +334,7 @@ func (x *checkSealer) reseal(c *api.Check) (changed bool, err error) {
 		if renewed, err := x.keys.RenewText(secretsPurpose, text); err != nil || renewed == text {
 			return false, err
 		}
-	} else if !hasPlainSecrets(*c) || len(x.keys.Keys()) == 0 || !x.isUpgraded() {
+	} else if !hasPlainSecrets(*c) || len(x.keys.Keys()) == 0 || !x.mayEncrypt() {
 		return false, nil
 	}
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
@@ -134,15 +135,15 @@ func TestRegisteringAgainConfirmsNoGuess(t *testing.T) {
 }
 
 func TestSecretsAreSealedOnlyWhenAllNodesCanOpenThem(t *testing.T) {
-	upgraded := false
-	sealer := &checkSealer{keys: seal.NewKeyring(seal.NewKey()), isUpgraded: func() bool { return upgraded }}
+	version := uint32(clusterversion.InstanceOwners - 1)
+	sealer := &checkSealer{keys: seal.NewKeyring(seal.NewKey()), version: func() uint32 { return version }}
 	plain := secretCheck("http://shop.test")
 
 	stored := plain
 	require.NoError(t, sealer.seal("check", &stored, nil))
 	require.Equal(t, plain, stored)
 
-	upgraded = true
+	version = clusterversion.InstanceOwners
 	changed, err := sealer.reseal(&stored)
 	require.NoError(t, err)
 	require.True(t, changed)

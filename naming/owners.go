@@ -19,8 +19,10 @@ const consulClientPrefix = "consul/"
 // consulDataPrefix begins the data of an instance that the Consul listener has registered.
 const consulDataPrefix = `{"consul":`
 
-// isUpgraded reports whether every node can read owners and encrypted checks.
-func (s *Service) isUpgraded() bool { return hasVersion(s.deps.Replica, clusterversion.InstanceOwners) }
+// recordsOwners reports whether every node can read owners.
+func (s *Service) recordsOwners() bool {
+	return hasVersion(s.deps.Replica, clusterversion.InstanceOwners)
+}
 
 // clusterVersion returns 0 if the state cannot be read.
 func (s *Service) clusterVersion() uint32 {
@@ -42,7 +44,7 @@ func hasVersion(r replica.Viewer, wanted uint32) bool {
 // upgrade, or from while authentication was off, stays without one for those who may write all its services.
 func (s *Service) ownerFor(ctx context.Context, client string) string {
 	p := auth.FromContext(ctx)
-	if auth.AllowsAll(s.deps.Auth) || p.Door == "internal" || strings.HasPrefix(client, consulClientPrefix) || !s.isUpgraded() {
+	if auth.AllowsAll(s.deps.Auth) || p.Door == "internal" || strings.HasPrefix(client, consulClientPrefix) || !s.recordsOwners() {
 		return ""
 	}
 	if s.registry.FindClient(client, p.Name) == client && auth.May(ctx, s.deps.Auth, s.clientDemands(ctx, client)) {

@@ -225,7 +225,7 @@ func (s *Service) initQueries() {
 
 // initChecks creates the parts that run health checks and store their results in the catalog.
 func (s *Service) initChecks() {
-	s.sealer = &checkSealer{keys: s.deps.Keys, auth: s.deps.Auth, isUpgraded: s.isUpgraded, version: s.clusterVersion}
+	s.sealer = &checkSealer{keys: s.deps.Keys, auth: s.deps.Auth, version: s.clusterVersion}
 
 	s.ttls = &ttlTimers{
 		node:       s.deps.NodeID,

@@ -178,7 +178,7 @@ func (s *Door) certificateToken(_ context.Context, r *http.Request) metadata.MD 
 		return nil
 	}
 	session := credentials.Session{User: user, By: credential.By, Revision: users.Revision, Until: s.clock.Now().Add(certificateTokenTTL)}
-	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(s.sessionKey(users), credentials.ForDoors))
+	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, session.Seal(s.deps.SessionKey(users), credentials.ForDoors))
 }
 
 // certificateTokenTTL is how long a request may take from the gateway to the gRPC server.

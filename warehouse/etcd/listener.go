@@ -84,9 +84,9 @@ type Deps struct {
 	CertificateUser func(*tls.ConnectionState) (string, auth.Shown)
 	// Passwords serializes password hashing across all listeners. If it is nil, the listener uses its own queue.
 	Passwords *credentials.Passwords
-	// SessionKey decrypts the key that signs login tokens. If it is nil, the key is used as stored.
-	SessionKey func(*accesstable.Directory) []byte
-	// NewSessionKey returns the stored form of a new such key. If it is nil, the key is stored in plaintext.
+	// SessionKey decrypts the key that signs login tokens, and NewSessionKey returns the stored form of a new one.
+	// Authentication needs both.
+	SessionKey    func(*accesstable.Directory) []byte
 	NewSessionKey func() ([]byte, error)
 	// CheckKey verifies a key's secret and returns its service account. If it is nil, service accounts cannot log in.
 	CheckKey func(ctx context.Context, key, secret, addr string) (account string, err error)

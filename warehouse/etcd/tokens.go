@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"context"
-	"crypto/rand"
 	"strings"
 	"sync"
 	"time"
@@ -89,7 +88,7 @@ type keepAliveKey struct{}
 // identifyToken is like Directory.Identify, but applies the sliding expiry to tokens that Authenticate
 // issued. It verifies the signature of such a token once, and all else for each request.
 func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, token string) (*accesstable.Rights, auth.Shown, bool) {
-	now, key := s.clock.Now(), s.sessionKey(users)
+	now, key := s.clock.Now(), s.deps.SessionKey(users)
 	keyID := credentials.SessionKeyID(key)
 
 	l, cached := s.logins.get(token)
@@ -138,7 +137,7 @@ func (s *Door) checkToken(acc *access) error {
 		}
 	}
 	switch {
-	case acc.credential.SessionKey == 0 || acc.credential.SessionKey == credentials.SessionKeyID(s.sessionKey(users)):
+	case acc.credential.SessionKey == 0 || acc.credential.SessionKey == credentials.SessionKeyID(s.deps.SessionKey(users)):
 		return nil
 	case acc.credential.Until == 0:
 		return errSigningKeyRotated
@@ -166,22 +165,4 @@ func (s *Door) cancelWhenDenied(ctx context.Context, acc access, cancel context.
 			cancel(err)
 		}
 	})
-}
-
-// sessionKey returns the key that signs login tokens.
-func (s *Door) sessionKey(users *accesstable.Directory) []byte {
-	if s.deps.SessionKey == nil {
-		return users.Secret
-	}
-	return s.deps.SessionKey(users)
-}
-
-// newSessionKey returns the stored form of a new key that signs login tokens.
-func (s *Door) newSessionKey() ([]byte, error) {
-	if s.deps.NewSessionKey != nil {
-		return s.deps.NewSessionKey()
-	}
-	key := make([]byte, 32)
-	_, _ = rand.Read(key) // never fails
-	return key, nil
 }

@@ -54,7 +54,7 @@ func (s *Door) proposeAsRoot(ctx context.Context, resource string, kind command.
 
 // AuthEnable implements etcd's Auth. The user root must exist and have the role root.
 func (s *Door) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
-	secret, err := s.newSessionKey()
+	secret, err := s.deps.NewSessionKey()
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
@@ -110,7 +110,7 @@ func (s *Door) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb
 		return nil, err
 	}
 	session.Until = s.clock.Now().Add(s.cfg.AuthTokenTTL)
-	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(s.sessionKey(users), credentials.ForDoors)}, nil
+	return &pb.AuthenticateResponse{Header: h, Token: session.Seal(s.deps.SessionKey(users), credentials.ForDoors)}, nil
 }
 
 // checkPassword verifies a login, and logs and audits a failure. An unknown user takes as long as a wrong

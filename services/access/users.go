@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/unexpanded"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/policy"
@@ -313,22 +312,12 @@ func (s *Service) writeUser(ctx context.Context, req *api.SetUserRequest) (*acce
 	return &u, nil
 }
 
-// checkPasswordExpanded rejects a password such as ${ADMIN_PASSWORD}, unless the user has it already.
 func (s *Service) checkPasswordExpanded(ctx context.Context, user, password string) error {
-	if !unexpanded.Is(password) {
-		return nil
-	}
 	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return err
 	}
-
-	if stored, exists := d.User(user); exists {
-		if isSame, _, err := s.passwords.Verify(ctx, stored.Hash, password); isSame || err != nil {
-			return err
-		}
-	}
-	return unexpanded.Error("password")
+	return s.passwords.CheckExpanded(ctx, password, d.PasswordHash(user))
 }
 
 // setIfGiven copies an optional value of a request to field and returns flag. Without a value, it returns 0.

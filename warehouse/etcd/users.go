@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"nekoq/internal/unexpanded"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -138,9 +137,9 @@ func (s *Door) checkPassword(ctx context.Context, users *accesstable.Directory, 
 	return err
 }
 
-// passwordHash returns the hash to store: the bcrypt hash of password or, without a password, the hash
+// passwordHash returns the hash to store for a user: the bcrypt hash of password or, without a password, the hash
 // that the client sent in base64.
-func (s *Door) passwordHash(ctx context.Context, password, hash string) ([]byte, error) {
+func (s *Door) passwordHash(ctx context.Context, user, password, hash string) ([]byte, error) {
 	if hash != "" && password == "" {
 		b, err := base64.StdEncoding.DecodeString(hash)
 		if err != nil {
@@ -148,8 +147,9 @@ func (s *Door) passwordHash(ctx context.Context, password, hash string) ([]byte,
 		}
 		return b, grpcError(ctx, credentials.CheckHash(b))
 	}
-	if unexpanded.Is(password) {
-		return nil, status.Error(codes.InvalidArgument, "password: "+unexpanded.Problem+"; give the password itself")
+
+	if err := s.deps.Passwords.CheckExpanded(ctx, password, s.localAuth().PasswordHash(user)); err != nil {
+		return nil, grpcError(ctx, err)
 	}
 
 	b, err := s.deps.Passwords.HashBcrypt(ctx, password, s.cfg.BcryptCost)
@@ -171,7 +171,7 @@ func (s *Door) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 	u := accesstable.User{Name: r.Name, NoPassword: r.Options.GetNoPassword()}
 	if !u.NoPassword {
 		var err error
-		if u.Hash, err = s.passwordHash(ctx, r.Password, r.HashedPassword); err != nil {
+		if u.Hash, err = s.passwordHash(ctx, r.Name, r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -195,7 +195,7 @@ func (s *Door) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePassw
 	var hash []byte
 	if r.Password != "" || r.HashedPassword != "" {
 		var err error
-		if hash, err = s.passwordHash(ctx, r.Password, r.HashedPassword); err != nil {
+		if hash, err = s.passwordHash(ctx, r.Name, r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}

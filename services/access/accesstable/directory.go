@@ -94,6 +94,14 @@ func (d *Directory) User(name string) (*Rights, bool) {
 	return d.roles.rightsOfUser(u), true
 }
 
+// PasswordHash returns the hash of a user's password. It is empty if there is no such user, or no password.
+func (d *Directory) PasswordHash(name string) []byte {
+	if u, ok := d.users.Get(name); ok {
+		return u.Hash
+	}
+	return nil
+}
+
 // Attempt returns a login attempt with the hashes to check it against. It has none from an address that the user
 // may not use.
 func (d *Directory) Attempt(user, password, addr string) credentials.Attempt {

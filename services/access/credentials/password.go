@@ -20,6 +20,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/sync/singleflight"
 
+	"nekoq/internal/unexpanded"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -55,6 +56,20 @@ func NewPasswords(maxWaiting int) *Passwords {
 func (p *Passwords) acquire(ctx context.Context) (release func(), err error) {
 	caller := auth.FromContext(ctx)
 	return p.queue.acquire(ctx, caller.Name, caller.Addr)
+}
+
+// CheckExpanded rejects a password such as ${ADMIN_PASSWORD}, unless the user has it already.
+// storedHash is empty for a user who is new or has no password.
+func (p *Passwords) CheckExpanded(ctx context.Context, password string, storedHash []byte) error {
+	if !unexpanded.Is(password) {
+		return nil
+	}
+	if len(storedHash) > 0 {
+		if isSame, _, err := p.Verify(ctx, storedHash, password); isSame || err != nil {
+			return err
+		}
+	}
+	return unexpanded.Error("password")
 }
 
 // Hash returns the salted argon2id hash of a password.

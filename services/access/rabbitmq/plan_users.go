@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/unexpanded"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -227,8 +226,8 @@ func (p *plan) hash(ctx context.Context, c passwordChange) ([]byte, error) {
 		}
 	}
 
-	if unexpanded.Is(c.password) {
-		return nil, unexpanded.Error("password")
+	if err := p.Passwords.CheckExpanded(ctx, c.password, []byte(c.oldHash)); err != nil {
+		return nil, err
 	}
 	return p.Passwords.Hash(ctx, c.password)
 }

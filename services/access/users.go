@@ -29,7 +29,7 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 		out.Roles = perms.AllRoles()
 		out.Groups = perms.GroupNames()
 		out.Token = p.Shown.Token
-		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Draft, auth.Publish, auth.Consume, auth.Admin)
+		out.Changes = allowedKinds(perms, &p, auth.ChangeActions()...)
 		out.Reads = allowedKinds(perms, &p, auth.Read)
 	} else if !d.Enabled {
 		out.Changes = policy.Kinds()

@@ -75,6 +75,9 @@ const (
 	Consume Action = "consume" // acknowledge, retry, reject and redrive messages, and with Read receive them
 )
 
+// ChangeActions returns the actions that change something: all but Read and Watch.
+func ChangeActions() []Action { return []Action{Write, Delete, Draft, Publish, Consume, Admin} }
+
 // Resource is "service/kind/name", such as "warehouse/kv/app/db" or "numgen/generator/orders".
 // End is set for a range of names: [Name, End).
 type Resource struct {

@@ -168,8 +168,9 @@ func (r *Rights) Within(q *Question) []policy.Span {
 
 // AllowsAnything reports whether any request through a listener from an address is allowed.
 func (r *Rights) AllowsAnything(listener string, from netip.Addr) bool {
+	actions := append([]auth.Action{auth.Read, auth.Watch}, auth.ChangeActions()...)
 	for _, kind := range policy.Kinds() {
-		for _, action := range []auth.Action{auth.Read, auth.Watch, auth.Write, auth.Delete, auth.Draft, auth.Publish, auth.Consume, auth.Admin} {
+		for _, action := range actions {
 			if len(r.Within(&Question{Action: action, Kind: kind, Door: listener, From: from})) > 0 {
 				return true
 			}

@@ -39,8 +39,8 @@ func (l *loader) handleRetired(key string, raw any, origin string) bool {
 	return true
 }
 
-// Ignored returns a warning for each setting that was given and has no effect, or not the intended one.
-func (l *Loaded) Ignored() []string {
+// Misconfigured returns a warning for each setting that was given and has no effect, or not the intended one.
+func (l *Loaded) Misconfigured() []string {
 	var warnings []string
 	for _, key := range slices.Sorted(maps.Keys(l.ignored)) {
 		warnings = append(warnings, fmt.Sprintf("%s (%s) is ignored: %s", key, l.ignored[key], retiredKeys[key]))

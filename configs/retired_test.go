@@ -18,9 +18,9 @@ func TestSettingsOfFormat3(t *testing.T) {
 	assert.Equal(t, "sesame", l.Cluster.Peer.JoinToken)
 	assert.Equal(t, 12, l.Etcd.BcryptCost)
 
-	require.Len(t, l.Ignored(), 2)
-	assert.Contains(t, l.Ignored()[0], "auth.enabled (env:NEKOQ_AUTH__ENABLED) is ignored")
-	assert.Contains(t, l.Ignored()[1], "state.trim_bytes (--set) is ignored")
+	require.Len(t, l.Misconfigured(), 2)
+	assert.Contains(t, l.Misconfigured()[0], "auth.enabled (env:NEKOQ_AUTH__ENABLED) is ignored")
+	assert.Contains(t, l.Misconfigured()[1], "state.trim_bytes (--set) is ignored")
 }
 
 func TestAuthEnabledIsNotIgnored(t *testing.T) {

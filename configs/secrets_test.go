@@ -10,7 +10,7 @@ import (
 func TestOnlyANewSecretThatIsAVariableIsRejected(t *testing.T) {
 	loaded, err := Load(Source{Set: []string{"cluster.join_token=${JOIN_TOKEN}"}})
 	require.NoError(t, err, "a node that has run with it must start again")
-	assert.Contains(t, loaded.Ignored(), describeUnexpanded("cluster.join_token"))
+	assert.Contains(t, loaded.Misconfigured(), describeUnexpanded("cluster.join_token"))
 	assert.NoError(t, loaded.CheckSecrets(&loaded.Config))
 
 	assert.ErrorContains(t, loaded.CheckSecrets(nil), "NEKOQ_CLUSTER__JOIN_TOKEN")

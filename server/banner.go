@@ -33,7 +33,7 @@ func logStarting(n *node) {
 
 	n.log.Info("starting", "version", version, "mode", n.cfg.Mode, "node", n.cfg.Node.ID)
 	n.log.Debug("components", "plan", on, "off", off)
-	for _, warning := range n.settings.loaded().Ignored() {
+	for _, warning := range n.settings.loaded().Misconfigured() {
 		n.log.Warn(warning)
 	}
 }

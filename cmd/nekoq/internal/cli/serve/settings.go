@@ -30,7 +30,7 @@ func SettingsCommand(state *invocation.State) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, w := range append(loaded.Warnings(), loaded.Ignored()...) {
+			for _, w := range append(loaded.Warnings(), loaded.Misconfigured()...) {
 				fmt.Fprintln(a.Stderr, "warning:", w)
 			}
 			return a.Print(map[string]any{"valid": true, "mode": loaded.Mode, "node_id": loaded.Node.ID}, func(*output.Table) {

@@ -190,7 +190,7 @@ func (x *checkSealer) checkExpanded(field string, c, old *api.Check) error {
 }
 
 // sealDefinition is seal for the check of a service or of a persistent instance. Only these are judged by
-// checkExpanded: a program registers its ephemeral instance anew at each start, and must not fail after an upgrade.
+// checkExpanded: a program registers its ephemeral instance again at each start, and must not fail after an upgrade.
 func (x *checkSealer) sealDefinition(field string, c *api.Check, stored []api.Check) error {
 	old := checkNamed(c.Name, stored)
 	if err := x.resolveSecretNames(field, c, &old); err != nil {

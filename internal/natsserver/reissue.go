@@ -128,7 +128,7 @@ func (p *Reissue) writeConsumer(w *SnapshotWriter, e *Entry) error {
 }
 
 // moveOutstanding renumbers what a moved consumer knows about its unacknowledged messages. The server allows only
-// those between its two positions. One that falls below them was deleted, and one above them is delivered anew.
+// those between its two positions. One that falls below them was deleted, and one above them is delivered again.
 func moveOutstanding[V any](p *Reissue, bySequence map[uint64]V, moved *server.ConsumerState) map[uint64]V {
 	outstanding := map[uint64]V{}
 	for old, v := range bySequence {

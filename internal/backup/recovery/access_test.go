@@ -72,7 +72,7 @@ func TestOnlyACopyWithAllWritesIsASequel(t *testing.T) {
 	}
 	restoredAfter("sequel", "ab")
 	restoredAfter("staging", "a")
-	restoredAfter("stranger", "xy")
+	restoredAfter("unrelated", "xy")
 	o.beside("predecessor", "a", seal.Key{1})
 
 	texts, warnings := o.sequelsAt(Moment{})

@@ -195,8 +195,8 @@ func TestUsersOfTheSameNamesDoNotRelateClusters(t *testing.T) {
 	_, sequel := viewAfter(t, slices.Concat(beforeIntrusion, []step{
 		setPassword(Root, "new"), setPassword("ann", "new"), {KindTokenRevoke, &Revoke{Token: "parent", Cascade: true}},
 	}))
-	_, stranger := viewAfter(t, []step{setPassword(Root, "another salt"), setPassword("ann", "a third salt")})
+	_, unrelated := viewAfter(t, []step{setPassword(Root, "another salt"), setPassword("ann", "a third salt")})
 
 	require.True(t, ShareCredentials(original, sequel))
-	require.False(t, ShareCredentials(original, stranger))
+	require.False(t, ShareCredentials(original, unrelated))
 }

@@ -20,14 +20,14 @@ func sidecarCalledBy(t *testing.T, owner func() (int, error)) string {
 	return serveOrders(t, s)
 }
 
-const stranger = 4242
+const otherUser = 4242
 
 func TestOnlyRootAndTheUsersOfTheAppMayCall(t *testing.T) {
 	for _, uid := range []int{0, int(appUser)} {
 		require.Equal(t, "token-1", get(t, sidecarCalledBy(t, func() (int, error) { return uid, nil })).body)
 	}
 
-	url := sidecarCalledBy(t, func() (int, error) { return stranger, nil })
+	url := sidecarCalledBy(t, func() (int, error) { return otherUser, nil })
 	const cause = "the user with ID 4242 may not call through the sidecar of app prod/shop"
 	requireProblem(t, get(t, url), http.StatusForbidden, errs.Forbidden, cause)
 	requireProblem(t, call(t, http.MethodPost, url, chunked("order")), http.StatusForbidden, errs.Forbidden, cause)
@@ -39,12 +39,12 @@ func TestUnknownCallerIsRejected(t *testing.T) {
 	requireProblem(t, get(t, url), http.StatusForbidden, errs.Forbidden, "has closed its socket")
 }
 
-func TestStrangerGetsPermissionDeniedOverGRPC(t *testing.T) {
+func TestAnotherUserGetsPermissionDeniedOverGRPC(t *testing.T) {
 	transport := &http.Transport{Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	defer transport.CloseIdleConnections()
 
-	url := sidecarCalledBy(t, func() (int, error) { return stranger, nil })
+	url := sidecarCalledBy(t, func() (int, error) { return otherUser, nil })
 	res, err := (&http.Client{Transport: transport}).Post(url, "application/grpc", chunked("order"))
 	require.NoError(t, err)
 	defer res.Body.Close()

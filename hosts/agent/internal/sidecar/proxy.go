@@ -16,7 +16,7 @@ import (
 // ServeHTTP forwards a request of the app.
 func (r *route) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if err := appConnOf(req).checkCaller(); err != nil {
-		w.Header().Set("Connection", "close") // so that the next attempt is judged anew
+		w.Header().Set("Connection", "close") // so that the next attempt is checked again
 		r.proxyError(w, req, err)
 		return
 	}

@@ -12,7 +12,7 @@ import (
 const (
 	// userLifetime is how long a user counts after a scan has found a process of it.
 	userLifetime = 10 * time.Second
-	// scanPause keeps a stranger who asks all the time from having the agent read /proc all the time.
+	// scanPause limits how often the calls of an unknown user make the agent read /proc.
 	scanPause = 50 * time.Millisecond
 )
 

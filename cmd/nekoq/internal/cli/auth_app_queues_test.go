@@ -55,7 +55,7 @@ func TestAuthAppKeepsWriteUntilItsFlagIsGiven(t *testing.T) {
 	})
 }
 
-func TestAuthAppGrantsNoNewWriteDuringAnUpgrade(t *testing.T) {
+func TestAuthAppGrantsNoQueueDuringAnUpgrade(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		cluster := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
 			n.Deps.ClusterVersion = clusterversion.QueueActions - 1
@@ -63,9 +63,9 @@ func TestAuthAppGrantsNoNewWriteDuringAnUpgrade(t *testing.T) {
 		s := shell{t, cluster.Leader().App}
 		setAppWithWrite(s, clientOf(t, s.sw))
 
-		s.has("auth app shop --enqueue out --consume in", "role shop: unchanged", "keeps write")
-		s.has("auth app shop --enqueue out --consume in --call stock", "+ allow read service/default/stock", "keeps write")
-		s.fails("auth app shop --consume in,more", exit.Conflict, "cluster version 7")
+		s.fails("auth app shop --enqueue out --consume in", exit.Conflict, "cluster version 7; finish the upgrade first")
+		s.has("auth app shop", "role shop: unchanged")
+		s.has("auth app shop --call stock", "+ allow read service/default/stock")
 		s.fails("auth app mailer --enqueue out", exit.Conflict, "cluster version 7")
 		require.NotContains(t, s.has("auth role list"), "mailer")
 	})

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,7 +11,9 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/api"
+	"nekoq/services/access/policy"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	areas "nekoq/warehouse/areas/api"
@@ -82,11 +85,7 @@ func (a *app) authApp() *cobra.Command {
 			if err := plan.findAccount(ctx, c); err != nil {
 				return err
 			}
-			err = plan.apply(ctx, c)
-			if plan.needsNewerCluster(err) {
-				err = a.applyToOlderCluster(ctx, c, &plan, n, old)
-			}
-			if err != nil {
+			if err := plan.apply(ctx, c); err != nil {
 				return err
 			}
 
@@ -188,6 +187,10 @@ func (p *appPlan) apply(ctx context.Context, c *client.Client) error {
 	if p.Role != unchanged {
 		p.setRole.Role, p.setRole.Rules, p.setRole.Description = p.Name, p.Rules, appRoleMark
 		role, err := client.Call(ctx, c, &api.SetRole, &p.setRole)
+		if p.needsNewerCluster(err) {
+			return errs.New(errs.VersionTooOld, "the actions publish and consume, which --enqueue and --consume grant, need cluster version %d; "+
+				"finish the upgrade first, or run this command with the CLI of the older release; nothing was changed", clusterversion.QueueActions)
+		}
 		if err != nil {
 			return err
 		}
@@ -202,6 +205,19 @@ func (p *appPlan) apply(ctx context.Context, c *client.Client) error {
 	}
 	_, err := client.Call(ctx, c, &api.SetAccount, &api.SetAccountRequest{Service: p.Name, Roles: &p.accountRoles, New: true})
 	return err
+}
+
+// needsNewerCluster reports whether the role was rejected for the actions publish and consume.
+// A node of an older release takes them for a syntax error.
+func (p *appPlan) needsNewerCluster(err error) bool {
+	rules, _ := policy.ParseAll("rules", p.Rules) // appNeeds.rules has made or validated them
+	first := slices.IndexFunc(rules, func(r policy.Rule) bool { return r.NamesQueueAction })
+	if err == nil || first < 0 {
+		return false
+	}
+
+	isAboutRule := func(d errs.Detail) bool { return d.Field == fmt.Sprintf("rules[%d]", first) }
+	return errs.Has(err, errs.VersionTooOld) || slices.ContainsFunc(errs.From(err).Details, isAboutRule)
 }
 
 // warnOfRules is silent if the server cannot explain rules.

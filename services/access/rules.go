@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
@@ -93,6 +94,16 @@ func (s *Service) checkDenyRules(ctx context.Context, role string, rules []polic
 			With(errs.Detail{Field: field, Value: r.Text, Help: help})
 	}
 	return nil
+}
+
+// warningsOfRole leaves out the rules that allow something in the role's own area for jobs. "nekoq auth app" writes
+// them for every application, whether or not it has jobs yet.
+func warningsOfRole(role string, rules []policy.Rule, areas []string) []string {
+	isOnOwnJobs := func(r policy.Rule) bool {
+		isOwnArea := strings.HasSuffix("."+r.Area(), "."+role+".jobs")
+		return isOwnArea && !r.Deny && !slices.Contains(areas, r.Area())
+	}
+	return warningsOf(slices.DeleteFunc(slices.Clone(rules), isOnOwnJobs), areas)
 }
 
 func warningsOf(rules []policy.Rule, areas []string) (warnings []string) {

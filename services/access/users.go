@@ -355,7 +355,7 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 		r, _ := d.Role(name)
 		role := toAPIRole(&r)
 		rules, _ := policy.ParseAll("rules", r.Rules) // validated when they were stored
-		role.Warnings = warningsOf(rules, areas)
+		role.Warnings = warningsOfRole(name, rules, areas)
 		out.Roles = append(out.Roles, *role)
 	}
 
@@ -397,7 +397,7 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 		return nil, err
 	}
 	out := toAPIRole(&role)
-	out.Warnings = warningsOf(rules, s.knownAreas(ctx))
+	out.Warnings = warningsOfRole(req.Role, rules, s.knownAreas(ctx))
 	if role.Grant.User != "" {
 		out.Warnings = append(out.Warnings, "this role holds a RabbitMQ permission: the management API and exports keep showing "+
 			"its patterns, and setting those again replaces these rules; keep your own rules in another role")

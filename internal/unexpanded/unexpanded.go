@@ -6,6 +6,7 @@ package unexpanded
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"nekoq/services/errs"
@@ -46,10 +47,16 @@ func Check(field, secret, stored string) error {
 	return nil
 }
 
+const help = "give the secret itself, or write {env: NAME} or {file: PATH} for the whole value in a file that you apply"
+
 // Error returns the rejection of a field. It does not quote the value, which may be a real password after all.
 func Error(field string) error {
-	const help = "give the secret itself, or write {env: NAME} or {file: PATH} for the whole value in a file that you apply"
 	return errs.New(errs.InvalidArgument, "%s: %s; %s", field, Problem, help).With(errs.Detail{Field: field, Help: help})
+}
+
+// IsRejection reports whether an error comes from Error, here or on a server.
+func IsRejection(err error) bool {
+	return err != nil && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Help == help })
 }
 
 // Problem says what is wrong with a secret that is a variable.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/cmd/nekoq/internal/cli/exit"
+	"nekoq/internal/unexpanded"
 )
 
 func TestEveryApplyCommandResolvesAndHidesReferences(t *testing.T) {
@@ -32,6 +33,10 @@ func TestEveryApplyCommandResolvesAndHidesReferences(t *testing.T) {
 		require.Equal(t, exit.OK, literal.code, literal.errOut)
 		assert.Regexp(t, `warning: standard input: line \d: .*url.*: looks like a variable`, literal.errOut, c.command)
 		assert.NotContains(t, literal.out+literal.errOut, "is read as", "only a dry run explains numbers")
+
+		rejected := apply(`"http://127.0.0.1:1/?token=${TOKEN}"`)
+		assert.Contains(t, rejected.errOut, unexpanded.Problem, c.command)
+		assert.NotContains(t, rejected.errOut, "looks like a variable", c.command)
 
 		planned := apply("{env: HOOK}", "--dry-run")
 		require.Equal(t, exit.OK, planned.code, planned.errOut)

@@ -113,8 +113,8 @@ func Run(ctx context.Context, s *invocation.State, c *client.Client, files *mani
 func run(
 	ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest, unattended bool,
 ) (*api.AppliedManifest, error) {
-	s.Warn(files.Warnings())
 	applied, err := files.Apply(ctx, c, req)
+	s.WarnOfSecrets(files.Warnings(), err)
 	if needsConfirmation(err) {
 		applied, err = confirmAndApply(ctx, s, c, files, req, unattended)
 	}

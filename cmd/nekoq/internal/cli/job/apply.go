@@ -52,7 +52,6 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 		if err != nil {
 			return err
 		}
-		a.Warn(values.Warnings())
 		req.Jobs = jobfile.Specs(in.Jobs)
 
 		if *doPrune {
@@ -65,7 +64,9 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 			req.Prune = &prune
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if err := a.applyJobs(ctx, c, &req, values); err != nil {
+			err := a.applyJobs(ctx, c, &req, values)
+			a.WarnOfSecrets(values.Warnings(), err)
+			if err != nil {
 				return jobfile.Locate(values.HideError(err), in.Jobs)
 			}
 			return nil

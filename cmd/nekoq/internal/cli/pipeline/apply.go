@@ -49,8 +49,8 @@ A change of the source or the mode requires --reset. See docs/build/pipelines.md
 		}
 		values := &filevalue.Reader{Getenv: a.Variable}
 		defs, err := a.readDefinitions(*files, values)
-		a.Warn(values.Warnings()) // they may explain the error
 		if err != nil {
+			a.Warn(values.Warnings()) // they may explain the error
 			return values.HideError(err)
 		}
 		if opts.DryRun {
@@ -60,7 +60,9 @@ A change of the source or the mode requires --reset. See docs/build/pipelines.md
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return a.applyAll(ctx, c.Pipelines(), defs, values, opts, *wait)
+			err := a.applyAll(ctx, c.Pipelines(), defs, values, opts, *wait)
+			a.WarnOfSecrets(values.Warnings(), err)
+			return err
 		})
 	}
 	return cmd

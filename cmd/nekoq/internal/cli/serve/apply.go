@@ -21,7 +21,6 @@ func (a *app) prepareApply(cfg *configs.Config, paths []string) (func(ctx contex
 	if err != nil {
 		return nil, err
 	}
-	a.Warn(files.Warnings())
 
 	return func(ctx context.Context, endpoint string) error {
 		c, err := client.New(client.Config{Endpoints: []string{endpoint}, NoDiscovery: true, Token: a.Getenv("NEKOQ_TOKEN", ""), Timeout: time.Hour})
@@ -31,6 +30,7 @@ func (a *app) prepareApply(cfg *configs.Config, paths []string) (func(ctx contex
 		defer c.Close()
 
 		applied, err := files.Apply(ctx, c, api.ApplyManifestRequest{})
+		a.WarnOfSecrets(files.Warnings(), err)
 		if err != nil {
 			return err
 		}

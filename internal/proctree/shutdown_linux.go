@@ -139,13 +139,17 @@ func (s *Shutdown) hasSignalled(p process) bool {
 	return ok && startTicks == p.startTicks
 }
 
-// isShell judges a process by its first argument, which is the interpreter if it runs a script. Its name would be
-// that of the script, and the link to its executable is hidden from other users.
 func (p process) isShell() bool {
+	return slices.Contains(shells, p.program())
+}
+
+// program returns the first argument of a process, which is the interpreter if it runs a script. Its name would be
+// that of the script, and the link to its executable is hidden from other users.
+func (p process) program() string {
 	arguments, _ := readProc(p.pid, "cmdline")
 	program, rest, _ := strings.Cut(arguments, "\x00")
 	if path.Base(program) == "busybox" {
 		program, _, _ = strings.Cut(rest, "\x00")
 	}
-	return slices.Contains(shells, strings.TrimPrefix(path.Base(program), "-")) // a login shell has a dash
+	return strings.TrimPrefix(path.Base(program), "-") // a login shell has a dash
 }

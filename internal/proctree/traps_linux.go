@@ -13,6 +13,10 @@ import (
 // maxPause limits how long the commands of a script are paused while its trap runs.
 const maxPause = 1500 * time.Millisecond
 
+// shellsThatIgnorePauses do not notice that a command of a script is paused. Others do: mksh sends it SIGHUP when
+// the script ends, and zsh continues it.
+var shellsThatIgnorePauses = []string{"sh", "ash", "bash", "dash"}
+
 // pauseBelowTraps pauses the commands of those shells among the processes that have a trap, and marks them as paused.
 //
 // A script such as
@@ -28,7 +32,7 @@ func pauseBelowTraps(ctx context.Context, processes []process, signal syscall.Si
 		if scripts[p.parent] && p.canPause() && p.signal(syscall.SIGSTOP) {
 			processes[i].paused = true
 		}
-		if p.isShell() {
+		if slices.Contains(shellsThatIgnorePauses, p.program()) {
 			scripts[p.pid] = scripts[p.parent] || p.catches(signal)
 		}
 	}

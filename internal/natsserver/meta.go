@@ -41,18 +41,6 @@ func consumerMetas(streamDir string) (consumers []metaFiles) {
 	return consumers
 }
 
-// HasDurableConsumer reports whether a stream in the store of a stopped server has one in its files.
-func HasDurableConsumer(store, stream string) bool {
-	for _, consumer := range consumerMetas(StreamDir(store, stream)) {
-		var config server.ConsumerConfig
-		text, _ := os.ReadFile(consumer.path()) // the server cannot load an unreadable one either
-		if json.Unmarshal(text, &config) == nil && config.Durable != "" {
-			return true
-		}
-	}
-	return false
-}
-
 func (m metaFiles) path() string    { return filepath.Join(m.dir, server.JetStreamMetaFile) }
 func (m metaFiles) sumPath() string { return filepath.Join(m.dir, server.JetStreamMetaFileSum) }
 

@@ -4,148 +4,108 @@ import (
 	"encoding/json"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Reissue gives some messages of a snapshot new sequences, so that a reader beyond its end gets them again.
-// They keep their order, times and content.
+// Reissue gives the messages of a stream and of its mirrors new sequences, so that a reader beyond their end gets
+// them again. They keep their order, times and content, and a message has the same sequence in all these streams.
 type Reissue struct {
-	After uint64   // the first of them gets the next sequence
-	Moved []uint64 // their old sequences, sorted
+	After uint64 // the first message gets the next sequence
 
-	lastKept uint64 // the last message that keeps its sequence, or 0 if all move
+	old []uint64 // the sequences that any of the streams has, sorted
 }
 
-// PlanReissue reads a snapshot in the current format. It selects the last message of each subject that has a
-// prefix, or all messages if that is "".
-func PlanReissue(stream string, content io.Reader, prefix string) (*Reissue, server.StreamState, error) {
+// Add includes the messages of a snapshot in the current format.
+func (p *Reissue) Add(stream string, content io.Reader) error {
 	r, err := readVerbatim(stream, content)
 	if err != nil {
-		return nil, r.State, err
-	}
-
-	plan := &Reissue{}
-	lastOf := map[string]uint64{}
-	err = r.EachMessage(func(e *Entry) error {
-		switch {
-		case e.Sequence == 0: // a consumer
-		case prefix == "":
-			plan.Moved = append(plan.Moved, e.Sequence)
-		case strings.HasPrefix(e.Subject, prefix):
-			plan.lastKept = max(plan.lastKept, lastOf[e.Subject])
-			lastOf[e.Subject] = e.Sequence
-		default:
-			plan.lastKept = e.Sequence
-		}
-		return nil
-	})
-
-	for _, sequence := range lastOf {
-		plan.Moved = append(plan.Moved, sequence)
-	}
-	slices.Sort(plan.Moved)
-	return plan, r.State, err
-}
-
-// Last returns the last sequence of the rewritten stream.
-func (p *Reissue) Last() uint64 { return p.After + uint64(len(p.Moved)) }
-
-// Position returns where a reader that has the messages up to an old sequence continues. It misses none. It gets
-// none twice either, unless it has yet to read one that keeps its sequence, and so cannot pass the moved ones.
-func (p *Reissue) Position(old uint64) uint64 {
-	if old < p.lastKept {
-		return old
-	}
-	read, _ := slices.BinarySearch(p.Moved, old+1)
-	return p.After + uint64(read)
-}
-
-// sequenceOf returns the sequence that a message has in the rewritten stream.
-func (p *Reissue) sequenceOf(old uint64) (sequence uint64, isMoved bool) {
-	i, isMoved := slices.BinarySearch(p.Moved, old)
-	if !isMoved {
-		return old, false
-	}
-	return p.After + uint64(i) + 1, true
-}
-
-// Apply returns the rewritten snapshot, which must be closed. open is called for each pass over the original.
-func (p *Reissue) Apply(stream string, open func() io.Reader) io.ReadCloser {
-	return rewrite(strings.NewReader(""), func(w *SnapshotWriter) error {
-		r, err := readVerbatim(stream, open())
-		if err != nil {
-			return err
-		}
-		if err := p.writeUnmoved(w, r); err != nil {
-			return err
-		}
-
-		if r, err = readVerbatim(stream, open()); err != nil {
-			return err
-		}
-		return p.writeMoved(w, r)
-	})
-}
-
-// writeUnmoved writes the state, the consumers, and the messages that keep their sequences.
-func (p *Reissue) writeUnmoved(w *SnapshotWriter, r *SnapshotReader) error {
-	state := r.State
-	state.LastSeq = p.Last()
-	if p.lastKept == 0 {
-		state.FirstSeq = p.After + 1
-		state.Msgs = uint64(len(p.Moved))
-	}
-	if err := w.WriteState(state); err != nil {
 		return err
 	}
 
-	return r.EachMessage(func(e *Entry) error {
-		if e.Sequence == 0 {
-			return p.writeConsumer(w, e)
+	err = r.EachMessage(func(e *Entry) error {
+		if e.Sequence > 0 { // otherwise it is a consumer
+			p.old = append(p.old, e.Sequence)
 		}
-		if _, isMoved := p.sequenceOf(e.Sequence); isMoved {
-			return nil
-		}
-		return w.Write(e)
+		return nil
 	})
+	slices.Sort(p.old)
+	p.old = slices.Compact(p.old)
+	return err
 }
 
-// writeConsumer moves a durable consumer together with the messages, so that it does not repeat its work. The others
-// stay behind, because they may serve watchers.
+// Last returns the highest new sequence.
+func (p *Reissue) Last() uint64 { return p.After + uint64(len(p.old)) }
+
+// Position returns where a reader that has the messages up to an old sequence continues, so that it misses none and
+// gets none twice. For the sequence of a message, that is its new one.
+func (p *Reissue) Position(old uint64) uint64 {
+	read, isMessage := slices.BinarySearch(p.old, old)
+	if isMessage {
+		read++
+	}
+	return p.After + uint64(read)
+}
+
+// Apply rewrites a snapshot that was added, and gives it a new last sequence. The result must be closed.
+func (p *Reissue) Apply(stream string, content io.Reader, last uint64) (io.ReadCloser, error) {
+	r, err := readVerbatim(stream, content)
+	if err != nil {
+		return nil, err
+	}
+
+	state := r.State
+	state.FirstSeq, state.LastSeq = p.After+1, last
+	state.Msgs = min(state.Msgs, last-p.After) // it counts those that were removed during the snapshot
+
+	return rewrite(content, func(w *SnapshotWriter) error {
+		if err := w.WriteState(state); err != nil {
+			return err
+		}
+		return r.EachMessage(func(e *Entry) error {
+			if e.Sequence == 0 {
+				return p.writeConsumer(w, e)
+			}
+			e.Sequence = p.Position(e.Sequence)
+			return w.Write(e)
+		})
+	}), nil
+}
+
 func (p *Reissue) writeConsumer(w *SnapshotWriter, e *Entry) error {
 	var c server.SnapshotConsumerState
-	if json.Unmarshal(e.Data, &c) != nil || c.ConsumerConfig == nil || c.ConsumerState == nil || c.Durable == "" {
+	isDamaged := json.Unmarshal(e.Data, &c) != nil || c.ConsumerConfig == nil || c.ConsumerState == nil
+	if isDamaged || mayServeWatcher(c.ConsumerConfig) {
 		return w.Write(e) // the server rejects a damaged one
 	}
 
-	c.AckFloor.Stream = p.Position(c.AckFloor.Stream)
-	c.Delivered.Stream = p.Position(c.Delivered.Stream)
-	c.Pending = moveOutstanding(p, c.Pending, c.ConsumerState)
-	c.Redelivered = moveOutstanding(p, c.Redelivered, c.ConsumerState)
+	p.moveConsumer(c.ConsumerState)
 	return w.encode(e.Subject, c)
 }
 
-// moveOutstanding renumbers what a moved consumer knows about its unacknowledged messages. The server allows only
-// those between its two positions. One that falls below them was deleted, and one above them is delivered again.
-func moveOutstanding[V any](p *Reissue, bySequence map[uint64]V, moved *server.ConsumerState) map[uint64]V {
-	outstanding := map[uint64]V{}
-	for old, v := range bySequence {
-		if sequence, _ := p.sequenceOf(old); moved.AckFloor.Stream < sequence && sequence <= moved.Delivered.Stream {
-			outstanding[sequence] = v
-		}
-	}
-	return outstanding
+// mayServeWatcher reports whether a consumer stays behind, and so gets all messages again. The consumer of a watcher is
+// ephemeral and takes no acknowledgements.
+func mayServeWatcher(c *server.ConsumerConfig) bool {
+	return c.Durable == "" && c.AckPolicy == server.AckNone
 }
 
-func (p *Reissue) writeMoved(w *SnapshotWriter, r *SnapshotReader) error {
-	return r.EachMessage(func(e *Entry) error {
-		sequence, isMoved := p.sequenceOf(e.Sequence)
-		if !isMoved {
-			return nil
+// moveConsumer moves a consumer together with the messages, so that it does not repeat its work.
+func (p *Reissue) moveConsumer(state *server.ConsumerState) {
+	state.Pending = moveOutstanding(p, state.Pending, state)
+	state.Redelivered = moveOutstanding(p, state.Redelivered, state)
+	state.AckFloor.Stream = p.Position(state.AckFloor.Stream)
+	state.Delivered.Stream = p.Position(state.Delivered.Stream)
+}
+
+// moveOutstanding renumbers what a consumer knows about its unacknowledged messages. It leaves out the deleted ones,
+// and those outside the consumer's two old positions, which the server would reject.
+func moveOutstanding[V any](p *Reissue, bySequence map[uint64]V, state *server.ConsumerState) map[uint64]V {
+	moved := map[uint64]V{}
+	for old, v := range bySequence {
+		_, exists := slices.BinarySearch(p.old, old)
+		if exists && state.AckFloor.Stream < old && old <= state.Delivered.Stream {
+			moved[p.Position(old)] = v
 		}
-		e.Sequence = sequence
-		return w.Write(e)
-	})
+	}
+	return moved
 }

@@ -3,18 +3,13 @@ package natsserver
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"io"
-	"math"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
-
-	"nekoq/services/datafile"
 )
 
 // Positions says how far a stream has read its sources. A snapshot lacks that: the server infers it from the
@@ -51,6 +46,12 @@ func SourceKey(origin, filter string, transforms []server.SubjectTransformConfig
 	return origin + " " + cmp.Or(strings.Join(filters, "\f"), filter, ">") + " " + cmp.Or(strings.Join(destinations, "\f"), ">")
 }
 
+// originOf returns the stream in a SourceKey.
+func originOf(key string) string {
+	origin, _, _ := strings.Cut(key, " ")
+	return origin
+}
+
 var originHeader = regexp.MustCompile(`\r\nNats-Stream-Source: ([^ \r]+) (\d+)( [^ \r]+ [^ \r]+)`)
 
 // advance takes account of a message in the snapshot.
@@ -61,21 +62,6 @@ func (p *Positions) advance(e *Entry) {
 	if m := originHeader.FindSubmatch(e.Header); m != nil {
 		p.Read[string(m[1])+string(m[3])], _ = strconv.ParseUint(string(m[2]), 10, 64) // they are digits
 	}
-}
-
-// Finish takes account of all messages in a snapshot, before a Reissue changes their order.
-func (p *Positions) Finish(stream string, content io.Reader) error {
-	r, err := ReadSnapshot(stream, content, math.MaxInt)
-	if err != nil {
-		return err
-	}
-
-	err = r.EachMessage(func(e *Entry) error {
-		p.advance(e)
-		return nil
-	})
-	p.AsOf = math.MaxUint64
-	return err
 }
 
 // MovePositionsInHeaders rewrites a snapshot in the current format, so that the header of each message from a source
@@ -109,15 +95,12 @@ func (p *Positions) Store(store string, stream *server.JSApiStreamRestoreRequest
 		return nil
 	}
 
-	file := binary.LittleEndian.AppendUint64([]byte{1 /* version */}, uint64(len(p.Read)))
-	file = binary.LittleEndian.AppendUint64(file, stream.State.LastSeq+1) // where the server would look for newer headers
+	file := sourcesFile{asOf: stream.State.LastSeq}
 	for key, position := range p.Read {
-		origin, _, _ := strings.Cut(key, " ")
-		if end, known := ends[origin]; known {
+		if end, known := ends[originOf(key)]; known {
 			position = min(position, end)
 		}
-		file = append(binary.AppendUvarint(file, uint64(len(key))), key...)
-		file = append(binary.AppendUvarint(file, position), 0 /* the length of the origin's identity */)
+		file.sources = append(file.sources, storedSource{key: key, position: position})
 	}
-	return datafile.Replace(filepath.Join(StreamDir(store, stream.Config.Name), "sources.db"), file)
+	return file.write(store, stream.Config.Name)
 }

@@ -25,10 +25,7 @@ type Folder struct {
 	ends      map[string]uint64 // the last sequence of each restored stream
 	skipped   map[string]bool   // the restored streams that have skipped sequences
 	mirrors   mirrors           // those restored so far
-
-	reissued map[string]*natsserver.Reissue // of the restored buckets
-	// storedObstacle is set in the scratch folder for the copy of a stored stream; see the function.
-	storedObstacle func() string
+	reissued  reissues
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -47,7 +44,7 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	}
 	return &Folder{
 		temporary: srv, dir: dir, log: log,
-		ends: map[string]uint64{}, skipped: map[string]bool{}, mirrors: mirrors{}, reissued: map[string]*natsserver.Reissue{},
+		ends: map[string]uint64{}, skipped: map[string]bool{}, mirrors: mirrors{}, reissued: reissues{},
 	}, nil
 }
 

@@ -106,21 +106,16 @@ func parkedFiles(store string) (paths []string) {
 	return paths
 }
 
-// parkedHeads returns those of the parked files that can be read. Unpark reports the others.
-func parkedHeads(store string) (heads []parkedHead) {
-	for _, path := range parkedFiles(store) {
-		file, err := os.Open(path)
-		if err != nil {
-			continue
-		}
-
-		var head parkedHead
-		if json.NewDecoder(file).Decode(&head) == nil {
-			heads = append(heads, head)
-		}
-		_ = file.Close() // it was only read
+// readParked returns the parts of a file.
+func readParked(path string) (head parkedHead, snapshot []byte, _ error) {
+	file, err := os.ReadFile(path)
+	if err != nil {
+		return head, nil, err
 	}
-	return heads
+
+	line, snapshot, _ := bytes.Cut(file, []byte("\n"))
+	err = json.Unmarshal(line, &head)
+	return head, snapshot, err
 }
 
 // Unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
@@ -141,14 +136,8 @@ func (p *Parking) Unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
 }
 
 func (p *Parking) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
-	file, err := os.ReadFile(path)
+	head, content, err := readParked(path)
 	if err != nil {
-		return err
-	}
-
-	var head parkedHead
-	line, content, _ := bytes.Cut(file, []byte("\n"))
-	if err := json.Unmarshal(line, &head); err != nil {
 		return err
 	}
 

@@ -1,12 +1,12 @@
 package custody
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,14 +44,15 @@ func (m mirrors) inMemory(stream string) (found string) {
 	return found
 }
 
-// hasOrigin reports whether one of them mirrors a stream.
-func (m mirrors) hasOrigin(stream string) bool {
-	for _, config := range m {
-		if config.Mirror.Name == stream {
-			return true
+// of returns the names of the mirrors that follow a stream, directly or not.
+func (m mirrors) of(stream string) (names []string) {
+	for name := range m {
+		if m.follows(name, stream) {
+			names = append(names, name)
 		}
 	}
-	return false
+	slices.Sort(names)
+	return names
 }
 
 func (m mirrors) follows(mirror, stream string) bool {
@@ -102,10 +103,10 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 	}
 	config := &req.Config
 	if hasLocalOrigin(config) {
-		warning = f.addMirror(config)
+		return f.restoreMirror(ctx, req, content)
 	}
 	if !issuesSequences(config.Name, config.Mirror != nil, config.Sealed) {
-		return warning, f.restore(ctx, req, content)
+		return "", f.restore(ctx, req, content)
 	}
 
 	err = f.inCurrentFormat(ctx, req, content, func(content io.Reader) (err error) {
@@ -118,7 +119,7 @@ func (f *Folder) ResumeStream(ctx context.Context, head []byte, content io.Reade
 // resume is ResumeStream for a snapshot in the current format, of a stream that issues sequences.
 func (f *Folder) resume(ctx context.Context, req streamHead, content io.Reader, saved, now time.Time) (warning string, _ error) {
 	if req.Config.Storage == server.MemoryStorage && len(req.Config.Sources) > 0 {
-		moved, err := natsserver.MovePositionsInHeaders(req.Config.Name, content, f.positionIn)
+		moved, err := natsserver.MovePositionsInHeaders(req.Config.Name, content, f.reissued.position)
 		if err != nil {
 			return "", err
 		}
@@ -126,17 +127,10 @@ func (f *Folder) resume(ctx context.Context, req streamHead, content io.Reader, 
 		content = moved
 	}
 
-	if watchedPrefix(&req.Config) == "" {
-		return f.skipSequences(ctx, req, content, saved, now)
+	if isBucket(req.Config.Name, req.Config.Subjects) {
+		return f.resumeBucket(ctx, req, content, saved, now)
 	}
-
-	prefix, obstacle := f.chooseReissued(&req.Config)
-	if obstacle == "" {
-		return f.resumeBucket(ctx, req, content, prefix, saved, now)
-	}
-
-	warning, err := f.skipSequences(ctx, req, content, saved, now)
-	return cmp.Or(warning, watcherWarning(req.Config.Name, obstacle)), err
+	return f.skipSequences(ctx, req, content, saved, now)
 }
 
 // skipSequences restores a stream whose messages keep their sequences.
@@ -158,21 +152,30 @@ func (f *Folder) skipSequences(ctx context.Context, req streamHead, content io.R
 	return warning, f.restore(ctx, req, skipped)
 }
 
-// addMirror notes a mirror for its origin, which a backup has later. If the origin came first, from another backup,
-// and has skipped its sequences, only file storage can follow it.
-func (f *Folder) addMirror(config *server.StreamConfig) (warning string) {
+// restoreMirror restores a mirror and notes it for its origin, which a backup has later. In those of the first
+// releases the origin may come first, and has then skipped its sequences without regard to the mirror.
+func (f *Folder) restoreMirror(ctx context.Context, req streamHead, content io.Reader) (warning string, _ error) {
+	config := &req.Config
 	f.mirrors[config.Name] = *config
-	if config.Storage != server.MemoryStorage {
-		return ""
-	}
 
 	for origin, hasSkipped := range f.skipped {
-		if hasSkipped && f.mirrors.follows(config.Name, origin) {
+		if !hasSkipped || !f.mirrors.follows(config.Name, origin) {
+			continue
+		}
+		if config.Storage == server.MemoryStorage {
 			config.Storage = server.FileStorage
-			return fmt.Sprintf("mirror %s has file storage now, because memory storage cannot skip the sequences that stream %s skips", config.Name, origin)
+			warning = fmt.Sprintf("mirror %s has file storage now, because memory storage cannot skip the sequences that stream %s skips", config.Name, origin)
+		}
+		if f.reissued[origin] != nil {
+			warning = fmt.Sprintf("mirror %s gets the messages of %s twice, because the backup has them in the wrong order; create the mirror again", config.Name, origin)
 		}
 	}
-	return ""
+
+	err := f.restore(ctx, req, content)
+	if err != nil {
+		delete(f.mirrors, config.Name) // a promotion may go on without it
+	}
+	return warning, err
 }
 
 // conversionDir is the subdirectory of the standalone directory in which a snapshot is converted.

@@ -1,9 +1,7 @@
 package custody
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"math"
 	"os"
@@ -12,104 +10,138 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/natsserver"
 )
 
 // A watcher of a bucket or an object store reconnects after the last sequence that it has seen. If that write was
-// lost, NATS has no way to tell it, and it would keep the lost value until the key is written again. The values
+// lost, NATS has no way to tell it, and it would keep the lost value until the key is written again. The messages
 // therefore move beyond the skipped sequences, where every watcher finds them as its next updates.
+//
+// All of them move, although a watcher then passes through the history of a key. Expiry and readers that start at
+// a time need the messages in the order of their times, and memory storage cannot hold a gap after a message.
+//
+// The other readers move with them, or they would get everything twice: consumers, mirrors, and the streams that have
+// the bucket as a source.
 
-// watchedPrefix returns the start of the subjects that the watchers of a stream read, or "" if it is no bucket or
-// object store.
-func watchedPrefix(config *server.StreamConfig) string {
-	var prefix string
-	switch kind, name, _ := strings.Cut(config.Name, "_"); kind {
+// isBucket reports whether a stream that is no mirror is a key-value bucket or an object store. One without subjects
+// gets all its messages from sources.
+func isBucket(name string, subjects []string) bool {
+	var watched string
+	switch kind, bucket, _ := strings.Cut(name, "_"); kind {
 	case "KV":
-		prefix = "$KV." + name + "."
+		watched = "$KV." + bucket + ".>"
 	case "OBJ":
-		prefix = "$O." + name + ".M."
+		watched = "$O." + bucket + ".M.>"
+	default:
+		return false
 	}
-
-	if prefix == "" || !slices.Contains(config.Subjects, prefix+">") {
-		return ""
-	}
-	return prefix
+	return len(subjects) == 0 || slices.Contains(subjects, watched)
 }
 
-// chooseReissued returns the prefix for natsserver.PlanReissue. If no message can move, obstacle says why.
-//
-// A bucket moves whole, although a watcher then passes through its history: expiry and readers that start at a time
-// need the messages in the order of their times. The chunks of objects stay, because a mirror on another server would
-// get them twice, and serve both copies as one object. But memory storage cannot hold a gap after them, and with
-// a maximum age, they would keep the older descriptions behind them from expiring.
-func (f *Folder) chooseReissued(config *server.StreamConfig) (prefix, obstacle string) {
-	if f.storedObstacle != nil {
-		if obstacle := f.storedObstacle(); obstacle != "" {
-			return "", obstacle
+// resumeBucket is skipSequences for a stream that has watchers.
+func (f *Folder) resumeBucket(ctx context.Context, req streamHead, content io.Reader, saved, now time.Time) (warning string, _ error) {
+	after, ok := resumeSequence(req.State.LastSeq, saved, now)
+	if !ok {
+		return f.skipSequences(ctx, req, content, saved, now)
+	}
+	plan := &natsserver.Reissue{After: after}
+
+	bucket, err := f.addToReissue(plan, req.Config.Name, func(file io.Writer) error {
+		_, err := io.Copy(file, content)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	defer bucket.close()
+
+	if err := f.reissueMirrors(ctx, plan, req.Config.Name); err != nil {
+		return "", err
+	}
+
+	if req.Positions != nil {
+		req.Positions.AsOf = plan.Position(req.Positions.AsOf)
+	}
+	return "", f.restoreReissued(ctx, plan, req, bucket, plan.Last())
+}
+
+// reissueMirrors completes the plan of a bucket, and applies it to the mirrors, which a backup has before their origin.
+// A mirror has the same sequences as its origin, and may keep messages that the origin has removed. So the new
+// sequences are known only now, and the mirrors are restored a second time.
+func (f *Folder) reissueMirrors(ctx context.Context, plan *natsserver.Reissue, bucket string) error {
+	api := natsserver.Over(f.temporary.conn)
+	names := f.mirrors.of(bucket)
+	heads := make([]streamHead, len(names))
+	snapshots := make([]spooledSnapshot, len(names))
+
+	for i, name := range names {
+		keepHead := func(req *server.JSApiStreamRestoreRequest) error {
+			heads[i].JSApiStreamRestoreRequest = *req
+			return nil
+		}
+		snapshot, err := f.addToReissue(plan, name, func(file io.Writer) error {
+			return takeSnapshot(ctx, natsserver.Snapshot{Conn: f.temporary.conn, Stream: name}, keepHead, file)
+		})
+		if err != nil {
+			return streamFailure(name, err)
+		}
+		defer snapshot.close()
+		snapshots[i] = snapshot
+	}
+
+	// All go first, so that a mirror of a mirror never meets an origin with other sequences.
+	for _, name := range names {
+		if err := api.Call(ctx, "STREAM.DELETE."+name, nil, nil); err != nil {
+			return streamFailure(name, err)
 		}
 	}
 
-	switch {
-	case f.mirrors.hasOrigin(config.Name):
-		return "", hasMirror
-	case strings.HasPrefix(config.Name, "KV_"):
-		return "", ""
-	case config.Storage == server.FileStorage && config.MaxAge == 0:
-		return watchedPrefix(config), ""
-	default:
-		return "", "it is an object store with memory storage or a TTL"
+	for i, head := range heads {
+		if err := f.restoreReissued(ctx, plan, head, snapshots[i], plan.Position(head.State.LastSeq)); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
-// hasMirror is an obstacle because the mirror would take the moved messages for new ones. It would double its
-// history, and give them to its own readers again.
-const hasMirror = "it has a mirror"
+// spooledSnapshot is in a temporary file, because it is read twice: for the plan, and to apply that.
+type spooledSnapshot struct{ file *os.File }
 
-func watcherWarning(stream, obstacle string) string {
-	return fmt.Sprintf("the watchers of %s keep any values that were lost, because %s; restart them", stream, obstacle)
-}
+func (s spooledSnapshot) open() io.Reader { return io.NewSectionReader(s.file, 0, math.MaxInt64) }
+func (s spooledSnapshot) close()          { _ = s.file.Close() } // nothing reads it again
 
-// resumeBucket is skipSequences for a stream that has watchers. prefix is that of chooseReissued.
-func (f *Folder) resumeBucket(ctx context.Context, req streamHead, content io.Reader, prefix string, saved, now time.Time) (warning string, _ error) {
-	name := req.Config.Name
+// addToReissue adds the snapshot that save writes to a plan, and keeps it for restoreReissued.
+func (f *Folder) addToReissue(plan *natsserver.Reissue, stream string, save func(io.Writer) error) (spooledSnapshot, error) {
 	file, err := os.CreateTemp(f.dir, "reissue-")
 	if err != nil {
-		return "", err
+		return spooledSnapshot{}, err
 	}
 	_ = os.Remove(file.Name()) // so that not even a crash leaves it
-	defer func() { _ = file.Close() }()
 
-	// Only the end of the snapshot shows which values are current.
-	if _, err := io.Copy(file, content); err != nil {
-		return "", err
+	snapshot := spooledSnapshot{file}
+	if err = save(file); err == nil {
+		err = plan.Add(stream, snapshot.open())
 	}
-	open := func() io.Reader { return io.NewSectionReader(file, 0, math.MaxInt64) }
-	if len(req.Config.Sources) > 0 {
-		req.Positions = cmp.Or(req.Positions, &natsserver.Positions{Read: map[string]uint64{}})
-		if err := req.Positions.Finish(name, open()); err != nil {
-			return "", err
-		}
-	}
-	plan, state, err := natsserver.PlanReissue(name, open(), prefix)
 	if err != nil {
-		return "", err
+		snapshot.close()
 	}
+	return snapshot, err
+}
 
-	// Memory storage can skip here, since no message stays before the gap.
-	last, obstacle := planResume(&req.Config, &server.StreamState{LastSeq: state.LastSeq}, f.mirrors.inMemory(name), saved, now)
-	if obstacle != "" {
-		return f.skipSequences(ctx, req, open(), saved, now)
+// restoreReissued restores a bucket or one of its mirrors with new sequences, up to last.
+func (f *Folder) restoreReissued(ctx context.Context, plan *natsserver.Reissue, req streamHead, snapshot spooledSnapshot, last uint64) error {
+	name := req.Config.Name
+	content, err := plan.Apply(name, snapshot.open(), last)
+	if err != nil {
+		return err
 	}
-	plan.After = last
+	defer content.Close()
 
 	f.skipped[name] = true
 	f.reissued[name] = plan
-	req.State.LastSeq = plan.Last()
-	reissued := plan.Apply(name, open)
-	defer reissued.Close()
-	return "", f.restore(ctx, req, reissued)
+	req.State.LastSeq = last
+	return f.restore(ctx, req, content)
 }
 
 // passReissued moves a stream's positions in its sources past the values that it has read under their old sequences.
@@ -117,47 +149,17 @@ func (f *Folder) resumeBucket(ctx context.Context, req streamHead, content io.Re
 func (f *Folder) passReissued(positions *natsserver.Positions) {
 	for key, position := range positions.Read {
 		origin, _, _ := strings.Cut(key, " ")
-		positions.Read[key] = f.positionIn(origin, position)
+		positions.Read[key] = f.reissued.position(origin, position)
 	}
 }
 
-// positionIn returns where a reader of a restored stream continues.
-func (f *Folder) positionIn(stream string, old uint64) uint64 {
-	if plan := f.reissued[stream]; plan != nil {
+// reissues has the plans of the buckets and mirrors whose messages have moved, by name.
+type reissues map[string]*natsserver.Reissue
+
+// position returns where a reader of a restored stream continues.
+func (r reissues) position(stream string, old uint64) uint64 {
+	if plan := r[stream]; plan != nil {
 		return plan.Position(old)
 	}
 	return old
-}
-
-// storedObstacle says why the messages of a stream in the store of a stopped server cannot move, or returns "". The
-// positions of sources and consumers stay in their files, where a natsserver.Reissue does not reach them.
-func storedObstacle(store, stream string) string {
-	const isSourcing, hasDurable = "it has sources or is one", "it has a durable consumer"
-	if len(natsserver.StoredConfig(store, stream).Sources) > 0 {
-		return isSourcing
-	}
-
-	for _, name := range natsserver.StoredStreams(store) {
-		other := natsserver.StoredConfig(store, name)
-		if slices.ContainsFunc(other.Sources, func(s *jetstream.StreamSource) bool { return s.Name == stream }) {
-			return isSourcing
-		}
-		if other.Mirror != nil && other.Mirror.External == nil && other.Mirror.Name == stream {
-			return hasMirror
-		}
-	}
-
-	for _, parked := range parkedHeads(store) {
-		if slices.ContainsFunc(parked.Config.Sources, func(s *server.StreamSource) bool { return s.Name == stream }) {
-			return isSourcing
-		}
-		if len(parked.Consumers) > 0 && parked.Consumers[0].Stream == stream {
-			return hasDurable
-		}
-	}
-
-	if natsserver.HasDurableConsumer(store, stream) {
-		return hasDurable
-	}
-	return ""
 }

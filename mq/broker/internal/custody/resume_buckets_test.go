@@ -104,26 +104,33 @@ func TestAnEmptyBucketSkipsItsSequences(t *testing.T) {
 
 func TestAWatcherGetsTheRestoredObjectsAgain(t *testing.T) {
 	t.Parallel()
-	original := openTestFolder(t, t.TempDir())
-	store, err := original.js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "o"})
-	require.NoError(t, err)
-	content := bytes.Repeat([]byte("0123456789"), 30_000) // several chunks
-	_, err = store.PutBytes(t.Context(), "picture", content)
-	require.NoError(t, err)
-	_, err = original.js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "expiring", TTL: time.Hour})
-	require.NoError(t, err)
+	content := bytes.Repeat([]byte("0123456789"), 30_000) // three chunks
+	for name, config := range map[string]jetstream.ObjectStoreConfig{
+		"by default": {Bucket: "o"},
+		"with a TTL": {Bucket: "o", TTL: time.Hour},
+		"in memory":  {Bucket: "o", Storage: jetstream.MemoryStorage},
+	} {
+		original := openTestFolder(t, t.TempDir())
+		store, err := original.js.CreateObjectStore(t.Context(), config)
+		require.NoError(t, err)
+		_, err = store.PutBytes(t.Context(), "picture", content)
+		require.NoError(t, err)
+		original.createMirror(jetstream.StreamConfig{Name: "mirror"}, "OBJ_o")
+		before := original.state("OBJ_o")
 
-	f, warnings := resumed(t, restoredAt, original.save("OBJ_o"), original.save("OBJ_expiring"))
-	require.Len(t, warnings, 1)
-	require.Contains(t, warnings[0], "the watchers of OBJ_expiring")
-	watcher := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 100}
-	require.Equal(t, []uint64{lastAfterLoss(restoredAt) + 1}, f.read("OBJ_o", watcher), "only the description moves")
+		f, warnings := resumed(t, restoredAt, original.save("mirror"), original.save("OBJ_o"))
+		require.Empty(t, warnings, name)
+		watcher := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 100, FilterSubject: "$O.o.M.>"}
+		require.Equal(t, []uint64{lastAfterLoss(restoredAt) + 4}, f.read("OBJ_o", watcher), name)
+		require.Equal(t, before.FirstTime, f.state("OBJ_o").FirstTime, "%s: the TTL counts from the same time", name)
+		require.Equal(t, f.messages("OBJ_o"), f.messages("mirror"), name)
 
-	store, err = f.js.ObjectStore(t.Context(), "o")
-	require.NoError(t, err)
-	restored, err := store.GetBytes(t.Context(), "picture")
-	require.NoError(t, err)
-	require.Equal(t, content, restored)
+		store, err = f.js.ObjectStore(t.Context(), "o")
+		require.NoError(t, err)
+		restored, err := store.GetBytes(t.Context(), "picture")
+		require.NoError(t, err)
+		require.Equal(t, content, restored, name)
+	}
 }
 
 func TestARestoredBucketKeepsTheOrderOfItsTimes(t *testing.T) {
@@ -173,7 +180,9 @@ func (f *testFolder) drain(stream, name string) (subjects []string) {
 
 // consume creates a consumer that gets one message for each of acks, and acknowledges it if that is true.
 func (f *testFolder) consume(stream string, config jetstream.ConsumerConfig, acks ...bool) {
-	config.AckWait = time.Hour
+	if config.AckPolicy != jetstream.AckNonePolicy {
+		config.AckWait = time.Hour
+	}
 	consumer, err := f.js.CreateConsumer(f.t.Context(), stream, config)
 	require.NoError(f.t, err)
 	for _, ack := range acks {
@@ -185,72 +194,193 @@ func (f *testFolder) consume(stream string, config jetstream.ConsumerConfig, ack
 	}
 }
 
-func TestDurableConsumersOfABucketNeitherRepeatNorSkip(t *testing.T) {
+// losses are the ways in which a folder goes on after it may have lost messages. streams are in the order of a backup.
+var losses = map[string]func(f *testFolder, streams ...string) (_ *testFolder, warnings []string){
+	"from snapshots": func(f *testFolder, streams ...string) (*testFolder, []string) {
+		var saved []savedStream
+		for _, name := range streams {
+			saved = append(saved, f.saveWithPositions(name))
+		}
+		f, warnings := resumed(f.t, restoredAt, saved...)
+		f.Close()
+		return f.reopen(), warnings
+	},
+	"in its files": func(f *testFolder, streams ...string) (*testFolder, []string) {
+		for _, name := range streams {
+			var info server.StreamInfo
+			require.NoError(f.t, natsserver.Over(f.temporary.conn).Call(f.t.Context(), "STREAM.INFO."+name, nil, &info))
+			require.NoError(f.t, park(f.t.Context(), f.temporary.conn, f.dir, &info.Config))
+		}
+		f.Close()
+
+		var warnings []string
+		for i := range 2 { // it may be repeated
+			var err error
+			warnings, err = openTestFolder(f.t, f.dataDir).ResumeStored(f.t.Context(), restoredAt.Add(time.Duration(i)*time.Minute))
+			require.NoError(f.t, err)
+		}
+		return f.reopen(), warnings
+	},
+}
+
+func (f *testFolder) saveWithPositions(stream string) savedStream {
+	saved := f.save(stream)
+	head, err := parseHead(saved.head)
+	require.NoError(f.t, err)
+	head.Positions, err = positionsOf(f.t.Context(), f.temporary.conn, f.stream(stream).CachedInfo())
+	require.NoError(f.t, err)
+	saved.head, err = json.Marshal(head)
+	require.NoError(f.t, err)
+	return saved
+}
+
+// consumeInEveryWay gives a stream with the keys a, b, c and c of bucket b its consumers. It returns what each has left.
+func (f *testFolder) consumeInEveryWay(stream string) (left map[string][]string) {
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "done"}, true, true, true, true)
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "new", DeliverPolicy: jetstream.DeliverNewPolicy})
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "unused"})
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "third", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 3})
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "behind"}, true, true)
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "in-memory", MemoryStorage: true}, true, true)
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "first-pending"}, false, true, true)
+	f.consume(stream, jetstream.ConsumerConfig{Durable: "second-pending"}, true, false, true, true)
+	f.consume(stream, jetstream.ConsumerConfig{Name: "named", InactiveThreshold: time.Hour}, true, true, true)
+
+	const a, b, c = "$KV.b.a", "$KV.b.b", "$KV.b.c"
+	return map[string][]string{
+		"done":           nil,
+		"new":            nil,
+		"unused":         {a, b, c, c},
+		"third":          {c, c},
+		"behind":         {c, c},
+		"in-memory":      {c, c},
+		"first-pending":  {a, c},
+		"second-pending": {b},
+		"named":          {c},
+	}
+}
+
+func TestTheConsumersOfABucketAndOfItsMirrorNeitherRepeatNorSkip(t *testing.T) {
+	t.Parallel()
+	for name, lose := range losses {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			original := openTestFolder(t, t.TempDir())
+			bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5})
+			for _, key := range []string{"a", "b", "c", "c"} {
+				original.put(bucket, key, "v")
+			}
+			original.createMirror(jetstream.StreamConfig{Name: "mirror"}, "KV_b")
+			left := original.consumeInEveryWay("KV_b")
+			original.consumeInEveryWay("mirror")
+			original.consume("KV_b", jetstream.ConsumerConfig{Name: "watcher", AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: time.Hour}, false, false)
+
+			f, warnings := lose(original, "mirror", "KV_b")
+			require.Empty(t, warnings)
+			require.Equal(t, []string{"a=v", "b=v", "c=v", "c=v"}, f.updatesAfter("b", 20))
+			f.awaitPending("KV_b", "watcher", 4)
+			for consumer, want := range left {
+				require.ElementsMatch(t, want, f.drain("KV_b", consumer), consumer)
+				require.ElementsMatch(t, want, f.drain("mirror", consumer), "%s of the mirror", consumer)
+			}
+		})
+	}
+}
+
+// createMirror returns when the mirror has caught up.
+func (f *testFolder) createMirror(config jetstream.StreamConfig, origin string) {
+	config.Mirror = &jetstream.StreamSource{Name: origin}
+	config.AllowRollup = true
+	f.create(config, 0)
+	f.awaitMirror(config.Name, origin)
+}
+
+func (f *testFolder) awaitMirror(mirror, origin string) {
+	wait.For(f.t, mirror+" has caught up", func() bool { return f.state(mirror).LastSeq == f.state(origin).LastSeq })
+}
+
+func (f *testFolder) messages(name string) (all []*jetstream.RawStreamMsg) {
+	for _, sequence := range f.read(name, jetstream.ConsumerConfig{}) {
+		m, err := f.stream(name).GetMsg(f.t.Context(), sequence)
+		require.NoError(f.t, err)
+		m.Header = nil // a direct get adds the name of the stream
+		all = append(all, m)
+	}
+	return all
+}
+
+func valuesOf(messages []*jetstream.RawStreamMsg) (values []string) {
+	for _, m := range messages {
+		values = append(values, string(m.Data))
+	}
+	return values
+}
+
+func TestTheMirrorsOfABucketMoveWithIt(t *testing.T) {
+	t.Parallel()
+	for name, lose := range losses {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			original := openTestFolder(t, t.TempDir())
+			bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b"})
+			original.put(bucket, "other", "o")
+			original.put(bucket, "k", "1")
+			original.createMirror(jetstream.StreamConfig{Name: "archive"}, "KV_b")
+			original.put(bucket, "k", "2") // only the archive keeps the first value
+			original.awaitMirror("archive", "KV_b")
+			original.createMirror(jetstream.StreamConfig{Name: "far", MaxMsgsPerSubject: 1}, "archive")
+			original.create(jetstream.StreamConfig{Name: "reader", Sources: []*jetstream.StreamSource{{Name: "archive"}}}, 0)
+			wait.For(t, "the archive is read", func() bool { return original.state("reader").Msgs == 3 })
+
+			f, warnings := lose(original, "far", "archive", "KV_b", "reader")
+			require.Empty(t, warnings)
+			require.Equal(t, []string{"other=o", "k=2"}, f.updatesAfter("b", 20))
+			require.Greater(t, f.state("archive").FirstSeq, lastAfterLoss(restoredAt), "the watchers of a mirror get the values too")
+
+			f.put(f.bucket("b"), "next", "n")
+			f.awaitMirror("far", "KV_b")
+			wait.For(t, "the next value is read", func() bool { return f.state("reader").Msgs >= 4 })
+			require.Equal(t, f.messages("KV_b"), f.messages("far"))
+			require.Equal(t, []string{"o", "1", "2", "n"}, valuesOf(f.messages("archive")))
+			require.Equal(t, []string{"o", "1", "2", "n"}, valuesOf(f.messages("reader")))
+		})
+	}
+}
+
+func TestAMirrorThatWasBehindItsBucketCatchesUp(t *testing.T) {
 	t.Parallel()
 	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
 		original := openTestFolder(t, t.TempDir())
-		bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5, Storage: storage})
-		for _, key := range []string{"a", "b", "c", "c"} {
-			original.put(bucket, key, "v")
-		}
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "done"}, true, true, true, true)
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "new", DeliverPolicy: jetstream.DeliverNewPolicy})
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "unused"})
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "behind"}, true, true)
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "first-pending"}, false, true, true)
-		original.consume("KV_b", jetstream.ConsumerConfig{Durable: "second-pending"}, true, false, true, true)
-		original.consume("KV_b", jetstream.ConsumerConfig{Name: "watcher", InactiveThreshold: time.Hour}, true, true, true, true)
+		bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5})
+		original.createMirror(jetstream.StreamConfig{Name: "empty", Storage: storage}, "KV_b")
+		empty := original.save("empty")
+		original.put(bucket, "k", "1")
+		original.createMirror(jetstream.StreamConfig{Name: "behind", Storage: storage}, "KV_b")
+		behind := original.save("behind")
+		original.put(bucket, "k", "2")
 
-		f, warnings := resumed(t, restoredAt, original.save("KV_b"))
+		f, warnings := resumed(t, restoredAt, empty, behind, original.save("KV_b"))
 		require.Empty(t, warnings)
-		all := []string{"$KV.b.a", "$KV.b.b", "$KV.b.c", "$KV.b.c"}
-		for name, want := range map[string][]string{
-			"done":           nil,
-			"new":            nil,
-			"unused":         all,
-			"behind":         {"$KV.b.c", "$KV.b.c"},
-			"first-pending":  {"$KV.b.a", "$KV.b.c"},
-			"second-pending": {"$KV.b.b"},
-			"watcher":        all,
-		} {
-			require.ElementsMatch(t, want, f.drain("KV_b", name), "%s in %s", name, storage)
+		f.Close()
+		f = f.reopen()
+		require.Equal(t, []string{"k=1", "k=2"}, f.updatesAfter("b", 20))
+		for _, mirror := range []string{"empty", "behind"} {
+			f.awaitMirror(mirror, "KV_b")
+			require.Equal(t, f.messages("KV_b"), f.messages(mirror), "%s in %s", mirror, storage)
+			require.Equal(t, storage, f.stream(mirror).CachedInfo().Config.Storage)
 		}
 	}
 }
 
-func TestADurableConsumerOfAnObjectStoreSkipsNoChunk(t *testing.T) {
+func TestAMirrorAfterItsBucketInABackupIsNamed(t *testing.T) {
 	t.Parallel()
 	original := openTestFolder(t, t.TempDir())
-	original.create(jetstream.StreamConfig{Name: "OBJ_o", Subjects: []string{"$O.o.C.>", "$O.o.M.>"}}, 0)
-	for _, subject := range []string{"$O.o.C.1", "$O.o.M.1", "$O.o.C.2", "$O.o.M.2"} {
-		original.publish(subject)
-	}
-	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "done"}, true, true, true, true)
-	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "behind"}, true, false)
-	original.consume("OBJ_o", jetstream.ConsumerConfig{Durable: "pending"}, true, true, false, true)
+	original.put(original.createBucket(jetstream.KeyValueConfig{Bucket: "b"}), "k", "v")
+	original.createMirror(jetstream.StreamConfig{Name: "mirror"}, "KV_b")
 
-	f, _ := resumed(t, restoredAt, original.save("OBJ_o"))
-	require.Empty(t, f.drain("OBJ_o", "done"))
-	require.ElementsMatch(t, []string{"$O.o.M.1", "$O.o.C.2", "$O.o.M.2"}, f.drain("OBJ_o", "behind"))
-	require.Equal(t, []string{"$O.o.C.2"}, f.drain("OBJ_o", "pending"))
-}
-
-func TestAMirrorDoesNotGetTheValuesOfItsBucketTwice(t *testing.T) {
-	t.Parallel()
-	original := openTestFolder(t, t.TempDir())
-	bucket := original.createBucket(jetstream.KeyValueConfig{Bucket: "b", History: 5})
-	original.put(bucket, "k", "1")
-	original.put(bucket, "k", "2")
-	original.createBucket(jetstream.KeyValueConfig{Bucket: "mirror", History: 5, Mirror: &jetstream.StreamSource{Name: "b"}})
-	wait.For(t, "the values are copied", func() bool { return original.state("KV_mirror").Msgs == 2 })
-
-	f, warnings := resumed(t, restoredAt, original.save("KV_mirror"), original.save("KV_b"))
-	require.Equal(t, []string{watcherWarning("KV_b", hasMirror)}, warnings)
-
-	f = f.restart("KV_mirror")
-	next := f.put(f.bucket("b"), "k", "3")
-	wait.For(t, "the mirror has followed", func() bool { return f.state("KV_mirror").LastSeq == next })
-	require.Equal(t, []uint64{1, 2, next}, f.read("KV_mirror", jetstream.ConsumerConfig{}))
+	_, warnings := resumed(t, restoredAt, original.save("KV_b"), original.save("mirror"))
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "mirror mirror gets the messages of KV_b twice")
 }
 
 // withSuccessor returns a folder whose bucket "b" is the source of a bucket that has overwritten one of its two keys.
@@ -282,58 +412,40 @@ func (f *testFolder) requireOwnValue() {
 	require.Equal(f.t, "own", string(entry.Value()))
 }
 
-func TestARestoredBucketIsNotReadTwiceAsASource(t *testing.T) {
+func TestABucketIsNotReadTwiceAsASource(t *testing.T) {
 	t.Parallel()
-	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
-		t.Run(storage.String(), func(t *testing.T) {
-			original := withSuccessor(t, storage)
-			successor := original.save("KV_successor")
-			positions, err := positionsOf(t.Context(), original.temporary.conn, original.stream("KV_successor").CachedInfo())
-			require.NoError(t, err)
-			head, err := parseHead(successor.head)
-			require.NoError(t, err)
-			head.Positions = positions
-			successor.head, err = json.Marshal(head)
-			require.NoError(t, err)
+	for name, lose := range losses {
+		for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
+			t.Run(name+"/"+storage.String(), func(t *testing.T) {
+				t.Parallel()
+				f, warnings := lose(withSuccessor(t, storage), "KV_b", "KV_successor")
+				require.Equal(t, []string{"k=old", "other=1"}, f.updatesAfter("b", 20))
 
-			f, warnings := resumed(t, restoredAt, original.save("KV_b"), successor)
-			require.Empty(t, warnings)
-			f.Close()
-			f.reopen().requireOwnValue()
-		})
+				if name == "in its files" && storage == jetstream.MemoryStorage {
+					require.Equal(t, []string{repeatWarning("KV_successor", 3, isInMemory)}, warnings)
+				} else {
+					require.Empty(t, warnings)
+					require.Equal(t, []string{"other=1", "k=own"}, f.updatesAfter("successor", 20))
+				}
+				f.requireOwnValue()
+			})
+		}
 	}
 }
 
-func TestStoredBucketsGiveTheirValuesAgainUnlessOthersWouldReadThemTwice(t *testing.T) {
+func TestAWatcherOfABucketThatHasOnlySourcesGetsItsValuesAgain(t *testing.T) {
 	t.Parallel()
-	for _, storage := range []jetstream.StorageType{jetstream.FileStorage, jetstream.MemoryStorage} {
-		t.Run(storage.String(), func(t *testing.T) {
-			f := withSuccessor(t, storage)
-			for _, name := range []string{"alone", "consumed", "mirrored"} {
-				f.put(f.createBucket(jetstream.KeyValueConfig{Bucket: name}), "k", "v")
-			}
-			f.createBucket(jetstream.KeyValueConfig{Bucket: "mirror", Mirror: &jetstream.StreamSource{Name: "mirrored"}})
-			f.consume("KV_consumed", jetstream.ConsumerConfig{Durable: "feed", MemoryStorage: storage == jetstream.MemoryStorage}, true)
-			for _, name := range []string{"KV_successor", "KV_consumed"} {
-				var info server.StreamInfo
-				require.NoError(t, natsserver.Over(f.temporary.conn).Call(t.Context(), "STREAM.INFO."+name, nil, &info))
-				require.NoError(t, park(t.Context(), f.temporary.conn, f.dir, &info.Config))
-			}
-			f.Close()
+	for name, lose := range losses {
+		original := openTestFolder(t, t.TempDir())
+		original.put(original.createBucket(jetstream.KeyValueConfig{Bucket: "b"}), "k", "v")
+		source := &jetstream.StreamSource{Name: "KV_b", SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "$KV.b.>", Destination: "$KV.all.>"}}}
+		original.create(jetstream.StreamConfig{Name: "KV_all", MaxMsgsPerSubject: 5, Sources: []*jetstream.StreamSource{source}}, 0)
+		wait.For(t, "the value is copied", func() bool { return original.state("KV_all").Msgs == 1 })
 
-			warnings, err := openTestFolder(t, f.dataDir).ResumeStored(t.Context(), restoredAt)
-			require.NoError(t, err)
-			require.Len(t, warnings, 4) // one is about the successor
-			require.Subset(t, warnings, []string{
-				watcherWarning("KV_b", "it has sources or is one"),
-				watcherWarning("KV_consumed", "it has a durable consumer"),
-				watcherWarning("KV_mirrored", "it has a mirror"),
-			})
-
-			f = f.reopen()
-			require.Equal(t, []string{"k=v"}, f.updatesAfter("alone", 20))
-			require.Empty(t, f.drain("KV_consumed", "feed"))
-			f.requireOwnValue()
-		})
+		f, warnings := lose(original, "KV_b", "KV_all")
+		require.Empty(t, warnings, name)
+		f.put(f.bucket("b"), "next", "v")
+		wait.For(t, "the next value is copied", func() bool { return f.state("KV_all").Msgs >= 2 })
+		require.Equal(t, []string{"k=v", "next=v"}, f.updatesAfter("all", 20), name)
 	}
 }

@@ -3,6 +3,8 @@ package custody
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -22,6 +24,7 @@ import (
 
 // A stream that is already in its files skips by a snapshot and a restore too. Only its messages are replaced by
 // the copy's, since a new creation time would make the streams that have it as a source read all of it again.
+// A bucket is copied together with its mirrors, and the positions of their readers are then moved in their files.
 
 // resumingDir is beside the stream directories. It holds the copy of one stream.
 const resumingDir = "resuming"
@@ -89,50 +92,76 @@ func resumeFiles(ctx context.Context, store, stream string, now time.Time) (warn
 	scratch := filepath.Join(filepath.Dir(store), resumingDir)
 	defer func() { _ = os.RemoveAll(scratch) }() // nothing reads what is left
 
-	c := messageCopy{store: store, stream: stream, scratch: scratch, now: now}
-	warning, err := c.run(ctx)
+	c := messageCopy{store: store, streams: copiedWith(store, stream), scratch: scratch, now: now}
+	reissued, warning, err := c.run(ctx)
 	if err != nil {
 		return "stream " + stream + " may issue sequences again, because it cannot be copied: " + err.Error() +
 			"; reset the readers that are beyond its last sequence"
 	}
+
+	if err := moveStoredReaders(store, reissued); err != nil {
+		return "some readers of stream " + stream + " get its messages again, because their positions cannot be moved: " + err.Error()
+	}
 	return warning
 }
 
-// messageCopy replaces the messages of a stored stream with a copy that has skipped sequences.
-type messageCopy struct {
-	store, stream, scratch string
-	now                    time.Time
+// copiedWith returns a stored stream, followed by its mirrors if it is a bucket.
+func copiedWith(store, stream string) []string {
+	if !isBucket(stream, natsserver.StoredConfig(store, stream).Subjects) {
+		return []string{stream}
+	}
+
+	all := mirrors{}
+	for _, name := range natsserver.StoredStreams(store) {
+		if origin := natsserver.StoredConfig(store, name).Mirror; origin != nil && origin.External == nil {
+			all[name] = server.StreamConfig{Mirror: &server.StreamSource{Name: origin.Name}}
+		}
+	}
+	return append([]string{stream}, all.of(stream)...)
 }
 
-func (c *messageCopy) run(ctx context.Context) (warning string, _ error) {
-	if err := natsserver.SettleMessages(c.store, c.stream); err != nil {
-		return "", err
-	}
-	if err := os.RemoveAll(c.scratch); err != nil {
-		return "", err
-	}
+// messageCopy replaces the messages of stored streams with copies that have skipped sequences.
+type messageCopy struct {
+	store, scratch string
+	streams        []string // those of copiedWith
+	now            time.Time
+}
 
-	from, err := c.openOriginal(ctx)
+func (c *messageCopy) run(ctx context.Context) (_ reissues, warning string, _ error) {
+	if err := os.RemoveAll(c.scratch); err != nil {
+		return nil, "", err
+	}
+	from, err := c.openOriginals(ctx)
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
 	defer from.Close()
 	to, err := c.openScratch("copy")
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
 
-	to.storedObstacle = func() string { return storedObstacle(c.store, c.stream) }
-	warning, err = c.transfer(ctx, from, to)
+	// The mirrors come first, as in a backup.
+	for _, stream := range slices.Backward(c.streams) {
+		if warning, err = c.transfer(ctx, stream, from, to); err != nil {
+			break
+		}
+	}
 	to.Close()
 	if err != nil {
-		return "", err
+		return nil, "", err
+	}
+	if err := SyncTree(ctx, to.dir); err != nil {
+		return nil, "", err
 	}
 
-	if err := SyncTree(ctx, to.dir); err != nil {
-		return "", err
+	// Here the origin does: after a crash, a mirror that is ahead of it would miss messages.
+	for _, stream := range c.streams {
+		if err := natsserver.ReplaceMessages(to.dir, c.store, stream); err != nil {
+			return nil, "", err
+		}
 	}
-	return warning, natsserver.ReplaceMessages(to.dir, c.store, c.stream)
+	return to.reissued, warning, nil
 }
 
 // openScratch opens a folder whose log is discarded, since it would speak of a stream that the operator does not have.
@@ -140,32 +169,47 @@ func (c *messageCopy) openScratch(name string) (*Folder, error) {
 	return OpenFolder(filepath.Join(c.scratch, name), slog.New(slog.DiscardHandler))
 }
 
-// openOriginal serves the messages in a stream without limits, sources or schedules, so that they stay as they are.
-func (c *messageCopy) openOriginal(ctx context.Context) (*Folder, error) {
+// openOriginals serves the messages in streams without limits, sources or schedules, so that they stay as they are.
+func (c *messageCopy) openOriginals(ctx context.Context) (*Folder, error) {
 	empty, err := c.openScratch("original")
 	if err != nil {
 		return nil, err
 	}
-	config := withoutInputs(server.StreamConfig{Name: c.stream, Storage: server.FileStorage})
-	err = natsserver.Over(empty.temporary.conn).Call(ctx, "STREAM.CREATE."+c.stream, &config, nil)
+	for _, stream := range c.streams {
+		config := withoutInputs(server.StreamConfig{Name: stream, Storage: server.FileStorage})
+		err = errors.Join(err, natsserver.Over(empty.temporary.conn).Call(ctx, "STREAM.CREATE."+stream, &config, nil))
+	}
 	empty.Close()
 	if err != nil {
 		return nil, err
 	}
 
-	if err := natsserver.LinkMessages(c.store, empty.dir, c.stream); err != nil {
-		return nil, err
+	for _, stream := range c.streams {
+		if err := natsserver.SettleMessages(c.store, stream); err != nil {
+			return nil, err
+		}
+		if err := natsserver.LinkMessages(c.store, empty.dir, stream); err != nil {
+			return nil, c.failureOf(stream, err)
+		}
 	}
 	return c.openScratch("original")
 }
 
-// transfer pipes the snapshot of the stream from one folder into another.
-func (c *messageCopy) transfer(ctx context.Context, from, to *Folder) (warning string, _ error) {
+// failureOf names a mirror in its error, since the warning is about its origin.
+func (c *messageCopy) failureOf(stream string, err error) error {
+	if stream == c.streams[0] {
+		return err
+	}
+	return fmt.Errorf("its mirror %s: %w", stream, err)
+}
+
+// transfer pipes the snapshot of a stream from one folder into another.
+func (c *messageCopy) transfer(ctx context.Context, stream string, from, to *Folder) (warning string, _ error) {
 	var original jetstream.StreamInfo
-	if err := natsserver.Over(from.temporary.conn).Call(ctx, "STREAM.INFO."+c.stream, nil, &original); err != nil {
+	if err := natsserver.Over(from.temporary.conn).Call(ctx, "STREAM.INFO."+stream, nil, &original); err != nil {
 		return "", err
 	}
-	head, err := json.Marshal(map[string]any{"config": c.configOfCopy(), "state": original.State})
+	head, err := json.Marshal(map[string]any{"config": c.configOfCopy(stream), "state": original.State})
 	if err != nil {
 		return "", err
 	}
@@ -177,7 +221,7 @@ func (c *messageCopy) transfer(ctx context.Context, from, to *Folder) (warning s
 	var damage error
 	saver.Go(func() {
 		checked, endCheck := new(damageWatch).check(ctx, from.temporary.conn, &original, pipe)
-		err := from.SaveStream(ctx, c.stream, checked)
+		err := from.SaveStream(ctx, stream, checked)
 		damage = endCheck()
 		pipe.CloseWithError(err)
 	})
@@ -191,10 +235,10 @@ func (c *messageCopy) transfer(ctx context.Context, from, to *Folder) (warning s
 	return warning, damage
 }
 
-// configOfCopy returns the stream's own configuration, by which the server indexes TTLs and schedules, adapted to
+// configOfCopy returns a stream's own configuration, by which the server indexes TTLs and schedules, adapted to
 // a folder without its consumers and origins.
-func (c *messageCopy) configOfCopy() jetstream.StreamConfig {
-	config := natsserver.StoredConfig(c.store, c.stream)
+func (c *messageCopy) configOfCopy(stream string) jetstream.StreamConfig {
+	config := natsserver.StoredConfig(c.store, stream)
 	config.Retention = jetstream.LimitsPolicy
 	config.Metadata = nil // it may ask for interest retention
 	config.Sources = nil

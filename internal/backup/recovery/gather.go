@@ -139,7 +139,7 @@ func replaces(older, partial Snapshot) bool {
 }
 
 // inRestoreOrder gives the snapshots of several backups the order that each backup has: mirrors go first, and every
-// other stream follows its sources.
+// other stream follows its sources, and the origins of those that are mirrors.
 func inRestoreOrder(snapshots []Snapshot) []Snapshot {
 	if !slices.ContainsFunc(snapshots, func(s Snapshot) bool { return s.Base != snapshots[0].Base }) {
 		return snapshots
@@ -148,10 +148,9 @@ func inRestoreOrder(snapshots []Snapshot) []Snapshot {
 	var sorted []Snapshot
 	waiting := map[string]Snapshot{}
 	for _, s := range snapshots {
+		waiting[s.Name] = s
 		if s.Mirror {
 			sorted = append(sorted, s)
-		} else {
-			waiting[s.Name] = s
 		}
 	}
 
@@ -165,7 +164,9 @@ func inRestoreOrder(snapshots []Snapshot) []Snapshot {
 		for _, source := range s.Sources {
 			add(source)
 		}
-		sorted = append(sorted, s)
+		if !s.Mirror {
+			sorted = append(sorted, s)
+		}
 	}
 	for _, s := range snapshots {
 		add(s.Name)

@@ -266,6 +266,10 @@ func TestSnapshotsOfSeveralBackupsFollowTheirSources(t *testing.T) {
 	origin := Snapshot{Stream: api.Stream{Name: "origin"}, Base: "old"}
 	mirror := Snapshot{Stream: api.Stream{Name: "mirror"}, Base: "old", Mirror: true}
 	require.Equal(t, []Snapshot{mirror, origin, reader}, inRestoreOrder([]Snapshot{reader, mirror, origin}))
+
+	// A bucket renumbers its mirrors, so their readers must not be running yet.
+	reader.Sources, mirror.Sources = []string{"mirror"}, []string{"origin"}
+	require.Equal(t, []Snapshot{mirror, origin, reader}, inRestoreOrder([]Snapshot{reader, mirror, origin}))
 }
 
 func TestAStreamThatJetStreamRejectsDoesNotPreventAPromotion(t *testing.T) {

@@ -29,7 +29,7 @@ type Snapshot struct {
 	LastSequence  uint64          `json:"last_sequence"`
 	NumDeleted    uint64          `json:"num_deleted,omitempty"`
 	Mirror        bool            `json:"mirror,omitempty"`
-	Sources       []string        `json:"sources,omitempty"`
+	Sources       []string        `json:"sources,omitempty"` // or the origin of a mirror
 	EventLog      *logtail.Origin `json:"event_log,omitempty"`
 }
 
@@ -37,7 +37,7 @@ type Snapshot struct {
 func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) {
 	var header struct {
 		Config struct {
-			Mirror  *struct{}
+			Mirror  *struct{ Name string }
 			Sources []struct{ Name string }
 		}
 		State struct {
@@ -55,6 +55,9 @@ func newSnapshot(base string, stream api.Stream, head []byte) (Snapshot, error) 
 	s.FirstSequence = header.State.FirstSequence
 	s.NumDeleted = header.State.NumDeleted
 	s.EventLog = header.EventLog
+	if s.Mirror {
+		s.Sources = []string{header.Config.Mirror.Name}
+	}
 	for _, source := range header.Config.Sources {
 		s.Sources = append(s.Sources, source.Name)
 	}

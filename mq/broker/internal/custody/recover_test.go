@@ -132,6 +132,45 @@ func TestRecoveryKeepsTheIntactMessagesOfADamagedReplica(t *testing.T) {
 	}
 }
 
+func TestRecoveryGivesOnlyTheWatchersOfABucketItsValuesAgain(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	p := startPair(t)
+	follower := p.create(jetstream.StreamConfig{Name: "KV_b", Subjects: []string{"$KV.b.>"}, MaxMsgsPerSubject: 5})
+	p.create(jetstream.StreamConfig{Name: "mirror", Mirror: &jetstream.StreamSource{Name: "KV_b"}})
+	p.create(jetstream.StreamConfig{Name: "reader", Sources: []*jetstream.StreamSource{{Name: "KV_b"}}})
+	wait.NoError(t, "the value is stored", func() error {
+		_, err := p.js.Publish(t.Context(), "$KV.b.k", []byte("v"), jetstream.WithMsgID("1"))
+		return err
+	})
+
+	var m jetstream.Msg
+	wait.NoError(t, "the value is delivered", func() error {
+		c, err := p.js.CreateConsumer(t.Context(), "KV_b", jetstream.ConsumerConfig{Durable: "feed", AckWait: time.Second})
+		if err == nil {
+			m, err = c.Next(jetstream.FetchMaxWait(time.Second))
+		}
+		return err
+	})
+	wait.NoError(t, "the ack is stored", func() error { return m.DoubleAck(t.Context()) })
+	wait.For(t, "all three streams have the value", func() bool {
+		info, err := p.servers[follower].Server.Jsz(nil)
+		return err == nil && info.Messages == 3
+	})
+
+	folder := p.crashAndRecover(follower)
+	folder.Close()
+	f := openTestFolder(t, filepath.Dir(filepath.Dir(folder.dir)))
+	require.Equal(t, []string{"k=v"}, f.updatesAfter("b", 20))
+	require.Empty(t, f.drain("KV_b", "feed"))
+
+	f.put(f.bucket("b"), "next", "n")
+	f.awaitMirror("mirror", "KV_b")
+	wait.For(t, "the next value is read", func() bool { return f.state("reader").Msgs >= 2 })
+	require.Equal(t, f.messages("KV_b"), f.messages("mirror"))
+	require.Equal(t, []string{"v", "n"}, valuesOf(f.messages("reader")))
+}
+
 func TestRecoveryAppliesTheLastAcksOfConsumers(t *testing.T) {
 	slow.Test(t, "JetStream's elections take real time")
 	t.Parallel()

@@ -131,7 +131,7 @@ func (c *messageCopy) run(ctx context.Context) (_ reissues, warning string, _ er
 	if err := os.RemoveAll(c.scratch); err != nil {
 		return nil, "", err
 	}
-	from, err := c.openOriginals(ctx)
+	from, err := c.openOriginal(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -169,8 +169,8 @@ func (c *messageCopy) openScratch(name string) (*Folder, error) {
 	return OpenFolder(filepath.Join(c.scratch, name), slog.New(slog.DiscardHandler))
 }
 
-// openOriginals serves the messages in streams without limits, sources or schedules, so that they stay as they are.
-func (c *messageCopy) openOriginals(ctx context.Context) (*Folder, error) {
+// openOriginal serves the messages in streams without limits, sources or schedules, so that they stay as they are.
+func (c *messageCopy) openOriginal(ctx context.Context) (*Folder, error) {
 	empty, err := c.openScratch("original")
 	if err != nil {
 		return nil, err

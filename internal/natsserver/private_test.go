@@ -30,6 +30,8 @@ func TestLinknamesHaveTheServersSignatures(t *testing.T) {
 	for _, f := range functionsIn(t, filepath.Join(strings.TrimSpace(string(dir)), "*.go")) {
 		if f.Recv != nil {
 			theirs[fmt.Sprintf("%s.(%s).%s", serverPackage, types.ExprString(f.Recv.List[0].Type), f.Name)] = signatureOf(f)
+		} else {
+			theirs[serverPackage+"."+f.Name.Name] = signatureOf(f)
 		}
 	}
 

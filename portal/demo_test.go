@@ -13,6 +13,7 @@ import (
 	hostsapi "nekoq/hosts/api"
 	"nekoq/portal/portaltest"
 	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 	tracesapi "nekoq/traces/api"
 )
@@ -40,9 +41,15 @@ func appendLinkedPages(paths []string, page *portaltest.Page) []string {
 func pageAliases(t *testing.T, demo *process.Nekoq) map[string]string {
 	ctx, c := t.Context(), nodes.Connect(t, client.Config{Endpoints: []string{demo.Native}})
 
-	found, err := c.Traces().Find(ctx, tracesapi.FindRequest{Service: "mailer", Failed: true})
-	require.NoError(t, err)
-	require.NotEmpty(t, found.Traces)
+	var traceID string
+	wait.For(t, "a failed trace", func() bool {
+		found, err := c.Traces().Find(ctx, tracesapi.FindRequest{Service: "mailer", Failed: true})
+		require.NoError(t, err)
+		if len(found.Traces) > 0 {
+			traceID = found.Traces[0].TraceID
+		}
+		return traceID != ""
+	})
 
 	run, err := c.Jobs().Run(ctx, "default", "export-stock", nil)
 	require.NoError(t, err)
@@ -52,7 +59,7 @@ func pageAliases(t *testing.T, demo *process.Nekoq) map[string]string {
 
 	return map[string]string{
 		"overview": "",
-		"trace":    "traces/trace/" + found.Traces[0].TraceID,
+		"trace":    "traces/trace/" + traceID,
 		"run":      "jobs/default/export-stock?run=" + url.QueryEscape(run.ID),
 		"command":  fmt.Sprint("hosts/commands/", command.ID),
 	}

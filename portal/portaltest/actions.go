@@ -31,6 +31,7 @@ func (p *Page) ClickOn(selector string) {
 func (p *Page) click(target string) {
 	p.t.Helper()
 	p.act("a click on "+target, func(ctx context.Context) (input, error) {
+		p.checkNewDialog(ctx)
 		at, err := evaluate[[2]float64](ctx, "portaltest.aimClick("+target+")")
 		return chromedp.MouseClickXY(at[0], at[1]), err
 	})

@@ -38,6 +38,9 @@ type Page struct {
 	ctx    context.Context
 	close  func()
 	server string
+	look   Look
+
+	checkedDialogs []string
 
 	mu         sync.Mutex
 	pageErrors []string // failed requests, and other errors that the browser has logged
@@ -66,6 +69,7 @@ func (s *Server) newSession(look ...Look) *Page {
 	}
 
 	p := newPage(browser(s.t), s.t, s.URL, chromedp.WithNewBrowserContext())
+	p.look = display
 
 	scheme := "light"
 	if display.Dark {
@@ -87,6 +91,8 @@ func (s *Server) newSession(look ...Look) *Page {
 func (p *Page) OpenTab(path string) *Page {
 	p.t.Helper()
 	tab := newPage(p.ctx, p.t, p.server)
+	tab.look = p.look
+	tab.do(chromedp.EmulateViewport(p.look.Width, p.look.Height))
 	tab.Go(path)
 	return tab
 }
@@ -106,6 +112,7 @@ func newPage(parent context.Context, t testing.TB, server string, options ...chr
 	require.NoError(t, chromedp.Listen(ctx, p.recordErrors))
 	require.NoError(t, chromedp.Listen(ctx, p.acceptWarning))
 	p.runOnLoad(rejectionsScript)
+	p.runOnLoad(dialogsScript)
 	p.runOnLoad(actionsScript)
 	return p
 }

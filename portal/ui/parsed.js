@@ -2,6 +2,7 @@
 // Inputs whose text must be parsed. While it has a mistake, they show it, and their form cannot be submitted. Otherwise
 // the form would save the last text that could be parsed, which is not the one that the user sees.
 import {html, useLayoutEffect, useRef, useState} from '../lib/preact.js';
+import {exact, parseJSON} from './digits.js';
 import {useModule} from './modules.js';
 import {Field} from './parts.js';
 import {t} from './text.js';
@@ -116,7 +117,7 @@ export const jsonSyntax = {
 
 	/** @param {string} text */
 	parse(text) {
-		const value = JSON.parse(text);
+		const value = exact(parseJSON(text));
 		if (value?.constructor !== Object) throw new Error(`${t`Expected: a JSON object`}`);
 		return value;
 	},

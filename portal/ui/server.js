@@ -1,5 +1,6 @@
 // How the pages speak with the server. No page calls fetch or opens a stream by itself.
 import {useEffect, useState} from '../lib/preact.js';
+import {parseJSON} from './digits.js';
 import {follow, onLive} from './live.js';
 import {clearOutcomes, problemOf, reportFailure, reportSuccess, reportWarnings} from './outcomes.js';
 import {Signal} from './signal.js';
@@ -39,7 +40,7 @@ export async function callExact(method, path, body, headers = {}, signal = undef
 	}
 
 	let data;
-	try { data = JSON.parse(text || '{}'); } catch { data = {detail: text.trim()}; }
+	try { data = parseJSON(text || '{}'); } catch { data = {detail: text.trim()}; }
 	if (res.status === 401 && !withoutSession.includes(path) && !(logIns.declined && method === 'GET') && await logIns.wait()) {
 		return callExact(method, path, body, headers, signal);
 	}

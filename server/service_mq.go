@@ -80,7 +80,7 @@ var mqService = service{
 			name: compAMQP, setting: "mq.amqp.listen", resolve: w.amqpAddress,
 			start: w.startAMQP, needsPort: true, finishLimit: finishLimit{timeout: amqp.DrainTimeout, fixed: true},
 			ready:   func(ctx context.Context) error { return instance[*mq.Service](n).AwaitDefinitions(ctx) },
-			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
+			clients: func() system.Connections { return clientlist.OfAMQP(instance[*amqp.Listener](n)) },
 		}, {
 			name: compNATS, setting: "mq.nats.listen",
 			start: w.startNATS, needsSockets: true, knowsRemoval: true, finishLimit: finishLimit{timeout: n.cfg.NATS.DrainTimeout, fixed: true},

@@ -54,6 +54,7 @@ type connection struct {
 	session      *session.Session
 	holder       holderID
 	user         string // the authenticated user, or the name that the client gave if authentication is off
+	clientName   string
 	capabilities capabilities
 	channelMax   uint16
 

@@ -15,6 +15,7 @@ import (
 type ConnectionInfo struct {
 	Peer, Local       string // addresses
 	User, VirtualHost string
+	ClientName        string // its client property connection_name
 	Since             time.Time
 	Channels          int
 	TLS, Blocked      bool
@@ -54,7 +55,7 @@ func (l *Listener) EachConnection(fn func(info ConnectionInfo, disconnect func(r
 		info := ConnectionInfo{
 			Peer: c.caller.Load().Addr, Local: c.socket.LocalAddr().String(), User: c.caller.Load().Name, VirtualHost: host.name,
 			Since: c.since, TLS: doors.TLSState(c.socket) != nil, Received: c.in.traffic.read(), Sent: c.out.traffic.read(),
-			conn: c,
+			ClientName: c.clientName, conn: c,
 		}
 		c.mu.Lock()
 		info.Channels = len(c.channels)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"nekoq/mq/amqp/internal/frame"
@@ -16,6 +17,8 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// maxHandshakeFrame limits the frames of a client that has not logged in. It has room for a token.
 	maxHandshakeFrame = 16 << 10
+	// maxClientName limits what is kept of the name that a client gives its connection.
+	maxClientName = 256
 
 	// The server's offer in connection.tune, which is RabbitMQ's.
 	maxChannels      = 2047
@@ -41,6 +44,11 @@ func capabilitiesOf(clientProperties content.Table) capabilities {
 
 	product := clientProperties.GetString("product")
 	return capabilities{blocked: has("connection.blocked"), cancelNotify: has("consumer_cancel_notify"), pyAMQP: product == "py-amqp"}
+}
+
+func clientNameOf(clientProperties content.Table) string {
+	name := clientProperties.GetString("connection_name")
+	return strings.ToValidUTF8(name[:min(len(name), maxClientName)], "")
 }
 
 func (l *Listener) serverProperties() content.Table {
@@ -105,6 +113,7 @@ func (c *connection) start() error {
 		return err
 	}
 
+	c.clientName = clientNameOf(m.ClientProperties)
 	c.capabilities = capabilitiesOf(m.ClientProperties)
 	if err := c.listener.deps.Service.AwaitDefinitions(c.reading); err != nil {
 		return err

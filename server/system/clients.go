@@ -108,9 +108,22 @@ func newClientMatcher(name, address string) (func(c *api.Client) bool, error) {
 	}, nil
 }
 
+// newConnectionMatcher is newClientMatcher for an address that may have a port, which selects one connection.
+func newConnectionMatcher(name, address string) (func(c *api.Client) bool, error) {
+	wanted, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return newClientMatcher(name, address)
+	}
+
+	return func(c *api.Client) bool {
+		remote, _ := netip.ParseAddrPort(c.Address)
+		return remote == wanted && (name == "" || name == c.Name)
+	}, nil
+}
+
 // RedirectClients makes the matching clients reconnect: on this node if req names it, and on all nodes otherwise.
 func (s *Service) RedirectClients(ctx context.Context, req *api.RedirectRequest) (*api.Redirected, error) {
-	match, err := newClientMatcher(req.Name, req.Address)
+	match, err := newConnectionMatcher(req.Name, req.Address)
 	if err != nil {
 		return nil, err
 	}

@@ -1375,6 +1375,8 @@ export interface ClaimList {
 export interface Client {
   /** Client address, without a port for an HTTP client. */
   address: string;
+  /** Name that an AMQP client has given its connection, up to 256 bytes. */
+  connection_name?: string;
   /** Open connections of an HTTP client. Absent for an entry that is one connection. */
   connections?: number;
   /** Listener of the connection: native, http, etcd, consul, grpc, nats, amqp or amqp-management. */
@@ -1385,6 +1387,8 @@ export interface Client {
   node: string;
   /** When the client connected. */
   since: string;
+  /** Virtual host that an AMQP connection has opened. */
+  vhost?: string;
   /** Long polls, event streams and blocking queries of an HTTP client. */
   waiting?: number;
 }
@@ -6234,7 +6238,7 @@ export interface Rates {
 }
 
 export interface RedirectRequest {
-  /** Redirect only connections from this address or network, such as 10.2.0.0/16. */
+  /** Redirect only connections from this address or network, such as 10.2.0.0/16. An address with a port selects one connection. */
   address?: string;
   /** Redirect only this user's connections. */
   name?: string;
@@ -13095,7 +13099,7 @@ export type SystemClientsOutput = ClientList;
 
 /** Make clients reconnect, to another node if they know one. */
 export interface SystemClientsRedirectInput {
-  /** Redirect only connections from this address or network, such as 10.2.0.0/16. */
+  /** Redirect only connections from this address or network, such as 10.2.0.0/16. An address with a port selects one connection. */
   address?: string;
   /** Redirect only this user's connections. */
   name?: string;

@@ -4,6 +4,7 @@ package clientlist
 import (
 	"time"
 
+	"nekoq/mq/amqp"
 	mqapi "nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/server/system"
@@ -40,6 +41,27 @@ func (l serverClients) Redirect(match func(c *api.Client) bool) int {
 	return l.server.Reconnect(func(p auth.Principal) bool {
 		return match(new(l.client(&p, time.Time{})))
 	})
+}
+
+// OfAMQP returns the connections of the AMQP listener, with their names and virtual hosts.
+func OfAMQP(l *amqp.Listener) system.Connections { return amqpClients{Of(amqp.Name, l), l} }
+
+type amqpClients struct {
+	system.Connections
+	listener *amqp.Listener
+}
+
+func (l amqpClients) Clients() []api.Client {
+	opened := map[string]amqp.ConnectionInfo{} // a connection that is still in its handshake is absent
+	l.listener.EachConnection(func(info amqp.ConnectionInfo, _ func(string)) { opened[info.Peer] = info })
+
+	all := l.Connections.Clients()
+	for i := range all {
+		info := opened[all[i].Address]
+		all[i].ConnectionName = info.ClientName
+		all[i].VirtualHost = info.VirtualHost
+	}
+	return all
 }
 
 // OfNATS returns the connections of the NATS listener. It redirects a client by closing the connection, since

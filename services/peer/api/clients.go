@@ -48,6 +48,9 @@ type Client struct {
 
 	Connections int `json:"connections,omitempty" doc:"Open connections of an HTTP client. Absent for an entry that is one connection."`
 	Waiting     int `json:"waiting,omitempty" doc:"Long polls, event streams and blocking queries of an HTTP client."`
+
+	ConnectionName string `json:"connection_name,omitempty" doc:"Name that an AMQP client has given its connection, up to 256 bytes."`
+	VirtualHost    string `json:"vhost,omitempty" doc:"Virtual host that an AMQP connection has opened."`
 }
 
 // RefusedClient is a temporarily blocked user or address.
@@ -70,7 +73,7 @@ type ClientList struct {
 type RedirectRequest struct {
 	operation.OnNode
 	Name    string `json:"name,omitempty" maxBytes:"1024" doc:"Redirect only this user's connections."`
-	Address string `json:"address,omitempty" maxBytes:"256" doc:"Redirect only connections from this address or network, such as 10.2.0.0/16."`
+	Address string `json:"address,omitempty" maxBytes:"256" doc:"Redirect only connections from this address or network, such as 10.2.0.0/16. An address with a port selects one connection."`
 }
 
 // Redirected is the response of [RedirectClients].

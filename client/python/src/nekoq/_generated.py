@@ -1321,6 +1321,8 @@ class ClaimList(TypedDict):
 class Client(TypedDict):
     address: str
     """Client address, without a port for an HTTP client."""
+    connection_name: NotRequired[str]
+    """Name that an AMQP client has given its connection, up to 256 bytes."""
     connections: NotRequired[int]
     """Open connections of an HTTP client. Absent for an entry that is one connection."""
     door: str
@@ -1331,6 +1333,8 @@ class Client(TypedDict):
     """Node to which the client is connected."""
     since: str
     """When the client connected."""
+    vhost: NotRequired[str]
+    """Virtual host that an AMQP connection has opened."""
     waiting: NotRequired[int]
     """Long polls, event streams and blocking queries of an HTTP client."""
 
@@ -6087,7 +6091,7 @@ class Rates(TypedDict):
 
 class RedirectRequest(TypedDict):
     address: NotRequired[str]
-    """Redirect only connections from this address or network, such as 10.2.0.0/16."""
+    """Redirect only connections from this address or network, such as 10.2.0.0/16. An address with a port selects one connection."""
     name: NotRequired[str]
     """Redirect only this user's connections."""
     node: NotRequired[str]
@@ -13138,7 +13142,7 @@ SystemClientsOutput: TypeAlias = ClientList
 class SystemClientsRedirectInput(TypedDict):
     """Make clients reconnect, to another node if they know one."""
     address: NotRequired[str]
-    """Redirect only connections from this address or network, such as 10.2.0.0/16."""
+    """Redirect only connections from this address or network, such as 10.2.0.0/16. An address with a port selects one connection."""
     name: NotRequired[str]
     """Redirect only this user's connections."""
     node: NotRequired[str]

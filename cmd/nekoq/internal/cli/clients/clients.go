@@ -88,7 +88,7 @@ func (a *app) clientsRedirect() *cobra.Command {
 	}
 	addNodeFlag(cmd, &req.OnNode)
 	cmd.Flags().StringVar(&req.Name, "name", "", "redirect only the clients of this user")
-	cmd.Flags().StringVar(&req.Address, "address", "", "redirect only clients from this address or network")
+	cmd.Flags().StringVar(&req.Address, "address", "", "redirect only clients from this address or network; with a port, one connection")
 	return cmd
 }
 

@@ -62,7 +62,7 @@ func TestMessages(t *testing.T) {
 	page.WaitText("Select all")
 	page.ClickOn(".list tbody tr")
 	page.WaitText("Dead letter reason: no address")
-	page.Fill("Content", "two cats")
+	retype(page, "two cats")
 	page.Picture("messages-dead")
 	page.Click("Redrive with changes")
 	page.WaitText("No dead letters.")

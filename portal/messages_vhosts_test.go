@@ -42,7 +42,7 @@ func TestVirtualHosts(t *testing.T) {
 	page.WaitGone("shop/test")
 	require.NotContains(t, server.Do("GET", "/v1/mq/vhosts", ""), "shop/test")
 
-	page.Click("Limits …")
+	page.Click("Edit …")
 	page.Fill("Maximum size in MiB", "1.5")
 	page.Fill("Maximum queues", "20")
 	page.Click("Save")

@@ -126,7 +126,7 @@ func TestPublishToAQueueWithADelayAndAnID(t *testing.T) {
 	page.Click("Publish")
 	page.WaitText("Published with ID")
 	page.Click("Publish again")
-	page.WaitText("It was a duplicate.")
+	page.WaitText("has the same deduplication ID.")
 
 	page.Go("/portal/messages/delayed")
 	page.WaitText("reminder")
@@ -168,7 +168,7 @@ func TestQueueIsSlowedDownAndPaused(t *testing.T) {
 	page.Fill("Maximum deliveries per minute", "600")
 	page.Fill("Maximum unacknowledged messages", "1")
 	page.Click("Save")
-	page.WaitText("Saved")
+	page.WaitText("The settings were saved.")
 	var queue api.Queue
 	require.NoError(t, json.Unmarshal([]byte(server.Do("GET", "/v1/mq/queues/mail", "")), &queue))
 	require.EqualValues(t, 600, queue.Rate)

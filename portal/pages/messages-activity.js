@@ -100,8 +100,9 @@ function Bindings({queue}) {
 		[t`Headers`, bindingHeaders],
 	];
 
-	/** @param {{bindings: Binding[]}} response */
-	const show = ({bindings}) => bindings.length ? html`<${Table} label=${t`Bindings`} rows=${bindings} columns=${columns} />`
-		: html`<p class="soft">${t`No bindings. Bind this queue on the page of a topic.`}</p>`;
+	/** @param {{bindings: Binding[], filtered?: boolean}} response */
+	const show = ({bindings, filtered}) => html`${bindings.length > 0 && html`<${Table} label=${t`Bindings`} rows=${bindings} columns=${columns} />`}
+		${filtered ? html`<p class="soft">${t`The bindings of topics that you may not read are not shown.`}</p>`
+		: bindings.length === 0 && html`<p class="soft">${t`No bindings. Bind this queue on the page of a topic.`}</p>`}`;
 	return html`<section><h2>${t`Bindings`}</h2><${Answer} of=${list}>${show}<//></section>`;
 }

@@ -1,14 +1,15 @@
 // How messages leave and arrive: webhooks that get them, and the clients that are connected.
 import {html, useState} from '../lib/preact.js';
 import {segmentOf, setQuery} from '../ui/address.js';
+import {callEach, Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
-import {Answer, Confirm, Field, Form, NameField, Table, When} from '../ui/parts.js';
+import {Answer, Confirm, Field, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
-import {bytes, num, t} from '../ui/text.js';
+import {bytes, many, num, t} from '../ui/text.js';
 import {AMQPConnections} from './messages-amqp.js';
-import {headersOf} from './messages-publish.js';
 import {inHost, localName} from './messages-vhosts.js';
+import {EditWebhook, NewWebhook, setWebhook, webhookName, webhookSpec} from './messages-webhook-form.js';
 
 const groupQuery = (w) => w.group ? '?group=' + encodeURIComponent(w.group) : '';
 
@@ -21,9 +22,9 @@ function statusOf(w) {
 }
 
 export function Webhooks({url}) {
-	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [enabling, confirmEnable] = useState(null), [round, begin] = useState(0);
+	const [dialog, setDialog] = useState(null), close = () => setDialog(null);
 	const columns = [
-		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${localName(w.queue)}</a> <${Managed} list="webhooks" item=${w} />`},
+		{name: 'queue', head: t`Queue`, value: (w) => localName(w.queue), cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${localName(w.queue)}</a> <${Managed} list="webhooks" item=${w} />`},
 		{name: 'group', head: t`Consumer group`, value: (w) => w.group ?? ''},
 		{name: 'url', head: t`URL`, value: (w) => w.url, cell: (w) => html`<span class="mono">${w.url}</span>`},
 		{name: 'signed', head: t`Signed`, value: (w) => w.signed ? t`yes` : t`no`},
@@ -32,52 +33,45 @@ export function Webhooks({url}) {
 		{name: 'headers', head: t`Headers`, value: (w) => Object.keys(w.headers ?? {}).join(', ')},
 		{name: 'owner', head: t`Owner`, value: (w) => w.owner ?? '–'},
 		{name: 'status', head: t`Status`, value: statusOf, cell: (w) => html`${statusOf(w)} <span class="soft">${w.blocked ?? w.error}</span>`},
+		{name: 'actions', head: t`Actions`,
+			cell: (w) => html`<button data-writes class="bare" onClick=${() => setDialog(html`<${EditWebhook} hook=${w} close=${close} />`)}>${t`Edit …`}</button>`},
 	];
-	const remove = () => Promise.all(doomed.rows.map((w) => call('DELETE', `/v1/mq/queues/${segmentOf(w.queue)}/webhook${groupQuery(w)}`))).then(() => { doomed.done(); return {}; });
-	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${segmentOf(queue)}/webhook?if_revision=${w.revision}`, {...w, disabled: false})))
-		.then(() => { enabling.done(); begin(round + 1); return {}; });
+	const confirm = (Question) => (hooks, done) => setDialog(html`<${Question} hooks=${hooks} done=${done} close=${close} />`);
 	return html`<p class="row"><span class="soft">${t`Each message is sent as a POST request. A 2xx response acknowledges it.`}</span>
-			<button data-writes class="push" onClick=${() => ask(true)}>${t`New webhook …`}</button></p>
-		<${List} key=${round} url=${url} path=${inHost('/v1/mq/webhooks')} whole field="webhooks" every=${5000} columns=${columns} idOf=${(w) => `${w.queue}/${w.group ?? ''}`}
-			empty=${t`No webhooks yet.`}
-			actions=${[{name: t`Enable …`, run: (rows, done) => confirmEnable({rows, done})}, {name: t`Delete …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
-		${enabling && html`<${Confirm} title=${t`Resume delivery?`} verb=${t`Enable`} action=${enable} close=${() => confirmEnable(null)}>
-			<p>${t`This also ends a pause that the endpoint requested.`}</p><//>`}
-		${asked && html`<${NewWebhook} close=${() => { ask(false); begin(round + 1); }} />`}
-		${doomed && html`<${Confirm} danger title=${t`Delete the webhooks for ${doomed.rows.map((w) => w.url).join(', ')}?`} verb=${t`Delete`} action=${remove} close=${() => doom(null)}>
-			<p>${t`Messages stay in the queue until a consumer receives them.`}</p><//>`}`;
+			<button data-writes class="push" onClick=${() => setDialog(html`<${NewWebhook} close=${close} />`)}>${t`New webhook …`}</button></p>
+		<${List} url=${url} path=${inHost('/v1/mq/webhooks')} whole field="webhooks" of="messages" every=${5000} columns=${columns} idOf=${(w) => `${localName(w.queue)}/${w.group ?? ''}`}
+			empty=${t`No webhooks yet.`} actions=${[{name: t`Enable …`, run: confirm(EnableWebhooks)}, {name: t`Delete …`, danger: true, run: confirm(DeleteWebhooks)}]} />
+		${dialog}`;
 }
 
-function NewWebhook({close}) {
-	const [hook, set] = useState({queue: '', group: '', url: '', secret: '', headers: '', origin: ''}), queues = useGet(inHost('/v1/mq/queues?limit=1000'), {of: 'messages'}).data?.queues ?? [];
-	const groups = queues.find((q) => q.name === hook.queue)?.groups.map((g) => g.name).filter(Boolean) ?? [];
-	const input = (name) => (e) => set({...hook, [name]: e.target.value});
-	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook?new=true`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
-	return html`<${Form} title=${t`New webhook`} creates verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
-		<${NameField} name="queue" label=${t`Queue`} taken=${t`This consumer group already has a webhook.`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
-			${queues.map((q) => html`<option value=${q.name}>${localName(q.name)}</option>`)}</select><//>
-		${groups.length > 0 && html`<${Field} name="group" label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
-			${groups.map((name) => html`<option>${name}</option>`)}</select><//>`}
-		<${Field} name="url" label=${t`URL`}><input class="mono" type="url" value=${hook.url} placeholder="https://shop.example/hooks" spellcheck="false" onInput=${input('url')} /><//>
-		<${Field} name="secret" label=${t`Signing secret`} hint=${t`whsec_ followed by base64, as in Standard Webhooks. It will not be shown again.`}>
-			<input class="mono" type="password" autocomplete="off" value=${hook.secret} onInput=${input('secret')} /><//>
-		<${Field} name="headers" label=${t`Headers`} hint=${t`One per line, such as Authorization: Bearer TOKEN. The values will not be shown again.`}>
-			<textarea class="mono" rows="2" autocomplete="off" value=${hook.headers} spellcheck="false" onInput=${input('headers')}></textarea><//>
-		<${Field} name="origin" label=${t`Origin`} hint=${t`DNS name of the sender, if the endpoint requires the CloudEvents validation handshake.`}>
-			<input class="mono" value=${hook.origin} spellcheck="false" onInput=${input('origin')} /><//><//>`;
+const WebhookNames = ({hooks}) => html`<${Names} names=${hooks.map((w) => `${webhookName(w)}: ${w.url}`)} />`;
+
+function EnableWebhooks({hooks, done, close}) {
+	const enable = () => callEach(hooks, webhookName, (w) => setWebhook(w.queue, {...webhookSpec(w), disabled: false}, w.revision)).then(done);
+	return html`<${Confirm} title=${t`Resume delivery?`} verb=${t`Enable`} action=${enable} close=${close}
+			done=${many(hooks.length, '1 webhook was enabled.', '{} webhooks were enabled.')}><${WebhookNames} hooks=${hooks} />
+		<p>${t`This also ends a pause that the endpoint requested.`} ${hooks.some((w) => w.owner) && t`You become the owner, whose permissions the deliveries need.`}</p><//>`;
+}
+
+function DeleteWebhooks({hooks, done, close}) {
+	const remove = () => callEach(hooks, webhookName, (w) => call('DELETE', `/v1/mq/queues/${segmentOf(w.queue)}/webhook${groupQuery(w)}`)).then(done);
+	return html`<${Confirm} danger title=${many(hooks.length, 'Delete 1 webhook?', 'Delete {} webhooks?')} verb=${t`Delete`} action=${remove} close=${close}
+			done=${many(hooks.length, '1 webhook was deleted.', '{} webhooks were deleted.')}><${WebhookNames} hooks=${hooks} />
+		<p>${t`Their secrets are deleted too. Messages stay in the queue until a consumer receives them.`}</p><//>`;
 }
 
 // Connections are those of one node's NATS and AMQP listeners.
 export function Connections({url}) {
 	const cluster = useGet('/v1/system/cluster', {of: 'cluster'}), nodes = cluster.data?.nodes.map((n) => n.id) ?? [], node = url.searchParams.get('node') ?? '';
 	const door = useGet('/v1/mq/nats' + (node ? '?node=' + encodeURIComponent(node) : ''), {every: 5000});
-	return html`${nodes.length > 1 && html`<${Field} name="node" label=${t`Node`}><select value=${node || door.data?.node} onChange=${(e) => setQuery({node: e.target.value})}>
+	const amqp = useGet('/v1/mq/amqp' + (node ? '?node=' + encodeURIComponent(node) : '')), natsIsOff = door.error?.code === 'service_off';
+	return html`${nodes.length > 1 && html`<${Field} name="node" label=${t`Node`}><select value=${node || (amqp.data?.node ?? door.data?.node)} onChange=${(e) => setQuery({node: e.target.value})}>
 			${nodes.map((id) => html`<option>${id}</option>`)}</select><//>`}
-		<${Answer} of=${door}>${(d) => html`
+		${natsIsOff ? html`<p class="soft">${t`This node is not accepting NATS connections.`}</p>` : html`<${Answer} of=${door}>${(d) => html`
 			<p class="soft">${d.serving ? t`NATS clients connect to ${html`<code>${d.address}</code>`}.` : t`This node is not accepting NATS connections.`}</p>
 			${d.connections.length ? html`<${Clients} all=${d.connections} />` : html`<p class="empty">${t`No connections.`}</p>`}
-			${d.truncated && html`<p class="note">${t`Only the first ${num(d.connections.length)} are shown.`}</p>`}`}<//>
-		<${AMQPConnections} node=${node} />`;
+			${d.truncated && html`<p class="note">${t`Only the first ${num(d.connections.length)} are shown.`}</p>`}`}<//>`}
+		<${AMQPConnections} url=${url} listener=${amqp} />`;
 }
 
 const Clients = ({all}) => html`<${Table} label=${t`Connections`} rows=${all} columns=${[

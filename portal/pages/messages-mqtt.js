@@ -2,11 +2,13 @@
 // MQTT: the totals of all nodes, and their sessions, subscriptions and retained messages.
 import {html, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
+import {callEach, Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
+import {useMay} from '../ui/login.js';
 import {Answer, Badge, Confirm, Dialog, Field, Form, Tabs, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
-import {contentOf} from './messages-parts.js';
+import {Body, contentOf} from './messages-parts.js';
 
 /** @typedef {{messages: number, bytes: number, dropped: number}} Backlog */
 /** @typedef {{done: boolean, problem?: string, skipped?: string[]}} Import */
@@ -17,7 +19,16 @@ import {contentOf} from './messages-parts.js';
  */
 /** @typedef {{client_id: string, filter: string, qos: number, no_local?: boolean, retain_as_published?: boolean, shared?: Backlog}} Subscription */
 /** @typedef {{topic: string, qos: number, published: string, expires?: string, headers?: Record<string, string | string[]>, text?: string, data?: string}} Retained */
-/** @typedef {{title: string, verb: string, effect: string, names: string[], requests: () => Promise<unknown>[], done: () => void}} Change */
+/**
+ * @typedef {object} Change
+ * @property {string} title
+ * @property {string} verb
+ * @property {string} effect
+ * @property {string[]} names
+ * @property {(name: string) => Promise<unknown>} request Makes the change for one of the names.
+ * @property {string} outcome The sentence that confirms it.
+ * @property {() => void} done
+ */
 /** @typedef {{url: URL, confirm: (change: Change) => void}} ListProps */
 /** @typedef {Event & {target: HTMLInputElement}} InputEvent */
 /**
@@ -27,7 +38,6 @@ import {contentOf} from './messages-parts.js';
 
 const page = '/portal/messages/mqtt', api = '/v1/mq/mqtt';
 const refreshMs = 5000;
-const maxNames = 10; // that a confirmation lists
 const streams = ['$MQTT_sess', '$MQTT_owners', '$MQTT_rmsgs', '$MQTT_msgs', '$MQTT_qos2in', '$MQTT_out'];
 
 /**
@@ -48,6 +58,9 @@ const mono = (text) => html`<span class="mono">${text}</span>`;
 /** @param {string | undefined} time */
 const expiry = (time) => time ? html`<${When} at=${time} />` : t`never`;
 
+/** @param {object[]} actions */
+const useIfAllowed = (actions) => useMay('changes', 'system') ? actions : undefined;
+
 /** @param {number} count */
 const dropped = (count) => count ? html`<${Badge} is="warn">${num(count)}<//>` : num(0);
 
@@ -60,13 +73,10 @@ export function MQTT({url}) {
 
 	const tab = (/** @type {string} */ name) => withQuery(page, {show: name});
 	const tabs = [[t`Sessions`, tab('')], [t`Subscriptions`, tab('subscriptions')], [t`Retained messages`, tab('retained')]];
-	const close = () => {
-		confirm(null);
-		status.reload();
-	};
+	const close = () => confirm(null);
 
 	return html`<${Answer} of=${status}>${(/** @type {Status} */ now) => html`
-			<${Totals} status=${now} /><${ImportState} state=${now.import} reload=${status.reload} />
+			<${Totals} status=${now} /><${ImportState} state=${now.import} />
 			<${Tabs} label="MQTT" at=${tab(show)} tabs=${tabs} />
 			<section class="first"><${Shown} url=${url} confirm=${confirm} /></section>`}<//>
 		${change && html`<${ConfirmChange} change=${change} close=${close} />`}`;
@@ -88,13 +98,10 @@ function Totals({status: {address, sessions, connected, subscriptions, retained,
 			${' '}<a href="${page}?state=dropping">${t`Show the sessions`}</a></p>`}`;
 }
 
-/** @param {{state: Import, reload: () => void}} props */
-function ImportState({state: {done, problem, skipped = []}, reload}) {
+/** @param {{state: Import}} props */
+function ImportState({state: {done, problem, skipped = []}}) {
 	const [skipping, setSkipping] = useState(false);
-	const close = () => {
-		setSkipping(false);
-		reload();
-	};
+	const close = () => setSkipping(false);
 
 	return html`${problem ? html`<div class="note bad" role="alert"><p>${t`MQTT clients cannot connect, because the import of their state has failed: ${problem}`}</p>
 				<p class="row"><span>${t`Start the nodes that have the stream, or skip it.`}</span>
@@ -110,20 +117,18 @@ function SkipStream({problem, skipped, close}) {
 	const [stream, setStream] = useState(remaining.find((name) => problem.includes(name)) ?? '');
 
 	return html`<${Form} danger title=${t`Skip a stream?`} verb=${t`Skip stream`} ready=${stream !== ''} close=${close}
-			submit=${() => call('POST', api + '/import/skip', {stream})}>
+			submit=${() => call('POST', api + '/import/skip', {stream})} done=${t`Stream ${stream} was skipped.`}>
 		<p>${t`The rest of the stream is not imported, so clients lose what it holds. The stream itself is kept.`}</p>
 		<${Field} name="stream" label=${t`Stream`}><select value=${stream} onChange=${(/** @type {InputEvent} */ e) => setStream(e.target.value)}>
 			<option value="" disabled>${t`Select …`}</option>${remaining.map((name) => html`<option>${name}</option>`)}</select><//><//>`;
 }
 
 /** @param {{change: Change, close: () => void}} props */
-function ConfirmChange({change: {title, verb, effect, names, requests, done}, close}) {
-	// What is gone counts as done, so that a change that partly failed can be repeated.
-	const unlessGone = (/** @type {{code?: string}} */ error) => error.code === 'not_found' ? null : Promise.reject(error);
-	const apply = () => Promise.all(requests().map((request) => request.catch(unlessGone))).then(done);
+function ConfirmChange({change: {title, verb, effect, names, request, outcome, done}, close}) {
+	const apply = () => callEach(names, String, request).then(done);
 
-	return html`<${Confirm} danger title=${title} verb=${verb} ready=${names.length > 0} action=${apply} close=${close}>
-		<p class="mono">${names.slice(0, maxNames).join(', ')}${names.length > maxNames && ', …'}</p><p>${effect}</p><//>`;
+	return html`<${Confirm} danger title=${title} verb=${verb} ready=${names.length > 0} action=${apply} done=${outcome} close=${close}>
+		${names.length > 0 && html`<${Names} names=${names} />`}<p>${effect}</p><//>`;
 }
 
 /**
@@ -168,7 +173,8 @@ function Sessions({url, confirm}) {
 		confirm({
 			title: many(names.length, 'Disconnect 1 client?', 'Disconnect {} clients?'), verb: t`Disconnect`, names, done,
 			effect: names.length ? t`Wills are published, and persistent sessions are kept. The clients may connect again.` : t`None of the selected clients is connected.`,
-			requests: () => names.map((id) => call('POST', api + '/disconnect', {client_id: id})),
+			request: (id) => call('POST', api + '/disconnect', {client_id: id}),
+			outcome: many(names.length, '1 client was disconnected.', '{} clients were disconnected.'),
 		});
 	};
 
@@ -178,7 +184,8 @@ function Sessions({url, confirm}) {
 		confirm({
 			title: many(names.length, 'Delete 1 session?', 'Delete {} sessions?'), verb: t`Delete`, names, done,
 			effect: t`This deletes their subscriptions and ${many(waiting, '1 message in backlogs', '{} messages in backlogs')}, disconnects the clients and publishes their wills.`,
-			requests: () => names.map((id) => call('DELETE', withQuery(api + '/sessions', {client_id: id}))),
+			request: (id) => call('DELETE', withQuery(api + '/sessions', {client_id: id})),
+			outcome: many(names.length, '1 session was deleted.', '{} sessions were deleted.'),
 		});
 	};
 
@@ -187,7 +194,7 @@ function Sessions({url, confirm}) {
 				<option value="">${t`all`}</option><option value="connected">${t`connected`}</option><option value="offline">${t`offline`}</option>
 				<option value="dropping">${t`has dropped messages`}</option></select><//><//>
 		<${List} key=${path} url=${url} path=${path} field="sessions" every=${refreshMs} columns=${sessionColumns()} open=${open}
-			idOf=${(/** @type {Session} */ s) => s.client_id} actions=${[{name: t`Disconnect …`, run: disconnect}, {name: t`Delete …`, danger: true, run: remove}]}
+			idOf=${(/** @type {Session} */ s) => s.client_id} actions=${useIfAllowed([{name: t`Disconnect …`, run: disconnect}, {name: t`Delete …`, danger: true, run: remove}])}
 			empty=${query.state === 'dropping' && !query.search ? t`No session has dropped messages. Shared subscriptions count theirs under Subscriptions.`
 				: query.search || query.state ? t`No matching sessions.` : t`No sessions. A client gets one when it connects.`} />
 		${opened && html`<${SessionDetails} session=${opened} close=${() => open(null)} />`}`;
@@ -230,12 +237,16 @@ function Subscriptions({url, confirm}) {
 	const remove = (rows, done) => confirm({
 		title: many(rows.length, 'Delete 1 subscription?', 'Delete {} subscriptions?'), verb: t`Delete`, names: rows.map(nameOf), done,
 		effect: t`This disconnects the clients, which may subscribe again. Messages in their backlogs are still delivered.`,
-		requests: () => rows.map((s) => call('DELETE', withQuery(api + '/subscriptions', {client_id: s.client_id, filter: s.filter}))),
+		request: (name) => {
+			const {client_id, filter} = /** @type {Subscription} */ (rows.find((s) => nameOf(s) === name));
+			return call('DELETE', withQuery(api + '/subscriptions', {client_id, filter}));
+		},
+		outcome: many(rows.length, '1 subscription was deleted.', '{} subscriptions were deleted.'),
 	});
 
 	return html`<${Search} query=${query} labels=${{search: t`Topic filter or client ID`, client_id: t`Exact client ID`}} />
 		<${List} key=${path} url=${url} path=${path} field="subscriptions" every=${refreshMs} columns=${columns} idOf=${nameOf}
-			actions=${[{name: t`Delete …`, danger: true, run: remove}]} empty=${query.search || query.client_id ? t`No matching subscriptions.` : t`No subscriptions.`} />`;
+			actions=${useIfAllowed([{name: t`Delete …`, danger: true, run: remove}])} empty=${query.search || query.client_id ? t`No matching subscriptions.` : t`No subscriptions.`} />`;
 }
 
 /** @param {ListProps} props */
@@ -257,14 +268,15 @@ function RetainedMessages({url, confirm}) {
 	const remove = (rows, done) => confirm({
 		title: many(rows.length, 'Delete 1 retained message?', 'Delete {} retained messages?'), verb: t`Delete`, names: rows.map((m) => m.topic), done,
 		effect: t`New subscribers no longer receive them. Current subscribers are not notified.`,
-		requests: () => rows.map((m) => call('DELETE', withQuery(api + '/retained', {topic: m.topic}))),
+		request: (topic) => call('DELETE', withQuery(api + '/retained', {topic})),
+		outcome: many(rows.length, '1 message was deleted.', '{} messages were deleted.'),
 	});
 
 	return html`<${Search} query=${query} labels=${{search: t`Text in the topic`, topics: t`Topic filter`}} />
 		<${List} key=${path} url=${url} path=${path} field="messages" name="retained" every=${refreshMs} columns=${columns} open=${open}
-			idOf=${(/** @type {Retained} */ m) => m.topic} actions=${[{name: t`Delete …`, danger: true, run: remove}]}
+			idOf=${(/** @type {Retained} */ m) => m.topic} actions=${useIfAllowed([{name: t`Delete …`, danger: true, run: remove}])}
 			empty=${query.search || query.topics ? t`No matching retained messages.` : t`No retained messages. Clients create them by publishing with the retain flag.`} />
 		${opened && html`<${Details} title=${opened.topic} close=${() => open(null)}
 				facts=${Object.entries(opened.headers ?? {}).map(([name, value]) => [name, [value].flat().join(', ')])}>
-			<section><h2>${t`Content`}</h2><pre class="diff">${contentOf(opened)}</pre></section><//>`}`;
+			<section><h2>${t`Content`}</h2><${Body} message=${opened} /></section><//>`}`;
 }

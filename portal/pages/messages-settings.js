@@ -1,42 +1,50 @@
 // Settings of a queue. What is left empty has the default that stands in the field.
 import {html, useState} from '../lib/preact.js';
-import {segmentOf} from '../ui/address.js';
-import {numberOf} from '../ui/field-errors.js';
-import {Field, Problem} from '../ui/parts.js';
+import {Conflict, useEdit} from '../ui/edit.js';
+import {Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
+import {SpecFields, specOf} from './messages-fields.js';
+import {queuePath} from './messages-queue-dialogs.js';
+
+const statusFields = ['name', 'groups', 'amqp', 'paused'];
 
 const fields = () => [
-	['ack_wait', t`Acknowledgement timeout`, '5s'], ['max_deliveries', t`Maximum delivery attempts`, '16'],
-	['ttl', t`Message TTL`, t`never`], ['max_messages', t`Maximum messages`, t`no limit`], ['max_bytes', t`Maximum bytes`, '1073741824'],
-	['rate', t`Maximum deliveries per minute`, t`no limit`], ['max_unacked', t`Maximum unacknowledged messages`, t`no limit`],
-	['dead_max_messages', t`Maximum dead letters`, t`reject publishes at 1000000`], ['dead_max_bytes', t`Maximum bytes of dead letters`, t`reject publishes at 1 GiB`],
-	['dead_retention', t`Dead letter retention`, t`no limit; 336h if expired`], ['dedupe_window', t`Deduplication window`, '2m'],
-	['description', t`Description`, ''],
+	{name: 'ack_wait', label: t`Acknowledgement timeout`, usual: '5s'},
+	{name: 'max_deliveries', label: t`Maximum delivery attempts`, usual: '16', integer: true},
+	{name: 'ttl', label: t`Message TTL`, usual: t`never`},
+	{name: 'max_messages', label: t`Maximum messages`, usual: t`no limit`, integer: true},
+	{name: 'max_bytes', label: t`Maximum bytes`, usual: '1073741824', integer: true},
+	{name: 'rate', label: t`Maximum deliveries per minute`, usual: t`no limit`, integer: true},
+	{name: 'max_unacked', label: t`Maximum unacknowledged messages`, usual: t`no limit`, integer: true},
+	{name: 'dead_max_messages', label: t`Maximum dead letters`, usual: t`reject publishes at 1000000`, integer: true},
+	{name: 'dead_max_bytes', label: t`Maximum bytes of dead letters`, usual: t`reject publishes at 1 GiB`, integer: true},
+	{name: 'dead_retention', label: t`Dead letter retention`, usual: t`no limit; 336h if expired`},
+	{name: 'dedupe_window', label: t`Deduplication window`, usual: '2m'},
+	{name: 'description', label: t`Description`, prose: true},
+	{name: 'when_full', label: t`When the queue is full`, options: {refuse: t`reject new messages`, drop_oldest: t`drop the oldest messages`}},
 ];
-const numbers = ['max_deliveries', 'max_messages', 'max_bytes', 'rate', 'max_unacked', 'dead_max_messages', 'dead_max_bytes'];
 
-export function Settings({queue, reload}) {
-	const [changed, change] = useState({}), [saved, setSaved] = useState(false), {busy, error, run} = useAction();
-	const {name, groups, revision, updated, actor, amqp, paused, ...now} = queue, [seen, see] = useState(null); // the version over which one began to write
-	const set = (field, value) => { change({...changed, [field]: value}); see(seen ?? revision); setSaved(false); };
-	const save = async (e) => {
+export function Settings({queue: loaded, readOnly}) {
+	const {busy, error, run} = useAction();
+	const [saved, setSaved] = useState(null); // until the page has loaded it, the next edit would begin at the old revision
+	const queue = saved?.revision > loaded.revision ? saved : loaded;
+	const edit = useEdit({id: 'queue ' + queue.name, value: specOf(queue, statusFields), revision: queue.revision, storable: true});
+
+	const save = async () => {
+		const stored = await call('PUT', `${queuePath(queue.name)}?if_revision=${edit.revision}`, edit.value);
+		setSaved(stored);
+		edit.discard();
+		return stored;
+	};
+	const submit = (e) => {
 		e.preventDefault();
-		const next = {...now, ...changed};
-		for (const field in next) if (numbers.includes(field)) next[field] = numberOf(next[field]);
-		for (const field in next) if (next[field] === '') delete next[field];
-		if (!await run(() => call('PUT', `/v1/mq/queues/${segmentOf(name)}?if_revision=${seen ?? revision}`, next))) return see(null);
-		change({});
-		see(null);
-		setSaved(true);
-		reload();
+		run(save, t`The settings were saved.`);
 	};
 
-	return html`<form onSubmit=${save}>${amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
-		${fields().map(([field, label, usual]) => html`<${Field} name=${field} label=${label}>
-			<input class=${field === 'description' ? '' : 'mono'} value=${changed[field] ?? now[field] ?? ''} placeholder=${usual} onInput=${(e) => set(field, e.target.value)} /><//>`)}
-		<${Field} name="when_full" label=${t`When the queue is full`}><select value=${changed.when_full ?? now.when_full} onChange=${(e) => set('when_full', e.target.value)}>
-			<option value="refuse">${t`reject new messages`}</option><option value="drop_oldest">${t`drop the oldest messages`}</option></select><//>
-		${error && html`<${Problem} error=${error} />`}
-		<p class="row"><button data-writes class="main" disabled=${busy || !Object.keys(changed).length}>${t`Save`}</button>${saved && html`<span role="status" class="soft">${t`Saved`}</span>`}</p></form>`;
+	return html`<form onSubmit=${submit}>${queue.amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
+		<fieldset disabled=${readOnly}><${SpecFields} fields=${fields()} spec=${edit.value} set=${edit.set} /></fieldset>
+		${error && html`<${Problem} error=${error} />`}${!busy && html`<${Conflict} edit=${edit} />`}
+		<p class="row">${!readOnly && html`<button data-writes class="main" disabled=${busy || !edit.changed || edit.outdated}>${t`Save`}</button>`}
+			${edit.changed && html`<button type="button" disabled=${busy} onClick=${edit.discard}>${t`Discard`}</button>`}</p></form>`;
 }

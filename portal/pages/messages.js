@@ -2,6 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go, segmentOf} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {useMay} from '../ui/login.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Tabs, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
@@ -11,11 +12,12 @@ import {Connections, Webhooks} from './messages-doors.js';
 import {consumersColumn, rateColumns, waitBadges} from './messages-figures.js';
 import {Topology} from './messages-map.js';
 import {MQTT} from './messages-mqtt.js';
-import {NewQueue, NewTopic} from './messages-new.js';
+import {NewQueue} from './messages-new.js';
 import {Policies} from './messages-policies.js';
 import {Publish} from './messages-publish.js';
 import {Queue, sumOf} from './messages-queue.js';
 import {Topic} from './messages-topic.js';
+import {NewTopic, levelNames} from './messages-topic-form.js';
 import {HostSelector, VirtualHosts, inHost, localName, selectedHost} from './messages-vhosts.js';
 
 const base = '/portal/messages';
@@ -23,12 +25,13 @@ const base = '/portal/messages';
 // /portal/messages/queues/NAME is a queue, /portal/messages/topics/NAME a topic, and without a name the list.
 export default function Messages({url, rest}) {
 	const [kind = 'queues', name] = rest, [asked, ask] = useState('');
-	if (name) return kind === 'topics' ? html`<${Topic} key=${name} name=${name} />` : html`<${Queue} key=${name} name=${name} url=${url} />`;
+	const changesTopics = useMay('changes', 'topic'), changesQueues = useMay('changes', 'queue');
+	if (name) return kind === 'topics' ? html`<${Topic} key=${name} name=${name} url=${url} />` : html`<${Queue} key=${name} name=${name} url=${url} />`;
 
 	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT, policies: Policies, vhosts: VirtualHosts}[kind] ?? Queues;
 	return html`<div class="row"><h1>${t`Messages`}</h1>${!['connections', 'mqtt'].includes(kind) && html`<${HostSelector} />`}<span class="push row">
-			<button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
-			<button data-writes onClick=${() => ask('topic')}>${t`New topic …`}</button><button data-writes onClick=${() => ask('queue')}>${t`New queue …`}</button></span></div>
+			${changesTopics && html`<button onClick=${() => ask('publish')}>${t`Publish …`}</button><button onClick=${() => ask('topic')}>${t`New topic …`}</button>`}
+			${changesQueues && html`<button onClick=${() => ask('queue')}>${t`New queue …`}</button>`}</span></div>
 		${kind === 'mqtt' ? html`<p class="soft">${t`The MQTT clients of all nodes.`}</p>` : html`<${Sentence} key=${selectedHost()} />`}
 		<${Tabs} label=${t`Messages`} at=${inHost(kind === 'queues' ? base : `${base}/${kind}`)} tabs=${[[t`Queues`, base], [t`Topics`, base + '/topics'],
 			[t`Topology`, base + '/map'], [t`Delayed`, base + '/delayed'], [t`Webhooks`, base + '/webhooks'], [t`Connections`, base + '/connections'],
@@ -53,7 +56,7 @@ function Sentence() {
 
 function Queues({url}) {
 	const sum = (q, figure) => sumOf(q.groups)[figure];
-	const deadGroup = (q) => q.groups.length > 1 ? `group=${q.groups.find((g) => g.dead).name}&` : '';
+	const deadGroup = (q) => q.groups.length > 1 ? `group=${encodeURIComponent(q.groups.find((g) => g.dead).name)}&` : '';
 	const columns = [
 		{name: 'name', head: t`Queue`, value: (q) => localName(q.name), cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${localName(q.name)}</a> <${Managed} list="queues" item=${q} />
 			${waitBadges(q)}`},
@@ -74,8 +77,6 @@ function Queues({url}) {
 		open=${(q) => go(`${base}/queues/${segmentOf(q.name)}`)}
 		empty=${t`No queues yet. A queue stores messages from the topics it is bound to until consumers acknowledge them.`} />`;
 }
-
-const levelNames = () => ({at_least_once: t`at least once`, at_most_once: t`at most once`, exactly_once: t`exactly once`});
 
 // The stream of an event log may not respond.
 const isUnmeasured = (topic) => topic.kind === 'log' && !topic.kept;

@@ -7,7 +7,7 @@ export const places = [
 	{path: 'keys', changes: 'key lock election lease', file: 'keys', key: 'k', name: () => t`Key-value store`, load: () => import('../pages/keys.js')},
 	{path: 'config', changes: 'config area', file: 'config', key: 'c', name: () => t`Configuration`, load: () => import('../pages/config.js')},
 	{path: 'services', changes: 'service', file: 'services', key: 's', name: () => t`Services`, load: () => import('../pages/services.js')},
-	{path: 'messages', changes: 'topic queue vhost', file: 'messages', key: 'q', name: () => t`Messages`, load: () => import('../pages/messages.js')},
+	{path: 'messages', changes: 'topic queue vhost system', file: 'messages', key: 'q', name: () => t`Messages`, load: () => import('../pages/messages.js')},
 	{path: 'pipelines', changes: 'pipeline', file: 'pipelines', key: 'p', name: () => t`Pipelines`, load: () => import('../pages/pipelines.js')},
 	{path: 'jobs', changes: 'job', file: 'jobs', key: 'j', name: () => t`Jobs`, load: () => import('../pages/jobs.js')},
 	{path: 'hosts', changes: 'host command app', file: 'hosts', key: 'h', name: () => t`Hosts`, load: () => import('../pages/hosts.js')},

@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"time"
 
@@ -12,8 +13,12 @@ import (
 	"nekoq/services/state"
 )
 
-// Backfill starts a run for each of a job's scheduled times in a past period.
+// Backfill starts a run for each of a job's scheduled times in a past period, or repeats an earlier run.
 func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.Backfill, error) {
+	if req.Run != "" {
+		return s.repeatRun(ctx, req)
+	}
+
 	area := api.AreaOf(req.Area)
 	start := table.Start{Area: area, Name: req.Job, Cause: table.ByBackfill, Params: encodeParams(req.Params)}
 	if err := s.checkRunParams(ctx, &start, req.Params); err != nil {
@@ -59,11 +64,75 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 	if req.DryRun || len(resp.Times) == 0 {
 		return resp, nil
 	}
+	return s.startBackfill(ctx, &start, resp.Times)
+}
 
-	for _, t := range resp.Times {
+// repeatRun starts a run with the scheduled time and the parameters of req.Run. A period could not do that for a run
+// whose time is not in the schedule: one that followed other jobs, was started by hand, or had another schedule.
+func (s *Service) repeatRun(ctx context.Context, req *api.BackfillRequest) (*api.Backfill, error) {
+	if !req.From.IsZero() || !req.Until.IsZero() {
+		return nil, errs.New(errs.InvalidArgument, "run, from, until: specify either a run or a period").With(errs.Detail{Field: "run"})
+	}
+	k, _, err := parseRunID(req.Run)
+	if err != nil {
+		return nil, err
+	}
+
+	start := table.Start{Area: api.AreaOf(req.Area), Name: req.Job, Cause: table.ByBackfill}
+	var earlier *api.Run
+	var zone *time.Location
+	err = replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) error {
+		job, head, _, err := findJob(v, start.Area, start.Name)
+		if err != nil {
+			return err
+		}
+		if k.Job != job { // the caller's permissions were checked for this job only
+			return notFound("run", req.Run)
+		}
+
+		s.pinDefinition(&start, v)
+		if err := s.authorizeHostsBackfill(ctx, v, job, head); err != nil {
+			return err
+		}
+		zone = zoneOfJob(v, job)
+		earlier, err = findRun(v, req.Run, k, false /* isPart */)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	params := map[string]string{}
+	maps.Copy(params, earlier.Params)
+	maps.Copy(params, req.Params)
+
+	// One entry of the history stands for consecutive skipped times.
+	if earlier.Count > 1 {
+		return s.Backfill(ctx, &api.BackfillRequest{
+			Area: req.Area, Job: req.Job, Params: params, DryRun: req.DryRun,
+			From: earlier.Due, Until: earlier.Until.Add(time.Millisecond),
+		})
+	}
+
+	start.Params = encodeParams(params)
+	if err := s.checkRunParams(ctx, &start, params); err != nil {
+		return nil, err
+	}
+	times := []api.DueTime{{At: earlier.Due.In(zone), Moved: earlier.Moved}}
+	if req.DryRun {
+		return &api.Backfill{Times: times}, nil
+	}
+	return s.startBackfill(ctx, &start, times)
+}
+
+// startBackfill submits start with a run for each of the times.
+func (s *Service) startBackfill(ctx context.Context, start *table.Start, times []api.DueTime) (*api.Backfill, error) {
+	for _, t := range times {
 		start.Runs = append(start.Runs, table.DueRun{Due: millis(t.At), Moved: t.Moved})
 	}
-	started, _, err := replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, &start)
+	started, _, err := replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, start)
+
+	resp := &api.Backfill{Times: times}
 	for i := range started.Count {
 		resp.Runs = append(resp.Runs, formatRunID(table.RunKey{Job: started.Job, Run: started.First + i}, false /* isPart */))
 	}

@@ -104,14 +104,16 @@ type RunJobRequest struct {
 	Tracestate  string `json:"tracestate,omitempty" maxBytes:"512" doc:"W3C tracestate that accompanies traceparent."`
 }
 
-// BackfillRequest runs a job for its scheduled times in a past period.
+// BackfillRequest runs a job for its scheduled times in a past period, or for that of an earlier run.
 type BackfillRequest struct {
 	Area   string            `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the job. Defaults to the root area, default."`
 	Job    string            `json:"job" maxBytes:"128" doc:"Name of the job."`
-	From   time.Time         `json:"from" doc:"Start of the period to backfill (inclusive)."`
-	Until  time.Time         `json:"until" doc:"End of the period to backfill (exclusive). It must not be in the future."`
+	From   time.Time         `json:"from,omitzero" doc:"Start of the period to backfill (inclusive). Required without run."`
+	Until  time.Time         `json:"until,omitzero" doc:"End of the period to backfill (exclusive). It must not be in the future. Required without run."`
 	Params map[string]string `json:"params,omitempty" maxCount:"64" maxKeyBytes:"128" maxBytes:"16384" maxTotalBytes:"16384" doc:"Parameters for the backfill runs."`
 	DryRun bool              `json:"dry_run,omitempty" doc:"Return the scheduled times without starting runs."`
+
+	Run string `json:"run,omitempty" maxBytes:"512" doc:"ID of a run of this job to repeat, instead of from and until. The new run has its scheduled time and its parameters, and the job's current definition."`
 }
 
 // Backfill is the response to a [BackfillRequest].

@@ -50,10 +50,10 @@ func TestFlagsThatMeanTheSameHaveOneName(t *testing.T) {
 func TestAnAliasSetsItsFlag(t *testing.T) {
 	backfill, _, err := newApp(invocation.Env{}).root().Find([]string{"job", "backfill"})
 	require.NoError(t, err)
-	require.Error(t, backfill.ValidateRequiredFlags())
+	require.Error(t, backfill.ValidateFlagGroups())
 
 	require.NoError(t, backfill.ParseFlags([]string{"--from", "2h", "--until", "1h"}))
-	require.NoError(t, backfill.ValidateRequiredFlags())
+	require.NoError(t, backfill.ValidateFlagGroups())
 	require.Equal(t, "2h", backfill.Flag("since").Value.String())
 }
 

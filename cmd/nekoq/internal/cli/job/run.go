@@ -329,23 +329,28 @@ func (a *app) jobBackfill() *cobra.Command {
 	var from, until string
 	cmd := &cobra.Command{
 		Use: "backfill JOB", Short: "Run a job for past scheduled times", Args: cobra.ExactArgs(1),
-		Example: "  nekoq job backfill report --since 2026-12-01 --until 2026-12-08 --dry-run",
+		Example: "  nekoq job backfill report --since 2026-12-01 --until 2026-12-08 --dry-run\n  nekoq job backfill report --run 12-345",
 	}
 	f := cmd.Flags()
 	f.StringVar(&from, "since", "", "start of the range: a time, a date (midnight in UTC) or a duration ago")
 	syntax.Alias(f, "since", "from")
 	f.StringVar(&until, "until", "0s", "end of the range: a time, a date (midnight in UTC) or a duration ago")
+	f.StringVar(&req.Run, "run", "", "repeat the run with this ID, with its scheduled time and parameters, instead of a range")
 	f.VarP((*keyValueFlag)(&req.Params), "param", "p", "override a job parameter for these runs (repeatable)")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list the scheduled times without starting runs")
-	_ = cmd.MarkFlagRequired("since")
+	cmd.MarkFlagsOneRequired("since", "run")
+	cmd.MarkFlagsMutuallyExclusive("run", "since")
+	cmd.MarkFlagsMutuallyExclusive("run", "until")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		req.Area, req.Job = splitJob(args[0])
-		if req.From, err = syntax.ParseTime("--since", from); err != nil {
-			return err
-		}
-		if req.Until, err = syntax.ParseTime("--until", until); err != nil {
-			return err
+		if req.Run == "" {
+			if req.From, err = syntax.ParseTime("--since", from); err != nil {
+				return err
+			}
+			if req.Until, err = syntax.ParseTime("--until", until); err != nil {
+				return err
+			}
 		}
 
 		resp, err := client.Call(ctx, c, &api.BackfillJob, &req)

@@ -6925,12 +6925,14 @@ export interface SchedulingAlarmSetBody {
 export interface SchedulingBackfillBody {
   /** Return the scheduled times without starting runs. */
   dry_run?: boolean;
-  /** Start of the period to backfill (inclusive). */
-  from: string;
+  /** Start of the period to backfill (inclusive). Required without run. */
+  from?: string;
   /** Parameters for the backfill runs. */
   params?: Record<string, string>;
-  /** End of the period to backfill (exclusive). It must not be in the future. */
-  until: string;
+  /** ID of a run of this job to repeat, instead of from and until. The new run has its scheduled time and its parameters, and the job's current definition. */
+  run?: string;
+  /** End of the period to backfill (exclusive). It must not be in the future. Required without run. */
+  until?: string;
 }
 
 export interface SchedulingCalendarSetBody {
@@ -12543,12 +12545,14 @@ export interface SchedulingBackfillInput {
   job: string;
   /** Return the scheduled times without starting runs. */
   dry_run?: boolean;
-  /** Start of the period to backfill (inclusive). */
-  from: string;
+  /** Start of the period to backfill (inclusive). Required without run. */
+  from?: string;
   /** Parameters for the backfill runs. */
   params?: Record<string, string>;
-  /** End of the period to backfill (exclusive). It must not be in the future. */
-  until: string;
+  /** ID of a run of this job to repeat, instead of from and until. The new run has its scheduled time and its parameters, and the job's current definition. */
+  run?: string;
+  /** End of the period to backfill (exclusive). It must not be in the future. Required without run. */
+  until?: string;
 }
 
 export type SchedulingBackfillOutput = Backfill;
@@ -15134,7 +15138,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "start_within": "", "target": "Target", "timeout": "" },
   "Choice": { "area": "", "labels": "", "prefix": "" },
   "scheduling-apply": { "all": "", "dry_run": "", "jobs": "NamedSpec", "prune": "Choice" },
-  "scheduling-backfill": { "area": "", "job": "", "dry_run": "", "from": "", "params": "", "until": "" },
+  "scheduling-backfill": { "area": "", "job": "", "dry_run": "", "from": "", "params": "", "run": "", "until": "" },
   "scheduling-calendar-delete": { "calendar": "" },
   "scheduling-calendar-list": {  },
   "scheduling-calendar-set": { "calendar": "", "new": "", "if_revision": "", "actor": "", "days": "", "description": "", "revision": "", "updated": "" },

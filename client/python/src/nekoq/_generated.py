@@ -6750,9 +6750,10 @@ class SchedulingAlarmSetBody(TypedDict):
 
 SchedulingBackfillBody = TypedDict("SchedulingBackfillBody", {  # noqa: RUF100, UP013
     "dry_run": "NotRequired[bool]",
-    "from": "str",
+    "from": "NotRequired[str]",
     "params": "NotRequired[dict[str, str]]",
-    "until": "str",
+    "run": "NotRequired[str]",
+    "until": "NotRequired[str]",
 })
 
 
@@ -12560,9 +12561,10 @@ SchedulingBackfillInput = TypedDict("SchedulingBackfillInput", {  # noqa: RUF100
     "area": "NotRequired[str]",
     "job": "str",
     "dry_run": "NotRequired[bool]",
-    "from": "str",
+    "from": "NotRequired[str]",
     "params": "NotRequired[dict[str, str]]",
-    "until": "str",
+    "run": "NotRequired[str]",
+    "until": "NotRequired[str]",
 })
 
 

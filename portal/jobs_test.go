@@ -60,8 +60,10 @@ func TestJobs(t *testing.T) {
 
 	// The next run fails. Every view reports the failure and links to it.
 	broken.Store(true)
+	page.Click("Run again …")
 	page.Click("Run again")
 	waitIn(page, "dialog", "the target responded with 500")
+	require.Contains(t, server.Do("GET", "/v1/scheduling/runs?job=close-day&states=failed", ""), `"params":{"day":"friday"}`)
 	page.Click("Close")
 	page.Click("Failed only")
 	page.WaitFor("document.querySelectorAll('main tbody tr').length === 1")

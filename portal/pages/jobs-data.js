@@ -1,7 +1,7 @@
 // What all pages of jobs know: addresses, and how states, times and schedules are said.
 import {html} from '../lib/preact.js';
 import {When} from '../ui/parts.js';
-import {language, moment, num, t} from '../ui/text.js';
+import {language, many, moment, num, t} from '../ui/text.js';
 
 export const api = '/v1/scheduling', base = '/portal/jobs';
 
@@ -54,9 +54,8 @@ export const ScheduleWarning = ({text}) => text ? html`<p class="note warn sente
 // zoneOf returns the time zone in which a job's schedule is evaluated, or '' if it has no schedule.
 export const zoneOf = ({schedule}) => schedule ? schedule.zone || 'UTC' : '';
 
-// Parameters and labels are typed as lines such as day=monday.
-export const readPairs = (text) => Object.fromEntries(text.split('\n').filter((line) => line.includes('=')).map((line) => [line.slice(0, line.indexOf('=')).trim(), line.slice(line.indexOf('=') + 1)]));
-export const writePairs = (pairs) => Object.entries(pairs ?? {}).map((pair) => pair.join('=')).join('\n');
+// startedText confirms a backfill.
+export const startedText = ({runs = []}) => many(runs.length, '1 run was started.', '{} runs were started.');
 
 // shortTime drops the zeros of 1h0m0s.
 export const shortTime = (duration) => duration.replace(/([hm])0s$/, '$1').replace(/h0m$/, 'h');

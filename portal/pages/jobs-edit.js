@@ -1,59 +1,86 @@
 // The definition of a job: what most jobs need as fields, and all of it as text. Both change the same definition.
-import {html, useEffect, useState} from '../lib/preact.js';
-import {draft, go} from '../ui/address.js';
+import {html, useState} from '../lib/preact.js';
+import {go} from '../ui/address.js';
+import {Conflict, useEdit} from '../ui/edit.js';
+import {JsonEditor, jsonSyntax, PairsField, useParsed} from '../ui/parsed.js';
 import {Field, Problem} from '../ui/parts.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
 import {language, t} from '../ui/text.js';
-import {api, base, jobLink, jobPath, ScheduleWarning, Times} from './jobs-data.js';
-import {Pairs, Target} from './jobs-target.js';
+import {api, base, fullName, jobLink, jobPath, ScheduleWarning, Times} from './jobs-data.js';
+import {commaSyntax, dependencySyntax, TextField} from './jobs-fields.js';
+import {checkMasks} from './jobs-hidden.js';
+import {Target} from './jobs-target.js';
 
 const here = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const newSpec = () => ({schedule: {cron: '0 9 * * mon-fri', zone: here}, target: {http: {url: ''}}});
 
 // specOf drops what is no part of the definition.
-const specOf = ({area, name, version, state, revision, updated, actor, ...spec}) => spec;
+const specOf = ({area, name, version, state, revision, updated, actor, warning, ...spec}) => spec;
 
-// useSpec keeps what somebody has typed, over a reload too.
-function useSpec(job) {
-	const id = 'job ' + (job ? job.area + '/' + job.name : ''), [typed, set] = useState(() => draft.get(id)), start = {name: '', area: 'default', spec: job ? specOf(job) : newSpec()};
-	const write = (next) => { draft.set(id, next); set(next); };
-	return [typed ?? start, (change) => write({...typed ?? start, ...change}), () => write(null), !!typed];
-}
+export function Edit({job: loaded}) {
+	const {busy, error, run, clear} = useAction(), [asText, showText] = useState(false), [discards, setDiscards] = useState(0);
 
-export function Edit({job, saved}) {
-	const [{name, area, spec}, change, clear, changed] = useSpec(job), {busy, error, run} = useAction(), [asText, showText] = useState(false);
-	const setSpec = (part) => change({spec: {...spec, ...part}}), at = job ?? {area: area || 'default', name};
+	// The response to a save is newer than what the page has loaded, and the next edit may begin before the reload.
+	const [saved, setSaved] = useState(null), job = saved?.revision > loaded?.revision ? saved : loaded;
+	const edit = useEdit({id: job ? `job ${job.area}/${job.name}` : 'new job', value: job ? specOf(job) : newSpec(), revision: job?.revision ?? 0});
+	const naming = useEdit({id: 'name of the new job', value: {name: '', area: 'default'}, revision: 0}), at = job ?? naming.value;
 	const taken = !job && ['already_exists', 'revision_mismatch'].includes(error?.code);
-	const save = async (e) => {
-		e.preventDefault();
-		const done = await run(() => call('PUT', `${jobPath(at)}&if_revision=${job?.revision ?? 0}`, spec));
-		if (!done) return;
+
+	const endEdit = () => {
+		edit.discard();
+		if (!job) naming.discard();
+	};
+	const discard = () => {
+		endEdit();
 		clear();
-		job ? saved() : go(jobLink(at));
+		setDiscards(discards + 1); // a line with a mistake is in its field, but not in the edit
+	};
+	const save = async () => {
+		checkMasks(edit.value, edit.stored);
+		const stored = await call('PUT', `${jobPath(at)}&if_revision=${edit.revision}`, edit.value);
+		endEdit();
+		job ? setSaved(stored) : go(jobLink(stored));
+		return stored;
+	};
+
+	// Switching the view submits the form too, so that a text with a mistake blocks it instead of being dropped.
+	const submit = (e) => {
+		e.preventDefault();
+		if (e.submitter?.name === 'view') showText(!asText);
+		else run(save, t`Job ${fullName(at)} was saved.`);
 	};
 
 	return html`${!job && html`<div class="soft"><a href=${base}>${t`Jobs`}</a></div><h1>${t`New job`}</h1>`}
-		<form class="job-form" onSubmit=${save}>
+		<form class="job-form" onSubmit=${submit}>
 			${!job && html`<div class="fields"><${Field} name="job name" label=${t`Name`} hint=${t`Letters, digits, underscores, hyphens and dots. For example, close-month.`}
 				error=${taken && t`This name is already in use.`}>
-				<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>
-				<${Area} area=${area} choose=${(next) => change({area: next})} /></div>`}
-			${asText ? html`<${Text} spec=${spec} change=${(next) => change({spec: next})} />` : html`
-				<${Due} at=${at} spec=${spec} set=${setSpec} /><${Target} target=${spec.target} set=${(target) => setSpec({target})} />
-				<div class="fields"><${Pairs} name="params" label=${t`Parameters`} pairs=${spec.params} set=${(params) => setSpec({params})} />
-					<${Pairs} name="labels" label=${t`Labels`} pairs=${spec.labels} set=${(labels) => setSpec({labels})} /></div><${Care} spec=${spec} set=${setSpec} />`}
-			${error && !taken && html`<${Problem} error=${error} />`}
-			<p class="row"><button data-writes class="main" disabled=${busy || !at.name || job && !changed}>${job ? t`Save` : t`Create`}</button>
-				${changed && html`<button type="button" onClick=${clear}>${t`Discard`}</button>`}
-				<button type="button" class="bare" onClick=${() => showText(!asText)}>${asText ? t`Edit as a form` : t`Edit as JSON`}</button></p></form>`;
+				<input class="mono" value=${at.name} spellcheck="false" autofocus onInput=${(e) => naming.set({name: e.target.value})} /><//>
+				<${Area} area=${at.area} choose=${(area) => naming.set({area})} /></div>`}
+			<${asText ? Text : Fields} key=${discards} at=${at} edit=${edit} />
+			${error && !taken && html`<${Problem} error=${error} />`}${!busy && html`<${Conflict} edit=${edit} />`}
+			<p class="row"><button data-writes class="main" disabled=${busy || !at.name || edit.outdated || job && !edit.changed}>${job ? t`Save` : t`Create`}</button>
+				<button data-writes type="button" onClick=${discard}>${t`Discard`}</button>
+				<button name="view" class="bare">${asText ? t`Edit as a form` : t`Edit as JSON`}</button></p></form>`;
 }
 
-// Area is asked for only where there is more than one.
+function Fields({at, edit: {value: spec, stored, set}}) {
+	const hint = t`One per line, such as day=monday.`;
+	return html`<${Due} at=${at} spec=${spec} set=${set} /><${Target} target=${spec.target} stored=${stored.target} set=${(target) => set({target})} />
+		<div class="fields"><${PairsField} name="params" label=${t`Parameters`} hint=${hint} pairs=${spec.params} set=${(params) => set({params})} />
+			<${PairsField} name="labels" label=${t`Labels`} hint=${hint} pairs=${spec.labels} set=${(labels) => set({labels})} /></div><${Care} spec=${spec} set=${set} />`;
+}
+
+const Text = ({edit}) => html`<section><${JsonEditor} label=${t`Definition`} parsed=${useParsed(edit.value, edit.write, jsonSyntax)} /></section>`;
+
+// Area is asked for only where there may be more than one. A user who may not list them all types its name.
 function Area({area, choose}) {
-	const names = useGet('/v1/warehouse/areas?limit=1000').data?.areas?.map((one) => one.name) ?? [];
-	if (!names.some((name) => name !== 'default')) return '';
+	const {data, error} = useGet('/v1/warehouse/areas?limit=1000', {once: true}), names = data?.areas?.map((one) => one.name) ?? [];
+	if (error || data?.filtered || data?.next_page_token) return html`<${Field} name="area" label=${t`Area`}>
+		<input class="mono" value=${area} placeholder="default" spellcheck="false" onInput=${(e) => choose(e.target.value)} /><//>`;
+
+	if (![area, ...names].some((name) => name !== 'default')) return '';
 	return html`<${Field} name="area" label=${t`Area`}><select value=${area} onChange=${(e) => choose(e.target.value)}>
-		${[...new Set(['default', ...names])].map((name) => html`<option>${name}</option>`)}</select><//>`;
+		${[...new Set(['default', ...names, area])].map((name) => html`<option>${name}</option>`)}</select><//>`;
 }
 
 const kinds = () => ({cron: t`cron expression`, quartz: t`Quartz expression`, every: t`fixed interval`, after_end: t`fixed delay after each run`, at: t`once`, none: t`manual, or after other jobs`});
@@ -62,10 +89,10 @@ const examples = () => [['*/15 * * * *', t`every 15 minutes`], ['30 2 * * *', t`
 
 // Due says in words what the cron text means, with the next ten times, while one types.
 function Due({at, spec, set}) {
-	const schedule = spec.schedule ?? {}, kind = Object.keys(starts).concat('at').find((name) => name in schedule) ?? 'none', {start, end, jitter, exclude, include, zone} = schedule;
+	const schedule = spec.schedule ?? {}, kind = Object.keys(starts).concat('at').find((name) => schedule[name] !== undefined) ?? 'none', {start, end, jitter, exclude, include, zone} = schedule;
 	const rest = JSON.parse(JSON.stringify({start, end, jitter, exclude, include, zone})), setValue = (name, value) => set({schedule: {...rest, [name]: value}});
 	// An expression with a ? is probably Quartz's, so it stays when its type is corrected.
-	const carried = (next) => next === 'quartz' && schedule.cron?.includes('?') ? schedule.cron : undefined;
+	const carried = (next) => next === 'quartz' && String(schedule.cron).includes('?') ? schedule.cron : undefined;
 	const choose = (next) => next === 'none' ? set({schedule: undefined}) : setValue(next, carried(next) ?? starts[next] ?? new Date(Date.now() + 3_600_000).toISOString());
 	const value = schedule[kind], next = useCheck(value && api + '/preview', value && {area: at.area, job: at.name || 'new', schedule, count: 10, lang: language});
 
@@ -79,20 +106,18 @@ function Due({at, spec, set}) {
 				<input class="mono" value=${value} spellcheck="false" onInput=${(e) => setValue('quartz', e.target.value)} /><//>`}
 			${['cron', 'quartz'].includes(kind) && html`<${Field} name="schedule.zone" label=${t`Time zone`}><input class="mono" list="zones" value=${zone ?? ''} placeholder="UTC" onInput=${(e) => set({schedule: {...schedule, zone: e.target.value}})} /><//>
 				<datalist id="zones">${Intl.supportedValuesOf('timeZone').map((name) => html`<option value=${name} />`)}</datalist>`}
-			<${After} spec=${spec} set=${set} /></div>
-		<div class="preview" role="status">${next?.problem ? html`<${Problem} error=${next.problem} />` : next?.words && html`<h2>${next.words}</h2><${ScheduleWarning} text=${next.warning} /><${Times} times=${next.times} zone=${zone || 'UTC'} />`}</div></div></section>`;
+			${kind !== 'none' && html`<${Calendars} schedule=${schedule} set=${(part) => set({schedule: {...schedule, ...part}})} />`}
+			<${TextField} name="after" label=${t`Depends on`} hint=${t`The job runs after all of these jobs have succeeded. Separate names with commas.`}
+				syntax=${dependencySyntax} value=${spec.after} set=${(after) => set({after})} /></div>
+		<div class="preview" role="status">${next?.problem?.status === 403 ? html`<p class="soft">${t`The preview needs permission to read all jobs of the area.`}</p>`
+			: next?.problem ? html`<${Problem} error=${next.problem} />` : next?.words && html`<h2>${next.words}</h2><${ScheduleWarning} text=${next.warning} /><${Times} times=${next.times} zone=${zone || 'UTC'} />`}</div></div></section>`;
 }
 
-// After has names parted by commas; conditions other than success stay as the text has them.
-function After({spec, set}) {
-	const before = spec.after ?? [], [typed, type] = useState(() => before.map((d) => d.job).join(', '));
-	const change = (text) => {
-		const names = text.split(/[\s,]+/).filter(Boolean);
-		type(text);
-		set({after: names.length ? names.map((job) => before.find((d) => d.job === job) ?? {job}) : undefined});
-	};
-	return html`<${Field} name="after" label=${t`Depends on`} hint=${t`The job runs after all of these jobs have succeeded. Separate names with commas.`}><input class="mono" value=${typed} spellcheck="false" onInput=${(e) => change(e.target.value)} /><//>`;
-}
+const Calendars = ({schedule, set}) => html`<div class="fields">
+	<${TextField} name="schedule.exclude" label=${t`Excluded calendars`} hint=${t`No runs on their days. Separate names with commas.`}
+		syntax=${commaSyntax} value=${schedule.exclude} set=${(exclude) => set({exclude})} />
+	<${TextField} name="schedule.include" label=${t`Included calendars`} hint=${t`Runs only on their days.`}
+		syntax=${commaSyntax} value=${schedule.include} set=${(include) => set({include})} /></div>`;
 
 const misses = () => ({once: t`run the latest missed one`, skip: t`skip missed runs`, all: t`run all missed ones`});
 const overlaps = () => ({forbid: t`skip the new run`, allow: t`run both`, replace: t`replace the old run`, queue: t`queue the new run`});
@@ -117,14 +142,8 @@ function Care({spec, set}) {
 			<input class="mono" value=${spec.start_within ?? ''} onInput=${(e) => set({start_within: value(e.target.value)})} /><//>
 		<${Field} name="timeout" label=${t`Timeout`}><input class="mono" value=${spec.timeout ?? ''} placeholder="1h" onInput=${(e) => set({timeout: value(e.target.value)})} /><//>
 		<${Field} name="retry.most" label=${t`Maximum retries`}><input type="number" min="0" max="100" value=${spec.retry?.most ?? ''} placeholder="0"
-			onInput=${(e) => set({retry: {...spec.retry, most: Number(e.target.value) || undefined}})} /><//>
+			onInput=${(e) => set({retry: {...spec.retry, most: e.target.value === '' ? undefined : Number(e.target.value)}})} /><//>
+		<${TextField} name="limits" label=${t`Concurrency limits`} hint=${t`The limits that it shares with other jobs. Separate names with commas.`}
+			syntax=${commaSyntax} value=${spec.limits} set=${(limits) => set({limits})} />
 		<${Field} name="description" label=${t`Description`}><input value=${spec.description ?? ''} onInput=${(e) => set({description: value(e.target.value)})} /><//></div></section>`;
-}
-
-// Text is the whole definition. What is no JSON yet changes nothing.
-function Text({spec, change}) {
-	const [editor, load] = useState(null), [start] = useState(() => JSON.stringify(spec, null, 2));
-	useEffect(() => { import('../ui/editor.js').then(load); }, []);
-	const read = (text) => { try { change(JSON.parse(text)); } catch { /* the editor marks the place */ } };
-	return html`<section>${editor ? html`<${editor.default} value=${start} language="json" label=${t`Definition`} change=${read} />` : html`<div class="wait"></div>`}</section>`;
 }

@@ -4,13 +4,14 @@ import {go, setQuery} from '../ui/address.js';
 import {Diff} from '../ui/diff.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
-import {Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/parts.js';
+import {ActionButton, Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
-import {call, useAction, useCheck, useGet} from '../ui/server.js';
+import {call, useCheck, useGet} from '../ui/server.js';
 import {language, many, num, t} from '../ui/text.js';
 import {api, base, fullName, isBad, isLate, jobLink, jobPath, ScheduleWarning, secondsOf, State, stateWord, Times, took, tookText, zoneOf} from './jobs-data.js';
 import {Edit} from './jobs-edit.js';
 import {Backfill, RunNow} from './jobs-actions.js';
+import {hasHidden, sidesOf} from './jobs-hidden.js';
 import {activityOf} from './jobs-status.js';
 import {kindOf} from './jobs-timeline.js';
 
@@ -20,7 +21,7 @@ export function Job({area, name, url}) {
 	return html`<div class="soft"><a href=${base}>${t`Jobs`}</a>${area !== 'default' && ` / ${area}`}</div>
 		<${Answer} of=${job}>${(j) => html`
 			<div class="row"><h1 class="mono">${name}</h1>${j.state.paused && html`<${Badge} is="warn">${t`paused`}<//>`}<${Managed} list="jobs" item=${at} explain />
-				<span class="push row"><button data-writes class="main" onClick=${() => ask('run')}>${t`Run now …`}</button><${Pause} job=${j} reload=${job.reload} />
+				<span class="push row"><button data-writes class="main" onClick=${() => ask('run')}>${t`Run now …`}</button><${Pause} job=${j} />
 					${j.schedule && html`<button data-writes onClick=${() => ask('backfill')}>${t`Backfill …`}</button>`}
 					<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span></div>
 			${j.description && html`<p class="soft">${j.description}</p>`}
@@ -28,18 +29,25 @@ export function Job({area, name, url}) {
 			<${Health} job=${j} />
 			${!tab && html`<div class="halves job"><${Strip} job=${j} /><${Next} job=${j} /></div>`}
 			<${Tabs} label=${t`Job`} at=${tab ? `${here}?show=${tab}` : here} tabs=${[[t`Run history`, here], [t`Definition`, here + '?show=definition'], [t`Versions (${num(j.version)})`, here + '?show=versions']]} />
-			<section class="first">${tab === 'definition' ? html`<${Edit} key=${j.version} job=${j} saved=${job.reload} />`
-				: tab === 'versions' ? html`<${Versions} job=${j} reload=${job.reload} />` : html`<${History} job=${j} url=${url} show=${show} />`}</section>
+			<section class="first">${tab === 'definition' ? html`<${Edit} job=${j} />`
+				: tab === 'versions' ? html`<${Versions} job=${j} />` : html`<${History} job=${j} url=${url} show=${show} />`}</section>
 			${asked === 'run' && html`<${RunNow} job=${j} close=${close} />`}
 			${asked === 'backfill' && html`<${Backfill} job=${j} close=${close} />`}
-			${asked === 'delete' && html`<${Confirm} danger title=${t`Delete job ${name}?`} verb=${t`Delete`} word=${name} close=${close}
-				action=${() => call('DELETE', jobPath(at)).then((done) => { go(base); return done; })}>
-				<p class="soft">${t`This also deletes its history and kills its active runs.`}</p><//>`}`}<//>`;
+			${asked === 'delete' && html`<${Delete} job=${j} close=${close} />`}`}<//>`;
 }
 
-function Pause({job, reload}) {
-	const {busy, run} = useAction(), {paused} = job.state;
-	return html`<button data-writes disabled=${busy} onClick=${() => run(() => call('POST', api + '/pause', {area: job.area, job: job.name, paused: !paused})).then(reload)}>${paused ? t`Resume` : t`Pause`}</button>`;
+// Delete acts on the revision at which it was opened.
+function Delete({job, close}) {
+	const [revision] = useState(job.revision), name = fullName(job);
+	const remove = () => call('DELETE', `${jobPath(job)}&if_revision=${revision}`).then(() => go(base));
+	return html`<${Confirm} danger title=${t`Delete job ${name}?`} verb=${t`Delete`} word=${job.name} action=${remove} done=${t`Job ${name} was deleted.`} close=${close}>
+		<p>${t`This also deletes its history and kills its active runs.`}</p><//>`;
+}
+
+function Pause({job}) {
+	const {paused} = job.state, name = fullName(job);
+	return html`<${ActionButton} action=${() => call('POST', api + '/pause', {area: job.area, job: job.name, paused: !paused})}
+		done=${paused ? t`Job ${name} was resumed.` : t`Job ${name} was paused. Runs that have begun or are waiting continue.`}>${paused ? t`Resume` : t`Pause`}<//>`;
 }
 
 // Health is the sentence that one comes for.
@@ -61,7 +69,9 @@ const stripRuns = 60;
 
 // Strip is the last runs as bars: how long each took, and how it ended. The newest is on the right.
 function Strip({job}) {
-	const runs = useGet(`${api}/runs?area=${job.area}&job=${job.name}&limit=${stripRuns}`, {of: 'runs', every: 10_000}).data?.runs ?? [];
+	const {data, error} = useGet(`${api}/runs?area=${job.area}&job=${job.name}&limit=${stripRuns}`, {of: 'runs', every: 10_000}), runs = data?.runs ?? [];
+	if (error && !data) return html`<section><h2>${t`Runs`}</h2><p class="soft">${t`The last runs could not be loaded.`}</p></section>`;
+
 	const longest = Math.max(...runs.map((run) => took(run) ?? 0), .001), bad = runs.filter((run) => isBad(run.state)).length;
 	const bar = (run, i) => {
 		const height = Math.max(4, 44 * (took(run) ?? 0) / longest), kind = kindOf(run, job.late_after);
@@ -78,8 +88,12 @@ function Strip({job}) {
 function Next({job}) {
 	const {schedule} = job, from = job.state.next && new Date(new Date(job.state.next) - 1).toISOString(); // so that it moves on
 	const next = useCheck(schedule && api + '/preview', schedule && {area: job.area, job: job.name, schedule, from, count: 5, lang: language});
-	if (!schedule) return html`<section><h2>${t`Schedule`}</h2><p class="soft">${job.after?.length ? t`After ${job.after.map((d) => fullName({area: d.area, name: d.job})).join(', ')}` : t`Runs only when triggered manually.`}</p></section>`;
-	return html`<section><h2>${next?.words ?? t`Schedule`}</h2><${ScheduleWarning} text=${next?.warning} /><${Times} times=${next?.times} zone=${schedule.zone} />
+	if (!schedule) return html`<section><h2>${t`Schedule`}</h2><p class="soft">${job.after?.length ? t`After ${job.after.map((d) => fullName({area: d.area, name: d.job})).join(', ')}` : t`Runs only when triggered manually.`}</p>
+		<${ScheduleWarning} text=${job.state.warning} /></section>`;
+
+	// A user who may read only this job gets no preview.
+	const times = next?.problem ? job.state.next && [{at: job.state.next, moved: job.state.moved}] : next?.times;
+	return html`<section><h2>${next?.words ?? t`Schedule`}</h2><${ScheduleWarning} text=${next?.warning || job.state.warning} /><${Times} times=${times} zone=${schedule.zone} />
 		${job.state.paused && html`<p class="soft">${t`The job is paused: these runs will be skipped.`}</p>`}</section>`;
 }
 
@@ -102,21 +116,20 @@ function History({job, url, show}) {
 			open=${(run) => setQuery({run: run.run})} empty=${show ? t`No matches.` : t`No runs yet.`} />`;
 }
 
-function Versions({job, reload}) {
+function Versions({job}) {
 	const versions = useGet(jobPath(job, '/versions'), {of: 'jobs'}), [back, goBack] = useState(null);
-	const text = (spec) => JSON.stringify(spec, null, 2), list = versions.data?.versions ?? [];
+	const list = versions.data?.versions ?? [];
 	const rollBack = async (seen) => {
 		const now = await call('GET', jobPath(job));
 		if (now.version !== seen.version) throw new Error(t`The job has just changed, so nothing was rolled back.`);
-		await call('POST', `${jobPath(job, '/rollback')}&if_revision=${now.revision}`, {version: back.version});
-		reload();
-		versions.reload();
+		return call('POST', `${jobPath(job, '/rollback')}&if_revision=${now.revision}`, {version: back.version});
 	};
 
 	return html`<${Answer} of=${versions}>${() => list.map((v, i) => html`<section class="first" key=${v.version}>
 			<div class="row"><h2>${t`Version ${num(v.version)}`}</h2><span class="soft"><${When} at=${v.updated} /> ${v.actor}</span>
 				${i > 0 && html`<button data-writes class="bare push" onClick=${() => goBack(v)}>${t`Roll back to this version …`}</button>`}</div>
-			${list[i + 1] ? html`<${Diff} from=${text(list[i + 1].spec)} to=${text(v.spec)} />` : html`<p class="soft">${t`This is the oldest retained version.`}</p>`}</section>`)}<//>
-		${back && html`<${Review} title=${t`Roll back to version ${num(back.version)}?`} verb=${t`Roll back`} of=${list[0]} action=${rollBack} close=${() => goBack(null)}
-			sides=${{from: text(list[0].spec), left: t`Current: version ${num(list[0].version)}`, to: text(back.spec), right: t`After rollback: version ${num(back.version)}`}} />`}`;
+			${list[i + 1] ? html`<${Diff} ...${sidesOf(list[i + 1].spec, v.spec)} />` : html`<p class="soft">${t`This is the oldest retained version.`}</p>`}</section>`)}<//>
+		${back && list.length > 0 && html`<${Review} title=${t`Roll back to version ${num(back.version)}?`} verb=${t`Roll back`} of=${list[0]} action=${rollBack} close=${() => goBack(null)}
+			done=${t`The job was rolled back to version ${num(back.version)}.`} about=${hasHidden(back.spec) && t`Hidden values are rolled back too, and may differ from the current ones.`}
+			sides=${{...sidesOf(list[0].spec, back.spec), left: t`Current: version ${num(list[0].version)}`, right: t`After rollback: version ${num(back.version)}`}} />`}`;
 }

@@ -1,10 +1,11 @@
 // One run: what became of a due time, and what was written on the way.
 import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
-import {Answer, Badge, Dialog, Problem, Table, When} from '../ui/parts.js';
-import {call, useAction, useGet} from '../ui/server.js';
+import {ActionButton, Answer, Badge, Dialog, Table, When} from '../ui/parts.js';
+import {call, useGet} from '../ui/server.js';
 import {moment, num, t} from '../ui/text.js';
-import {api, fullName, isOpen, jobLink, jobPath, State, stateWord, took, tookText} from './jobs-data.js';
+import {api, fullName, isOpen, jobLink, State, stateWord, took, tookText} from './jobs-data.js';
+import {RunAgain} from './jobs-run-again.js';
 
 export function Run({id, close}) {
 	const [ended, setEnded] = useState(false);
@@ -13,7 +14,7 @@ export function Run({id, close}) {
 
 	return html`<${Dialog} label=${t`Run ID`} close=${close}><${Answer} of=${run}>${(r) => html`
 		<div class="row"><h1><a class="mono plain" href=${jobLink({area: r.area, name: r.job})}>${fullName({area: r.area, name: r.job})}</a></h1>
-			<span class="push row"><${Buttons} run=${r} path=${path} reload=${run.reload} /><button onClick=${close}>${t`Close`}</button></span></div>
+			<span class="push row"><${Buttons} run=${r} path=${path} /><button onClick=${close}>${t`Close`}</button></span></div>
 		<p class="row"><${State} of=${r.state} />${r.progress > 0 && isOpen(r.state) && html`<progress max="100" value=${r.progress} aria-label=${t`progress`}></progress> ${num(r.progress)} %`}
 			<span class="soft">${sentence(r)}</span></p>
 		${r.reason && html`<p class=${r.state === 'succeeded' || isOpen(r.state) ? 'note' : 'note bad'}>${r.reason}</p>`}
@@ -30,12 +31,15 @@ function sentence(run) {
 	return seconds === null ? '' : isOpen(run.state) ? t`for ${tookText(seconds)}` : t`after ${tookText(seconds)}`;
 }
 
-function Buttons({run, path, reload}) {
-	const {busy, error, run: act} = useAction();
-	const kill = () => act(() => call('POST', path + '/kill')).then(reload);
-	const again = () => act(() => call('POST', jobPath({area: run.area, name: run.job}, '/run'), {params: run.params})).then((next) => next && setQuery({run: next.run}));
-	return html`${error && html`<${Problem} error=${error} />`}${isOpen(run.state) ? html`<button data-writes class="danger" disabled=${busy} onClick=${kill}>${t`Kill run`}</button>`
-		: html`<button data-writes disabled=${busy} onClick=${again}>${t`Run again`}</button>`}`;
+function Buttons({run, path}) {
+	const [asked, ask] = useState(false);
+	const kill = async () => {
+		const {state} = await call('POST', path + '/kill');
+		if (state !== 'killed' && !isOpen(state)) throw new Error(t`The run had already ended: ${stateWord(state)}.`);
+	};
+
+	if (isOpen(run.state)) return html`<${ActionButton} class="danger" action=${kill} done=${t`The run was killed.`}>${t`Kill run`}<//>`;
+	return html`<button data-writes onClick=${() => ask(true)}>${t`Run again …`}</button>${asked && html`<${RunAgain} run=${run} close=${() => ask(false)} />`}`;
 }
 
 const causes = () => ({schedule: t`on schedule`, hand: t`manual`, backfill: t`backfill`, dependency: t`dependency`});
@@ -73,6 +77,7 @@ function Log({path, ended, hasOutput}) {
 	if (hasOutput && log.data && !log.data.lines?.length && !log.data.gone) return null;
 	return html`<section><h2>${t`Log`}</h2><${Answer} of=${log}>${(d) => html`
 		${d.gone && html`<p class="soft">${t`Some lines have expired or are on an unreachable node.`}</p>`}
+		${d.lines?.length >= mostLines && html`<p class="soft">${t`Only the last ${num(mostLines)} lines are shown.`}</p>`}
 		${!d.lines?.length ? html`<p class="empty">${ended ? t`No output.` : t`No output yet.`}</p>`
 			: html`<ol class="log-lines run mono" tabindex="0" aria-label=${t`Log lines`} ref=${box} onScroll=${scrolled}>${d.lines.map((line) => html`
 				<li key=${line.number}><time datetime=${line.time} title=${moment(line.time)}>${new Date(line.time).toTimeString().slice(0, 8)}</time>

@@ -1,6 +1,7 @@
 // Jobs: what is due when, and what became of it.
 import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
+import {callEach, Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Tabs, When} from '../ui/parts.js';
@@ -57,11 +58,13 @@ function All({url}) {
 		{name: 'labels', head: t`Labels`, value: (job) => Object.entries(job.labels ?? {}).map((pair) => pair.join('=')).join(' ')},
 	];
 
-	const each = (operation) => (jobs, done) => Promise.allSettled(jobs.map(operation)).then(done);
+	const each = (operation) => (jobs) => callEach(jobs, fullName, operation);
 	const pause = (paused) => each((job) => call('POST', api + '/pause', {area: job.area, job: job.name, paused}));
+	const remove = each((job) => call('DELETE', `${jobPath(job)}&if_revision=${job.revision}`));
 	const actions = [
-		{name: t`Run now`, run: each((job) => call('POST', jobPath(job, '/run'), {}))},
-		{name: t`Pause`, run: pause(true)}, {name: t`Resume`, run: pause(false)},
+		{name: t`Run now`, write: each((job) => call('POST', jobPath(job, '/run'), {})), done: (jobs) => many(jobs.length, '1 run was started.', '{} runs were started.')},
+		{name: t`Pause`, write: pause(true), done: (jobs) => many(jobs.length, '1 job was paused.', '{} jobs were paused.')},
+		{name: t`Resume`, write: pause(false), done: (jobs) => many(jobs.length, '1 job was resumed.', '{} jobs were resumed.')},
 		{name: t`Delete …`, danger: true, run: (jobs, done) => doom({jobs, done})},
 	];
 	return html`<div class="row picks" role="group" aria-label=${t`Filter jobs`}>${choices().map(([value, name]) => html`
@@ -70,6 +73,6 @@ function All({url}) {
 			empty=${only ? t`No matches.` : html`${t`No jobs yet. A job sends an HTTP request, publishes a message or runs on a worker, on a schedule.`}
 				${' '}<a data-writes href="${base}/new">${t`Create the first job`}</a>`} />
 		${doomed && html`<${Confirm} danger title=${many(doomed.jobs.length, 'Delete 1 job?', 'Delete {} jobs?')} verb=${t`Delete`} word="delete" close=${() => doom(null)}
-			action=${() => Promise.all(doomed.jobs.map((job) => call('DELETE', jobPath(job)))).then((done) => { doomed.done(); return done; })}>
-			<p class="soft">${t`This also deletes their history and kills their active runs.`}</p><//>`}`;
+			action=${() => remove(doomed.jobs).then(doomed.done)} done=${many(doomed.jobs.length, '1 job was deleted.', '{} jobs were deleted.')}>
+			<${Names} names=${doomed.jobs.map(fullName)} /><p>${t`This also deletes their history and kills their active runs.`}</p><//>`}`;
 }

@@ -1,12 +1,14 @@
 // @ts-check
 // Alert rules: list, create, edit, test and delete.
 import {html, useState} from '../lib/preact.js';
+import {useEdit} from '../ui/edit.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
-import {Confirm, Field, Form, NameField, Owner, Problem} from '../ui/parts.js';
-import {call, useAction} from '../ui/server.js';
+import {ActionButton, Confirm, Field, Form, NameField, Owner} from '../ui/parts.js';
+import {call} from '../ui/server.js';
 import {t} from '../ui/text.js';
-import {refreshMs, useFields} from './hosts-parts.js';
+import {inputOf, submittedText} from './alerts-fields.js';
+import {refreshMs} from './hosts-parts.js';
 
 /** @import {ListColumn} from './hosts-parts.js' */
 /** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, email?: string, repeat?: string, owner?: string, blocked?: string, revision?: number}} Rule */
@@ -41,8 +43,10 @@ const conditions = () => ({
 
 /** @type {(on: string) => Condition} */
 const conditionOf = (on) => conditions()[on] ?? {name: on, target: t`Watched item`};
+/** @param {number} scaled In binary, 0.07 * 100 is 7.000000000000001. */
+const rounded = (scaled) => Number(scaled.toPrecision(15));
 /** @param {Rule} rule */
-const thresholdOf = (rule) => Number(((rule.above ?? 0) * (conditionOf(rule.on).scale ?? 1)).toPrecision(12));
+const thresholdOf = (rule) => rounded((rule.above ?? 0) * (conditionOf(rule.on).scale ?? 1));
 /** @param {string} name */
 const rulePath = (name) => `${api}/rules/${encodeURIComponent(name)}`;
 
@@ -57,18 +61,14 @@ const monoColumn = (name, head, value) => ({name, head, value, cell: (rule) => v
 
 /** @param {{url: URL}} props */
 export function Rules({url}) {
-	const [dialog, setDialog] = useState(/** @type {unknown} */ (null)), [changes, setChanges] = useState(0);
-	const [tested, setTested] = useState(''), test = useAction();
-	const close = () => setDialog(null), changed = () => setChanges((n) => n + 1);
+	const [rules, setRules] = useState(/** @type {Rule[]} */ ([]));
+	const [edited, edit] = useState(/** @type {{rule?: Rule} | null} */ (null));
+	const current = rules.find((rule) => rule.name === edited?.rule?.name) ?? edited?.rule;
 
-	/** @type {(rule?: Rule) => void} */
-	const edit = (rule) => setDialog(html`<${RuleForm} rule=${rule} saved=${changed} close=${close} />`);
-	const sendTest = async (/** @type {Rule} */ {name}) => {
-		setTested('');
-		if (await test.run(() => call('POST', `${rulePath(name)}/test`))) setTested(name);
-	};
+	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
 	const confirmDelete = (/** @type {Rule} */ {name}) => setDialog(html`<${Confirm} danger title=${t`Delete the rule ${name}?`} verb=${t`Delete`}
-		action=${() => call('DELETE', rulePath(name)).then(changed)} close=${close}><p>${t`Its condition will no longer be watched.`}</p><//>`);
+		action=${() => call('DELETE', rulePath(name))} done=${t`The rule ${name} was deleted.`} close=${() => setDialog(null)}>
+		<p>${t`Its condition will no longer be watched, and its firing alerts are resolved.`}</p><//>`);
 
 	/** @type {ListColumn<Rule>[]} */
 	const columns = [
@@ -78,40 +78,72 @@ export function Rules({url}) {
 		monoColumn('notifies', t`Notifies`, (rule) => rule.url ?? rule.topic ?? rule.email ?? ''),
 		{name: 'owner', head: t`Owner`, value: (rule) => rule.owner ?? '', cell: (rule) => html`<${Owner} of=${rule} />`},
 		{name: 'actions', head: html`<span class="hidden">${t`Actions`}</span>`, cell: (rule) => html`<span class="acts" data-writes>
-			<button class="bare" disabled=${test.busy} onClick=${() => sendTest(rule)}>${t`Send test`}</button>
-			<button class="bare" onClick=${() => edit(rule)}>${t`Edit …`}</button>
+			<${ActionButton} class="bare" action=${() => call('POST', `${rulePath(rule.name)}/test`)}
+				done=${t`The test notification of ${rule.name} was sent.`}>${t`Send test`}<//>
+			<button class="bare" onClick=${() => edit({rule})}>${t`Edit …`}</button>
 			<button class="bare danger" onClick=${() => confirmDelete(rule)}>${t`Delete …`}</button></span>`},
 	];
 
 	return html`<p class="row"><span class="soft">${t`A rule notifies once when its condition begins, and once when it ends.`}</span>
-			<button data-writes class="push" onClick=${() => edit()}>${t`New rule …`}</button></p>
-		${test.error && html`<${Problem} error=${test.error} />`}
-		${tested && html`<p class="note" role="status">${t`The test notification of ${tested} was sent.`}</p>`}
-		<${List} key=${changes} url=${url} whole path="${api}/rules" field="rules" every=${refreshMs} columns=${columns} idOf=${(/** @type {Rule} */ rule) => rule.name}
+			<button data-writes class="push" onClick=${() => edit({})}>${t`New rule …`}</button></p>
+		<${List} url=${url} whole path="${api}/rules" field="rules" every=${refreshMs} columns=${columns} idOf=${(/** @type {Rule} */ rule) => rule.name}
+			loaded=${(/** @type {{rules: Rule[]}} */ list) => setRules(list.rules)}
 			empty=${t`No rules yet. Choose "New rule" to be notified of errors, slow requests, full queues or offline hosts.`} />
-		${dialog}`;
+		${edited && html`<${RuleForm} rule=${current} close=${() => edit(null)} />`}${dialog}`;
 }
 
-/** @param {{rule?: Rule, saved: () => void, close: () => void}} props */
-function RuleForm({rule, saved, close}) {
-	const {fields, input} = useFields({
-		name: '', on: 'error_rate', target: '', operation: '', window: '', for: '', url: '', secret: '', topic: '', email: '', repeat: '',
-		...rule, revision: String(rule?.revision), above: rule ? String(thresholdOf(rule)) : '', destination: rule?.topic ? 'topic' : rule?.email ? 'email' : 'url',
-	});
-	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url', isEmail = fields.destination === 'email';
+/** @param {Rule} [rule] */
+const fieldsOf = (rule) => ({
+	name: rule?.name ?? '',
+	on: rule?.on ?? 'error_rate',
+	target: rule?.target ?? '',
+	above: rule ? String(thresholdOf(rule)) : '',
+	operation: rule?.operation ?? '',
+	window: rule?.window ?? '',
+	for: rule?.for ?? '',
+	repeat: rule?.repeat ?? '',
+	destination: rule?.topic ? 'topic' : rule?.email ? 'email' : 'url',
+	url: rule?.url ?? '',
+	secret: rule?.secret ?? '',
+	topic: rule?.topic ?? '',
+	email: rule?.email ?? '',
+});
 
-	const submit = async () => {
-		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked' | 'revision'>} */ field) => fields[field].trim() || undefined;
-		await call('PUT', rulePath(name) + (rule ? `?if_revision=${fields.revision}` : '?new=true'), {
-			on: fields.on, target: target ? text('target') : undefined, for: text('for'), repeat: text('repeat'),
-			...isWebhook ? {url: text('url'), secret: text('secret')} : isEmail ? {email: text('email')} : {topic: text('topic')},
-			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},
-		});
-		saved();
-	};
+/**
+ * requestOf returns the rule that the form shows. It leaves out the fields that the form has put away.
+ * @param {import('../ui/edit.js').Edit<Record<string, string>>} edit
+ * @param {Rule} [stored]
+ */
+function requestOf(edit, stored) {
+	const {on, above, destination} = edit.value;
+	const {target, unit, scale = 1, ofSpans} = conditionOf(on);
+	if (on === 'disk' && Number(above) === 0) throw new Error(`${t`The threshold of disk usage must be above 0.`}`); // 0 means the default
 
-	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} verb=${t`Save`} submit=${submit} close=${close}>
-		${rule && html`<${Managed} list="alerts" item=${rule} explain />`}<div class="fields">
+	const names = ['for', 'repeat', destination];
+	if (destination === 'url') names.push('secret');
+	if (target) names.push('target');
+	if (ofSpans) names.push('operation', 'window');
+	const texts = Object.fromEntries(names.map((name) => [name, submittedText(edit, name)]));
+	if (!unit) return {on, ...texts};
+
+	// The form shows a rounded threshold, and saving that would resolve the rule's alerts.
+	const isUntouched = on === edit.stored.on && above === edit.stored.above;
+	return {on, ...texts, above: isUntouched ? stored?.above : rounded(Number(above) / scale)};
+}
+
+/** @param {{rule?: Rule, close: () => void}} props */
+function RuleForm({rule, close}) {
+	const edit = useEdit({value: /** @type {Record<string, string>} */ (fieldsOf(rule)), revision: rule?.revision});
+	const fields = edit.value, input = (/** @type {string} */ field) => inputOf(edit, field);
+	const {target, unit, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url', isEmail = fields.destination === 'email';
+
+	const name = fields.name.trim();
+	const submit = () => call('PUT', rulePath(name) + (rule ? `?if_revision=${edit.revision}` : '?new=true'), requestOf(edit, rule));
+
+	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} edit=${edit} verb=${t`Save`}
+			submit=${submit} done=${t`The rule ${name} was saved.`} close=${close}>
+		${rule && html`<p>${t`Saving makes you its owner. A change of anything but the signing key and the reminder interval resolves its firing alerts.`}</p>
+			<${Managed} list="alerts" item=${rule} explain />`}<div class="fields">
 		<${NameField}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
 		<${Field} name="on" label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
 			${Object.entries(conditions()).map(([on, {name}]) => html`<option value=${on}>${name}</option>`)}</select><//>
@@ -125,7 +157,7 @@ function RuleForm({rule, saved, close}) {
 		<${Field} name="repeat" label=${t`Reminder interval`} hint=${t`Such as 4h. Leave empty for none.`}><input class="mono" ...${input('repeat')} /><//></div>
 		<${Field} label=${t`Notifies`}><select value=${fields.destination} onChange=${input('destination').onInput}>
 			<option value="url">${t`Webhook`}</option><option value="topic">${t`Topic`}</option><option value="email">${t`Email`}</option></select><//>
-		${isWebhook ? html`<${Field} name="url" label=${t`Webhook URL`}><input class="mono" type="url" required ...${input('url')} /><//>
+		${isWebhook ? html`<${Field} name="url" label=${t`Webhook URL`}><input class="mono" required ...${input('url')} /><//>
 			<${Field} name="secret" label=${t`Signing key`} hint=${t`Optional. A Standard Webhooks key, which begins with whsec_.`}><input class="mono" ...${input('secret')} /><//>`
 		: isEmail ? html`<${Field} name="email" label=${t`Recipients`} hint=${t`Comma-separated addresses.`}><input required ...${input('email')} /><//>`
 		: html`<${Field} name="topic" label=${t`Topic`}><input class="mono" required ...${input('topic')} /><//>`}<//>`;

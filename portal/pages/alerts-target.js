@@ -2,11 +2,16 @@
 // Where to look for the cause of an alert.
 import {segmentOf} from '../ui/address.js';
 
+/** hiddenTarget is the target of an alert for a user who may not read what its rule watches. */
+export const hiddenTarget = '(hidden)';
+
 /**
- * targetLink returns the page of the item that an alert watches, or undefined for an unknown condition.
+ * targetLink returns the page of the item that an alert watches, or undefined if its target or condition is unknown.
  * @param {{on: string, target: string}} alert
  */
 export function targetLink({on, target = ''}) {
+	if (target === hiddenTarget) return undefined;
+
 	const queue = `/portal/messages/queues/${segmentOf(target)}`;
 	const service = `/portal/traces/service?name=${encodeURIComponent(target)}`;
 	const pipeline = `/portal/pipelines/${segmentOf(target)}`;

@@ -4,8 +4,9 @@ import {html, useState} from '../lib/preact.js';
 import {Answer, Badge, Table, Tabs, When} from '../ui/parts.js';
 import {many, num, t} from '../ui/text.js';
 import {api, base, Rules} from './alerts-rules.js';
-import {SilenceForm, Silences} from './alerts-silences.js';
-import {targetLink} from './alerts-target.js';
+import {SilenceForm, silenceName} from './alerts-silence-form.js';
+import {Silences} from './alerts-silences.js';
+import {hiddenTarget, targetLink} from './alerts-target.js';
 import {refreshMs, State, usePolled} from './hosts-parts.js';
 
 /** @import {Rule} from './alerts-rules.js' */
@@ -64,8 +65,12 @@ function Alerts() {
 	const ended = [t`Ended`, (/** @type {Alert} */ alert) => html`<${When} at=${alert.ended} />`];
 
 	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
-	const silence = (/** @type {Alert} */ {rule, target}) => setDialog(html`<${SilenceForm} preset=${{name: rule, rule, target}}
-		saved=${response.reload} close=${() => setDialog(null)} />`);
+	const silence = (/** @type {Alert} */ {rule, target}) => {
+		const isHidden = target === hiddenTarget;
+		const preset = {name: silenceName(rule), rule, target: isHidden ? '' : target};
+		setDialog(html`<${SilenceForm} preset=${preset} close=${() => setDialog(null)}>
+			${isHidden && html`<p class="note warn">${t`You may not read which item this alert is about. Without one, all alerts of the rule are silenced.`}</p>`}<//>`);
+	};
 	const silenced = [t`Silences`, (/** @type {Alert} */ alert) => alert.silenced_by
 		? html`<a class="mono" href="${base}/silences">${alert.silenced_by}</a>`
 		: html`<button data-writes class="bare" onClick=${() => silence(alert)}>${t`Silence …`}</button>`];

@@ -1,9 +1,11 @@
 package portal_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -12,6 +14,7 @@ import (
 	"nekoq/configs"
 	"nekoq/pipelines/pipelinestest"
 	"nekoq/portal/portaltest"
+	"nekoq/services/testkit/wait"
 )
 
 func TestPipelines(t *testing.T) {
@@ -48,7 +51,7 @@ func TestPipelines(t *testing.T) {
 		page.WaitText(verb + " large-orders?")
 		page.Click(verb)
 	}
-	page.Click("Check")
+	page.Click("Check …")
 	page.WaitText("found no problems")
 	page.Click("Close")
 	confirm("Stop")
@@ -154,11 +157,12 @@ func TestPipelineIsCreatedAndRepaired(t *testing.T) {
 	checkPages(t, server, map[string]portaltest.Look{"-phone": {Width: 400, Height: 844}},
 		map[string]string{"pipelines-blocked": "pipelines/mail", "pipelines-edit": "pipelines/mail?show=edit"})
 
-	// The draft outlasts a reload, and its steps run on the bad record.
+	// The draft outlasts a visit to another page, and its steps run on the bad record.
 	page.Click("Edit and try the steps")
 	pastePipeline(page, fmt.Sprintf(file, "email"))
 	page.WaitText("Discard …")
-	page.Go("/portal/pipelines/mail?show=edit")
+	page.Click("Status")
+	page.Click("Edit and try the steps")
 	page.WaitText("Try these steps on the bad record")
 	page.Click("Run steps")
 	page.WaitText(`"to": "<b>ann</b>"`)
@@ -173,7 +177,7 @@ func TestPipelineIsCreatedAndRepaired(t *testing.T) {
 	page.Click("Cancel")
 	page.WaitText("$.data.theirs")
 	page.Picture("pipelines-conflict")
-	page.Click("Continue with my draft")
+	page.Click("Continue with my changes")
 	page.Click("Review and save …")
 	page.ClickOn("dialog button.main")
 	awaitFigures(`Backlog 0 .* Written to the sink 1 Filtered out 0 Bad records 0 `)
@@ -191,6 +195,38 @@ func TestPipelineIsCreatedAndRepaired(t *testing.T) {
 	page.WaitText(`pipeline "mail" already exists`)
 }
 
+// The user has rights to some pipelines only.
+func TestPipelineEditKeepsItsSecrets(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	url, headers := secretReceiver(t)
+	server.Do("PUT", "/v1/mq/topics/in", `{}`)
+	server.EnableAuth()
+	server.AddUser("ann", "allow read,write pipeline/shop-*", "allow read,write,admin topic/*", "allow read,write,consume,admin queue/*")
+	server.Do("PUT", "/v1/pipelines/shop-post", fmt.Sprintf(`{"source": {"topic": "in"}, "steps": [{"template": "before"}],
+		"sink": {"http": {"url": {"value": %q}, "headers": {"Authorization": {"value": "Bearer t0ken"}}}}}`, url))
+
+	var file struct{ Text string }
+	require.NoError(t, json.Unmarshal([]byte(server.Do("GET", "/v1/pipelines/shop-post/file", "")), &file))
+	require.NotContains(t, file.Text, "t0ken")
+
+	// A draft may hold a password, so neither the browser's storage nor another tab gets it.
+	page := server.OpenAs("ann", "/portal/pipelines/shop-post?show=edit")
+	pastePipeline(page, strings.Replace(file.Text, "before", "typed-text", 1))
+	page.WaitText("Discard …")
+	other := page.OpenTab("/portal/pipelines/shop-post?show=edit")
+	other.WaitFor(editor + "?.textContent.includes('before')")
+	other.Close()
+	require.NotContains(t, portaltest.Eval[string](page, "JSON.stringify([localStorage, sessionStorage])"), "typed-text")
+
+	page.Click("Review and save …")
+	submit(page)
+	require.Contains(t, server.Do("GET", "/v1/pipelines/shop-post", ""), "typed-text")
+	server.Do("POST", "/v1/mq/topics/in/publish", `{}`)
+	wait.For(t, "a request", func() bool { return len(headers) > 0 })
+	require.Equal(t, "Bearer t0ken", (<-headers).Get("Authorization"))
+}
+
 func TestPipelineSchema(t *testing.T) {
 	t.Parallel()
 	from, to := pipelinestest.PostgresDatabase(t), pipelinestest.PostgresDatabase(t)
@@ -201,7 +237,7 @@ func TestPipelineSchema(t *testing.T) {
 			"sink": {"postgres": {"url": {"value": %q}}}}`, from, to))
 
 	page := server.Open("/portal/pipelines/shop")
-	page.Click("Target schema")
+	page.Click("Target schema …")
 	page.WaitText(`"<b>" text,`)
 	page.Picture("pipelines-schema")
 }

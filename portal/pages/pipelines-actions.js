@@ -14,24 +14,21 @@ import {base, pipelinePath} from './pipelines-parts.js';
 /** @typedef {{key: string, kind: string}} Difference */
 /** @typedef {{expected: number, found: number, differences: Difference[] | null, more?: boolean}} Verified */
 
-/** @param {{pipeline: Pipeline, reload: () => void}} props */
-export function Actions({pipeline: {name, desired, spec}, reload}) {
+/** @param {{pipeline: Pipeline}} props */
+export function Actions({pipeline: {name, desired, spec}}) {
 	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
-	const close = () => {
-		setDialog(null);
-		reload();
-	};
+	const close = () => setDialog(null);
 	const path = pipelinePath(name);
 
-	/** @type {(operation: string, props: {title: unknown, verb: unknown, danger?: boolean, word?: string}, text: unknown) => () => void} */
+	/** @type {(operation: string, props: {title: unknown, verb: unknown, done: unknown, danger?: boolean, word?: string}, text: unknown) => () => void} */
 	const confirm = (operation, props, text) => () => setDialog(html`
 		<${Confirm} ...${props} action=${() => call('POST', `${path}/${operation}`, {})} close=${close}><p>${text}</p><//>`);
 	const resumes = t`The pipeline continues at its committed position.`;
-	const start = confirm('start', {title: t`Start ${name}?`, verb: t`Start`}, resumes);
-	const restart = confirm('restart', {title: t`Restart ${name}?`, verb: t`Restart`}, resumes);
-	const stop = confirm('stop', {title: t`Stop ${name}?`, verb: t`Stop`},
+	const start = confirm('start', {title: t`Start ${name}?`, verb: t`Start`, done: t`${name} is starting.`}, resumes);
+	const restart = confirm('restart', {title: t`Restart ${name}?`, verb: t`Restart`, done: t`${name} is restarting.`}, resumes);
+	const stop = confirm('stop', {title: t`Stop ${name}?`, verb: t`Stop`, done: t`${name} was stopped.`},
 		t`The pipeline keeps its position. A PostgreSQL source retains its log until the pipeline is started or deleted.`);
-	const reset = confirm('reset', {title: t`Reset ${name}?`, verb: t`Reset`, danger: true, word: name},
+	const reset = confirm('reset', {title: t`Reset ${name}?`, verb: t`Reset`, done: t`${name} was reset.`, danger: true, word: name},
 		t`The pipeline forgets its position and counts, and starts over. The sink may receive records again, and changes that were not read yet may be skipped.`);
 
 	const check = () => setDialog(html`<${Report} title=${t`Check of ${name}`} load=${() => call('POST', `${path}/check`, {})} View=${Problems} close=${close} />`);
@@ -42,11 +39,11 @@ export function Actions({pipeline: {name, desired, spec}, reload}) {
 	const betweenDatabases = [spec.source, spec.sink].every((end) => 'postgres' in end || 'mysql' in end);
 	const tables = (spec.source.postgres ?? spec.source.mysql)?.tables;
 	const recopy = () => setDialog(html`<${Recopy} name=${name} tables=${tables} close=${close} />`);
-	const remove = () => setDialog(html`<${Delete} name=${name} close=${close} />`);
+	const remove = () => setDialog(html`<${Delete} name=${name} topic=${spec.source.topic} close=${close} />`);
 
 	return html`<span data-writes class="row push">
-			<button onClick=${check}>${t`Check`}</button>
-			${betweenDatabases && html`<button onClick=${schema}>${t`Target schema`}</button>`}
+			<button onClick=${check}>${t`Check …`}</button>
+			${betweenDatabases && html`<button onClick=${schema}>${t`Target schema …`}</button>`}
 			<button onClick=${verify}>${t`Verify …`}</button>
 			${tables && html`<button onClick=${recopy}>${t`Recopy …`}</button>`}
 			${desired === 'stopped' ? html`<button onClick=${start}>${t`Start …`}</button>` : html`
@@ -108,7 +105,8 @@ function Recopy({name, tables, close}) {
 	const [table, setTable] = useState('');
 	const submit = () => call('POST', `${pipelinePath(name)}/recopy`, {tables: [table.trim()]});
 
-	return html`<${Form} title=${t`Recopy a table of ${name}`} verb=${t`Recopy`} ready=${Boolean(table.trim())} submit=${submit} close=${close}>
+	return html`<${Form} title=${t`Recopy a table of ${name}`} verb=${t`Recopy`} ready=${Boolean(table.trim())} submit=${submit}
+		done=${t`The copy of ${table.trim()} was requested.`} close=${close}>
 		<p>${t`The changes of all tables keep flowing meanwhile. Rows that only the sink has are not deleted.`}</p>
 		<label class="field"><span>${t`Table or pattern`}</span>
 			<input class="mono" list="recopy-tables" value=${table} autocomplete="off" spellcheck="false" autofocus
@@ -118,9 +116,9 @@ function Recopy({name, tables, close}) {
 
 /**
  * Delete stays open if the server reports something that must be removed by hand.
- * @param {{name: string, close: () => void}} props
+ * @param {{name: string, topic?: string, close: () => void}} props
  */
-function Delete({name, close}) {
+function Delete({name, topic, close}) {
 	const [leftovers, setLeftovers] = useState(/** @type {string[] | undefined} */ (undefined));
 	const deleted = useRef(false);
 	const remove = async () => {
@@ -134,6 +132,8 @@ function Delete({name, close}) {
 		<p>${t`Remove what remains by hand:`}</p>${leftovers.map((text) => html`<p class="note warn wraps">${text}</p>`)}
 		<p class="row ends"><button onClick=${() => go(base)}>${t`Close`}</button></p><//>`;
 
-	return html`<${Confirm} title=${t`Delete ${name}?`} verb=${t`Delete`} danger word=${name} action=${remove} close=${() => deleted.current || close()}>
-		<p>${t`The pipeline loses its position and its replication slot, if it has one. Records in the sink remain.`}</p><//>`;
+	return html`<${Confirm} title=${t`Delete ${name}?`} verb=${t`Delete`} danger word=${name} action=${remove}
+		done=${t`${name} is deleted`} close=${() => deleted.current || close()}>
+		<p>${t`The pipeline loses its position and its replication slot, if it has one. Records in the sink remain.`}</p>
+		${topic && html`<p>${t`Its own queue for the topic ${topic} is deleted too, with the messages that wait there.`}</p>`}<//>`;
 }

@@ -1,8 +1,9 @@
 // @ts-check
 // Creates and edits a pipeline as a file. The server parses it, and the definition stays text, so that numbers keep their digits.
-import {html, useState} from '../lib/preact.js';
-import {draft, go} from '../ui/address.js';
+import {html, useEffect, useState} from '../lib/preact.js';
+import {go} from '../ui/address.js';
 import {Diff, Sides} from '../ui/diff.js';
+import {Conflict, useEdit} from '../ui/edit.js';
 import {useModule} from '../ui/modules.js';
 import {Answer, Confirm, Field, Form, Problem} from '../ui/parts.js';
 import {call, callExact, useAction, useCheck} from '../ui/server.js';
@@ -56,62 +57,41 @@ async function loadPreview(name, work) {
 	return {...data, name, base: work.base, spec: fieldOf(text, 'spec')};
 }
 
-/**
- * useDraft follows a file until the user changes it. editorKey changes whenever the editor must take another text.
- * @param {string} id
- * @param {PipelineFile} file
- */
-function useDraft(id, file) {
-	const [stored, setStored] = useState(() => /** @type {Draft | null} */ (draft.get(id)));
-	const [discards, setDiscards] = useState(0);
-	const work = stored ?? {text: file.text, base: file};
-	const store = (/** @type {Draft | null} */ value) => {
-		draft.set(id, value);
-		setStored(value);
-	};
-
-	return {
-		work, changed: Boolean(stored), editorKey: `${discards} ${work.base.revision}`,
-		write: (/** @type {string} */ text) => store(text === file.text ? null : {text, base: work.base}),
-		rebase: () => store({text: work.text, base: file}),
-		discard() {
-			store(null);
-			setDiscards(discards + 1);
-		},
-	};
-}
-
 /** @param {{file: PipelineFile, pipeline?: Pipeline, sample?: string, picker?: unknown}} props */
 function FileEditor({file, pipeline, sample, picker}) {
 	const editor = /** @type {{default: Function} | null} */ (useModule(() => import('../ui/editor.js')));
-	const {work, changed, editorKey, write, rebase, discard} = useDraft(`pipeline ${pipeline?.name ?? ''}`, file);
-	const name = pipeline?.name ?? nameIn(work.text), outdated = work.base.revision !== file.revision;
+	const edit = useEdit({id: `pipeline ${pipeline?.name ?? ''}`, value: file.text, revision: file.revision});
+	const {changed, outdated, discard} = edit;
+	const work = {text: edit.value, base: {text: edit.base, revision: edit.revision}};
+	const name = pipeline?.name ?? nameIn(work.text);
 	const checked = useCheck(`${pipelinePath(name)}/preview`, !outdated && previewRequest(work));
 
 	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
 	const close = () => setDialog(null);
 	const {busy, error, run, clear} = useAction();
+	useEffect(clear, [edit.revision]); // the error was about the version that the edit has left
 	const review = () => run(async () => {
 		const preview = await loadPreview(name, work);
 		if (preview.problem) throw new Error(preview.problem);
 		setDialog(html`<${Review} preview=${preview} pipeline=${pipeline} saved=${discard} close=${close} />`);
 	});
-	const confirmDiscard = () => setDialog(html`<${Confirm} title=${t`Discard your draft?`} verb=${t`Discard`} danger action=${discard} close=${close}>
+	const confirmDiscard = () => setDialog(html`<${Confirm} title=${t`Discard your draft?`} verb=${t`Discard`} danger action=${discard}
+		done=${t`Your draft was discarded.`} close=${close}>
 		<${Diff} from=${work.base.text} to=${work.text} /><//>`);
 	const change = (/** @type {string} */ text) => {
 		clear();
-		write(text);
+		edit.write(text);
 	};
 	const loadSteps = async () => fieldOf((await loadPreview(name, work)).spec, 'steps') ?? '[]';
 
-	return html`${outdated && html`<${Outdated} from=${work.base.text} to=${file.text} rebase=${() => { clear(); rebase(); }} />`}
+	return html`<${Conflict} edit=${edit} />
 		<div class="halves pipeline-editor"><section class="first">
 			<div class="row tools"><h2>${t`Pipeline file`}</h2>${!changed && picker}
 				<span class="row push">${changed && html`<button onClick=${confirmDiscard}>${t`Discard …`}</button>`}
 					<button data-writes class="main" disabled=${busy || outdated} onClick=${review}>${t`Review and save …`}</button></span></div>
-			${editor && html`<${editor.default} key=${editorKey} value=${work.text} language="yaml" label=${t`Pipeline file`} change=${change} save=${review} />`}
+			${editor && html`<${editor.default} key=${edit.key} value=${work.text} language="yaml" label=${t`Pipeline file`} change=${change} save=${review} />`}
 			<div class="verdict wraps" role="status">${error ? html`<${Problem} error=${error} />` : checked && html`<${Verdict} ...${checked} />`}</div>
-			<p class="soft">${t`Your draft stays in this browser, so refer to a secret instead of typing a password. A value shown as (hidden) is kept. Comments are not saved.`}</p></section>
+			<p class="soft">${t`A value shown as (hidden) is kept. Comments are not saved.`}</p></section>
 		<section class="first"><div class="row tools"><h2>${sample ? t`Try these steps on the bad record` : t`Try these steps`}</h2></div>
 			<${Trial} key=${sample} pipeline=${name} sample=${sample} version=${work.text} loadSteps=${loadSteps} /></section></div>
 		${dialog}`;
@@ -123,12 +103,6 @@ function Verdict({problem, needs_reset: needsReset}) {
 	if (needsReset) return html`<p class="note warn">${t`The source or the mode changes, so saving resets the pipeline.`}</p>`;
 	return html`<p class="note">${t`The file is valid.`}</p>`;
 }
-
-/** @param {{from: string, to: string, rebase: () => void}} props */
-const Outdated = ({from, to, rebase}) => html`<div class="note warn" role="alert">
-	<p class="lead">${t`Someone has changed this pipeline since you began. Copy what you want to keep into your draft, which will replace their version.`}</p>
-	<${Diff} from=${from} to=${to} />
-	<p class="lead"><button onClick=${rebase}>${t`Continue with my draft`}</button></p></div>`;
 
 /** @type {(pipeline: Pipeline | undefined, preview: Preview) => [verb: unknown, effect: unknown]} */
 function effectOf(pipeline, preview) {
@@ -149,13 +123,14 @@ function Review({preview, pipeline, saved, close}) {
 	const {fields, input} = useFields({word: ''});
 	const [verb, effect] = effectOf(pipeline, preview);
 	const submit = async () => {
-		await call('PUT', pipelinePath(name), `{"if_revision":${old.revision},"reset":${reset},${spec.slice(1)}`, {'Content-Type': 'application/json'});
+		const response = await call('PUT', pipelinePath(name), `{"if_revision":${old.revision},"reset":${reset},${spec.slice(1)}`, {'Content-Type': 'application/json'});
 		saved();
 		go(pipelineLink(name));
+		return response;
 	};
 
 	return html`<${Form} kind="wide" title=${t`Save the pipeline ${name}?`} verb=${verb} danger=${reset} ready=${!reset || fields.word === name}
-		submit=${submit} close=${close}><p class="lead">${effect}</p>
+		submit=${submit} done=${t`The pipeline ${name} was saved.`} close=${close}><p class="lead">${effect}</p>
 		${pipeline ? html`<${Sides} from=${old.text} to=${text} left=${t`Saved version`} right=${t`Your draft`} />` : html`<${Diff} from="" to=${text} />`}
 		${reset && html`<${Field} label=${t`Type ${html`<code>${name}</code>`} to confirm`}><input class="mono" ...${input('word')} /><//>`}<//>`;
 }

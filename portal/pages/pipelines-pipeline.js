@@ -25,7 +25,7 @@ export function PipelinePage({name, url}) {
 	const current = tabs.find((tab) => tab.href === `${link}?show=${url.searchParams.get('show')}`) ?? tabs[0];
 
 	return html`<${Up} href=${base}>${t`Pipelines`}<//><${Answer} of=${response}>${(/** @type {Pipeline} */ pipeline) => html`
-		<div class="row"><h1 class="mono">${pipeline.name}</h1><${Managed} list="pipelines" item=${pipeline} explain /><${Actions} pipeline=${pipeline} reload=${response.reload} /></div>
+		<div class="row"><h1 class="mono">${pipeline.name}</h1><${Managed} list="pipelines" item=${pipeline} explain /><${Actions} pipeline=${pipeline} /></div>
 		<p class="row lead"><${State} look=${stateLook(pipeline)} />
 			<span class="soft"><${ConnectorLink} of=${pipeline.spec.source} /> → <${ConnectorLink} of=${pipeline.spec.sink} /></span></p>
 		${pipeline.reason && html`<p class="note wraps ${pipeline.state === 'failed' ? 'bad' : 'warn'}">${pipeline.reason}

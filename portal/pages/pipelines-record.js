@@ -46,6 +46,7 @@ function Details({name, record}) {
 		<div class="row lead"><a data-writes class="button" href="${pipelineLink(name)}?show=edit">${t`Edit and try the steps`}</a>
 			<button data-writes class="danger" onClick=${() => setSkipping(true)}>${t`Skip the record …`}</button>
 			<a download="${name}-record.json" href=${`data:application/json;charset=utf-8,${encodeURIComponent(record.event)}`}>${t`Download the record`}</a></div>
-		${skipping && html`<${Confirm} title=${t`Skip this record?`} verb=${t`Skip the record`} danger word=${name} action=${skip} close=${() => setSkipping(false)}>
+		${skipping && html`<${Confirm} title=${t`Skip this record?`} verb=${t`Skip the record`} danger word=${name} action=${skip}
+			done=${t`The pipeline continues, and skips this record if it is still bad.`} close=${() => setSkipping(false)}>
 			<p>${t`The pipeline drops this record if it is still bad, and keeps no copy. Download it first if you need it.`}</p><//>`}`;
 }

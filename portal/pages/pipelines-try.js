@@ -73,7 +73,7 @@ export function Trial({pipeline, sample = exampleEvent, version, loadSteps}) {
 
 	return html`<form class="trial" onSubmit=${submit}>
 		<${Field} name="event events" label=${t`Sample event`} hint=${t`A CloudEvent, or any other JSON value as its data.`}><textarea class="mono" rows="14" ...${input('event')}></textarea><//>
-		<button disabled=${busy}>${t`Run steps`}</button>
+		<button data-writes disabled=${busy}>${t`Run steps`}</button>
 		<div role="status"><h2 class="lead">${t`Result`}</h2>
 			${current && error ? html`<${Problem} error=${error} />` : html`<${Results} results=${current ? last.results : undefined} />`}</div></form>`;
 }

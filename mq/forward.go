@@ -116,7 +116,12 @@ func encodeReplacement(ctx context.Context, s *Service, req *api.RedriveRequest)
 		return nil, err
 	}
 	if letter.AMQP == nil || view.ClusterVersion() < clusterversion.ForwardedAMQP {
-		return encodeMessage(req.Message, s.rulesOfQueue(req.Queue))
+		// The dead letter may have come through an exchange, which accepts more keys and priorities than its queue.
+		rules := s.rulesOfQueue(req.Queue)
+		if req.Message.Key == letter.Key && req.Message.Priority == int(letter.Priority) {
+			rules = amqpRules
+		}
+		return encodeMessage(req.Message, rules)
 	}
 
 	message, err := toStoredMessage(req.Message, amqpRules)

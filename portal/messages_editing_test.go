@@ -1,6 +1,7 @@
 package portal_test
 
 import (
+	"encoding/base64"
 	"fmt"
 	"math"
 	"net/http"
@@ -224,4 +225,72 @@ func TestAMQPConnectionIsNamedAndClosed(t *testing.T) {
 	wait.For(t, "the client has been told", billing.IsClosed)
 	_, err := mailer.Channel()
 	require.NoError(t, err, "another connection of the same user and host")
+}
+
+// A form sends the whole definition, of which each kind of topic and queue accepts other parts.
+func TestEveryKindOfTopicAndQueueIsEdited(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/mq/vhosts/shop", "{}")
+	server.Do("PUT", "/v1/mq/topics/amq.vhost%2Fshop%2Frest", "{}")
+	server.Do("PUT", "/v1/mq/topics/amq.vhost%2Fshop%2Forders", `{"alternate": "amq.vhost/shop/rest", "dedupe_window": "-1s"}`)
+	server.Do("PUT", "/v1/mq/topics/events", `{"kind": "log", "keep_age": "1h"}`)
+	server.Do("PUT", "/v1/mq/topics/pings", `{"level": "at_most_once"}`)
+	server.Do("PUT", "/v1/mq/queues/two%20words", "{}")
+
+	const definitions = `{"queues": [{"vhost": "/", "name": "tasks", "durable": true, "arguments": {"x-queue-type": "quorum"}}]}`
+	server.Do("POST", "/v1/mq/definitions", `{"file": "`+base64.StdEncoding.EncodeToString([]byte(definitions))+`"}`)
+
+	page := server.Open("/portal/messages")
+	describe := func(path string) {
+		page.Go("/portal/messages/" + path + "?show=settings")
+		page.Fill("Description", "edited")
+		page.Click("Save")
+		page.WaitText("The settings were saved.")
+	}
+	for _, path := range []string{"topics/amq.vhost%2Fshop%2Forders", "topics/amq.vhost%2Fshop%2Famq.fanout", "topics/events", "topics/pings"} {
+		want := readMQ[api.Topic](t, server, path).TopicSpec
+		want.Description = "edited"
+		describe(path)
+		require.Equal(t, want, readMQ[api.Topic](t, server, path).TopicSpec, path)
+	}
+
+	want := readMQ[api.Queue](t, server, "queues/tasks").QueueSpec
+	want.Description = "edited"
+	describe("queues/tasks")
+	require.Equal(t, want, readMQ[api.Queue](t, server, "queues/tasks").QueueSpec)
+
+	// The name of the queue is the routing key of this message, although a topic would reject such a key.
+	letter := addDeadLetter(t, server, "two%20words", `{"text": "wrong"}`)
+	page.Go("/portal/messages/queues/two%20words?show=dead")
+	openMessage(page, letter)
+	retype(page, "right")
+	page.Click("Redrive with changes")
+	page.WaitText("1 dead letter was redriven.")
+	require.Contains(t, server.Do("GET", "/v1/mq/queues/two%20words/messages", ""), `"text":"right"`)
+}
+
+// Whoever may not delete the new queue again must not create a second one.
+func TestNewQueueThatCannotBeUndoneKeepsItsName(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/mq/topics/orders", "{}")
+	server.EnableAuth()
+	server.AddUser("ann", "allow read topic/orders", "allow read,admin queue/shop-*", "deny delete queue/*")
+
+	page := server.OpenAs("ann", "/portal/messages")
+	page.Expect("400")
+	page.Expect("403")
+	page.Click("New queue …")
+	page.Fill("Name", "shop-mail")
+	page.Choose("Bind to topic", "orders")
+	page.Fill("Routing key pattern", "a.>.b")
+	page.Click("Create")
+	page.WaitText("Queue shop-mail was created, but its binding has failed.")
+	require.True(t, portaltest.Eval[bool](page, `document.querySelector('dialog input').readOnly`))
+
+	page.Fill("Routing key pattern", "a.>")
+	page.Click("Create")
+	page.WaitText("No messages.")
+	require.Equal(t, "shop-mail", readMQ[api.BindingList](t, server, "bindings").Bindings[0].Queue)
 }

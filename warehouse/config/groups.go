@@ -78,7 +78,7 @@ func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, er
 	}
 
 	scope.Stamp = api.Stamp{}
-	to := replica.CreateOnly(s.replica, scope.New, state.RowByName(table.Scopes, "scope", scope.Name))
+	to := replica.Conditional(s.replica, scope.New, scope.IfRevision, state.RowByName(table.Scopes, "scope", scope.Name))
 	stored, _, err := replica.SubmitFor[table.Scope](ctx, to, table.KindScopePut, (*table.Scope)(&scope))
 	return (*api.Scope)(&stored), err
 }

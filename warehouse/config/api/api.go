@@ -556,6 +556,8 @@ type Scope struct {
 	Area     string `json:"area" maxBytes:"128" doc:"Area assigned to matching clients."`
 	Stamp    Stamp  `json:"changed" required:"false" doc:"Revision, time and author of the last change."`
 	New      bool   `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the scope already exists."`
+
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" writeOnly:"true" doc:"Apply only if the scope is at this revision. 0 requires that it does not exist."`
 }
 
 // NameRequest names a group or scope.

@@ -88,6 +88,16 @@ func visibleHash(v *api.Value) string {
 	return v.Hash
 }
 
+// withheldHash returns the placeholder for a secret that the caller may not read. Two sides that inherit one release
+// get the same, unless it has references, which each area resolves for itself.
+func withheldHash(v *state.View, area, group string, value *api.Value) string {
+	row, ok := indexOf(v).Item(value.Origin.Address)
+	if ok && value.Origin.Gray == "" && row.Release != nil && !row.Release.Refs {
+		return "release of " + row.Path()
+	}
+	return "secret of " + area + "/" + group
+}
+
 // valuesToCompare returns one side of a comparison, sorted by key. Secrets are hashed by their plaintext.
 // A secret that the caller may not read gets a placeholder instead, so that comparisons cannot be used to
 // guess it.
@@ -99,7 +109,7 @@ func (s *Service) valuesToCompare(
 			if value := &out[i]; value.Secret && value.Bytes != nil {
 				value.Hash = hashOf(value.Type, value.Bytes)
 			} else if value.Secret {
-				value.Hash = "secret of " + area + "/" + group
+				value.Hash = withheldHash(v, area, group, value)
 			}
 		}
 	}()

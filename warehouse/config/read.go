@@ -301,6 +301,7 @@ func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, err
 		out := &api.Diff{From: req.From, To: req.To, Equal: req.From == req.To || from.Hash == to.Hash}
 		fromName, toName := req.Path()+"@"+req.From, req.Path()+"@"+req.To
 		if from.Secret || to.Secret {
+			out.Equal = out.Equal || s.areEqualSecrets(ctx, req.Address, &from, fromBytes, &to, toBytes)
 			out.Unified = secretDiff(fromName, toName, out.Equal)
 			return out, nil
 		}

@@ -131,6 +131,23 @@ func withoutDetails(err error) error {
 		With(errs.Detail{Field: "content"})
 }
 
+// areEqualSecrets reports whether two encrypted contents of an item have the same type and plaintext. It is false for a
+// caller who may not read them, who could otherwise test a guess by saving it as a draft.
+func (s *Service) areEqualSecrets(
+	ctx context.Context, a api.Address, from *api.Content, fromBytes []byte, to *api.Content, toBytes []byte,
+) bool {
+	if !from.Secret || !to.Secret || from.Type != to.Type {
+		return false
+	}
+	if !auth.May(ctx, s.auth, []auth.Demand{{Action: auth.Read, Resource: api.SecretResource(a)}}) {
+		return false
+	}
+
+	fromPlain, fromErr := decryptContent(s.keys, a, from, fromBytes)
+	toPlain, toErr := decryptContent(s.keys, a, to, toBytes)
+	return fromErr == nil && toErr == nil && bytes.Equal(fromPlain, toPlain)
+}
+
 // secretDiff returns the placeholder for a diff that involves a secret.
 func secretDiff(from, to string, equal bool) string {
 	if equal {

@@ -46,6 +46,7 @@ var updates = map[string]struct{ read, change string }{
 	"auth.account_set":    {"", `PUT /v1/auth/services/a {"roles":[],"if_roles":["a"]}`},
 	"warehouse.quota_set": {"", `PUT /v1/warehouse/quotas {"prefix":"a/","max_keys":8,"if_limits":[0,9,0,0]}`},
 	"config.group_put":    {"warehouse/config/groups", `PUT /v1/warehouse/config/groups/a?if_revision=SEEN {"description":"y"}`},
+	"config.scope_put":    {"warehouse/config/scopes", `PUT /v1/warehouse/config/scopes/a?if_revision=SEEN {"area":"default","rule":{"percent":6}}`},
 	"naming.service_set":  {"naming/services", `PUT /v1/naming/services/web?if_revision=SEEN {"owner":"you"}`},
 	"naming.edit": {
 		"naming/services/web/instances?disabled=true", `PUT /v1/naming/services/web/instances/i/edit?if_revision=SEEN {"weight":2}`,
@@ -59,8 +60,9 @@ var updates = map[string]struct{ read, change string }{
 	"alerts.rule_set":         {"alerts/rules", `PUT /v1/alerts/rules/a?if_revision=SEEN {"on":"host_offline","topic":"alerts","for":"1m"}`},
 }
 
-// neverEdited lists the operations of creations to which no command or page sends what it has read.
-var neverEdited = []string{"config.scope_put", "naming.register", "mq.group_set", "apps.apply", "traces.sampling_set", "alerts.silence_set"}
+// neverEdited lists the operations of creations to which no command or page sends what it has read. The
+// exception is naming.register, before which the portal reads the instance again.
+var neverEdited = []string{"naming.register", "mq.group_set", "apps.apply", "traces.sampling_set", "alerts.silence_set"}
 
 func TestAnUpdateOfWhatHasChangedIsRejected(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

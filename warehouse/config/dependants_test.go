@@ -54,6 +54,11 @@ func (testRules) Allow(_ context.Context, p auth.Principal, _ auth.Action, r aut
 
 func startCentre(t *testing.T) *centre {
 	t.Helper()
+	return startCentreAt(t, clusterversion.Latest)
+}
+
+func startCentreAt(t *testing.T, version uint32) *centre {
+	t.Helper()
 	c := &centre{t: t, ctx: wait.Context(t)}
 	hubs := cluster.NewHubs(t)
 	t.Cleanup(func() { _ = c.Stop(context.Background()) }) // runs after the cluster's own
@@ -75,7 +80,7 @@ func startCentre(t *testing.T) *centre {
 		},
 	}).WaitLeader()
 
-	raise := state.SetClusterVersion(clusterversion.Latest)
+	raise := state.SetClusterVersion(version)
 	require.NoError(t, errorOf(replica.Submit(c.ctx, c.replica, raise.Kind, raise.Payload)))
 	_, err := c.areas.Create(c.ctx, &areasapi.CreateRequest{Name: "asia"})
 	require.NoError(t, err)

@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"strconv"
 
 	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
@@ -77,10 +78,36 @@ func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, er
 		return nil, err
 	}
 
+	to, err := s.scopeProposer(ctx, &scope)
+	if err != nil {
+		return nil, err
+	}
+
 	scope.Stamp = api.Stamp{}
-	to := replica.Conditional(s.replica, scope.New, scope.IfRevision, state.RowByName(table.Scopes, "scope", scope.Name))
 	stored, _, err := replica.SubmitFor[table.Scope](ctx, to, table.KindScopePut, (*table.Scope)(&scope))
 	return (*api.Scope)(&stored), err
+}
+
+// scopeProposer enforces the conditions of a request. An older node cannot apply one on the revision of a scope, so during
+// an upgrade this node checks that itself, which misses only a simultaneous change.
+func (s *Service) scopeProposer(ctx context.Context, scope *api.Scope) (replica.Proposer, error) {
+	row := state.RowByName(table.Scopes, "scope", scope.Name)
+	unversioned := replica.CreateOnly(s.replica, scope.New, row)
+	if scope.IfRevision == nil {
+		return unversioned, nil
+	}
+
+	v, err := s.view(ctx, false /* stale */)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Release()
+	if v.ClusterVersion() >= clusterversion.ConfigConflicts {
+		return replica.Conditional(s.replica, scope.New, scope.IfRevision, row), nil
+	}
+
+	row.Version = strconv.FormatUint(*scope.IfRevision, 10)
+	return unversioned, state.Absent{row}.Check(v)
 }
 
 // GroupDelete deletes a group's settings, but not its items.

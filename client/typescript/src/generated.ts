@@ -7138,6 +7138,8 @@ export interface Scope {
   area: string;
   /** Revision, time and author of the last change. */
   changed?: Stamp;
+  /** Apply only if the scope is at this revision. 0 requires that it does not exist. */
+  if_revision?: number;
   /** Name of the scope. */
   name: string;
   /** Fail if the scope already exists. */
@@ -10159,6 +10161,8 @@ export interface ConfigScopePutInput {
   name: string;
   /** Fail if the scope already exists. */
   new?: boolean;
+  /** Apply only if the scope is at this revision. 0 requires that it does not exist. */
+  if_revision?: number;
   /** Area assigned to matching clients. */
   area: string;
   /** Revision, time and author of the last change. */
@@ -14520,7 +14524,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-publish-drafts": { method: "POST", path: "/v1/warehouse/config/publish", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-rollback": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/rollback", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-scope-delete": { method: "DELETE", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "config-scope-put": { method: "PUT", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "config-scope-put": { method: "PUT", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-scopes": { method: "GET", path: "/v1/warehouse/config/scopes", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-settings": { method: "PATCH", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-unschedule": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision", "force"], body: null, idempotencyKey: true, streams: false },
@@ -14924,7 +14928,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "config-publish-drafts": { "as_seen": "", "at": "", "comment": "", "force": "", "items": "DraftOf" },
   "config-rollback": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "force": "", "number": "" },
   "config-scope-delete": { "name": "" },
-  "config-scope-put": { "name": "", "new": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },
+  "config-scope-put": { "name": "", "new": "", "if_revision": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },
   "config-scopes": { "stale": "", "consistency": "" },
   "config-settings": { "area": "", "group": "", "key": "", "if_revision": "", "description": "", "read_only": "", "schema": "" },
   "config-unschedule": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "", "force": "" },

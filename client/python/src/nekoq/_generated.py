@@ -6982,6 +6982,8 @@ class Scope(TypedDict):
     """Area assigned to matching clients."""
     changed: NotRequired[Stamp]
     """Revision, time and author of the last change."""
+    if_revision: NotRequired[int]
+    """Apply only if the scope is at this revision. 0 requires that it does not exist."""
     name: str
     """Name of the scope."""
     new: NotRequired[bool]
@@ -10023,6 +10025,8 @@ class ConfigScopePutInput(TypedDict):
     """Name of the scope."""
     new: NotRequired[bool]
     """Fail if the scope already exists."""
+    if_revision: NotRequired[int]
+    """Apply only if the scope is at this revision. 0 requires that it does not exist."""
     area: str
     """Area assigned to matching clients."""
     changed: NotRequired[Stamp]
@@ -14209,7 +14213,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-publish-drafts": OperationInfo("POST", "/v1/warehouse/config/publish", (), (), "json", True, False),
     "config-rollback": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/rollback", ("area", "group", "key"), ("if_revision",), "json", True, False),
     "config-scope-delete": OperationInfo("DELETE", "/v1/warehouse/config/scopes/{name}", ("name",), (), None, True, False),
-    "config-scope-put": OperationInfo("PUT", "/v1/warehouse/config/scopes/{name}", ("name",), ("new",), "json", True, False),
+    "config-scope-put": OperationInfo("PUT", "/v1/warehouse/config/scopes/{name}", ("name",), ("new", "if_revision"), "json", True, False),
     "config-scopes": OperationInfo("GET", "/v1/warehouse/config/scopes", (), ("stale", "consistency"), None, False, False),
     "config-settings": OperationInfo("PATCH", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("if_revision",), "json", True, False),
     "config-unschedule": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", ("area", "group", "key"), ("comment", "if_revision", "force"), None, True, False),

@@ -77,6 +77,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Table(Groups, "conf_groups")
 	statetable.Versioned(reg, Groups, func(x *Group) any { return x.Stamp.Revision })
 	reg.Table(Scopes, "conf_scopes")
+	statetable.Versioned(reg, Scopes, func(x *Scope) any { return x.Stamp.Revision })
 	reg.Table(Meta, "conf_meta")
 	reg.Table(Listeners, "conf_listeners")
 

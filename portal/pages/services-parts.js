@@ -8,6 +8,13 @@ export const addressOf = ({name, area}) => `/portal/services/${encodeURIComponen
 
 export const pathOfService = (name, area) => [`/v1/naming/services/${encodeURIComponent(name)}`, `area=${encodeURIComponent(area)}`];
 
+// useService follows the summary and the definition of a service. Its data is {} for an unknown one.
+export function useService(name, area) {
+	const services = useGet(`/v1/naming/services?area=${encodeURIComponent(area)}&prefix=${encodeURIComponent(name)}`, {of: 'services'});
+	const find = (d) => d.services?.find((s) => s.name.toLowerCase() === name.toLowerCase() && s.area === area) ?? {};
+	return {...services, data: services.data && find(services.data)};
+}
+
 const mostMarks = 24;
 
 // Marks are one for each instance, hollow for those that are not healthy. Of many they show the parts.
@@ -41,11 +48,14 @@ export const hostPort = (i) => {
 	return (host.includes(':') ? `[${host}]` : host) + (portOf(i) && ':' + portOf(i));
 };
 
+const mostChanges = 100; // in a response
+
 // History is what the node that answers has seen, the newest first.
 export function History({path, of, id = ''}) {
 	const history = useGet(`${path}/history?${of}${id && '&id=' + encodeURIComponent(id)}`, {of: 'services'});
 	return html`<${Answer} of=${history} none=${(d) => !d.changes?.length} empty=${t`No changes since this node started.`}>${(d) => html`
 		<${Table} label=${t`History`} rows=${d.changes} columns=${[[t`Time`, (c) => html`<${When} at=${c.time} />`],
 			...id ? [] : [[t`Instance`, (c) => html`<span class="mono">${c.id}</span>`]],
-			[t`Status`, (c) => html`<${Status} of=${c} />`], [t`Reason`, (c) => c.reason]]} />`}<//>`;
+			[t`Status`, (c) => html`<${Status} of=${c} />`], [t`Reason`, (c) => c.reason]]} />
+		${d.changes.length >= mostChanges && html`<p class="soft">${t`The last ${num(mostChanges)} changes are shown.`}</p>`}`}<//>`;
 }

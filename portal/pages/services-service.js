@@ -54,7 +54,7 @@ function Instances({url, list, path, of}) {
 	const decide = (what) => (instances, done) => ask({what, instances, done});
 	return html`<${List} url=${url} path=${list} whole field="instances" of="services" columns=${columns} idOf=${(i) => i.id} open=${(i) => show(i.id)}
 			empty=${t`No instances in this area.`} actions=${[{name: t`Drain …`, run: decide('drain')}, {name: t`Take offline …`, run: decide('offline')},
-				{name: t`Bring online`, run: decide('online')}, {name: t`Weight …`, run: decide('weight')}]} />
+				{name: t`Bring online …`, run: decide('online')}, {name: t`Weight …`, run: decide('weight')}]} />
 		${open && html`<${Instance} list=${list} path=${path} of=${of} id=${open} decide=${decide} close=${() => show('')} />`}
 		${asked && html`<${Decide} path=${path} of=${of} ...${asked} close=${() => ask(null)} />`}`;
 }

@@ -31,7 +31,8 @@ function Sentence({register}) {
 		const [is, line] = health(d.services ?? [], d.next_page_token, d.filtered);
 		return html`<h1>${is && html`<${Dot} is=${is} />`}${line}</h1>`;
 	}}<//><button data-writes class="push" onClick=${register}>${t`Register …`}</button></div>
-		${services.data?.next_page_token && html`<p class="soft">${t`Based on the first ${num(services.data.services.length)} services.`}</p>`}`;
+		${services.data?.next_page_token && html`<p class="soft">${t`Based on the first ${num(services.data.services.length)} services.`}</p>`}
+		${services.data?.filtered && html`<p class="soft">${t`Based on the services that you may read.`}</p>`}`;
 }
 
 function health(services, more, filtered) {

@@ -149,11 +149,9 @@ func TestConfigConcurrentEdits(t *testing.T) {
 	page := server.Open("/portal/config/shop/greeting?area=default")
 	write(page, " And goodbye!")
 	publish("Welcome, Anna!")
-	page.WaitText("This item changed while you were editing.")
-	page.Click("Save as draft") // shows what would go, too
-	page.WaitText("Save as the draft?")
-	page.Click("Cancel")
-	page.Click("Review")
+	waitIn(page, ".conflict", "Welcome, Anna!")
+	page.Click("Continue with my changes")
+	page.Click("Review and publish …")
 	page.WaitFor(`document.querySelector('dialog .sides .del')?.innerText.includes('Anna')`)
 
 	// From now on the page learns of nothing, until it sends its own change.

@@ -1,7 +1,8 @@
 // Areas: the tree in which configuration is inherited.
 import {html, useState} from '../lib/preact.js';
+import {useEdit} from '../ui/edit.js';
 import {Managed} from '../ui/managed.js';
-import {Answer, Confirm, Field} from '../ui/parts.js';
+import {Answer, Confirm, Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import Scopes from './config-scopes.js';
@@ -13,17 +14,19 @@ export default function Areas({url}) {
 	const chosen = url.searchParams.get('area'), ask = (what, area) => () => show({what, area});
 
 	return html`<p class="soft">${t`An area inherits configuration from its parent. Each client specifies the area it runs in.`}</p>
-		<${Answer} of=${areas}>${({areas: all, next_page_token: more}) => html`
+		<${Answer} of=${areas} none=${(d) => !d.areas.length} empty=${t`You do not have permission to view these items.`}>${({areas: all, next_page_token: more}) => html`
 			<ul class="areas" aria-label=${t`Areas`}>${flatten(all).map((row) => html`
 				<${Area} key=${row.area.name} ...${row} chosen=${row.area.name === chosen} ask=${ask} />`)}</ul>
 			${more && html`<p class="soft">${t`The first 1,000 areas are shown.`}</p>`}
 			<${Scopes} areas=${all} />`}<//>
-		${dialog && html`<${dialog.what} area=${dialog.area} areas=${areas.data.areas} done=${areas.reload} close=${() => show(null)} />`}`;
+		${dialog && areas.data && html`<${dialog.what} area=${dialog.area} areas=${areas.data.areas} done=${areas.reload} close=${() => show(null)} />`}`;
 }
 
 // flatten gives the tree as rows, each parent before what is below it.
 function flatten(areas) {
-	const below = Map.groupBy(areas, (a) => a.parent), rows = [];
+	// The user may not be allowed to see an area's parent.
+	const names = new Set(areas.map((a) => a.name));
+	const below = Map.groupBy(areas, (a) => names.has(a.parent) ? a.parent : ''), rows = [];
 	const walk = (parent, depth) => {
 		for (const area of below.get(parent) ?? []) {
 			rows.push({area, depth});
@@ -47,22 +50,26 @@ function Make({area, done, close}) {
 	const [now, set] = useState({name: '', description: ''}), change = (name) => (e) => set({...now, [name]: e.target.value});
 	const make = () => call('POST', '/v1/warehouse/areas', {...now, parent: area.name}).then(done);
 
-	return html`<${Confirm} title=${t`New area under ${area.name}`} verb=${t`Create`} action=${make} close=${close}>
-		<${Field} name="name" label=${t`Name`} hint=${t`Letters, digits, _ and -, separated by dots. For example, eu or eu.north.`}>
+	return html`<${Form} creates title=${t`New area under ${area.name}`} verb=${t`Create`} done=${t`Area ${now.name} was created.`} submit=${make} close=${close}>
+		<${NameField} hint=${t`Letters, digits, _ and -, separated by dots. For example, eu or eu.north.`}>
 			<input class="mono" required maxlength="128" autocomplete="off" spellcheck="false" autofocus value=${now.name} onInput=${change('name')} /><//>
 		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//><//>`;
 }
 
 // Change moves an area, or describes it. What is below it can't become its parent.
-function Change({area, areas, done, close}) {
-	const [now, set] = useState({parent: area.parent, description: area.description ?? ''});
-	const change = (name) => (e) => set({...now, [name]: e.target.value});
-	const save = () => call('PATCH', `${path(area.name)}?if_revision=${area.revision}`, now).then(done);
+function Change({area: opened, areas, done, close}) {
+	const area = areas.find((a) => a.name === opened.name) ?? opened;
+	const edit = useEdit({value: {parent: area.parent, description: area.description ?? ''}, revision: area.revision}), now = edit.value;
+	const change = (name) => (e) => edit.set({[name]: e.target.value});
+
+	const changes = Object.fromEntries(Object.entries(now).filter(([name, value]) => value !== edit.base[name]));
+	const save = () => call('PATCH', `${path(area.name)}?if_revision=${edit.revision}`, changes).then(done);
 
 	const rows = flatten(areas), at = rows.findIndex((r) => r.area.name === area.name);
-	const end = rows.findIndex((r, i) => i > at && r.depth <= rows[at].depth), size = (end < 0 ? rows.length : end) - at - 1;
-	const parents = rows.toSpliced(at, size + 1).map((r) => r.area.name);
-	return html`<${Confirm} title=${t`Edit ${area.name}`} verb=${t`Save`} action=${save} close=${close}>
+	const end = rows.findIndex((r, i) => i > at && r.depth <= rows[at]?.depth), size = (end < 0 ? rows.length : end) - at - 1;
+	const parents = [...new Set([...rows.toSpliced(at, size + 1).map((r) => r.area.name), area.parent])];
+	return html`<${Form} title=${t`Edit ${area.name}`} verb=${t`Save`} done=${t`Area ${area.name} was saved.`}
+		edit=${edit} ready=${edit.changed} submit=${save} close=${close}>
 		<${Managed} list="areas" item=${area} explain />
 		<${Field} name="parent" label=${t`Parent area`}><select value=${now.parent} onChange=${change('parent')}>
 			${parents.map((name) => html`<option value=${name}>${name}</option>`)}</select><//>
@@ -75,6 +82,8 @@ function Change({area, areas, done, close}) {
 // Remove: the server refuses what is in use, and says by what.
 function Remove({area, done, close}) {
 	const remove = () => call('DELETE', `${path(area.name)}?if_revision=${area.revision}`).then(done);
-	return html`<${Confirm} danger title=${t`Delete area ${area.name}?`} verb=${t`Delete`} word=${area.name} action=${remove} close=${close}>
+	return html`<${Confirm} danger title=${t`Delete area ${area.name}?`} verb=${t`Delete`} word=${area.name} action=${remove} close=${close}
+		done=${t`Area ${area.name} was deleted.`}>
+		<p>${t`Clients can no longer read configuration in ${area.name}.`}</p>
 		<p class="soft">${t`An area can be deleted only if it has no items and no child areas.`}</p><//>`;
 }

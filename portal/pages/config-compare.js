@@ -6,9 +6,10 @@ import {Answer, Badge} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {api, itemPath, useAreas} from './config-data.js';
+import {contentOf} from './config-stored.js';
 
 export default function Compare({url}) {
-	const groups = useGet(`${api}/overview?limit=1000`).data?.groups ?? [], areas = useAreas();
+	const overview = useGet(`${api}/overview?limit=1000`, {of: 'config:'}), groups = overview.data?.groups ?? [], areas = useAreas();
 	const get = (name) => url.searchParams.get(name), inherited = get('own') !== 'true';
 	const left = {group: get('left_group') ?? groups[0]?.name, area: get('left_area') ?? 'default'};
 	const another = areas.find((a) => a.name !== left.area)?.name ?? 'default';
@@ -18,7 +19,7 @@ export default function Compare({url}) {
 		left_area: left.area, left_group: left.group, right_area: right.area, right_group: right.group, effective: inherited,
 	});
 	const found = useGet(left.group ? `${api}/compare?${query}` : '', {of: 'config:'});
-	if (!left.group) return html`<p class="empty">${t`There is nothing to compare yet.`}</p>`;
+	if (!left.group) return html`<${Answer} of=${overview} none=${() => true} empty=${t`There is nothing to compare yet.`} />`;
 
 	return html`<div class="row picks">
 			<span><${Pick} label=${t`Left group`} name="left_group" value=${left.group} all=${groups} /> ${t`in`}
@@ -55,10 +56,11 @@ function Pair({of, left, right, inherited}) {
 	const path = (side) => inherited ? effective(side) : itemPath({...side, key: of.key});
 	const a = useGet(of.status === 'right' ? '' : path(left), {of: 'config:'}), b = useGet(of.status === 'left' ? '' : path(right), {of: 'config:'});
 
-	const text = (data) => data?.content ?? data?.values?.[0]?.content ?? '', name = (side) => `${side.group} / ${side.area}`;
+	// The server has found that the two differ.
+	const text = (data, side) => contentOf(data?.values?.[0] ?? data, side), name = (side) => `${side.group} / ${side.area}`;
 	const both = {
 		data: (a.data || of.status === 'right') && (b.data || of.status === 'left'), error: a.error ?? b.error,
 		reload: () => { a.reload(); b.reload(); },
 	};
-	return html`<${Answer} of=${both}>${() => html`<${Sides} from=${text(a.data)} to=${text(b.data)} left=${name(left)} right=${name(right)} />`}<//>`;
+	return html`<${Answer} of=${both}>${() => html`<${Sides} from=${text(a.data, 'left')} to=${text(b.data, 'right')} left=${name(left)} right=${name(right)} />`}<//>`;
 }

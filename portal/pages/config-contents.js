@@ -7,17 +7,13 @@ import {Review} from '../ui/review.js';
 import {call, useCheck, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, contentName, itemPath, nameOf} from './config-data.js';
+import {HoldsSchedule, StayBehind} from './config-effects.js';
 import {useForce} from './config-force.js';
-import {StayBehind} from './config-publish.js';
+import {NotLoaded, useComparison} from './config-stored.js';
 
 export default function CompareContents({at, item, left, right, reload}) {
-	const past = useGet(`${itemPath(at)}/history?limit=100`).data?.releases ?? [], [asking, ask] = useState(false);
-	const pathTo = (which) => which === 'nothing' ? '' : `${itemPath(at)}?which=${encodeURIComponent(which)}`;
-	const old = useGet(pathTo(left)), now = useGet(pathTo(right));
-	const both = {
-		data: old.data && (now.data || right === 'nothing'), error: old.error ?? now.error,
-		reload: () => { old.reload(); now.reload(); },
-	};
+	const past = useGet(`${itemPath(at)}/history?limit=100`, {of: `config:${at.group}@${at.area}`}).data?.releases ?? [];
+	const both = useComparison(item, left, right), [asking, ask] = useState(false);
 
 	const choices = choicesOf(item, past);
 	const pick = (label, value, name) => html`<select aria-label=${label} value=${value} onChange=${(e) => setQuery({[name]: e.target.value})}>
@@ -26,9 +22,9 @@ export default function CompareContents({at, item, left, right, reload}) {
 			<button class="bare" onClick=${() => setQuery({left: '', right: ''}, false)}>${t`← Back to the editor`}</button>
 			${/^\d+$/.test(left) && html`<button data-writes class="push" onClick=${() => ask(true)} disabled=${item.read_only}>
 				${t`Roll back to release ${left} …`}</button>`}</div>
-		<${Answer} of=${both}>${() => html`<${Sides} from=${old.data.content} to=${now.data?.content ?? ''} always
+		<${Answer} of=${both}>${({from, to}) => html`<${Sides} from=${from} to=${to} always
 			left=${pick(t`Left`, left, 'left')} right=${pick(t`Right`, right, 'right')} />`}<//>
-		${asking && old.data && html`<${BringBack} ...${{at, item, reload}} number=${left} text=${old.data.content} close=${() => ask(false)} />`}`;
+		${asking && html`<${BringBack} ...${{at, item, reload}} number=${left} close=${() => ask(false)} />`}`;
 }
 
 // choicesOf names all contents that an item has.
@@ -39,24 +35,27 @@ const choicesOf = (item, past) => [
 ];
 
 // BringBack publishes an older release once more, after it has shown what would change and whether it still fits the schema.
-function BringBack({at, item, number, text, reload, close}) {
-	const isLive = item.release && !item.deleted, live = useGet(isLive ? `${itemPath(at)}?which=release` : '', {of: `config:${at.group}@${at.area}`});
+function BringBack({at, item, number, reload, close}) {
+	const isLive = item.release && !item.deleted, both = useComparison(item, isLive ? 'release' : 'nothing', number);
 	const check = useCheck(`${api}/validate`, {...at, which: number});
-	const forcing = useForce(check?.breaks_dependant);
-	if (isLive && !live.data) return null;
+	const forcing = useForce(check?.breaks_dependant), title = t`Roll back to release ${number}?`;
+	if (!both.data) return html`<${NotLoaded} title=${title} of=${both} close=${close} />`;
 
-	const seen = {revision: item.deleted ? 0 : live.data?.revision ?? item.revision};
+	const seen = {revision: item.deleted ? 0 : both.data.revision};
 	const action = async ({revision}) => {
-		await forcing.attempt((force) => call('POST', `${itemPath(at)}/rollback?if_revision=${revision}`, {number: Number(number), force}));
+		const response = await forcing.attempt((force) => call('POST', `${itemPath(at)}/rollback?if_revision=${revision}`, {number: Number(number), force}));
 		setQuery({left: '', right: ''});
 		reload();
+		return response;
 	};
 	const sides = {
-		from: live.data?.content ?? '', left: isLive ? t`Current: release ${item.release.number}` : t`Current: none`,
-		to: text, right: t`After rollback: release ${number}`,
+		from: both.data.from, left: isLive ? t`Current: release ${item.release.number}` : t`Current: none`,
+		to: both.data.to, right: t`After rollback: release ${number}`,
 	};
-	return html`<${Review} title=${t`Roll back to release ${number}?`} about=${html`<span class="mono">${nameOf(at)}</span>`} sides=${sides} of=${seen}
-		verb=${t`Roll back`} blocked=${check?.breaks_dependant ? forcing.blocked : check?.valid === false} action=${action} close=${close}><${StayBehind} gray=${item.gray} />
+	return html`<${Review} title=${title} about=${html`<span class="mono">${nameOf(at)}</span>`} sides=${sides} of=${seen}
+		verb=${t`Roll back`} done=${t`${nameOf(at)} was rolled back to release ${number}.`} action=${action} close=${close}
+		blocked=${check?.breaks_dependant ? forcing.blocked : check?.valid === false}>
+		<${StayBehind} gray=${item.gray} /><${HoldsSchedule} item=${item} />
 		${check?.error && html`<div class="note bad">${check.error}</div>`}
 		${forcing.option}<//>`;
 }

@@ -1,4 +1,5 @@
 // What the pages of the configuration share: addresses of items, and their words.
+import {useMay} from '../ui/login.js';
 import {useGet} from '../ui/server.js';
 import {moment, num, t} from '../ui/text.js';
 
@@ -11,8 +12,8 @@ export const itemLink = ({area, group, key}) => `/portal/config/${part(group)}/$
 export const groupLink = (group, area) => `/portal/config/${part(group)}?area=${part(area)}`;
 export const nameOf = ({area, group, key}) => `${area}/${group}/${key}`;
 
-// useAreas gives all areas. A select of more than a thousand would help nobody.
-export const useAreas = () => useGet('/v1/warehouse/areas?limit=1000', {of: 'areas'}).data?.areas ?? [];
+// useAreas gives the areas that the user may list. A select of more than a thousand would help nobody.
+export const useAreas = () => useGet(useMay('reads', 'area') ? '/v1/warehouse/areas?limit=1000' : '', {of: 'areas'}).data?.areas ?? [];
 
 // whoGets says a rule in words.
 export function whoGets(rule) {
@@ -40,4 +41,11 @@ export const keysOf = ({values = [], unseen = []}) => [...values, ...unseen].sor
 export const inheritedOf = (levels, at) => levels.find((l) => l.which && !(l.area === at.area && l.group === at.group));
 
 // oneLine is a content as a table shows it.
-export const oneLine = (text) => text.trim().replace(/\s+/g, ' ').slice(0, 200);
+const oneLine = (text) => text.trim().replace(/\s+/g, ' ').slice(0, 200);
+
+// Clients never receive keys that begin with _. They do receive secrets, whose content the server leaves out here.
+export function previewOf({key, secret, content = '', cut}) {
+	if (key.startsWith('_')) return t`hidden from clients`;
+	if (secret) return t`(secret)`;
+	return oneLine(content) || (cut ? '…' : t`empty`);
+}

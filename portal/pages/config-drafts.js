@@ -7,7 +7,9 @@ import {Answer, Badge, Confirm, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api, itemLink, itemPath, nameOf} from './config-data.js';
+import {DeletionEffects, HoldsSchedule, StayBehind, losesSchedule} from './config-effects.js';
 import {useForce} from './config-force.js';
+import {NotLoaded, useItem} from './config-stored.js';
 
 /**
  * @typedef {object} Waiting
@@ -26,10 +28,10 @@ import {useForce} from './config-force.js';
 /** @typedef {{drafts: Waiting[], next_page_token?: string}} Page */
 
 export default function Drafts() {
-	const [token, turn] = useState(''), waiting = useGet(`${api}/drafts?page_token=${encodeURIComponent(token)}`);
+	const [token, turn] = useState(''), waiting = useGet(`${api}/drafts?page_token=${encodeURIComponent(token)}`, {once: true});
 	const next = /** @type {Page?} */ (waiting.data)?.next_page_token;
 	return html`<p class="row"><button onClick=${() => token ? turn('') : waiting.reload()}>${t`Refresh`}</button>
-			${next && html`<button onClick=${() => turn(next)}>${t`More …`}</button>`}</p>
+			${next && html`<button onClick=${() => turn(next)}>${t`Next page`}</button>`}</p>
 		<${Answer} of=${waiting} none=${(/** @type {Page} */ d) => !d.drafts.length} empty=${t`No drafts are waiting.`}>
 			${(/** @type {Page} */ d) => d.drafts.map((draft) => html`<${Draft} key=${nameOf(draft)} draft=${draft} reload=${waiting.reload} />`)}<//>`;
 }
@@ -54,18 +56,22 @@ function Draft({draft, reload}) {
  * @param {{draft: Waiting, reload: () => void, close: () => void}} props
  */
 function CarryOut({draft, reload, close}) {
-	const forcing = useForce(Boolean(draft.warning));
+	const found = useItem(draft), item = found.data?.item;
+	const forcing = useForce(draft.deletion ? losesSchedule(item) : Boolean(draft.warning));
+	const title = draft.deletion ? t`Delete this item in ${draft.area}?` : t`Publish this change?`;
+	if (!found.data) return html`<${NotLoaded} title=${title} of=${found} close=${close} />`;
+
 	const send = (/** @type {boolean} */ force) => draft.deletion
 		? call('DELETE', `${itemPath(draft)}?if_revision=${draft.revision}&force=${force}`)
 		: call('POST', `${itemPath(draft)}/publish?if_revision=${draft.revision}`, {force});
-	const action = () => forcing.attempt(send).then(reload, (error) => {
+	const action = () => forcing.attempt(send).finally(reload).catch((error) => {
 		if (error.code !== 'revision_mismatch') throw error;
-		reload();
 		throw {...error, detail: t`Nothing was published, because another user has just changed this item.`};
 	});
-	return html`<${Confirm} danger=${draft.deletion} title=${draft.deletion ? t`Delete this item in ${draft.area}?` : t`Publish this change?`}
-		verb=${draft.deletion ? t`Delete` : t`Publish`} action=${action} ready=${!forcing.blocked} close=${close}>
+	return html`<${Confirm} danger=${draft.deletion} title=${title} verb=${draft.deletion ? t`Delete` : t`Publish`}
+		done=${draft.deletion ? t`${nameOf(draft)} was deleted.` : t`${nameOf(draft)} was published.`} action=${action} ready=${!forcing.blocked} close=${close}>
 		<p class="mono">${nameOf(draft)}</p><${Differences} text=${draft.diff} />
+		${draft.deletion ? item && html`<${DeletionEffects} item=${item} />` : html`<${StayBehind} gray=${item?.gray} /><${HoldsSchedule} item=${item} />`}
 		${draft.warning && html`<div class="note warn">${draft.warning}</div>`}${forcing.option}<//>`;
 }
 

@@ -1,95 +1,133 @@
-// The editor of one value. What is typed stays in the browser until it is saved as a draft, or published.
-import {html, useLayoutEffect, useState} from '../lib/preact.js';
-import {draft} from '../ui/address.js';
+// The editor of one value. What is typed stays in its tab until it is saved as a draft, or published.
+import {html, useState} from '../lib/preact.js';
 import {escapeControls} from '../ui/diff.js';
+import {Conflict, useEdit} from '../ui/edit.js';
 import {useModule} from '../ui/modules.js';
 import {Confirm, Problem, When} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
 import {call, useAction, useCheck} from '../ui/server.js';
 import {t} from '../ui/text.js';
+import {getUnsaved} from '../ui/unsaved.js';
+import {Opaque} from '../ui/values.js';
 import {api, itemPath, nameOf} from './config-data.js';
-import {isConflict, useForce} from './config-force.js';
-import Publish from './config-publish.js';
-import {Replaces, Stale} from './config-stale.js';
+import {isConflict, useForce, withWarnings} from './config-force.js';
+import Publish, {SecrecyChange} from './config-publish.js';
+import {Replaces, Stale, useOtherAuthor} from './config-stale.js';
 
 const largestChecked = 500_000; // characters; longer texts are checked when they are published
 const typeOf = (key, own) => own?.draft?.type ?? own?.release?.type ?? key.split('.').at(-1);
-const revisionOf = (own) => own?.revision ?? 0;
+const textOf = (content) => content instanceof Opaque ? '' : content;
 
-// useTyped keeps what somebody has typed, and over which revision. round counts the texts that came from elsewhere: each
-// makes a new editor.
-function useTyped(at, own, start) {
-	const id = 'config ' + nameOf(at), [typed, set] = useState(() => draft.get(id)), [round, startRound] = useState(0);
-	const write = (text) => {
-		const next = text === start ? null : {text, base: typed?.base ?? revisionOf(own)};
-		draft.set(id, next);
-		set(next);
-	};
-	const clear = () => {
-		draft.set(id, null);
-		set(null);
-		startRound((n) => n + 1);
-	};
-
-	useLayoutEffect(() => {
-		if (typed?.text === start) clear(); // saved
-		else if (!typed) startRound((n) => n + 1); // changed elsewhere
-	}, [start]);
-	return {typed, write, clear, round};
+// isKnownPlain is true only for a published item. Until then, its author may still make it secret.
+function isKnownPlain({own, isSecret}) {
+	if (!own?.release || isSecret) return false;
+	return ![own.release, own.draft, own.scheduled, ...own.gray ?? []].some((content) => content?.secret);
 }
 
-// Editing: now is what clients get, start what the editor begins with: the draft, if there is one.
-export default function Editing({at, own, above, now, start, reload}) {
-	const editor = useModule(() => import('../ui/editor.js')), {typed, write, clear, round} = useTyped(at, own, start), [dialog, show] = useState('');
-	const text = typed?.text ?? start, unsaved = typed || own?.draft, fixed = own?.read_only, saving = useAction();
-	const check = useCheck(`${api}/validate`, unsaved && text.length < largestChecked && {...at, content: text}), wrong = check?.valid === false && !check.breaks_dependant;
+// useChange keeps what the user has made of an item: its text, and whether it is secret.
+function useChange(at, stored) {
+	const id = 'config ' + nameOf(at), {own, start} = stored;
+	const secrecy = useEdit({id: 'secrecy of ' + id, value: undefined, revision: 0}); // undefined until the user chooses
 
-	const done = () => { clear(); reload(); };
-	const stale = typed && typed.base !== revisionOf(own);
-	const saveDraft = (seen, force) => call('PUT', `${itemPath(at)}/draft?if_revision=${revisionOf(seen)}`, {content: text, force}).then(done);
-	const saveOrAsk = () => saveDraft(own).catch((error) => {
-		if (!isConflict(error)) throw error;
-		show('replace');
-	});
-	const review = () => { if (unsaved && !fixed && !wrong) show('publish'); };
+	// A text that may once have been a secret does not become storable later.
+	const storable = isKnownPlain(stored) && !secrecy.changed && (getUnsaved(id)?.storable ?? true);
+	const edit = useEdit({id, value: start, revision: stored.version, storable});
+
+	const isMasked = edit.value instanceof Opaque;
+	const hasContent = Boolean(own?.release || own?.draft || stored.above);
+	const isEdited = edit.changed || secrecy.changed && hasContent && !isMasked;
+	const isChecked = (isEdited || own?.draft) && !isMasked && edit.value.length < largestChecked;
+	const check = useCheck(`${api}/validate`, isChecked && {...at, content: edit.value});
+
+	// The server also knows the secrets that an item has had, or overrides. A draft is published as it was saved.
+	const isSecretByDefault = stored.isSecret || Boolean(check?.secret && (edit.changed || !own?.draft));
+	const isSecret = isMasked && stored.isSecret || (secrecy.value ?? isSecretByDefault);
+	const discard = () => {
+		edit.discard();
+		secrecy.discard();
+	};
+
+	return {
+		edit, check: isChecked && check, isEdited, isSecret, discard,
+		isSecrecyFixed: isMasked && stored.isSecret,
+		setSecret: (secret) => secrecy.write(secret === isSecretByDefault ? undefined : secret),
+		write: (text) => {
+			const isMaskedAgain = start instanceof Opaque && text === '';
+			edit.write(isMaskedAgain ? start : text);
+			if (isMaskedAgain) secrecy.discard();
+		},
+
+		// Only the user's own choice makes a content plain. Without one, the server decides.
+		content: isEdited ? {content: edit.value, secret: isSecret || secrecy.value} : undefined,
+
+		// The user may have typed on while the request was under way.
+		noteSaved: () => { if ((getUnsaved(id)?.value ?? edit.value) === edit.value) discard(); },
+	};
+}
+
+// Editing: stored is that of useStored.
+export default function Editing({at, stored, reload}) {
+	const editor = useModule(() => import('../ui/editor.js')), change = useChange(at, stored), [dialog, show] = useState('');
+	const {own} = stored, {edit, check, isEdited} = change, saving = useAction(), otherAuthor = useOtherAuthor(own);
+	const unsaved = isEdited || own?.draft, fixed = own?.read_only;
+	const blocked = fixed || edit.outdated || saving.busy || check?.valid === false && !check.breaks_dependant;
+
+	const done = (response) => {
+		change.noteSaved();
+		reload();
+		return response;
+	};
+	const saveDraft = (seen, force) => call('PUT', `${itemPath(at)}/draft?if_revision=${seen?.revision ?? 0}`, {...change.content, force}).then(done);
+	const save = () => {
+		if (otherAuthor || isConflict(saving.error ?? {})) show('draft');
+		else saving.run(() => saveDraft(own).then(withWarnings), t`The draft of ${nameOf(at)} was saved.`);
+	};
+	const review = () => { if (unsaved && !blocked) show('publish'); };
 	const close = () => show('');
-	return html`<div class="row tools"><span class="soft"><${State} ...${{own, typed}} /></span>
-			${unsaved && html`<span class="push row">
-				<button data-writes=${typed ? undefined : true} class="bare" onClick=${() => typed ? clear() : show('discard')}>${t`Discard`}</button>
-				${typed && html`<button data-writes disabled=${saving.busy || wrong} onClick=${() => stale ? show('draft') : saving.run(saveOrAsk)}>${t`Save as draft`}</button>`}
-				<button data-writes class="main" disabled=${wrong || fixed} onClick=${review}>${t`Review and publish …`}</button></span>`}</div>
+
+	return html`<div class="row tools"><span class="soft"><${State} ...${{own, isEdited}} /></span>
+			<span class="push row">
+				${!fixed && html`<label data-writes><input type="checkbox" checked=${change.isSecret} disabled=${change.isSecrecyFixed}
+					onChange=${(e) => change.setSecret(e.target.checked)} />${t`Store as a secret`}</label>`}
+				${isEdited && html`<button class="bare" onClick=${change.discard}>${t`Discard`}</button>
+					<button data-writes disabled=${blocked} onClick=${save}>${t`Save as draft`}</button>`}
+				${!isEdited && own?.draft && html`<button data-writes class="bare" onClick=${() => show('discard')}>${t`Discard draft …`}</button>`}
+				${unsaved && html`<button data-writes class="main" disabled=${blocked} onClick=${review}>${t`Review and publish …`}</button>`}</span></div>
 		${saving.error && html`<${Problem} error=${saving.error} />`}
-		${stale && html`<div class="note warn">
-			${t`This item changed while you were editing. The review compares your text with the latest version.`}
-			<button class="bare" onClick=${review}>${t`Review`}</button></div>`}
-		${typed && html`<${Replaces} own=${own} />`}
+		${!dialog && !saving.busy && html`<${Conflict} edit=${edit} />`}
+		${isEdited && html`<${SecrecyChange} ...${{stored, change}} /><${Replaces} own=${own} />`}
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
-		${editor ? html`<${editor.default} key=${round} value=${text} language=${editor.languageOf('.' + typeOf(at.key, own), start)}
-			label=${t`Content of ${at.key}`} change=${fixed ? undefined : write} save=${review} />` : html`<div class="wait"></div>`}
-		<${Verdict} check=${unsaved && check} />
-		${dialog === 'publish' && html`<${Publish} ...${{at, own, above, now, text, typed, check, reload, done, close}} />`}
-		${['draft', 'replace'].includes(dialog) && html`<${SaveDraft} ...${{own, start, text, close}} save=${saveDraft} conflicts=${dialog === 'replace'} />`}
-		${dialog === 'discard' && html`<${Discard} ...${{at, own, done, close}} />`}`;
+		${editor ? html`<${editor.default} key=${`${edit.key} ${fixed}`} value=${textOf(edit.value)}
+			language=${editor.languageOf('.' + typeOf(at.key, own), textOf(stored.start))}
+			label=${t`Content of ${at.key}`} change=${fixed ? undefined : change.write} save=${review} />` : html`<div class="wait"></div>`}
+		<${Verdict} check=${check} />
+		${dialog === 'publish' && html`<${Publish} ...${{at, stored, change, reload, done, close}} />`}
+		${dialog === 'draft' && html`<${ReplaceDraft} ...${{at, stored, close}} text=${edit.value} save=${saveDraft} />`}
+		${dialog === 'discard' && html`<${Discard} ...${{at, own, reload, close}} />`}`;
 }
 
-function SaveDraft({own, start, text, save, conflicts, close}) {
-	const forcing = useForce(conflicts), action = (seen) => forcing.attempt((force) => save(seen, force));
-	return html`<${Review} title=${t`Save as the draft?`} verb=${t`Save as draft`} action=${action} close=${close} of=${own} blocked=${forcing.blocked}
+// ReplaceDraft shows what another user has drafted, which no history keeps.
+function ReplaceDraft({at, stored: {own, start}, text, save, close}) {
+	const forcing = useForce(true), action = (seen) => forcing.attempt((force) => save(seen, force));
+	return html`<${Review} title=${t`Save as the draft?`} verb=${t`Save as draft`} done=${t`The draft of ${nameOf(at)} was saved.`}
+		action=${action} close=${close} of=${own} blocked=${forcing.blocked}
 		sides=${{from: start, to: text, left: own?.draft ? t`Draft` : t`Current`, right: t`Your changes`}}><${Replaces} own=${own} />${forcing.option}<//>`;
 }
 
 // State says whose text stands in the editor.
-function State({own, typed}) {
+function State({own, isEdited}) {
 	if (own?.read_only) return t`Read-only. You can change this in the item's settings.`;
-	if (typed) return t`Unsaved changes`;
+	if (isEdited) return t`Unsaved changes`;
 	if (own?.draft) return t`Draft by ${own.draft.actor}, ${html`<${When} at=${own.draft.time} />`}`;
 	return t`Clients do not see your changes until you publish them.`;
 }
 
-function Discard({at, own, done, close}) {
-	const [{revision}] = useState(own), discard = () => call('DELETE', `${itemPath(at)}/draft?if_revision=${revision}`).then(done); // as one saw it
-	return html`<${Confirm} danger title=${t`Discard the draft?`} verb=${t`Discard`} action=${discard} close=${close}>
-		<p class="soft">${t`The published configuration does not change.`}</p><${Replaces} own=${own} /><//>`;
+function Discard({at, own: now, reload, close}) {
+	const [own] = useState(now), discard = () => call('DELETE', `${itemPath(at)}/draft?if_revision=${own.revision}`).then(reload); // as one saw it
+	return html`<${Confirm} danger title=${t`Discard the draft?`} verb=${t`Discard`} done=${t`The draft of ${nameOf(at)} was discarded.`}
+		action=${discard} close=${close}>
+		<p>${t`The draft of ${nameOf(at)} by ${own.draft.actor} is deleted, and no history keeps it.`}</p>
+		<p class="soft">${t`The published configuration does not change.`}</p><//>`;
 }
 
 // Verdict is what the server says of the text: the place of a mistake, references that lead nowhere, and what clients would get.

@@ -15,6 +15,13 @@ export const isConflict = (error) => Boolean(error.errors?.some((e) => e.field =
 const breaksReference = (error) => Boolean(error.errors?.some((e) => e.field === 'dependant'));
 
 /**
+ * withWarnings gives a response the field that the confirmation of an action shows. Its own warnings are about stale
+ * contents, which the pages mark themselves.
+ * @param {{problems?: string[]}} response
+ */
+export const withWarnings = (response) => ({...response, warnings: response.problems});
+
+/**
  * useForce returns the checkbox for a dialog. It appears if the page knows that the change needs force, or once the
  * server has said so. `attempt` makes the change, and `blocked` is true while it is known to fail.
  * @param {boolean} [isNeeded]
@@ -24,8 +31,8 @@ export function useForce(isNeeded = false) {
 	const [checked, setChecked] = useState(false);
 	const isOffered = isNeeded || wasRejected;
 
-	/** @param {(force: boolean) => Promise<unknown>} send */
-	const attempt = (send) => send(isOffered && checked).catch((error) => {
+	/** @param {(force: boolean) => Promise<any>} send */
+	const attempt = (send) => send(isOffered && checked).then(withWarnings, (error) => {
 		if (isConflict(error) || breaksReference(error)) setRejected(true);
 		throw error;
 	});

@@ -1,12 +1,14 @@
 // What a client in an area gets of a group, and from which level each value comes.
 import {html, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
+import {useMay} from '../ui/login.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Dialog, Table} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {many, num, t} from '../ui/text.js';
 import {PublishDrafts} from './config-changes.js';
-import {api, groupLink, itemLink, keysOf, nameOf, oneLine, useAreas} from './config-data.js';
+import {api, groupLink, itemLink, keysOf, nameOf, previewOf, useAreas} from './config-data.js';
+import Export from './config-export.js';
 import {Reached} from './config-listeners.js';
 import NewValue from './config-new.js';
 import GroupSettings from './config-settings.js';
@@ -14,21 +16,26 @@ import {PendingBadge} from './config-stale.js';
 
 export default function Group({group, area, url}) {
 	const areas = useAreas(), groups = useGet(`${api}/overview?limit=1000`, {of: 'config:'}).data?.groups ?? [];
-	const levels = useGet(`/v1/warehouse/areas/${encodeURIComponent(area)}/levels`, {of: 'areas'}).data?.levels ?? [area];
+	const ancestry = useGet(useMay('reads', 'area') ? `/v1/warehouse/areas/${encodeURIComponent(area)}/levels` : '', {of: 'areas'}).data;
 	const given = useGet(`${api}/effective/${group}?explain=true&area=${encodeURIComponent(area)}`, {of: `config:${group}@${area}`});
 	const keys = given.data ? keysOf(given.data) : [], drafts = keys.flatMap((k) => k.levels).filter((l) => l.draft && l.group === group);
+
+	// A user who may not list areas still sees those that have items.
+	const levels = ancestry?.levels ?? [...new Set([area, ...keys.flatMap((k) => k.levels.map((l) => l.area))])];
+	const withItems = groups.find((g) => g.name === group)?.areas.map((name) => ({name})) ?? [];
 
 	const [dialog, show] = useState(''), close = () => show('');
 	const pick = (label, value, all, link) => html`<select aria-label=${label} value=${value} onChange=${(e) => go(link(e.target.value))}>
 		${[...new Set([value, ...all.map((one) => one.name)])].sort().map((name) => html`<option value=${name}>${name}</option>`)}</select>`;
 	const pickGroup = pick(t`Group`, group, groups, (name) => groupLink(name, area));
-	const pickArea = pick(t`Area`, area, areas, (name) => groupLink(group, name));
+	const pickArea = pick(t`Area`, area, [...areas, ...withItems], (name) => groupLink(group, name));
 	return html`<div class="soft"><a href="/portal/config">${t`Configuration`}</a></div>
 		<div class="row"><h1>${t`Effective configuration of ${pickGroup} in ${pickArea}`}</h1>
-			<a class="push" href="/portal/config?show=compare&left_group=${group}&right_area=${area}">${t`Compare …`}</a>
+			<a class="push" href="/portal/config?show=compare&left_group=${group}&right_area=${area}">${t`Compare`}</a>
 			<button class="bare" onClick=${() => show('deleted')}>${t`Deleted items …`}</button>
+			<button data-writes class="bare" onClick=${() => show('export')}>${t`Export …`}</button>
 			<button class="bare" onClick=${() => show('settings')}>${t`Settings …`}</button>
-			<button data-writes class="main" onClick=${() => show('new')}>${t`New item`}</button></div>
+			<button data-writes class="main" onClick=${() => show('new')}>${t`New item …`}</button></div>
 		<p class="soft">${t`The value of the nearest area applies.`} <${Reached} group=${group} area=${area} /> <${Managed} list="config_groups" item=${{name: group}} /></p>
 		${drafts.length > 0 && html`<div class="note row">${many(drafts.length, '1 draft is not published yet.', '{} drafts are not published yet.')}
 			<button data-writes onClick=${() => show('drafts')}>${t`Review and publish …`}</button></div>`}
@@ -37,6 +44,7 @@ export default function Group({group, area, url}) {
 		${dialog === 'new' && html`<${Dialog} kind="box" label=${t`New item`} close=${close}><h1>${t`New item`}</h1>
 			<${NewValue} ...${{group, area, close}} /><//>`}
 		${dialog === 'deleted' && html`<${Deleted} group=${group} close=${close} />`}
+		${dialog === 'export' && html`<${Export} group=${group} close=${close} />`}
 		${dialog === 'drafts' && html`<${PublishDrafts} items=${drafts} done=${given.reload} close=${close} />`}
 		${dialog === 'settings' && html`<${GroupSettings} group=${groups.find((g) => g.name === group) ?? {name: group}} close=${close} />`}`;
 }
@@ -48,7 +56,8 @@ function Deleted({group, close}) {
 		<button class="push" onClick=${close}>${t`Close`}</button></div>
 		<p class="soft">${t`The history of a deleted item is kept for a limited time. You can roll back to any release in it.`}</p>
 		<${Answer} of=${items} none=${(d) => !d.items.length} empty=${t`No deleted items.`}>${(d) => html`<ul class="lines">${d.items.map((i) => html`
-			<li><a class="mono" href=${itemLink(i)} onClick=${close}>${nameOf(i)}</a></li>`)}</ul>`}<//><//>`;
+			<li><a class="mono" href=${itemLink(i)} onClick=${close}>${nameOf(i)}</a></li>`)}</ul>
+			${d.next_page_token && html`<p class="soft">${t`The first ${num(d.items.length)} are shown.`}</p>`}`}<//><//>`;
 }
 
 const mostRows = 500, fewRows = 15; // nobody reads more in one table, and few need no filter
@@ -76,13 +85,6 @@ function Level({k, level, group}) {
 	if (here.length) return here.map((l) => html`<${Cell} level=${l} own=${group} />`);
 	return html`<a class="override" href=${itemLink({area: level, group, key: k.key})} title=${t`Override in ${level}`}
 		aria-label=${t`Set ${k.key} in ${level}`}>+</a>`;
-}
-
-// Clients never receive keys that begin with _. They do receive secrets, whose content the server leaves out here.
-function previewOf({key, secret, content = '', cut}) {
-	if (key.startsWith('_')) return t`hidden from clients`;
-	if (secret) return t`(secret)`;
-	return oneLine(content) || (cut ? '…' : t`empty`);
 }
 
 // Cell tells what one item says: the value that counts, one that a nearer area covers, or nothing yet.

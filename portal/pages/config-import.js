@@ -3,51 +3,65 @@ import {html, useState} from '../lib/preact.js';
 import {Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t, translate} from '../ui/text.js';
+import {isSame} from '../ui/values.js';
 import {api, nameOf} from './config-data.js';
 import {useForce} from './config-force.js';
 import {Undone} from './config-stale.js';
 
 export default function Import({close}) {
-	const [file, choose] = useState(null), [exists, set] = useState('overwrite'), [plan, show] = useState(null), {busy, error, run} = useAction();
-	const [warned, report] = useState(null), forcing = useForce();
-	const send = (how) => run(() => forcing.attempt((force) =>
-		call('POST', `${api}/import?if_exists=${exists}&force=${force}${how}`, file, {'Content-Type': 'application/zip'})));
-	const look = async (e) => {
+	const [options, setOptions] = useState({file: null, exists: 'overwrite', draft: false}), [plan, show] = useState(null);
+	const {file, exists, draft} = options, {busy, error, run, clear} = useAction(), forcing = useForce();
+	const send = (dryRun) => forcing.attempt((force) =>
+		call('POST', `${api}/import?if_exists=${exists}&draft=${draft}&force=${force}${dryRun ? '&dry_run=true' : ''}`, file, {'Content-Type': 'application/zip'}));
+	const change = (option) => {
+		setOptions({...options, ...option});
+		show(null);
+		clear();
+	};
+
+	const look = async () => {
+		const found = await send(true);
+		show(found);
+		return found;
+	};
+	// An import has no condition, so the preview is repeated just before it.
+	const take = async () => {
+		if (!isSame((await look()).steps, plan.steps)) throw {detail: t`Nothing was imported, because the items have changed. Check the new preview.`};
+		return send(false);
+	};
+	const changes = plan?.steps.filter(isWritten) ?? [];
+	const submit = async (e) => {
 		e.preventDefault();
-		const found = await send('&dry_run=true');
-		if (found) show(found.steps);
+		if (!changes.length) await run(look);
+		else if (await run(take, ({steps}) => many(steps.filter(isWritten).length, '1 item was imported.', '{} items were imported.'))) close();
 	};
-	const take = async (how) => {
-		// The preview was for publishing. Importing as drafts can have other warnings, such as of a replaced draft.
-		const news = (await send(how))?.steps.filter((s) => s.warning && !plan.some((seen) => seen.warning === s.warning));
-		if (news?.length) report(news);
-		else if (news) close();
-	};
-	const change = (setting) => (value) => { setting(value); show(null); };
 
-	if (warned) {
-		return html`<${Dialog} kind="box" label=${t`Import`} close=${close}><h1>${t`Imported with warnings`}</h1><${Warnings} steps=${warned} />
-			<p class="row ends"><button class="main" onClick=${close}>${t`Close`}</button></p><//>`;
-	}
-
-	const changes = plan?.filter((s) => s.did !== 'same');
-	return html`<${Dialog} kind="box" label=${t`Import`} close=${close}><form onSubmit=${look}><h1>${t`Import configuration`}</h1>
+	const verb = !changes.length ? t`Preview` : draft ? t`Import as drafts` : t`Publish all`;
+	return html`<${Dialog} kind="box" label=${t`Import`} close=${close}><form onSubmit=${submit}><h1>${t`Import configuration`}</h1>
 		<${Field} name="zip body file" label=${t`Archive`} hint=${t`A zip file with paths of the form area/group/key, such as an export.`}>
-			<input type="file" accept=".zip" required onChange=${(e) => change(choose)(e.target.files[0])} /><//>
-		<${Field} name="exists" label=${t`Existing items`}><select value=${exists} onChange=${(e) => change(set)(e.target.value)}>
+			<input type="file" accept=".zip" required disabled=${busy} onChange=${(e) => change({file: e.target.files[0]})} /><//>
+		<${Field} name="exists" label=${t`Existing items`}><select value=${exists} disabled=${busy} onChange=${(e) => change({exists: e.target.value})}>
 			<option value="overwrite">${t`overwrite`}</option><option value="skip">${t`skip`}</option></select><//>
-		${error && html`<${Problem} error=${error} />`}${forcing.option}${plan && html`<${Plan} steps=${changes}><${Warnings} steps=${plan} /><//>`}
+		<label class="row"><input type="checkbox" checked=${draft} disabled=${busy} onChange=${(e) => change({draft: e.target.checked})} />
+			${t`Save the items as drafts, and publish nothing`}</label>
+		${error && html`<${Problem} error=${error} />`}${forcing.option}${plan && html`<${Plan} ...${plan} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
-			${changes?.length > 0 ? html`<button type="button" disabled=${busy} onClick=${() => take('&draft=true')}>${t`Import as drafts`}</button>
-				<button type="button" class="main" disabled=${busy} onClick=${() => take('')}>${t`Publish all`}</button>`
-			: html`<button class="main" disabled=${busy || !file}>${busy ? t`Working …` : t`Preview`}</button>`}</p></form><//>`;
+			<button class="main" disabled=${busy || !file}>${busy ? t`Working …` : verb}</button></p></form><//>`;
+}
+
+const isWritten = (step) => step.did === 'create' || step.did === 'change';
+
+function summaryOf(steps) {
+	const count = steps.filter(isWritten).length;
+	if (count) return many(count, '1 item to import:', '{} items to import:');
+	if (!steps.length) return t`The archive has no items.`;
+	return steps.some((s) => s.did === 'skip') ? t`No changes: the items exist already.` : t`No changes: all items already match the archive.`;
 }
 
 // server says: create, change, skip
-const Plan = ({steps, children}) => html`
-	<p>${steps.length ? many(steps.length, '1 item to import:', '{} items to import:') : t`No changes: all items already match the archive.`}</p>
-	${children}
-	<ul class="lines plan">${steps.map((s) => html`<li>
+const Plan = ({steps, problems}) => html`<p>${summaryOf(steps)}</p>
+	<${Warnings} steps=${steps} />${problems?.map((problem) => html`<div class="note warn">${problem}</div>`)}
+	<ul class="lines plan">${steps.filter((s) => s.did !== 'same').map((s) => html`<li>
 		<span class="mono">${nameOf(s)}</span><span class="soft">${translate(s.did)}</span></li>`)}</ul>`;
 
 const Warnings = ({steps}) => html`<div class="plan">${steps.filter((s) => s.warning).map((s) => html`<div class="note warn">

@@ -3,24 +3,34 @@ import {html, useEffect, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {useMay} from '../ui/login.js';
 import {Managed} from '../ui/managed.js';
-import {Answer, Badge, When} from '../ui/parts.js';
+import {Answer, Badge, Problem, When} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
+import {isRefused} from '../ui/standing.js';
 import {t} from '../ui/text.js';
+import {Secret} from '../ui/values.js';
 import CompareContents from './config-contents.js';
-import {api, groupLink, inheritedOf, itemLink, itemPath, keysOf, oneLine, useAreas} from './config-data.js';
+import {api, groupLink, inheritedOf, itemLink, keysOf, previewOf, useAreas} from './config-data.js';
 import Editing from './config-editing.js';
 import {Reached} from './config-listeners.js';
 import Side from './config-side.js';
+import {useItem, useStored} from './config-stored.js';
 
 export default function Item({at, url}) {
-	const {area, group, key} = at, of = `config:${group}@${area}`, place = `area=${encodeURIComponent(area)}`;
-	const given = useGet(`${api}/effective/${group}?explain=true&${place}`, {of});
-	const items = useGet(`${api}/items?deleted=true&${place}&group=${group}&prefix=${encodeURIComponent(key)}`, {of});
+	const {key} = at, given = useEffective(at), items = useItem(at);
 
 	const keys = given.data ? keysOf(given.data) : [], levels = keys.find((k) => k.key === key)?.levels ?? [];
-	const item = items.data?.items.find((i) => i.key === key), reload = () => { given.reload(); items.reload(); };
+	const item = items.data?.item, reload = () => { given.reload(); items.reload(); };
 	return html`<div class="keys open"><${Places} ...${{at, keys}} />
 		<div class="key"><${Answer} of=${items.data ? given : items}>${() => html`<${Value} key=${key} ...${{at, url, levels, item, reload}} />`}<//></div></div>`;
+}
+
+// useEffective reads the keys of the group, or only this one for a user who may not read them all.
+function useEffective({area, group, key}) {
+	const of = `config:${group}@${area}`, path = `${api}/effective/${encodeURIComponent(group)}`, query = `?explain=true&area=${encodeURIComponent(area)}`;
+	const all = useGet(path + query, {of}), isLimited = all.error && isRefused(all.error);
+	const one = useGet(isLimited ? `${path}/${encodeURIComponent(key)}${query}` : '', {of});
+	if (!isLimited) return all;
+	return one.error?.status === 404 ? {...one, data: {}, error: null} : one;
 }
 
 // Places lists the keys of the group, so that one gets from each to the next.
@@ -37,17 +47,18 @@ function Places({at, keys}) {
 }
 
 function Value({at, url, levels, item, reload}) {
-	const {area, group, key} = at, of = `config:${group}@${area}`, there = item && !item.deleted ? item : null;
-	const above = inheritedOf(levels, at), [revealed, reveal] = useState(false), shown = revealed ? '&reveal=true' : '';
-	const live = useGet(there?.release ? `${itemPath(at)}?which=release${shown}` : above ? `${itemPath(above)}?${shown}` : '', {of});
-	const drafted = useGet(there?.draft ? `${itemPath(at)}?which=draft${shown}` : '', {of});
-	const ready = (live.data || !there?.release && !above) && (drafted.data || !there?.draft);
+	const {area, group, key} = at, own = item && !item.deleted ? item : undefined;
+	const above = inheritedOf(levels, at), [revealed, reveal] = useState(false), stored = useStored(own, above, revealed);
 
-	// A change is written on condition that the value is as its contents were read: nobody overwrites what they have not seen.
-	const seen = [there?.release && live.data, there?.draft && drafted.data].filter(Boolean);
-	const own = there && seen.length ? {...there, revision: Math.min(...seen.map((content) => content.revision))} : there;
+	// The user may read some secrets, but not this one.
+	const [denial, deny] = useState(null), isDenied = revealed && stored.error && isRefused(stored.error);
+	useEffect(() => {
+		if (!isDenied) return;
+		deny(stored.error);
+		reveal(false);
+	}, [isDenied]);
 
-	const now = live.data?.content ?? '', all = () => { reload(); live.reload(); drafted.reload(); };
+	const isMasked = [stored.data?.live, stored.data?.start].some((content) => content instanceof Secret);
 	const [left, right] = [url.searchParams.get('left'), url.searchParams.get('right')], mayReveal = useMay('reads', 'secret');
 	return html`<div class="soft"><a href="/portal/config">${t`Configuration`}</a> / <a href=${groupLink(group, area)}>${group}</a></div>
 		<h1>${t`${html`<span class="mono">${key}</span>`} in ${html`<${PickArea} at=${at} />`}`}</h1>
@@ -55,14 +66,14 @@ function Value({at, url, levels, item, reload}) {
 		${own?.review && html`<p class="soft">${t`Group ${own.review} requires review: save your change as a draft, and have another user publish it.`}</p>`}
 		${own?.deletion && html`<div class="note warn">${t`Deletion drafted by ${own.deletion.actor}, ${html`<${When} at=${own.deletion.time} />`}`}</div>`}
 		${own?.description && html`<p>${own.description}</p>`}
-		${!revealed && (live.data?.secret || drafted.data?.secret) && html`<div class="note">${t`This value is secret and is not shown. Anything you enter replaces it.`}
+		${isMasked && html`<div class="note">${t`This value is secret and is not shown. Anything you enter replaces it.`}
 			${' '}${mayReveal && html`<button class="bare" onClick=${() => reveal(true)}>${t`Reveal`}</button>`}</div>`}
+		${isMasked && denial && html`<${Problem} error=${denial} />`}
 		<div class="value"><div>
-			${left && right && item ? html`<${CompareContents} ...${{at, item, left, right}} reload=${all} />`
-			: ready ? html`<${Editing} ...${{at, own, above, now}} start=${drafted.data?.content ?? now} reload=${all} />`
-			: html`<${Answer} of=${{data: null, error: live.error ?? drafted.error, reload: all}} />`}
+			${left && right && item ? html`<${CompareContents} ...${{at, item, left, right, reload}} />`
+			: html`<${Answer} of=${stored}>${(data) => html`<${Editing} at=${at} stored=${data} reload=${reload} />`}<//>`}
 			<${Levels} levels=${levels} at=${at} /></div>
-		<${Side} ...${{at, item, own}} reload=${all} /></div>`;
+		<${Side} ...${{at, item, own, reload}} /></div>`;
 }
 
 function PickArea({at}) {
@@ -88,5 +99,5 @@ function Standing({at, item, own, above}) {
 const Levels = ({levels, at}) => levels.length > 1 && html`<section><h2>${t`Areas that define this key`}</h2><ul class="lines">
 	${levels.map((l) => html`<li>
 		<a href=${itemLink(l)} aria-current=${l.area === at.area && l.group === at.group ? 'page' : undefined}>${l.area} / ${l.group}</a>
-		<span class="mono soft">${l.which ? oneLine(l.content ?? '') : t`not published`}</span>
+		<span class="mono soft">${l.which ? previewOf(l) : t`not published`}</span>
 		${l.counts && html`<${Badge} is="accent">${t`applies here`}<//>`}</li>`)}</ul></section>`;

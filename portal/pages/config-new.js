@@ -1,6 +1,7 @@
 // The form for a new value. Any address is a value, so it only leads there: nothing is written before it is published.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
+import {useMay} from '../ui/login.js';
 import {Field} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -9,7 +10,7 @@ import {api, itemLink, useAreas} from './config-data.js';
 const names = '[A-Za-z0-9_.\\-]+';
 
 export default function NewValue({group = '', area = 'default', close}) {
-	const [at, set] = useState({group, area, key: ''}), areas = useAreas();
+	const [at, set] = useState({group, area, key: ''}), areas = useAreas(), mayListAreas = useMay('reads', 'area');
 	const groups = useGet(`${api}/overview?limit=1000`).data?.groups ?? [];
 	const change = (name) => (e) => set({...at, [name]: e.target.value});
 	const open = (e) => {
@@ -29,8 +30,9 @@ export default function NewValue({group = '', area = 'default', close}) {
 			<input class="mono" placeholder="app.yaml" maxlength="256" autofocus=${!!group} value=${at.key} onInput=${change('key')} ...${name} /><//>
 		<${Field} name="area" label=${t`Area`}
 			hint=${t`A value in default applies everywhere. Choose another area to override it there.`}>
-			<select value=${at.area} onChange=${change('area')}>
-				${areas.map((a) => html`<option value=${a.name}>${a.name}</option>`)}</select><//>
+			${mayListAreas === false ? html`<input class="mono" maxlength="128" value=${at.area} onInput=${change('area')} ...${name} />`
+				: html`<select value=${at.area} onChange=${change('area')}>
+					${[...new Set([at.area, ...areas.map((a) => a.name)])].sort().map((one) => html`<option value=${one}>${one}</option>`)}</select>`}<//>
 		<p class="row ends">${close && html`<button type="button" onClick=${close}>${t`Cancel`}</button>`}
 			<button class="main">${t`Open the editor`}</button></p></form>`;
 }

@@ -3,11 +3,14 @@ import {html, useState} from '../lib/preact.js';
 import {Sides} from '../ui/diff.js';
 import {Answer, Field} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
-import {call, useGet} from '../ui/server.js';
-import {many, t} from '../ui/text.js';
-import {itemPath, nameOf, whoGets} from './config-data.js';
+import {many, moment, t} from '../ui/text.js';
+import {nameOf, whoGets} from './config-data.js';
+import {HoldsSchedule, StayBehind} from './config-effects.js';
 import {useForce} from './config-force.js';
-import {Replaces, Stale, isStale, useOtherAuthor} from './config-stale.js';
+import {hasDraft, release} from './config-release.js';
+import {RuleFields, RuleName} from './config-rule.js';
+import {Stale, isStale, useOtherAuthor} from './config-stale.js';
+import {contentOf, contentPath, useAtRevision} from './config-stored.js';
 
 // nextHour is a time as an input wants it, in the browser's zone. It is at least five minutes away, so that it is still ahead when it is confirmed.
 function nextHour() {
@@ -16,91 +19,67 @@ function nextHour() {
 	return new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
-// publish sends what was reviewed, on condition that the value is still as it was compared with.
-async function publish(at, own, text, typed, {to, time, comment, gray, endGray, secret, force}) {
-	let revision = own?.revision ?? 0;
-	const forced = force && {force}, content = {content: text, secret, ...forced}; // without secret, the server decides
-	if (to === 'some') {
-		// An edit of a stale draft is stale too. The server knows that only of a canary release that equals the draft.
-		if (typed && isStale(own, 'draft')) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
-
-		const body = {...own?.review && own.draft && !typed ? {draft: true} : content, ...forced, comment, rule: ruleOf(gray)};
-		return call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, body);
-	}
-
-	// A draft on the server is published itself, so that it is gone afterwards.
-	const body = {comment, ...forced};
-	if (!own?.draft) Object.assign(body, content);
-	else if (typed) ({revision} = await call('PUT', `${itemPath(at)}/draft?if_revision=${revision}`, content));
-	if (to === 'later') body.at = new Date(time).toISOString();
-	if (to !== 'all' || !endGray || !own?.gray?.length) return call('POST', `${itemPath(at)}/publish?if_revision=${revision}`, body);
-
-	// The gray releases end in the same step, so that nobody gets anything else in between.
-	const ends = own.gray.map(({name}) => ({do: 'config.gray_drop', with: {...at, name}}));
-	if (force) { // which a transaction rejects
-		await call('POST', `${itemPath(at)}/publish?if_revision=${revision}`, body);
-		return call('POST', '/v1/txn', {steps: ends});
-	}
-	return call('POST', '/v1/txn', {steps: [{do: 'config.publish', with: {...at, ...body, if_revision: revision}}, ...ends]});
-}
-
-const listOf = (text) => text.split(/[\s,]+/).filter(Boolean);
-
-// ruleOf reads what the fields of a gray release say.
-export function ruleOf({percent, ips, labels}) {
-	const rule = {};
-	if (percent) rule.percent = Number(percent);
-	if (listOf(ips).length) rule.ips = listOf(ips);
-	for (const pair of listOf(labels)) {
-		const [name, ...value] = pair.split('=');
-		(rule.labels ??= {})[name] = [...rule.labels[name] ?? [], value.join('=')];
-	}
-	return rule;
-}
-
-// fieldsOf gives the fields for a rule.
-export const fieldsOf = ({percent, ips = [], labels = {}}) => ({
-	percent: String(percent ?? ''), ips: ips.join(', '), labels: Object.entries(labels).flatMap(([name, values]) => values.map((value) => `${name}=${value}`)).join(', '),
-});
-
 // freeName is a name that no gray release has yet: one that has it would be replaced.
 const freeName = (gray = []) => ['first', 'second', 'third', ...gray.map((_, i) => `gray-${i + 4}`)].find((name) => !gray.some((g) => g.name === name));
 
-export default function Publish({at, own, above, now, text, typed, check, done, reload, close}) {
+function confirmationOf(at, {to, time, name}) {
+	if (to === 'later') return t`${nameOf(at)} is scheduled for ${time && moment(time)}.`;
+	if (to === 'some') return t`Canary release ${name} of ${nameOf(at)} has started.`;
+	return t`${nameOf(at)} was published.`;
+}
+
+// Publish: stored is that of useStored, and change what the user has made of it in the editor.
+export default function Publish({at, stored, change, done, reload, close}) {
+	const {own, above} = stored, {check, content} = change, text = change.edit.value;
 	const [choice, set] = useState({
-		to: 'all', time: nextHour(), comment: '', endGray: false, replace: false, gray: {name: freeName(own?.gray), percent: '5', ips: '', labels: ''},
+		to: 'all', time: nextHour(), comment: '', endGray: false, replace: null, name: freeName(own?.gray), rule: {percent: 5},
 	});
 	const left = own?.release ? t`Current: release ${own.release.number}` : above ? t`Current: inherited from ${above.area}` : t`Current: none`;
 	const verb = {all: t`Publish`, later: t`Schedule release`, some: t`Start canary release`}[choice.to];
 
 	const breaks = check?.breaks_dependant && choice.to === 'all' && !choice.endGray, isOthers = useOtherAuthor(own);
-	const undoes = choice.to !== 'some' && (isStale(own, 'draft') || Boolean(typed && own?.draft && isOthers));
+	const replacesDraft = Boolean(content) && hasDraft(own), undoes = isStale(own, 'draft') || Boolean(replacesDraft && isOthers);
 	const reschedules = choice.to === 'later' && Boolean(own?.scheduled), forcing = useForce(breaks || undoes || reschedules);
 
-	const action = (seen) => forcing.attempt((force) => publish(at, seen, text, typed, {...choice, force})).then(done, (error) => {
+	const action = (seen) => forcing.attempt((force) => release(at, seen, content, choice, force)).then(done, (error) => {
 		if (error.code !== 'revision_mismatch') throw error;
 		reload();
 		throw {...error, detail: t`Nothing was published, because another user has just changed this item.`};
 	});
-	const replaced = choice.to === 'some' && own?.gray?.find((g) => g.name === choice.gray.name);
-	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, close}}
-		of=${own} sides=${{from: now, to: text, left, right: t`After publishing`}} blocked=${(replaced && !choice.replace) || forcing.blocked}>
-		${typed && choice.to !== 'some' && html`<${Replaces} own=${own} />`}
+	const replaced = choice.to === 'some' && own?.gray?.find((g) => g.name === choice.name);
+	const isGone = !content && !own?.draft; // somebody else has published or discarded the draft
+	const blocked = isGone || (replaced && choice.replace !== replaced.revision) || forcing.blocked;
+	return html`<${Review} title=${t`Publish this change?`} about=${html`<span class="mono">${nameOf(at)}</span>`} ...${{verb, action, blocked, close}}
+		done=${confirmationOf(at, choice)} of=${own} sides=${{from: stored.live, to: text, left, right: t`After publishing`}}>
+		${replacesDraft && html`<${ReplacedDraft} stored=${stored} text=${text} />`}
 		${own?.draft && html`<${Stale} at=${at} which="draft" />`}
 		${breaks && html`<div class="note bad">${check.error}</div>`}
-		${reschedules && html`<div class="note warn">${t`This replaces the release that is scheduled already.`}</div>`}${forcing.option}
+		${reschedules && html`<div class="note warn">${t`This replaces the release that is scheduled for ${moment(own.scheduled.at)}.`}</div>`}
+		${choice.to === 'all' && html`<${HoldsSchedule} item=${own} />`}${forcing.option}
 		<${ForWhom} choice=${choice} set=${set} gray=${own?.gray} />
-		${replaced && html`<${Replaced} ...${{at, text, choice, set}} gray=${replaced} />`}
-		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret ?? Boolean(check?.secret || own?.draft?.secret || own?.release?.secret)}
-			onChange=${(e) => set({...choice, secret: e.target.checked})} />
-			${t`Secret: stored encrypted; revealing it needs permission to read secrets`}</label>`}
+		${choice.to === 'some' && !content && html`<p class="soft">${t`The draft becomes the canary release.`}</p>`}
+		${replaced && html`<${Replaced} ...${{own, text, choice, set}} gray=${replaced} />`}
+		<label class="row"><input type="checkbox" checked=${change.isSecret} disabled=${change.isSecrecyFixed}
+			onChange=${(e) => change.setSecret(e.target.checked)} />
+			${t`Secret: stored encrypted; revealing it needs permission to read secrets`}</label>
+		<${SecrecyChange} stored=${stored} change=${change} />
 		<${Field} name="comment" label=${t`Comment`}><input maxlength="256" placeholder=${t`Shown in the history`} value=${choice.comment}
 			onInput=${(e) => set({...choice, comment: e.target.value})} /><//><//>`;
 }
 
-// StayBehind names the clients whom a release for everybody does not reach.
-export const StayBehind = ({gray = []}) => gray.length > 0 && html`<div class="note warn">${gray.map((g) => html`<div>
-	${t`Does not apply to clients of canary release ${html`<strong class="mono">${g.name}</strong>`}`}${g.rule && ` (${whoGets(g.rule)})`}.</div>`)}</div>`;
+// SecrecyChange says what no comparison of two texts shows.
+export function SecrecyChange({stored: {own, above, isSecret}, change}) {
+	const wasSecret = isSecret || (own?.release ?? above)?.secret;
+	if (wasSecret && !change.isSecret) {
+		return html`<div class="note warn">${t`The new value is not secret: everybody who may read this item can see it.`}</div>`;
+	}
+	return own?.release && !own.release.secret && change.isSecret && html`<div class="note">${t`The item becomes secret, and so do its earlier releases.`}</div>`;
+}
+
+// ReplacedDraft shows the saved draft that ends with a release of another text. No history keeps it.
+const ReplacedDraft = ({stored: {own, start}, text}) => text !== start && html`
+	<div class="note warn">${t`The saved draft is discarded. It was written by ${own.draft.actor}.`}</div>
+	<${Sides} from=${start} to=${text} left=${t`Saved draft`} right=${t`After publishing`} />`;
 
 function ForWhom({choice, set, gray}) {
 	const option = (to, text) => html`<label>
@@ -115,26 +94,17 @@ function ForWhom({choice, set, gray}) {
 		${choice.to === 'later' && html`<input type="datetime-local" aria-label=${t`Time`} required value=${choice.time}
 			onInput=${(e) => set({...choice, time: e.target.value})} /><${StayBehind} gray=${gray} />`}
 		${option('some', t`Some clients (canary release)`)}
-		${choice.to === 'some' && html`<${RuleFields} of=${choice.gray} change=${(next) => set({...choice, gray: next, replace: false})} />`}</fieldset>`;
+		${choice.to === 'some' && html`<${RuleFields} rule=${choice.rule} set=${(rule) => set({...choice, rule})}>
+			<${RuleName} name=${choice.name} set=${(name) => set({...choice, name, replace: null})} /><//>`}</fieldset>`;
 }
 
 // Replaced shows what would be lost of a gray release whose name is used once more: there is no history of them.
-function Replaced({at, gray, text, choice, set}) {
-	const theirs = useGet(`${itemPath(at)}?which=${encodeURIComponent('gray:' + gray.name)}`);
+function Replaced({own, gray, text, choice, set}) {
+	const theirs = useAtRevision(contentPath(own, 'gray:' + gray.name), gray.revision);
 	return html`<div class="note warn">${t`Canary release ${html`<strong class="mono">${gray.name}</strong>`} already exists (${whoGets(gray.rule)}). Its rule and content will be replaced.`}
 			${' '}${t`Choose another name to keep it.`}</div>
-		<${Answer} of=${theirs}>${(d) => html`<${Sides} from=${d.content} to=${text} left=${t`Current: ${gray.name}`} right=${t`After publishing`} always />
-			<label class="row"><input type="checkbox" checked=${choice.replace} onChange=${(e) => set({...choice, replace: e.target.checked})} />
+		<${Answer} of=${theirs}>${(d) => html`<${Sides} from=${contentOf(d, gray.hash)} to=${text} left=${t`Current: ${gray.name}`} right=${t`After publishing`} always />
+			<label class="row"><input type="checkbox" checked=${choice.replace === gray.revision}
+				onChange=${(e) => set({...choice, replace: e.target.checked && gray.revision})} />
 				${t`Replace the canary release`}</label>`}<//>`;
-}
-
-// RuleFields name a rule, and say whom it fits. hasName is that the name stays as it is.
-export function RuleFields({of, change, hasName}) {
-	const field = (name) => ({value: of[name], onInput: (e) => change({...of, [name]: e.target.value})});
-	return html`<div class="fields">
-		${!hasName && html`<${Field} name="name" label=${t`Name`}><input class="mono" required pattern="[A-Za-z0-9_.\\-]+" maxlength="128" ...${field('name')} /><//>`}
-		<${Field} name="percent" label=${t`Percentage of clients`}><input type="number" min="0.01" max="100" step="0.01" ...${field('percent')} /><//>
-		<${Field} name="ips" label=${t`Addresses`}><input class="mono" placeholder="10.1.0.0/16" ...${field('ips')} /><//>
-		<${Field} name="labels" label=${t`Labels`}><input class="mono" placeholder="tier=gold" ...${field('labels')} /><//>
-		<p class="soft">${t`A client must match all fields that you fill in.`}</p></div>`;
 }

@@ -1,15 +1,18 @@
 // Beside the editor: what the value was, who gets something else, what is to come, and what the editor doesn't show.
 import {html, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
-import {Confirm, Form, When} from '../ui/parts.js';
+import {useEdit} from '../ui/edit.js';
+import {Confirm, Form, Problem, When} from '../ui/parts.js';
 import {Review} from '../ui/review.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, many, moment, num, t, translate} from '../ui/text.js';
 import {api, itemPath, nameOf, whoGets} from './config-data.js';
+import {DeletionEffects, HoldsSchedule, StayBehind, losesSchedule} from './config-effects.js';
 import {useForce} from './config-force.js';
-import {RuleFields, StayBehind, fieldsOf, ruleOf} from './config-publish.js';
+import {RuleFields} from './config-rule.js';
 import {ItemSettings} from './config-settings.js';
 import {Replaces, Stale, isStale, useOtherAuthor} from './config-stale.js';
+import {NotLoaded, useComparison} from './config-stored.js';
 
 const compare = (left, right) => setQuery({left, right}, false);
 
@@ -26,15 +29,18 @@ function ToCome({at, own, reload}) {
 	return html`<div><h2>${t`Scheduled`}</h2><p>${moment(time)}</p><p class="soft">${actor}${comment && `: “${comment}”`}</p>
 		<${Stale} at=${at} which="scheduled" />
 		${isStale(own, 'scheduled') && html`<p class="soft">${t`It waits until you replace or cancel it.`}</p>`}
-		<p class="row">${own.release && html`<button class="bare" onClick=${() => compare('release', 'scheduled')}>${t`Compare`}</button>`}
+		<p class="row"><button class="bare" onClick=${() => compare(own.release ? 'release' : 'nothing', 'scheduled')}>${t`Compare`}</button>
 			<button data-writes class="bare" onClick=${() => ask(own)}>${t`Cancel release …`}</button></p>
 		${asked && html`<${Unschedule} ...${{at, reload}} own=${asked} close=${() => ask(null)} />`}</div>`;
 }
 
 function Unschedule({at, own, reload, close}) {
 	const forcing = useForce(), cancel = (force) => call('DELETE', `${itemPath(at)}/schedule?if_revision=${own.revision}&force=${force}`);
-	return html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} action=${() => forcing.attempt(cancel).then(reload)} close=${close}>
-		<p class="soft">${t`The scheduled content becomes the draft.`}</p>${forcing.option}<//>`;
+	return html`<${Confirm} title=${t`Cancel this scheduled release?`} verb=${t`Cancel release`} done=${t`The scheduled release of ${nameOf(at)} was cancelled.`}
+		action=${() => forcing.attempt(cancel).finally(reload)} close=${close}>
+		<p>${t`${nameOf(at)} will not be published on ${moment(own.scheduled.at)}.`}</p>
+		<p class="soft">${own.draft ? t`The item keeps its draft, so the scheduled content is deleted.` : t`The scheduled content becomes the draft.`}</p>
+		${forcing.option}<//>`;
 }
 
 function About({at, own, reload}) {
@@ -46,40 +52,44 @@ function About({at, own, reload}) {
 			${own.schema ? t`Validated by a schema.` : t`No schema.`}</p>
 		<p class="row"><button class="bare" onClick=${() => show('settings')}>${t`Settings …`}</button>
 			<button data-writes class="bare" onClick=${() => show(needsDraft ? 'draft' : 'delete')} disabled=${own.read_only}>${t`Delete …`}</button>
-			${own.deletion && html`<button data-writes class="bare" onClick=${() => show('withdraw')}>${t`Discard`}</button>`}</p>
+			${own.deletion && html`<button data-writes class="bare" onClick=${() => show('withdraw')}>${t`Discard draft …`}</button>`}</p>
 		${asked?.dialog === 'draft' && html`<${DraftDeletion} ...${{at, reload, close}} own=${asked.own} />`}
-		${asked?.dialog === 'withdraw' && html`<${Confirm} title=${t`Discard the draft?`} verb=${t`Discard`} action=${withdraw} close=${close} />`}
-		${asked?.dialog === 'settings' && html`<${ItemSettings} ...${{at, reload, close}} own=${asked.own} />`}
+		${asked?.dialog === 'withdraw' && html`<${Confirm} title=${t`Discard the draft?`} verb=${t`Discard`} action=${withdraw} close=${close}
+			done=${t`The draft of ${nameOf(at)} was discarded.`}>
+			<p>${t`The deletion of ${nameOf(at)} that ${asked.own.deletion.actor} has drafted is withdrawn. The item stays.`}</p><//>`}
+		${asked?.dialog === 'settings' && html`<${ItemSettings} ...${{at, own, reload, close}} />`}
 		${asked?.dialog === 'delete' && html`<${Delete} ...${{at, reload, close}} own=${asked.own} />`}</div>`;
 }
 
 function DraftDeletion({at, own, reload, close}) {
 	const forcing = useForce(Boolean(useOtherAuthor(own)));
 	const send = (force) => call('PUT', `${itemPath(at)}/draft/deletion?if_revision=${own.revision}&force=${force}`, {});
-	return html`<${Confirm} title=${t`Draft the deletion?`} verb=${t`Save as draft`} action=${() => forcing.attempt(send).then(reload)}
-		ready=${!forcing.blocked} close=${close}>
+	return html`<${Confirm} title=${t`Draft the deletion?`} verb=${t`Save as draft`} action=${() => forcing.attempt(send).finally(reload)}
+		done=${t`The deletion of ${nameOf(at)} was drafted.`} ready=${!forcing.blocked} close=${close}>
+		<p class="mono">${nameOf(at)}</p>
 		<p class="soft">${t`This replaces the item's draft. Clients receive the item until another user deletes it.`}</p>
 		<${Replaces} own=${own} />${forcing.option}<//>`;
 }
 
 function Delete({at, own, reload, close}) {
-	const forcing = useForce(), remove = (force) => call('DELETE', `${itemPath(at)}?if_revision=${own.revision}&force=${force}`);
-	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} action=${() => forcing.attempt(remove).then(reload)} close=${close}>
-		<p class="mono">${nameOf(at)}</p>
-		<p class="soft">${t`Clients will receive the inherited value, if there is one. The history is kept for a limited time, and you can roll back to any release in it.`}</p>
-		${forcing.option}<//>`;
+	const forcing = useForce(losesSchedule(own)), remove = (force) => call('DELETE', `${itemPath(at)}?if_revision=${own.revision}&force=${force}`);
+	return html`<${Confirm} danger title=${t`Delete this item in ${at.area}?`} verb=${t`Delete`} done=${t`${nameOf(at)} was deleted.`}
+		action=${() => forcing.attempt(remove).finally(reload)} ready=${!forcing.blocked} close=${close}>
+		<p class="mono">${nameOf(at)}</p><${DeletionEffects} item=${own} />${forcing.option}<//>`;
 }
 
 // History lists the releases; a click compares one with what is live.
 function History({at, item, own}) {
-	const [limit, more] = useState(20), past = useGet(`${itemPath(at)}/history?limit=${limit}`, {of: `config:${at.group}@${at.area}`}).data;
+	const [limit, more] = useState(20), history = useGet(`${itemPath(at)}/history?limit=${limit}`, {of: `config:${at.group}@${at.area}`});
+	const past = history.data;
 	const shown = new URLSearchParams(location.search).get('left'), live = own?.release?.number;
 	const open = (r) => () => r.number === live ? compare('', '') : compare(String(r.number), live ? 'release' : 'nothing');
 
 	return html`<div><h2>${t`History`}</h2>${past && !past.releases.length && html`<p class="soft">${t`Not published yet`}</p>`}
+		${history.error && !past && html`<${Problem} error=${history.error} retry=${history.reload} />`}
 		<ol class="past">${past?.releases.map((r) => html`<li key=${r.number}><button disabled=${r.by === 'delete'} title=${r.comment} onClick=${open(r)}
 			aria-pressed=${shown ? shown === String(r.number) : r.number === live}><${Release} of=${r} live=${r.number === live} /></button></li>`)}</ol>
-		${past?.next_page_token && html`<button class="bare" onClick=${() => more(limit + 80)}>${t`More …`}</button>`}</div>`;
+		${past?.next_page_token && html`<button class="bare" onClick=${() => more(limit + 80)}>${t`Show more`}</button>`}</div>`;
 }
 
 // server says: schedule, rollback, promote, import, clone
@@ -111,31 +121,31 @@ function Gray({at, own, gray, reload}) {
 
 // ChangeRule gives a gray release to more clients, or to others. Its content stays.
 function ChangeRule({at, own, gray, reload, close}) {
-	const [now, set] = useState(fieldsOf(gray.rule)), [{revision}] = useState(own); // the version that one saw
-	const forcing = useForce();
-	const send = (force) => call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${revision}`, {rule: ruleOf(now), force});
-	const save = () => forcing.attempt(send).then(reload);
-	return html`<${Form} title=${t`Rule of canary release ${gray.name}`} verb=${t`Save`} submit=${save} close=${close}>
-		<${RuleFields} of=${now} change=${set} hasName />${forcing.option}<//>`;
+	const edit = useEdit({value: gray.rule, revision: own.revision}), forcing = useForce();
+	const send = (force) => call('PUT', `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}?if_revision=${edit.revision}`, {rule: edit.value, force});
+	const save = () => forcing.attempt(send).finally(reload);
+	return html`<${Form} title=${t`Rule of canary release ${gray.name}`} verb=${t`Save`} done=${t`The rule of canary release ${gray.name} was saved.`}
+		edit=${edit} submit=${save} close=${close}><${RuleFields} rule=${edit.value} set=${edit.write} />${forcing.option}<//>`;
 }
 
 // EndGray shows what everybody, or those who have it, would get instead.
 function EndGray({at, own, gray, promote, reload, close}) {
 	const path = `${itemPath(at)}/gray/${encodeURIComponent(gray.name)}`;
-	const live = useGet(own.release ? `${itemPath(at)}?which=release` : '');
-	const theirs = useGet(`${itemPath(at)}?which=${encodeURIComponent('gray:' + gray.name)}`).data;
-	const forcing = useForce(promote && isStale(own, 'gray:' + gray.name));
-	if (!theirs || own.release && !live.data) return null;
+	const which = 'gray:' + gray.name, both = useComparison(own, own.release ? 'release' : 'nothing', which);
+	const forcing = useForce(promote && isStale(own, which)), title = promote ? t`Promote to all clients?` : t`Stop this canary release?`;
+	if (!both.data) return html`<${NotLoaded} title=${title} of=${both} close=${close} />`;
 
-	const all = live.data?.content ?? '', others = own.gray.filter((g) => g.name !== gray.name);
-	const seen = {revision: Math.min(theirs.revision, live.data?.revision ?? Infinity)}, on = ({revision}, force) => `if_revision=${revision}&force=${force}`;
+	const {from: all, to: theirs, revision} = both.data, others = own.gray.filter((g) => g.name !== gray.name);
+	const end = (method, address, body) => (seen) =>
+		forcing.attempt((force) => call(method, `${address}?if_revision=${seen.revision}&force=${force}`, body)).finally(reload);
 	const [name, other] = [own.release ? t`Release ${own.release.number}` : t`None`, t`Canary release ${gray.name}`];
 	return promote
-		? html`<${Review} title=${t`Promote to all clients?`} verb=${t`Publish`} about=${t`The canary release ends, and its content becomes the next release.`}
-			of=${seen} sides=${{from: all, to: theirs.content, left: t`Current: ${name}`, right: t`For all clients: ${other}`}}
-			action=${(of) => forcing.attempt((force) => call('POST', `${path}/promote?${on(of, force)}`, {})).then(reload)} blocked=${forcing.blocked} close=${close}>
-			<${Stale} at=${at} which=${'gray:' + gray.name} /><${StayBehind} gray=${others} />${forcing.option}<//>`
-		: html`<${Review} title=${t`Stop this canary release?`} verb=${t`Stop canary release`} about=${t`Its clients return to the regular release.`}
-			of=${seen} sides=${{from: theirs.content, to: all, left: t`Current: ${other}`, right: t`After stopping: ${name}`}}
-			action=${(of) => forcing.attempt((force) => call('DELETE', `${path}?${on(of, force)}`)).then(reload)} close=${close}>${forcing.option}<//>`;
+		? html`<${Review} title=${title} verb=${t`Publish`} about=${t`The canary release ends, and its content becomes the next release.`}
+			of=${{revision}} sides=${{from: all, to: theirs, left: t`Current: ${name}`, right: t`For all clients: ${other}`}}
+			action=${end('POST', `${path}/promote`, {})} done=${t`${nameOf(at)} was published.`} blocked=${forcing.blocked} close=${close}>
+			<${Stale} at=${at} which=${which} /><${StayBehind} gray=${others} /><${HoldsSchedule} item=${own} />${forcing.option}<//>`
+		: html`<${Review} title=${title} verb=${t`Stop canary release`}
+			about=${t`Its clients return to the regular release. Its content is deleted, and no history keeps it.`}
+			of=${{revision}} sides=${{from: theirs, to: all, left: t`Current: ${other}`, right: t`After stopping: ${name}`}}
+			action=${end('DELETE', path)} done=${t`Canary release ${gray.name} of ${nameOf(at)} was stopped.`} close=${close}>${forcing.option}<//>`;
 }

@@ -10,6 +10,7 @@ import Changes from './config-changes.js';
 import Compare from './config-compare.js';
 import {api, groupLink} from './config-data.js';
 import Drafts from './config-drafts.js';
+import Export from './config-export.js';
 import Group from './config-group.js';
 import Import from './config-import.js';
 import Item from './config-item.js';
@@ -36,13 +37,14 @@ function Start({url, show}) {
 	];
 
 	return html`<div class="row"><h1>${t`Configuration`}</h1>
-			<a data-writes class="push" href="${api}/export" download>${t`Export all`}</a>
+			<button data-writes class="bare push" onClick=${() => open('export')}>${t`Export …`}</button>
 			<button data-writes class="bare" onClick=${() => open('import')}>${t`Import …`}</button>
-			<button data-writes class="main" onClick=${() => open('new')}>${t`New item`}</button></div>
+			<button data-writes class="main" onClick=${() => open('new')}>${t`New item …`}</button></div>
 		<p class="soft">${there ? sentence(there) : ' '}</p>
 		<${Tabs} label=${t`Configuration`} at=${show ? `${start}?show=${show}` : start} tabs=${tabs} />
 		<section class="first"><${Page} url=${url} empty=${there?.items === 0} /></section>
 		${dialog === 'new' && html`<${Dialog} kind="box" label=${t`New item`} close=${close}><h1>${t`New item`}</h1><${NewValue} close=${close} /><//>`}
+		${dialog === 'export' && html`<${Export} close=${close} />`}
 		${dialog === 'import' && html`<${Import} close=${close} />`}`;
 }
 

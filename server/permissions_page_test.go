@@ -74,7 +74,7 @@ Listing MQTT sessions, subscriptions and retained messages requires ~read system
 	{"Alerts", []string{"alerts"}, `Setting a rule also requires ~read~ on what it watches (on all of that kind, if it has no target). Setting and testing it require ~write~ on its topic. Setting a silence also requires ~write~ on the rules and jobs that it matches. ~read~ on a rule shows its alerts.`},
 	{"IDs", []string{"numgen"}, `Releasing another user's worker number requires ~admin system/numgen/worker/HOLDER~.`},
 	{"Users, roles and audit log", []string{"auth", "audit"}, `Listing other users' tokens and sessions requires ~read auth/users/*~. Revoking them requires ~admin auth/users/*~.`},
-	{"System", []string{"system", "backup", "migration"}, `Each transaction step, watched subject and search result also requires its own permission. ~/metrics~ requires ~read system/metrics~, on both the HTTP and the etcd listener. ~/debug/pprof~ requires ~admin system/pprof~.`},
+	{"System", []string{"system", "backup", "migration"}, `Each transaction step, watched subject and search result also requires its own permission. Another user's task requires ~read system/tasks~, and cancelling it ~write system/tasks~. A token with rules needs them for every task that it did not start. ~/metrics~ requires ~read system/metrics~, on both the HTTP and the etcd listener. ~/debug/pprof~ requires ~admin system/pprof~.`},
 }
 
 const permissionsTail = `

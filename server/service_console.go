@@ -29,21 +29,21 @@ func startConsole(_ context.Context, n *node) (running, error) {
 	})
 
 	search := console.NewSearch(n.catalog.searchFinders, n.auth)
-	listTasks := console.GuardList(n.auth, n.tasks)
-	tasks := console.Subject{
+	tasks := console.GuardedTasks{Tasks: n.tasks, Auth: n.auth}
+	tasksSubject := console.Subject{
 		Kind:     "tasks",
 		Needs:    func(string) []auth.Demand { return api.ListTasks.Needs(&console.TasksRequest{}) },
-		State:    func(ctx context.Context) (any, error) { return listTasks(ctx, nil) },
+		State:    func(ctx context.Context) (any, error) { return tasks.List(ctx, nil) },
 		Filtered: true,
 		Interval: 500 * time.Millisecond,
 	}
 
 	return running{
 		operations: []*operation.Operation{
-			watch, api.Search.Do(search.Find), api.ListTasks.Do(listTasks),
-			api.GetTask.Do(console.GuardResult(n.auth, n.tasks.Get)), api.CancelTask.Do(console.GuardResult(n.auth, n.tasks.Cancel)),
+			watch, api.Search.Do(search.Find),
+			api.ListTasks.Do(tasks.List), api.GetTask.Do(tasks.Get), api.CancelTask.Do(tasks.Cancel),
 		},
-		watchSubjects:  []console.Subject{tasks},
+		watchSubjects:  []console.Subject{tasksSubject},
 		attentionRules: n.tasks.Rules(),
 		drain: func(ctx context.Context) error {
 			stream.Close()

@@ -49,43 +49,8 @@ type Task struct {
 	Result    any        `json:"result,omitempty" doc:"Response of the operation. Omitted in task lists."`
 	Error     *TaskError `json:"error,omitempty" doc:"Error, if the task failed."`
 
-	needs []auth.Demand // the permissions that the task's request required
-}
-
-// redact removes all that can name a resource, unless the caller has the permissions of the task's request.
-func (t *Task) redact(ctx context.Context, authz auth.Authorizer) {
-	if auth.May(ctx, authz, t.needs) {
-		return
-	}
-	t.Subject, t.Result = "", nil
-	if t.Error != nil {
-		t.Error = &TaskError{Code: t.Error.Code, Detail: "the details require the permissions of the task's request"}
-	}
-}
-
-// GuardList returns Tasks.List with the omissions of GuardResult.
-func GuardList(authz auth.Authorizer, tasks *Tasks) func(context.Context, *TasksRequest) (*TaskList, error) {
-	return func(ctx context.Context, req *TasksRequest) (*TaskList, error) {
-		list, _ := tasks.List(ctx, req) // it cannot fail
-		for i := range list.Tasks {
-			list.Tasks[i].redact(auth.Unconfirmed(ctx), authz)
-		}
-		return list, nil
-	}
-}
-
-// GuardResult wraps Tasks.Get or Tasks.Cancel. It omits the subject, the result and the error's message if
-// the caller lacks the permissions of the task's request.
-func GuardResult(
-	authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error),
-) func(context.Context, *TaskRequest) (*Task, error) {
-	return func(ctx context.Context, req *TaskRequest) (*Task, error) {
-		found, err := find(ctx, req)
-		if err == nil {
-			found.redact(ctx, authz)
-		}
-		return found, err
-	}
+	starter auth.Principal
+	needs   []auth.Demand // the permissions that the task's request required
 }
 
 // TaskError is the error of a failed task, with the fields of an HTTP problem document.
@@ -97,6 +62,7 @@ type TaskError struct {
 // TaskList lists the tasks of a node.
 type TaskList struct {
 	Tasks []Task `json:"tasks" doc:"Tasks of one node, newest first. A node keeps its last 100 finished tasks until it restarts."`
+	operation.Part
 }
 
 // TasksRequest asks for the tasks of a node.
@@ -127,7 +93,6 @@ type Tasks struct {
 
 type task struct {
 	info      Task // without progress and result
-	user      string
 	progress  Progress
 	cancel    context.CancelFunc
 	begun     chan struct{}
@@ -151,7 +116,7 @@ func (t *Tasks) Start(
 	if err := t.addWork(); err != nil {
 		return "", err
 	}
-	entry := &task{info: Task{Subject: subject, Actor: caller.Actor()}, user: caller.Name, begun: make(chan struct{})}
+	entry := &task{info: Task{Subject: subject, Actor: caller.Actor(), starter: caller}, begun: make(chan struct{})}
 	ctx, cancel := context.WithCancel(WithProgress(auth.NewContext(t.ctx, caller), &entry.progress))
 	entry.cancel = cancel
 
@@ -194,7 +159,7 @@ func (t *Tasks) begin(entry *task, op *operation.Operation, needs []auth.Demand)
 	if entry.info.ID != "" {
 		return nil
 	}
-	if !t.running.Acquire(maxRunning, entry.user, 1) {
+	if !t.running.Acquire(maxRunning, entry.info.starter.Name, 1) {
 		return errs.New(errs.TooManyRequests, "the maximum of %d tasks is running on node %s: %s; wait for one to finish, or cancel one",
 			maxRunning, t.node, t.running.Usage(runningLimit))
 	}
@@ -229,7 +194,7 @@ func (t *Tasks) end(entry *task, result json.RawMessage, err error) {
 	if entry.info.ID == "" {
 		return // the work never became a task
 	}
-	t.running.Release(entry.user, 1)
+	t.running.Release(entry.info.starter.Name, 1)
 
 	if err == nil {
 		entry.progress.finish()

@@ -268,7 +268,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.GetSelf.Do(s.self),
 		api.LogIn.Do(s.LogIn),
 		api.ChangePassword.Do(s.changePassword),
-		api.Can.Do(s.can),
+		api.Can.Do(s.canFromCaller),
 
 		api.LogOut.Do(s.logOut),
 		api.ListSessions.Do(s.listSessions),

@@ -168,7 +168,7 @@ type CanRequest struct {
 	Action   string `json:"action" enum:"read,watch,write,delete,draft,publish,consume,admin" doc:"Action to check."`
 	Resource string `json:"resource" maxBytes:"16384" doc:"Resource as written in rules, such as key/app/db."`
 	Door     string `json:"door,omitempty" maxBytes:"64" doc:"Listener on which the request would arrive. Default: http, or nats for the kind mqtt."`
-	From     string `json:"from,omitempty" maxBytes:"256" doc:"Client address from which the request would come."`
+	From     string `json:"from,omitempty" maxBytes:"256" doc:"Client address from which the request would come. Without user, the default is the caller's address."`
 	ClientID string `json:"client_id,omitempty" maxBytes:"4096" doc:"MQTT client ID, for which %c stands in rules of the kind mqtt."`
 }
 

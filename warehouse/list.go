@@ -10,7 +10,6 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/lease"
-	"nekoq/services/lease/leasetable"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
@@ -63,7 +62,7 @@ func (s *Service) ListClaims(ctx context.Context, req *api.ListClaimsRequest) (*
 	return out, v.scanErr(err)
 }
 
-// ListLeases returns a page of the leases that users granted, ordered by ID.
+// ListLeases returns a page of leases, ordered by ID. It omits those behind a key's TTL.
 func (s *Service) ListLeases(ctx context.Context, req *api.ListLeasesRequest) (*api.LeaseList, error) {
 	v, err := s.leaseView(ctx, req.Stale)
 	if err != nil {
@@ -74,59 +73,27 @@ func (s *Service) ListLeases(ctx context.Context, req *api.ListLeasesRequest) (*
 	after, _ := binary.Uvarint(req.Cursor()) // 0 on the first page
 	ids, more := lease.Page(v.View, after, req.Limit)
 	out := &api.LeaseList{Leases: make([]string, len(ids)), Revision: v.meta.Revision}
+	details := leaseDetails{view: &v, holders: map[string]uint64{}}
 	for i, id := range ids {
 		out.Leases[i] = strconv.FormatUint(id, 10)
 		if !req.Detail {
 			continue
 		}
-		d, err := v.leaseDetail(id)
+		d, err := details.describe(id)
 		if err != nil {
 			return nil, err
 		}
 		d.Keys = s.filterReadable(ctx, api.TokenKey, d.Keys)
 		d.Locks = s.filterReadable(ctx, api.TokenLock, d.Locks)
 		d.Elections = s.filterReadable(ctx, api.TokenElection, d.Elections)
+		d.AwaitedLocks = s.filterReadable(ctx, api.TokenLock, d.AwaitedLocks)
+		d.AwaitedElections = s.filterReadable(ctx, api.TokenElection, d.AwaitedElections)
 		out.Details = append(out.Details, d)
 	}
 	if more {
 		out.GoOnAt(binary.AppendUvarint(nil, ids[len(ids)-1]))
 	}
 	return out, nil
-}
-
-// leaseDetail returns a lease's remaining time and the keys, locks and elections attached to it.
-func (v *view) leaseDetail(id uint64) (d api.LeaseDetail, err error) {
-	info, err := lease.Describe(v.View, id, false /* withKeys */)
-	if err != nil {
-		return d, err
-	}
-	d.Lease = api.Lease{
-		ID:        id,
-		TTL:       operation.Duration(info.TTL),
-		Remaining: operation.Duration(info.Remaining),
-		Token:     info.Revision,
-		Revision:  v.meta.Revision,
-	}
-
-	locks, elections := table.ClaimsPrefix(api.TokenLock), table.ClaimsPrefix(api.TokenElection)
-	leasetable.Keys(v.View, id, func(owner leasetable.Owner, key []byte) bool {
-		switch {
-		case owner != leasetable.OwnerWarehouse:
-		case bytes.HasPrefix(key, locks):
-			name, _ := claimName(locks, key)
-			d.Locks = append(d.Locks, name)
-		case bytes.HasPrefix(key, elections):
-			name, _ := claimName(elections, key)
-			d.Elections = append(d.Elections, name)
-		case !bytes.HasPrefix(key, systemPrefix):
-			d.KeyCount++
-			if len(d.Keys) < maxSampleKeys {
-				d.Keys = append(d.Keys, string(key))
-			}
-		}
-		return true
-	})
-	return d, nil
 }
 
 // allowsAll reports whether permission checks can be skipped.

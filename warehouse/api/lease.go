@@ -53,4 +53,20 @@ type LeaseDetail struct {
 	KeyCount  uint64   `json:"key_count" doc:"Number of attached keys. The keys field lists the first 20."`
 	Locks     []string `json:"locks,omitempty" doc:"Locks held or awaited with this lease."`
 	Elections []string `json:"elections,omitempty" doc:"Elections in which this lease is a candidate."`
+
+	AwaitedLocks     []string `json:"awaited_locks,omitempty" doc:"Those of its locks for which it only waits."`
+	AwaitedElections []string `json:"awaited_elections,omitempty" doc:"Those of its elections that it does not lead."`
+
+	Purpose LeasePurpose `json:"purpose,omitempty" enum:"amqp,mqtt,jobs" doc:"What the server has granted the lease for: a node's AMQP or MQTT connections, or the runs of a node or worker that executes jobs. Absent for a client's lease."`
+	Node    string       `json:"node,omitempty" doc:"For amqp and mqtt: the node that has the connections."`
 }
+
+// LeasePurpose says what depends on a lease that the server has granted for its own use.
+type LeasePurpose string
+
+// The purposes of the server's own leases.
+const (
+	LeaseOfAMQP LeasePurpose = "amqp"
+	LeaseOfMQTT LeasePurpose = "mqtt"
+	LeaseOfJobs LeasePurpose = "jobs"
+)

@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,11 +90,24 @@ func (a *app) printLeaseDetails(ctx context.Context, c *client.Client, limit int
 		out = append(out, d)
 	}
 	return a.Print(map[string]any{"leases": out}, func(t *output.Table) {
-		t.Row("LEASE", "TTL", "REMAINING", "KEYS", "LOCKS", "ELECTIONS")
+		t.Row("LEASE", "TTL", "REMAINING", "KEYS", "LOCKS", "ELECTIONS", "PURPOSE")
 		for _, d := range out {
-			t.Row(d.ID, d.TTL, d.Remaining, d.KeyCount, strings.Join(d.Locks, " "), strings.Join(d.Elections, " "))
+			locks := formatClaims(d.Locks, d.AwaitedLocks)
+			elections := formatClaims(d.Elections, d.AwaitedElections)
+			t.Row(d.ID, d.TTL, d.Remaining, d.KeyCount, locks, elections, strings.TrimSpace(string(d.Purpose)+" "+d.Node))
 		}
 	})
+}
+
+// formatClaims lists the locks or elections of a lease, and marks those for which it only waits.
+func formatClaims(names, awaited []string) string {
+	marked := slices.Clone(names)
+	for i, name := range names {
+		if slices.Contains(awaited, name) {
+			marked[i] += " (waiting)"
+		}
+	}
+	return strings.Join(marked, " ")
 }
 
 func (a *app) leaseList() *cobra.Command {

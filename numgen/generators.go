@@ -273,7 +273,12 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	if err != nil {
 		return nil, err
 	}
-	return new(s.describeIn(v, stored)), nil
+
+	g := s.describeIn(v, stored)
+	if stored.HasCounter() {
+		g.Next, err = table.NextNumberAt(v, &stored, s.clock.Now())
+	}
+	return &g, err
 }
 
 // List returns a page of generators, ordered by name.

@@ -87,6 +87,7 @@ type Generator struct {
 	CreatedRevision uint64  `json:"created_revision" doc:"Store revision at which the generator was created."`
 	UpdatedRevision uint64  `json:"updated_revision" doc:"Store revision at which the generator was last changed."`
 	Created         string  `json:"created" doc:"When the generator was created, in RFC 3339."`
+	Next            uint64  `json:"next,omitempty,string" doc:"Only when one generator with a counter is read: its next number. For a segment, the first number that no node or client has leased."`
 	Warning         string  `json:"warning,omitempty" doc:"Set if it waits after a restore, if its time bits run out within ten years, or if it has Sonyflake's split of bits. The response that creates it also warns of options that may surprise later."`
 }
 

@@ -41,6 +41,24 @@ func NextNumber(r state.Reader, element uint32) uint64 {
 	return c.next
 }
 
+// NextNumberAt returns the next number of a generator with a counter. The stored counter does not tell it if a
+// reset period has begun since the last ID.
+func NextNumberAt(r state.Reader, g *Generator, now time.Time) (uint64, error) {
+	c, err := getCounter(r, g.Element)
+	if err != nil || g.Options.Reset == "" {
+		return c.next, err
+	}
+
+	template, err := g.template()
+	if err != nil {
+		return 0, err
+	}
+	if period := template.Period(now); period > c.period {
+		c = c.inPeriod(r, g.Element, period)
+	}
+	return c.next, nil
+}
+
 // passed returns how far the counter is above its start. Set can put it below.
 func (c counter) passed() uint64 { return c.next - min(c.start, c.next) }
 

@@ -119,6 +119,9 @@ func printGenerator(t *output.Table, g *ids.Generator) {
 	t.Row("element", g.Element)
 	t.Row("description", g.Description)
 	t.Row("options", formatOptions(g.Options))
+	if g.Next > 0 {
+		t.Row("next", g.Next)
+	}
 	t.Row("created", g.Created)
 	t.Row("revision", g.UpdatedRevision)
 	t.OptionalRow("warning", g.Warning)

@@ -2537,6 +2537,8 @@ export interface Generator {
   kind: string;
   /** Generator name. */
   name: string;
+  /** Only when one generator with a counter is read: its next number. For a segment, the first number that no node or client has leased. */
+  next?: string;
   /** The generator's options, with defaults filled in. */
   options: Options;
   /** Store revision at which the generator was last changed. */
@@ -3827,6 +3829,10 @@ export interface Lease {
 }
 
 export interface LeaseDetail {
+  /** Those of its elections that it does not lead. */
+  awaited_elections?: string[];
+  /** Those of its locks for which it only waits. */
+  awaited_locks?: string[];
   /** Elections in which this lease is a candidate. */
   elections?: string[];
   /** ID of the lease. */
@@ -3837,6 +3843,10 @@ export interface LeaseDetail {
   keys?: string[];
   /** Locks held or awaited with this lease. */
   locks?: string[];
+  /** For amqp and mqtt: the node that has the connections. */
+  node?: string;
+  /** What the server has granted the lease for: a node's AMQP or MQTT connections, or the runs of a node or worker that executes jobs. Absent for a client's lease. */
+  purpose?: "amqp" | "mqtt" | "jobs";
   /** Time until the lease expires. */
   remaining: string;
   /** Revision of the key-value store. */
@@ -4286,6 +4296,8 @@ export interface Made {
   kind: string;
   /** Generator name. */
   name: string;
+  /** Only when one generator with a counter is read: its next number. For a segment, the first number that no node or client has leased. */
+  next?: string;
   /** The generator's options, with defaults filled in. */
   options: Options;
   /** Store revision at which the generator was last changed. */
@@ -7817,6 +7829,8 @@ export interface TaskError {
 }
 
 export interface TaskList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
   /** Tasks of one node, newest first. A node keeps its last 100 finished tasks until it restarts. */
   tasks: Task[];
 }
@@ -9223,7 +9237,7 @@ export interface AuthCanInput {
   resource?: string;
   /** Listener on which the request would arrive. Default: http, or nats for the kind mqtt. */
   door?: string;
-  /** Client address from which the request would come. */
+  /** Client address from which the request would come. Without user, the default is the caller's address. */
   from?: string;
   /** MQTT client ID, for which %c stands in rules of the kind mqtt. */
   client_id?: string;

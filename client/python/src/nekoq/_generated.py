@@ -2441,6 +2441,8 @@ class Generator(TypedDict):
     """Kind of IDs that the generator produces."""
     name: str
     """Generator name."""
+    next: NotRequired[str]
+    """Only when one generator with a counter is read: its next number. For a segment, the first number that no node or client has leased."""
     options: Options
     """The generator's options, with defaults filled in."""
     updated_revision: int
@@ -3718,6 +3720,10 @@ class Lease(TypedDict):
 
 
 class LeaseDetail(TypedDict):
+    awaited_elections: NotRequired[list[str]]
+    """Those of its elections that it does not lead."""
+    awaited_locks: NotRequired[list[str]]
+    """Those of its locks for which it only waits."""
     elections: NotRequired[list[str]]
     """Elections in which this lease is a candidate."""
     id: str
@@ -3728,6 +3734,10 @@ class LeaseDetail(TypedDict):
     """Keys attached to the lease, if requested."""
     locks: NotRequired[list[str]]
     """Locks held or awaited with this lease."""
+    node: NotRequired[str]
+    """For amqp and mqtt: the node that has the connections."""
+    purpose: NotRequired[Literal["amqp", "mqtt", "jobs"]]
+    """What the server has granted the lease for: a node's AMQP or MQTT connections, or the runs of a node or worker that executes jobs. Absent for a client's lease."""
     remaining: str
     """Time until the lease expires."""
     revision: int
@@ -4167,6 +4177,8 @@ class Made(TypedDict):
     """Kind of IDs that the generator produces."""
     name: str
     """Generator name."""
+    next: NotRequired[str]
+    """Only when one generator with a counter is read: its next number. For a segment, the first number that no node or client has leased."""
     options: Options
     """The generator's options, with defaults filled in."""
     updated_revision: int
@@ -7647,6 +7659,8 @@ class TaskError(TypedDict):
 
 
 class TaskList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
     tasks: list[Task]
     """Tasks of one node, newest first. A node keeps its last 100 finished tasks until it restarts."""
 

@@ -56,6 +56,18 @@ export function adoptUnsaved(id) {
 }
 
 /**
+ * adoptUnsavedUnder is adoptUnsaved for all the items whose IDs begin with a prefix.
+ * @param {string} prefix
+ */
+export function adoptUnsavedUnder(prefix) {
+	for (const name of Object.keys(localStorage)) {
+		const [, quotedId] = name.match(/^unsaved (".*") \d+$/s) ?? [];
+		const id = quotedId && JSON.parse(quotedId);
+		if (id?.startsWith(prefix)) adoptUnsaved(id);
+	}
+}
+
+/**
  * @param {string} id
  * @param {Unsaved<unknown> | undefined} edit
  */

@@ -45,7 +45,7 @@ func TestTreeFollowsTheServer(t *testing.T) {
 	page := server.Open("/portal/keys")
 	page.WaitFor(inTree("folder000/"))
 	// The tree repeats its request 3 s after the live stream has opened. That refresh does not count.
-	require.Equal(t, 1, portaltest.Eval[int](page, `performance.getEntriesByType('resource').filter((e) => e.name.includes('/v1/warehouse/tree'))
+	require.Equal(t, 1, portaltest.Eval[int](page, `performance.getEntriesByType('resource').filter((e) => e.name.includes('/v1/warehouse/tree?stale=true&limit=500'))
 		.filter((e, _, [first]) => e.name !== first.name || e.startTime < first.startTime + 2500).length`))
 	require.Less(t, portaltest.Eval[int](page, "document.querySelectorAll('.tree a').length"), 100, "only rows in sight are drawn")
 

@@ -84,7 +84,7 @@ func TestCreateEditAndRollBackAKey(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	page := server.Open("/portal/keys")
-	page.Click("New key")
+	page.Click("New key …")
 	page.Fill("Name", "app/greeting")
 	page.Click("Next")
 	page.WaitText("This key does not exist")
@@ -161,6 +161,7 @@ func TestSavingKeepsTheLease(t *testing.T) {
 	page.WaitText("revision 3")
 	require.Equal(t, lease, member(server.Do("GET", "/v1/warehouse/kv/session", ""), "lease"))
 
+	page.Expect("/v1/warehouse/leases/") // the page may ask once more when the lease has gone
 	page.Click("Expiry …")
 	page.Click("Never expire")
 	page.Click("Save")
@@ -226,7 +227,6 @@ func TestDraftsSurviveNavigation(t *testing.T) {
 	page.WaitFor(`document.querySelector('h1').innerText === 'b' && document.querySelector('.tree [aria-label="has a draft"]')`)
 	page.Go("/portal/keys/a") // a question would hold this up
 	waitValue(page, "a draft")
-	waitValue(page.OpenTab("/portal/keys/a"), "a draft") // as after the first tab was closed
 	page.Click("Discard")
 	waitValue(page, "one")
 	page.WaitFor(`!document.querySelector('.tree [aria-label="has a draft"]')`)

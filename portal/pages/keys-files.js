@@ -1,27 +1,33 @@
 // Export and import of keys as a file: {"keys": [{"key": "app/db", "text": "…"}]}, with "value" in base64 for what is no text.
 import {html, useState} from '../lib/preact.js';
 import {Dialog, Field, Problem} from '../ui/parts.js';
-import {bytesOf, call, exactTextOf, useAction} from '../ui/server.js';
+import {call, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {Binary, decodeValue} from '../ui/values.js';
 import {First, putKey, saveFile} from './keys-actions.js';
 import {readJSON} from './keys-json.js';
 
 const mostBytes = 64 << 20;                            // of one file
 const mostOperations = 100, largestPart = 512 << 10; // of one transaction; a larger value goes alone
 
+// idOfKey tells keys apart whose names are not UTF-8, and so look alike.
+export const idOfKey = (item) => item.key_base64 ? `${item.key} ${item.key_base64}` : item.key;
+
+export const describeExport = ({count}) => many(count, '1 key was exported.', '{} keys were exported.');
+
 // exportKeys saves all keys below a folder, or those chosen, as they are at one revision.
 export async function exportKeys(folder, chosen) {
-	const keys = [], wanted = chosen && new Set(chosen.map((k) => k.key));
+	const keys = [], wanted = chosen && new Set(chosen.map(idOfKey));
 	let size = 0, page = '', revision = 0;
 	do {
 		const next = page && '&page_token=' + encodeURIComponent(page);
 		const answer = await call('GET', `/v1/warehouse/kv?limit=1000&prefix=${encodeURIComponent(folder)}${next}`);
 		if (answer.filtered && !wanted) throw {detail: t`You may read only some of these keys. Select the keys to export.`};
 		for (const item of answer.items) {
-			if (wanted && !wanted.has(item.key)) continue;
-			const text = exactTextOf(item.value);
+			if (wanted && !wanted.has(idOfKey(item))) continue;
+			const text = decodeValue(item.value);
 			const name = item.key_base64 ? {key_base64: item.key_base64} : {key: item.key};
-			keys.push({...name, ...text === null ? {value: item.value} : {text}, ...item.lease && {leased: true}});
+			keys.push({...name, ...text instanceof Binary ? {value: item.value} : {text}, ...item.lease && {leased: true}});
 			size += item.value.length;
 		}
 		if (size > mostBytes) throw {detail: t`This prefix is too large for one file. Export smaller prefixes.`};
@@ -30,6 +36,7 @@ export async function exportKeys(folder, chosen) {
 
 	const name = folder.replace(/\/$/, '').replaceAll('/', '-') || 'keys';
 	saveFile(name + '.json', JSON.stringify({revision, keys}, null, '\t') + '\n', 'application/json');
+	return {count: keys.length};
 }
 
 // readFile gives the keys of a file, or throws what is wrong with it.
@@ -82,14 +89,20 @@ function partsOf(keys) {
 async function writeKeys(keys, there) {
 	let written = 0;
 	for (const part of partsOf(keys)) {
-		if (sizeOf(part[0]) > largestPart) { // too large for a transaction
-			const [{key, text, value}] = part;
-			await putKey(key, there.get(key) ?? {deleted: true}, text === undefined ? new Blob([bytesOf(value)]) : text);
-		} else if (!await putTogether(part, there)) {
+		await writePart(part, there).catch((error) => {
 			const count = many(written, '1 key was written', '{} keys were written');
-			throw {detail: t`Some of these keys have changed in the meantime. ${count}. Select the file again to import the rest.`};
-		}
+			throw {...error, detail: t`${error.detail ?? error.message} (${count}.) Select the file again to import the rest.`};
+		});
 		written += part.length;
+	}
+}
+
+async function writePart(part, there) {
+	if (sizeOf(part[0]) > largestPart) { // too large for a transaction
+		const [{key, text, value}] = part;
+		await putKey(key, there.get(key) ?? {deleted: true}, text ?? new Binary(value));
+	} else if (!await putTogether(part, there)) {
+		throw {detail: t`Some of these keys have changed in the meantime.`};
 	}
 }
 
@@ -105,18 +118,23 @@ export function Import({folder, close}) {
 		const keys = await readFile(e.target.files[0]);
 		find({keys, there: await compareKeys(keys)});
 	});
+	const allowSameFile = (e) => { // a browser reports no change if it is chosen again
+		e.target.value = '';
+		find(null);
+	};
 	const wanted = found?.keys.filter((k) => replace || !found.there.has(k.key)) ?? [];
 	const submit = async (e) => {
 		e.preventDefault();
-		if (wanted.length && await run(() => writeKeys(wanted, found.there))) close();
+		if (wanted.length && await run(() => writeKeys(wanted, found.there), many(wanted.length, '1 key was imported.', '{} keys were imported.'))) close();
 	};
 	return html`<${Dialog} kind="box" label=${t`Import values`} close=${close}><form onSubmit=${submit}><h1>${t`Import values`}</h1>
 		<${Field} name="file" label=${t`File`} hint=${t`JSON in the format of “Export values”.`}>
-			<input type="file" accept=".json,application/json" onChange=${read} /><//>
+			<input type="file" accept=".json,application/json" onClick=${allowSameFile} onChange=${read} /><//>
 		${found && html`<${Found} found=${found} wanted=${wanted} folder=${folder} />`}
 		${found?.there.size > 0 && html`<label class="row">
 			<input type="checkbox" checked=${replace} onChange=${(e) => setReplace(e.target.checked)} />
-			${many(found.there.size, 'Overwrite 1 existing key', 'Overwrite {} existing keys')}</label>`}
+			${many(found.there.size, 'Overwrite 1 existing key', 'Overwrite {} existing keys')}</label>
+			<${First} keys=${[...found.there.keys()].slice(0, 20)} count=${found.there.size} />`}
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			<button class="main" disabled=${busy || !wanted.length}>${busy ? t`Working …` : t`Import`}</button></p></form><//>`;

@@ -1,10 +1,14 @@
 // The tree of keys on the left of the page.
 import {html, useEffect, useMemo, useRef, useState} from '../lib/preact.js';
-import {draft, go, pathOf, useDrafts} from '../ui/address.js';
+import {go, pathOf} from '../ui/address.js';
 import {Levels, parentOf} from '../ui/levels.js';
 import {noteFiltered} from '../ui/standing.js';
 import {useLive} from '../ui/live.js';
+import {actionEnded} from '../ui/server.js';
+import {useSignal} from '../ui/signal.js';
 import {num, t} from '../ui/text.js';
+import {hasUnsaved, unsavedChanged} from '../ui/unsaved.js';
+import {editIdOf} from './keys-edits.js';
 
 const height = 26; // px of a row, as in ui.css
 
@@ -51,7 +55,8 @@ export function Tree({at, isFolder}) {
 	};
 	useShownRow(box, levels.rowOf(layout, at), at, focus);
 	useFocusedRow(box, row);
-	useDrafts();
+	useSignal(unsavedChanged);
+	useEffect(() => actionEnded.listen(() => levels.note({event: 'reset'})), []); // not every user may open the live stream
 
 	// The rows in sight, and some on both sides.
 	const first = Math.max(0, Math.floor(seenFrom / height) - 10);
@@ -117,7 +122,7 @@ function Item({r, isAt, isOpen, hasFocus, choose, toggle}) {
 		<span class="twist" aria-hidden="true">${r.folder ? (isOpen ? '▾' : '▸') : ''}</span>
 		<span class="name">${r.folder ? r.name.slice(0, -1) || '/' : r.name || t`(key equal to the prefix)`}</span>
 		${r.folder && html`<span class="soft push">${num(r.keys)}${r.more && '+'}</span>`}
-		${draft.has(r.path) && html`<span class="push accent" role="img" aria-label=${t`has a draft`}>●</span>`}</a>`;
+		${!r.folder && hasUnsaved(editIdOf(r.path)) && html`<span class="push accent" role="img" aria-label=${t`has a draft`}>●</span>`}</a>`;
 }
 
 // useShownRow brings the row of what the page shows into sight, once for each address.

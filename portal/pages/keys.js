@@ -1,12 +1,15 @@
 // Keys: the tree beside what is chosen in it, and what stands beside the keys.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
+import {useMay} from '../ui/login.js';
 import {Dialog, Field, Tabs} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {ago, t} from '../ui/text.js';
-import {Claims, Leases, Quotas} from './keys-claims.js';
+import {Claims} from './keys-claims.js';
 import {FolderPage} from './keys-folder.js';
 import {secondsOf} from './keys-lease.js';
+import {Leases} from './keys-leases.js';
+import {Quotas} from './keys-quotas.js';
 import {Tree, addressOf} from './keys-tree.js';
 import {KeyPage} from './keys-value.js';
 
@@ -20,6 +23,7 @@ const addressOfView = (name) => '/portal/keys?show=' + name;
 
 // The address names a key (/portal/keys/app/db), a folder (/portal/keys/app/) or a view (/portal/keys?show=locks).
 export default function Keys({url, rest}) {
+	const mayCreate = useMay('changes', 'key') ?? true;
 	const path = rest.join('/'), isFolder = !rest.length || rest.at(-1) === '', [isNew, askForNew] = useState(false);
 	const show = url.searchParams.get('show'), view = views[show];
 	const tabs = [[t`Keys`, '/portal/keys'], [t`Locks`, addressOfView('locks')], [t`Elections`, addressOfView('elections')],
@@ -28,16 +32,18 @@ export default function Keys({url, rest}) {
 	const isOpen = path || url.searchParams.has('tab'); // phones have room for the tree or for this
 	return html`<div class="keys tabbed ${isOpen && 'open'} ${view && 'wide'}">
 		<div class="top"><${Tabs} label=${t`Views`} at=${view ? addressOfView(show) : '/portal/keys'} tabs=${tabs} />
-			<button data-writes class="push" onClick=${() => askForNew(true)}>${t`New key`}</button></div>
+			${mayCreate && html`<button data-writes class="push" onClick=${() => askForNew(true)}>${t`New key …`}</button>`}</div>
 		${view ? html`<div class="key">${view(url)}</div>` : html`<${Tree} at=${path} isFolder=${isFolder} /><div class="key">
 			${isFolder ? html`<${FolderPage} key=${path} url=${url} folder=${path} />` : html`<${KeyPage} key=${path} name=${path} url=${url} />`}</div>`}
-		${isNew && html`<${NewKey} folder=${path.slice(0, path.lastIndexOf('/') + 1)} close=${() => askForNew(false)} />`}<${Lag} /></div>`;
+		${isNew && html`<${NewKey} folder=${path.slice(0, path.lastIndexOf('/') + 1)} close=${() => askForNew(false)} />`}<${Lag} path=${path} isView=${Boolean(view)} /></div>`;
 }
 
 // Lag says when this node has lost its leader or is behind. The pages of keys read its own state, so that they go on then; it holds all that
 // was written through it, and a save names the version that it replaces.
-function Lag() {
-	const {data} = useGet('/v1/warehouse/status?stale=true', {every: 5000}), {stale} = data ?? {}, age = stale && secondsOf(stale.lag_age);
+function Lag({path, isView}) {
+	const read = isView ? 'status?stale=true' : 'tree?stale=true&limit=1&prefix=' + encodeURIComponent(path); // the status needs all keys
+	const {data} = useGet('/v1/warehouse/' + read, {every: 5000}), {stale} = data ?? {};
+	const age = stale && secondsOf(stale.lag_age);
 	const since = ago(Date.now() - 1000 * (age ?? 0)), leaderless = stale?.leader_known === false;
 	return (age > 5 || leaderless) && html`<div class="lag note warn" role="status">
 		${leaderless ? t`This node has no leader. The keys are shown as of ${since}, and writes are unavailable.`

@@ -45,7 +45,8 @@ func TestGenerator(t *testing.T) {
 	page.Click("Set the next number …")
 	page.Fill("Next number", "735")
 	page.Click("Save")
-	page.WaitGone("Allow going back")
+	page.WaitText("The next number of invoices is now 735. It was 43.")
+	page.WaitFor(`/Next number\s+735/.test(document.querySelector('dl').innerText)`)
 	page.Click("Generate an ID")
 	page.WaitText("INV-000735")
 
@@ -67,10 +68,27 @@ func TestInvalidGeneratorIsRejected(t *testing.T) {
 	page := server.Open("/portal/ids")
 	page.WaitText("orders")
 
-	page.Expect("409")
+	// The server would confirm this request, since the generator has the same options.
 	page.Click("New generator …")
 	page.Fill("Name", "orders")
+	page.Choose("Type", "sequence · 1, 2, 3")
 	page.Click("Create")
 	waitAtField(page, "Name", "exists")
+	page.Expect("400")
+	page.Fill("Name", "tickets")
+	page.Fill("First number", "-1")
+	page.Click("Create")
+	waitAtField(page, "First number", "1 or more")
 	page.Click("Cancel")
+
+	// An edit keeps what somebody else has changed in another field.
+	server.Do("POST", "/v1/numgen/generators", `{"name":"parcels","kind":"format","options":{"of":"segment","template":"P{n}"}}`)
+	page.Go("/portal/ids/generators/parcels")
+	page.Click("Edit …")
+	page.Fill("Minimum segment size", "7")
+	server.Do("PATCH", "/v1/numgen/generators/parcels", `{"description":"theirs"}`)
+	page.Click("Continue with my changes")
+	page.Click("Save")
+	page.WaitText("Generator parcels was saved.")
+	require.Regexp(t, `"description":"theirs".*"min_step":7,`, server.Do("GET", "/v1/numgen/generators/parcels", ""))
 }

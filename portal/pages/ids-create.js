@@ -1,8 +1,8 @@
 // A new generator: its kind decides what ids look like, and can't be changed later.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
-import {Confirm, Field} from '../ui/parts.js';
-import {call} from '../ui/server.js';
+import {Field, Form, NameField} from '../ui/parts.js';
+import {call, getQuietly} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
 // kinds: an example of an id, and what the kind is good for.
@@ -17,18 +17,27 @@ export const kinds = {
 };
 export const sampleOf = (kind) => kinds[kind]?.[0] ?? '';
 
+// The server confirms the creation of a generator that already exists with the same options, although its numbers do not begin anew.
+async function exists(name) {
+	const found = await getQuietly('/v1/numgen/generators?limit=1&prefix=' + encodeURIComponent(name), new AbortController().signal);
+	return found?.generators[0]?.name === name;
+}
+
 export function CreateGenerator({close}) {
 	const [name, setName] = useState(''), [kind, setKind] = useState('snowflake'), [description, describe] = useState('');
 	const [options, setOptions] = useState({}), change = (name) => (e) => setOptions({...options, [name]: e.target.value});
 	const create = async () => {
 		const hidden = options.reset ? 'start' : 'period_start';
 		const given = Object.fromEntries(Object.entries(options).filter(([name, value]) => value !== '' && name !== hidden));
-		await call('POST', '/v1/numgen/generators', {name, kind, description, options: given});
+		if (await exists(name)) throw {code: 'already_exists'};
+
+		const created = await call('POST', '/v1/numgen/generators', {name, kind, description, options: given});
 		go('/portal/ids/generators/' + encodeURIComponent(name));
+		return created;
 	};
 
-	return html`<${Confirm} title=${t`New generator`} verb=${t`Create`} action=${create} close=${close}>
-		<${Field} name="name" label=${t`Name`}><input class="mono" value=${name} required autofocus autocomplete="off" spellcheck="false"
+	return html`<${Form} creates title=${t`New generator`} verb=${t`Create`} submit=${create} done=${t`Generator ${name} was created.`} close=${close}>
+		<${NameField} taken=${t`A generator with this name already exists.`}><input class="mono" value=${name} required autofocus autocomplete="off" spellcheck="false"
 			placeholder="orders" onInput=${(e) => setName(e.target.value)} /><//>
 		<${Field} name="kind" label=${t`Type`} hint=${kinds[kind][1]()}>
 			<select value=${kind} onChange=${(e) => { setKind(e.target.value); setOptions({}); }}>
@@ -36,6 +45,8 @@ export function CreateGenerator({close}) {
 		${kind === 'format' && html`
 			<${Field} name="template" label=${t`Template`} hint=${t`{n:6} is the number with 6 digits; {yyyy}, {MM} and {dd} are the date.`}>
 				<input class="mono" value=${options.template ?? ''} required placeholder="INV-{yyyy}-{n:6}" onInput=${change('template')} /><//>
+			<${Field} name="time_zone" label=${t`Time zone`} hint=${t`For the date and the reset, such as Europe/Berlin. It cannot be changed later.`}>
+				<input value=${options.time_zone ?? ''} placeholder="UTC" onInput=${change('time_zone')} /><//>
 			<${Field} name="reset" label=${t`Reset the counter`}><select value=${options.reset ?? ''} onChange=${change('reset')}>
 				${[['', t`never`], ['day', t`daily`], ['month', t`monthly`], ['year', t`yearly`]].map(([value, text]) =>
 					html`<option value=${value}>${text}</option>`)}</select><//>`}

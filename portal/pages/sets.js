@@ -1,5 +1,5 @@
 // @ts-check
-// The sets of manifests. /portal/sets?set=NAME is one of them. Listing sets is expensive, so nothing here polls.
+// The sets of manifests. /portal/sets?set=NAME is one of them. Listing sets is expensive, so these pages reload rarely.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {List} from '../ui/list.js';
@@ -13,6 +13,7 @@ import {num, t} from '../ui/text.js';
 
 const base = '/portal/sets';
 const maxRows = 1000;
+const reloadMs = 60_000;
 
 /** @param {string} name */
 const setPath = (name) => '/v1/sets?set=' + encodeURIComponent(name);
@@ -38,13 +39,13 @@ function AllSets({url}) {
 
 	return html`<h1>${t`Manifest sets`}</h1>
 		<p class="soft intro">${t`A set records the items that a manifest has applied, so that it can prune them later.`}</p>
-		<${List} url=${url} path="/v1/sets" whole field="sets" columns=${columns} open=${(/** @type {ManifestSet} */ set) => go(setLink(set.name))}
+		<${List} url=${url} path="/v1/sets" whole every=${reloadMs} field="sets" columns=${columns} open=${(/** @type {ManifestSet} */ set) => go(setLink(set.name))}
 			empty=${html`${t`No sets to show. Apply a manifest from the command line:`}<pre class="command mono">nekoq apply -f nekoq.yaml</pre>`} />`;
 }
 
 /** @param {{name: string}} props */
 function SetPage({name}) {
-	const response = useGet(setPath(name));
+	const response = useGet(setPath(name), {every: reloadMs});
 	const [forgetting, setForgetting] = useState(false);
 	const set = /** @type {{sets: ManifestSet[]} | null} */ (response.data)?.sets[0];
 
@@ -58,7 +59,8 @@ function SetPage({name}) {
 			${set && html`<button data-writes class="danger push" onClick=${() => setForgetting(true)}>${t`Forget …`}</button>`}</div>
 		<${Answer} of=${response} none=${() => !set} empty=${t`This set does not exist, or has no item that you may read.`}>
 			${() => html`<${Details} set=${set} />`}<//>
-		${forgetting && html`<${Confirm} danger title=${t`Forget the set ${name}?`} verb=${t`Forget`} action=${forget} close=${() => setForgetting(false)}>
+		${forgetting && html`<${Confirm} danger title=${t`Forget the set ${name}?`} verb=${t`Forget`} action=${forget}
+			done=${t`The set ${name} was forgotten.`} close=${() => setForgetting(false)}>
 			<p>${t`Nothing is deleted. The set no longer prunes its items, nor keeps them when another set prunes them.`}</p><//>`}`;
 }
 

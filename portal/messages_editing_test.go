@@ -24,8 +24,11 @@ func TestTopicMadeInThePortalIsReplayed(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
 	server.Do("PUT", "/v1/mq/queues/other", "{}")
+	server.Do("PUT", "/v1/mq/vhosts/shop", "{}")
+	server.Do("PUT", "/v1/mq/queues/amq.vhost%2Fshop%2Fmail", "{}")
 	server.EnableAuth()
-	server.AddUser("ann", "allow read,write,admin topic/shop-*", "allow read,write,admin queue/shop-*", "allow read queue/other")
+	server.AddUser("ann", "allow read,write,admin topic/shop-*", "allow read,write,admin queue/shop-*",
+		"allow read queue/other", "allow read,admin vhost/shop/queue/mail", "deny delete vhost/shop/queue/mail")
 
 	page := server.OpenAs("ann", "/portal/messages")
 	page.Expect("400")
@@ -72,6 +75,13 @@ func TestTopicMadeInThePortalIsReplayed(t *testing.T) {
 	page.Click("Replay")
 	page.WaitText("1 message was replayed.")
 	require.Contains(t, server.Do("GET", "/v1/mq/queues/shop-mail/messages", ""), "one cat")
+
+	page.Go("/portal/messages/queues/amq.vhost%2Fshop%2Fmail")
+	page.WaitText("No messages.")
+	page.WaitGone("Purge …")
+	page.Click("Pause queue …")
+	page.Click("Pause")
+	page.WaitText("Queue mail in virtual host shop was paused.")
 
 	page.Go("/portal/messages/queues/other")
 	page.WaitText("No messages.")

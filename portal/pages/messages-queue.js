@@ -5,6 +5,7 @@ import {Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
 import {ActionButton, Answer, Confirm, Table, Tabs, When} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, many, num, t} from '../ui/text.js';
 import {Activity} from './messages-activity.js';
@@ -14,10 +15,9 @@ import {consumersCell, waitBadges} from './messages-figures.js';
 import {Drawer, messageColumns, unlistedFields} from './messages-parts.js';
 import {Publish} from './messages-publish.js';
 import {DeleteQueue, groupName, Purge, queuePath, Replay} from './messages-queue-dialogs.js';
-import {useAllowed} from './messages-rights.js';
 import {Settings} from './messages-settings.js';
 import {DropReasons, MessageState, stateNames} from './messages-states.js';
-import {HostCrumb, inHost, localName, shownName} from './messages-vhosts.js';
+import {HostCrumb, inHost, localName, resourceOf, shownName} from './messages-vhosts.js';
 
 // sumOf adds up the figures of groups.
 export function sumOf(groups) {
@@ -27,9 +27,10 @@ export function sumOf(groups) {
 }
 
 export function Queue({name, url}) {
+	const resource = resourceOf('queue', name);
 	const may = {
-		admin: useAllowed('admin', 'queue', name), delete: useAllowed('delete', 'queue', name),
-		publish: useAllowed('publish', 'queue', name), consume: useAllowed('consume', 'queue', name),
+		admin: useAllowed('admin', resource), delete: useAllowed('delete', resource),
+		publish: useAllowed('publish', resource), consume: useAllowed('consume', resource),
 	};
 	const path = queuePath(name), queue = useGet(path + '?activity=true', {of: 'messages', every: 3000}), [asked, ask] = useState('');
 	const show = url.searchParams.get('show') ?? '', here = '/portal/messages/queues/' + segmentOf(name);

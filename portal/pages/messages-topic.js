@@ -4,20 +4,21 @@ import {go, segmentOf, setQuery} from '../ui/address.js';
 import {useMay} from '../ui/login.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Table, When} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {Exchange, bindingHeaders, bindingKey} from './messages-amqp.js';
 import {NewBinding} from './messages-new.js';
 import {Prepared} from './messages-prepared.js';
 import {Publish} from './messages-publish.js';
-import {useAllowed} from './messages-rights.js';
 import {TopicSettings} from './messages-topic-form.js';
-import {HostCrumb, inHost, localName, shownName} from './messages-vhosts.js';
+import {HostCrumb, inHost, localName, resourceOf, shownName} from './messages-vhosts.js';
 
 export function Topic({name, url}) {
 	const topic = useGet('/v1/mq/topics/' + segmentOf(name), {of: 'messages', every: 5000}), bindings = useGet('/v1/mq/bindings?topic=' + encodeURIComponent(name), {of: 'messages'}), [asked, ask] = useState(null);
 	const isLog = topic.data?.kind === 'log';
-	const mayWrite = useAllowed('write', 'topic', name), mayAdmin = useAllowed('admin', 'topic', name), mayDelete = useAllowed('delete', 'topic', name) && mayAdmin;
+	const resource = resourceOf('topic', name);
+	const mayWrite = useAllowed('write', resource), mayAdmin = useAllowed('admin', resource), mayDelete = useAllowed('delete', resource) && mayAdmin;
 	const changesQueues = useMay('changes', 'queue');
 	return html`<div class="soft"><a href=${inHost('/portal/messages')}>${t`Messages`}</a><${HostCrumb} /> / <a href=${inHost('/portal/messages/topics')}>${t`topics`}</a></div>
 		<div class="row"><h1 class="mono">${localName(name)}</h1><${Managed} list="topics" item=${{name}} explain />${topic.data && html`<span class="push row">

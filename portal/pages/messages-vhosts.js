@@ -44,6 +44,16 @@ export const localName = (stored) => stored.replace(storedPrefix, '');
  */
 export const shownName = (stored) => selectedHost() === '/' ? stored : `${t`${localName(stored)} in virtual host ${selectedHost()}`}`;
 
+/**
+ * resourceOf is what a rule calls a topic or queue.
+ * @param {'topic' | 'queue'} kind
+ * @param {string} stored
+ */
+export function resourceOf(kind, stored) {
+	const host = storedPrefix.exec(stored)?.[1];
+	return host ? `vhost/${host}/${kind}/${localName(stored)}` : `${kind}/${stored}`;
+}
+
 export const HostCrumb = () => selectedHost() !== '/' && html` / <span class="mono">${selectedHost()}</span>`;
 
 export function HostSelector() {

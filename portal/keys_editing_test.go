@@ -78,6 +78,17 @@ func TestUnsavedKeyOutlastsItsTab(t *testing.T) {
 	require.Equal(t, "of the other tab", valueOf(server, "new/a"))
 }
 
+// keepTasksRunning makes a task look unfinished until the server has accepted the request to stop it.
+const keepTasksRunning = `((send, stopped) => {
+	window.fetch = async (path, options) => {
+		const response = await send(path, options);
+		if (stopped || !response.ok || !String(path).startsWith('/v1/system/tasks/')) return response;
+
+		stopped = options.method === 'DELETE';
+		return Response.json({...await response.json(), state: 'running'});
+	};
+})(fetch, false)`
+
 func TestKeysWithRightsToOnePrefix(t *testing.T) {
 	t.Parallel()
 	server := portaltest.StartCluster(t)[1].Server
@@ -106,7 +117,10 @@ func TestKeysWithRightsToOnePrefix(t *testing.T) {
 	page.Click("Copy …")
 	page.Fill("New name", "shop/c")
 	page.Click("Next")
+	page.Eval(keepTasksRunning)
 	page.Click("Copy 1 key")
+	page.WaitFor(`document.querySelector('footer .task')?.innerText.includes('Copy or rename')`)
+	page.ClickOn("dialog .task button")
 	page.WaitText("1 key was copied.")
 
 	page.Go("/portal/keys/shop/?tab=changes")

@@ -19,6 +19,7 @@ func startTraced(t *testing.T) *portaltest.Server {
 		testSpan{2, 1, 0, "GET /cart", at.Add(time.Minute), 200 * ms, ""},
 		testSpan{3, 1, 0, "GET /cart", at.Add(2 * time.Minute), 20 * ms, ""})
 	sendSpans(server, "pay", testSpan{1, 2, 1, "charge", at.Add(20 * ms), 250 * ms, "expired"})
+	sendSpans(server, "pay", testSpan{1, 3, 2, "look up card", at.Add(30 * ms), 10 * ms, ""})
 	sendLog(server, 1, 17, "the card has expired")
 	sendLog(server, 2, 9, "cart loaded")
 	return server

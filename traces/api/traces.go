@@ -101,7 +101,7 @@ type FindRequest struct {
 	Attributes string `json:"attributes,omitempty" maxBytes:"4096" join:" " doc:"Up to 16 KEY=VALUE pairs, separated by spaces, that a span, with its events, scope and resource, must all have. A key or value may be a JSON string."`
 
 	MaxDuration operation.Duration `json:"max_duration,omitempty" doc:"Return only spans that took at most this long. By default, or with 0, there is no maximum."`
-	Succeeded   bool               `json:"succeeded,omitempty" doc:"Return only spans whose status is not an error."`
+	Succeeded   bool               `json:"succeeded,omitempty" doc:"Return only traces in which no span that the caller may read has failed."`
 }
 
 // TraceList is the response to FindTraces.

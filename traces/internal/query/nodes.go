@@ -23,6 +23,11 @@ var (
 		NativeOnly: betweenNodes, Summary: "Find traces on one node", Partial: true,
 		Needs: func(r *nodeFindRequest) []auth.Demand { return needRead(r.Service) },
 	}
+	nodeFailed = operation.Call[nodeFailedRequest, failedTraces]{
+		Name: "traces.node_failed", Method: 0x0a47, Effect: operation.ReadMuch,
+		NativeOnly: betweenNodes, Summary: "Check which traces have a failed span on one node", Partial: true,
+		Needs: func(*nodeFailedRequest) []auth.Demand { return needRead("") },
+	}
 	nodeTotals = operation.Call[nodeMetricsRequest, totals]{
 		Name: "traces.node_totals", Method: 0x0a42, Effect: operation.ReadMuch,
 		NativeOnly: betweenNodes, Summary: "Get one node's metrics by service", Partial: true,
@@ -59,6 +64,17 @@ type nodeTraceRequest struct {
 type nodeFindRequest struct {
 	operation.OnNode
 	api.FindRequest
+	Except []string `json:"except,omitempty" maxCount:"8000" maxBytes:"32" doc:"IDs of traces to skip."`
+}
+
+type nodeFailedRequest struct {
+	operation.OnNode
+	TraceIDs []string `json:"trace_ids" maxCount:"1000" maxBytes:"32" doc:"IDs of the traces."`
+}
+
+type failedTraces struct {
+	Failed []bool `json:"failed" doc:"For each trace, whether it has a failed span. The list ends early at the limit of work."`
+	operation.Part
 }
 
 type nodeMetricsRequest struct {

@@ -90,6 +90,7 @@ func (s *Service) Operations() []*operation.Operation {
 
 		nodeTrace.Do(limited(s.scans, s.localTrace)),
 		nodeFind.Do(limited(s.scans, s.localFind)),
+		nodeFailed.Do(limited(s.scans, s.localFailed)),
 		nodeTotals.Do(limited(s.scans, s.localTotals)),
 		nodeHistory.Do(limited(s.scans, s.localHistory)),
 		nodeLinks.Do(limited(s.scans, s.localLinks)),

@@ -67,8 +67,16 @@ func (s *Service) findTraces(ctx context.Context, request *api.FindRequest) (*ap
 	if err != nil {
 		return nil, err
 	}
+	if r.Succeeded {
+		return s.findSucceeded(ctx, r)
+	}
+	return s.findBySpan(ctx, r, nil)
+}
+
+// findBySpan finds the traces that have a matching span, and skips those in except.
+func (s *Service) findBySpan(ctx context.Context, r api.FindRequest, except []string) (*api.TraceList, error) {
 	shares, coverage, err := gather(ctx, s, &nodeFind, limited(s.scans, s.localFind), func(node string) *nodeFindRequest {
-		return &nodeFindRequest{on(node), r}
+		return &nodeFindRequest{on(node), r, except}
 	})
 	if err != nil {
 		return nil, err
@@ -97,7 +105,12 @@ func (s *Service) localFind(ctx context.Context, request *nodeFindRequest) (*api
 	if err != nil {
 		return nil, err
 	}
-	matches, incomplete, err := s.Store.Find(ctx, &r, visible(ctx))
+	except, err := parseTraceIDs(request.Except)
+	if err != nil {
+		return nil, err
+	}
+
+	matches, incomplete, err := s.Store.Find(ctx, &r, visible(ctx), except...)
 	if err == nil && r.Order == api.Newest {
 		// The newest span of a trace is usually a short leaf, which says little about the trace.
 		err = s.Store.ReplaceWithLongest(ctx, &r, visible(ctx), matches)

@@ -105,10 +105,10 @@ func (q *spanSearch) match(r *record) api.TraceMatch {
 	return match
 }
 
-// Find returns the best matching span of each trace, in the order of the request. It reports whether
-// there may be better matches.
+// Find returns the best matching span of each trace, in the order of the request, and skips the traces in except.
+// It reports whether there may be better matches.
 func (s *Store) Find(
-	ctx context.Context, req *api.FindRequest, visible func(service string) bool,
+	ctx context.Context, req *api.FindRequest, visible func(service string) bool, except ...[16]byte,
 ) (matches []api.TraceMatch, incomplete bool, err error) {
 	q, err := s.newSpanSearch(ctx, req, visible)
 	if err != nil {
@@ -131,9 +131,14 @@ func (s *Store) Find(
 		return bound, q.services.allows([]byte(sum.service)) && hasOutcome && isLongEnough && mayHaveName
 	})
 
+	isSkipped := make(map[[16]byte]bool, len(except))
+	for _, id := range except {
+		isSkipped[id] = true
+	}
+
 	best := top[api.TraceMatch]{limit: req.Limit, key: func(m *api.TraceMatch) string { return m.TraceID }}
 	best.search(q.scan, candidates, func(r *record) {
-		if at := (rank{order(r.time, r.duration), r.seq}); best.wants(at) && q.selects(r) {
+		if at := (rank{order(r.time, r.duration), r.seq}); best.wants(at) && !isSkipped[r.traceID] && q.selects(r) {
 			best.add(at, 0, q.match(r))
 		}
 	})
@@ -175,6 +180,38 @@ func (s *Store) ReplaceWithLongest(
 		}
 	}
 	return q.err
+}
+
+// Failed reports for each trace whether a span of a visible service has failed. At the limit of work, the result
+// covers only the first traces.
+func (s *Store) Failed(ctx context.Context, ids [][16]byte, visible func(service string) bool) (failed []bool, err error) {
+	q := s.newScan(ctx, &s.spans)
+	defer q.close()
+
+	hasFailed, services := map[[16]byte]bool{}, visibility{check: visible}
+	visit := func(b block) {
+		for r := range b.all() {
+			if r.level == levelFailed && services.allows(r.service) {
+				hasFailed[r.traceID] = true
+			}
+		}
+	}
+
+	visit(q.head)
+	visited := map[candidate]bool{}
+	for _, id := range ids {
+		for _, c := range q.byTrace(always, id) {
+			if !visited[c] && q.proceed() {
+				visited[c] = true
+				visit(q.read(c))
+			}
+		}
+		if !q.proceed() {
+			break
+		}
+		failed = append(failed, hasFailed[id])
+	}
+	return failed, q.err
 }
 
 // nameFilter returns the bits of summary.names that admit a name. An empty name stands for any.

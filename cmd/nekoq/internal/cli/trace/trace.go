@@ -108,7 +108,7 @@ Without a service, it searches all that you may read.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&req.Failed, "failed", false, "only traces in which a span of the service failed")
-	f.BoolVar(&req.Succeeded, "succeeded", false, "only spans that did not fail")
+	f.BoolVar(&req.Succeeded, "succeeded", false, "only traces in which no span failed")
 	slow := f.Bool("slow", false, "list the slowest traces instead of the newest")
 	f.StringVar(&req.Operation, "operation", "", "only spans with this name")
 	syntax.DurationFlag(f, &req.MinDuration, "min-duration", "only spans that took at least this long")

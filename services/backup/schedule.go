@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -61,6 +62,12 @@ func (s *Service) isBackupNode(cfg *Config) bool {
 		return cfg.Node == s.Replica.NodeID()
 	}
 	return s.Replica.IsLeader()
+}
+
+// backupNode returns the ID of the node that writes the scheduled backups, or "" if that is unknown.
+func (s *Service) backupNode(cfg *Config) string {
+	leaderID, _ := s.Replica.Leader()
+	return cmp.Or(cfg.Node, leaderID)
 }
 
 // lastDueTime returns the most recent time at which a backup was due.
@@ -237,16 +244,16 @@ func streamAges(list *api.Backups) *api.StreamAges {
 }
 
 // List returns this node's backups, its last error and the time of its next backup.
-func (s *Service) List(context.Context, *api.ListRequest) (*api.Backups, error) {
+func (s *Service) List(ctx context.Context, _ *api.ListRequest) (*api.Backups, error) {
 	cfg := s.cfg.Load()
-	out := &api.Backups{Node: s.Replica.NodeID(), Dir: cfg.Dir, Files: []api.File{}}
+	out := &api.Backups{Node: s.Replica.NodeID(), Writer: s.backupNode(cfg), Dir: cfg.Dir, Files: []api.File{}}
 	if cfg.Dir == "" {
 		return out, nil
 	}
 	if f := s.lastFailure(); f != nil {
 		out.Error = errs.From(f.err).Message
 	}
-	if s.isBackupNode(cfg) {
+	if s.isBackupNode(cfg) && s.mode(ctx) != state.SiteHeld {
 		out.Next = new(lastDueTime(cfg, s.Clock.Now().UTC()).Add(cfg.Every))
 	}
 

@@ -57,6 +57,13 @@ func (s *Service) status(ctx context.Context, req *api.ListRequest) (*api.Status
 		return operation.CallNode(ctx, s.Nodes, req.Node, &api.GetStatus, req)
 	}
 
+	// Only the leader knows the backups. This node would report none, and a lag of zero.
+	hasStore := s.cfg.Load().URL != "" || s.cfg.Load().Dir != ""
+	if req.Node == "" && hasStore {
+		return nil, errs.New(errs.NoLeader, "node %s has no leader, so the status of the backups is unknown; "+
+			"`nekoq backup verify` reads a URL or a file without one", s.Replica.NodeID())
+	}
+
 	// The other nodes ask every few seconds, and need only the progress.
 	if s.uploader != nil && auth.FromContext(ctx).Door != "internal" {
 		s.uploader.Check(ctx)

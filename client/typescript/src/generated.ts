@@ -1067,6 +1067,8 @@ export interface Backups {
   next?: string;
   /** ID of the responding node. */
   node: string;
+  /** ID of the node that writes the scheduled backups: backup.node, or else the leader. Only its list shows their result. Absent while no leader is known. */
+  writer?: string;
 }
 
 export interface BadRecord {
@@ -13433,7 +13435,7 @@ export interface TracesFindInput {
   attributes?: string;
   /** Return only spans that took at most this long. By default, or with 0, there is no maximum. */
   max_duration?: string;
-  /** Return only spans whose status is not an error. */
+  /** Return only traces in which no span that the caller may read has failed. */
   succeeded?: boolean;
 }
 

@@ -129,6 +129,8 @@ type Backups struct {
 	Files []File     `json:"files" doc:"Backups in the directory, newest first."`
 	Next  *time.Time `json:"next,omitempty" doc:"Time of this node's next backup; absent if another node writes backups or none is scheduled."`
 	Error string     `json:"error,omitempty" doc:"Why the last backup failed or is incomplete; absent if it succeeded."`
+
+	Writer string `json:"writer,omitempty" doc:"ID of the node that writes the scheduled backups: backup.node, or else the leader. Only its list shows their result. Absent while no leader is known."`
 }
 
 // Checked is the result of `nekoq backup verify` for an intact file.

@@ -12,7 +12,7 @@ var (
 	GetStatus = operation.Call[ListRequest, Status]{
 		Name: "backup.status", Method: 0x0d03, Route: "GET /v1/system/backups/status", InMaintenance: true,
 		Summary: "Get the lag of the backups, and the periods that can be restored",
-		Text:    "The leader responds, unless the request names a node. It first checks the store, for up to 3 seconds.",
+		Text:    "The leader responds, unless the request names a node. It first checks the store, for up to 3 seconds. Without a leader, the request fails.",
 		Needs:   operation.OnSystem[ListRequest](auth.Read, "backup"),
 	}
 	Upload = operation.Call[SaveRequest, File]{

@@ -1016,6 +1016,8 @@ class Backups(TypedDict):
     """Time of this node's next backup; absent if another node writes backups or none is scheduled."""
     node: str
     """ID of the responding node."""
+    writer: NotRequired[str]
+    """ID of the node that writes the scheduled backups: backup.node, or else the leader. Only its list shows their result. Absent while no leader is known."""
 
 
 class BadRecord(TypedDict):

@@ -300,6 +300,9 @@ func (a *app) backupList() *cobra.Command {
 					return
 				}
 
+				if resp.Node != resp.Writer && resp.Next == nil {
+					t.Row(whereScheduleRuns(resp))
+				}
 				if resp.Error != "" {
 					t.Row("last backup failed: " + resp.Error)
 				}
@@ -318,6 +321,14 @@ func (a *app) backupList() *cobra.Command {
 			})
 		}),
 	}
+}
+
+// whereScheduleRuns keeps the list of a follower from being taken for the result of the cluster's backups.
+func whereScheduleRuns(list *api.Backups) string {
+	if list.Writer == "" {
+		return "these are only the files of node " + list.Node + "; the result of the scheduled backups is unknown"
+	}
+	return "node " + list.Writer + " writes the scheduled backups; `nekoq backup list " + list.Writer + "` shows their result"
 }
 
 func (a *app) backupSave() *cobra.Command {

@@ -56,12 +56,22 @@ func printStatus(t *output.Table, s *api.Status) {
 	}
 
 	t.Text("\n")
-	if slices.ContainsFunc(s.Failures, func(f api.Failure) bool { return f.Step == api.StepListing }) {
+	if !knowsPeriods(s) {
 		t.Row("what can be restored is unknown until the store can be listed")
 		return
 	}
 	printPeriods(t, s.Periods)
 	printEventLogGaps(t, s.EventLogGaps)
+}
+
+// knowsPeriods reports whether a status without periods means that there is no backup.
+func knowsPeriods(s *api.Status) bool {
+	if slices.ContainsFunc(s.Failures, func(f api.Failure) bool { return f.Step == api.StepListing }) {
+		return false
+	}
+
+	takesBackups := cmp.Or(s.URL, s.Dir) != "" && s.Site != "held"
+	return !takesBackups || s.CheckedAt != nil || len(s.Periods) > 0
 }
 
 // printEventLogs prints nothing while the event logs keep up.

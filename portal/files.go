@@ -42,9 +42,7 @@ func (f *fileServer) serve(c *gin.Context, name string) error {
 	}
 
 	h := c.Writer.Header()
-	h.Set("Content-Security-Policy", contentSecurityPolicy)
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Referrer-Policy", "no-referrer")
+	setSecurityHeaders(h)
 	h.Set("Cache-Control", "no-cache") // browsers may cache, but must revalidate
 	h.Set("Vary", "Accept-Encoding")
 	h.Set("ETag", asset.etag)
@@ -60,6 +58,12 @@ func (f *fileServer) serve(c *gin.Context, name string) error {
 	}
 	c.Data(http.StatusOK, asset.contentType, asset.plain)
 	return nil
+}
+
+func setSecurityHeaders(h http.Header) {
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "no-referrer")
 }
 
 func (f *fileServer) load(name string) (*file, error) {

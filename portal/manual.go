@@ -7,19 +7,21 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/gin-gonic/gin"
 
 	"nekoq/docs"
 	"nekoq/portal/internal/manual"
-	"nekoq/services/errs"
 	"nekoq/services/httpapi"
 )
 
 // serveManual adds the routes of the manual to s. Nothing is rendered before somebody requests it.
 func serveManual(s *httpapi.Server, cfg Config) {
-	server := newFileServer(cfg, manual.Site{Docs: docs.Files, Portal: cfg.files()}.ReadFile)
+	site := manual.Site{Docs: docs.Files, Portal: cfg.files()}
+	server := newFileServer(cfg, site.ReadFile)
+	notFoundPage := sync.OnceValues(func() ([]byte, error) { return site.NotFoundPage("/manual/") })
 
 	serve := func(c *gin.Context) {
 		name := httpapi.Param(c, "path")
@@ -35,7 +37,7 @@ func serveManual(s *httpapi.Server, cfg Config) {
 
 		err := server.serve(c, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = errs.New(errs.NotFound, "the manual has no file %.200q; its index is at /manual/", name)
+			err = serveNotFound(c, notFoundPage)
 		}
 		if err != nil {
 			httpapi.Fail(c, err)
@@ -47,4 +49,16 @@ func serveManual(s *httpapi.Server, cfg Config) {
 	redirect := func(c *gin.Context) { c.Redirect(http.StatusFound, "/manual/") }
 	httpapi.Raw(s, huma.Operation{OperationID: "manual-root", Method: http.MethodGet, Path: "/manual", Hidden: true},
 		httpapi.Public(), redirect, httpapi.AnyQuery())
+}
+
+// serveNotFound responds with an HTML page, because the manual's readers are browsers.
+func serveNotFound(c *gin.Context, render func() ([]byte, error)) error {
+	page, err := render()
+	if err != nil {
+		return err
+	}
+
+	setSecurityHeaders(c.Writer.Header())
+	c.Data(http.StatusNotFound, contentTypeOf(manual.IndexFile), page)
+	return nil
 }

@@ -25,8 +25,16 @@ func TestManualRoutes(t *testing.T) {
 	for _, name := range []string{"build/no.html", "build/no.md", "..%2F..%2FREADME.md", "docs.go", "assets/portal.go", "assets/manual/..%2Fportal.html", strings.Repeat("x", 2000)} {
 		status, body := server.Try("GET", "/manual/"+name, "")
 		assert.Equal(t, http.StatusNotFound, status, name)
-		assert.Contains(t, body, "its index is at /manual/")
+		assert.Contains(t, body, "<h1>Page not found</h1>", name)
 	}
+
+	page := server.Open("/manual/")
+	page.Expect("/manual/no/such/page")
+	page.Go("/manual/no/such/page")
+	page.CheckAccess()
+	page.Picture("manual-not-found")
+	page.Click("index")
+	page.WaitFor(`location.pathname === '/manual/index.html'`)
 }
 
 func TestManualPagesOpen(t *testing.T) {

@@ -23,11 +23,15 @@ func (c chapter) Has(page string) bool {
 	return slices.ContainsFunc(c.Pages, func(l link) bool { return l.Target == page })
 }
 
+// page is what the layout shows around the sidebar.
+type page struct {
+	Name, Title string
+	Root        string // the path from the page to the top of the site
+	Headings    []link
+	Body        template.HTML
+}
+
 func (s Site) renderPage(source string) ([]byte, error) {
-	chapters, err := s.chapters()
-	if err != nil {
-		return nil, err
-	}
 	d, err := s.parse(source)
 	if err != nil {
 		return nil, err
@@ -36,18 +40,33 @@ func (s Site) renderPage(source string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.layOut(page{Name: NameOf(source), Title: d.title, Root: d.toRoot(), Headings: d.headings, Body: body})
+}
 
-	page, err := template.New("page").Parse(layout)
+// NotFoundPage returns the page for an address that the site lacks. Such an address can have any depth, so the
+// links begin with root, the absolute path of the site.
+func (s Site) NotFoundPage(root string) ([]byte, error) {
+	const title = "Page not found"
+	body := `<h1>` + title + `</h1>
+<p>The manual has no page at this address. Use the search, or begin at the <a href="` + root + IndexFile + `">index</a>.</p>`
+	return s.layOut(page{Title: title, Root: root, Body: template.HTML(body)})
+}
+
+func (s Site) layOut(p page) ([]byte, error) {
+	chapters, err := s.chapters()
 	if err != nil {
 		return nil, err
 	}
+	frame, err := template.New("page").Parse(layout)
+	if err != nil {
+		return nil, err
+	}
+
 	var out bytes.Buffer
-	err = page.Execute(&out, struct {
-		Name, Root, Title string
-		Chapters          []chapter
-		Headings          []link
-		Body              template.HTML
-	}{NameOf(source), d.toRoot(), d.title, chapters, d.headings, body})
+	err = frame.Execute(&out, struct {
+		page
+		Chapters []chapter
+	}{p, chapters})
 	return out.Bytes(), err
 }
 

@@ -76,6 +76,16 @@ export function useEdit({value: stored, revision, id: givenId, storable = false}
 }
 
 /**
+ * checkUnchanged stands in for a condition that the API lacks. A page learns of a change only at its next poll, and in a
+ * background tab not at all, so a write first reads the item again.
+ * @param {unknown} seen
+ * @param {unknown} now
+ */
+export function checkUnchanged(seen, now) {
+	if (!isSame(seen, now)) throw new Error(`${t`Somebody has just changed this, so nothing was done.`}`);
+}
+
+/**
  * useInputKey counts the values that did not come from the inputs. The function that it returns reports those that did.
  * @param {string} id
  * @param {unknown} value

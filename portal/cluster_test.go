@@ -29,14 +29,8 @@ func statusOf(t *testing.T, n *portaltest.Node) (c api.Cluster) {
 // member. A cluster without a majority reports that, and explains how to recover.
 func TestManageACluster(t *testing.T) {
 	t.Parallel()
-	nodes := portaltest.StartCluster(t)
-	leader := 0
-	for i, n := range nodes {
-		if statusOf(t, nodes[0]).LeaderID == n.ID {
-			leader = i
-		}
-	}
-	stay, next, gone := nodes[leader], nodes[(leader+1)%3], nodes[(leader+2)%3]
+	stay, followers := rolesOf(t, portaltest.StartCluster(t))
+	next, gone := followers[0], followers[1]
 	page := stay.Open("/portal/cluster/" + next.ID)
 
 	page.Click("Make leader …")
@@ -65,6 +59,7 @@ func TestManageACluster(t *testing.T) {
 	page.Click("Close")
 
 	page.Go("/portal/cluster/" + gone.ID)
+	page.Expect("?node=" + gone.ID) // a poll can cross the removal
 	page.Click("Remove …")
 	page.WaitText("Remaining voters: 2. One failure would stop writes.")
 	page.Fill("Type "+gone.ID+" to confirm", gone.ID)
@@ -181,4 +176,15 @@ func TestAHeldCopyIsResumedAndShowsItsBackups(t *testing.T) {
 	page.WaitFor(`document.querySelectorAll('.restorable line:not(.all)').length > 0`)
 	page.Picture("cluster-backups")
 	page.CheckAccess()
+}
+
+// A healthy node never has these states, so this test calls the functions that describe them.
+func TestRareStatesOfANode(t *testing.T) {
+	t.Parallel()
+	page := portaltest.Start(t).Open("/portal/cluster")
+	described := portaltest.Eval[[]string](page, `import('/portal/ui/health.js').then(({memberState, lagOf}) => [
+		memberState({alive: true, ready: true, state_hash: 'diverged'}).join(' '),
+		lagOf({alive: false, applied_index: 0, lag: 90}),
+	])`)
+	require.Equal(t, []string{"bad inconsistent", "–"}, described)
 }

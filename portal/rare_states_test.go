@@ -10,10 +10,6 @@ import (
 
 // rareStates has responses, by path, that a real server gives only after a fault or a long time.
 var rareStates = map[string]string{
-	"/v1/system/cluster": `{"leader_id": "n1", "seen_from": "n1", "quorum": {"state": "ok", "voters": 3, "alive": 2, "needed": 2}, "nodes": [
-		{"id": "n1", "role": "leader", "voter": true, "alive": true, "ready": true, "applied_index": 90, "lag": 0},
-		{"id": "n2", "role": "follower", "voter": true, "alive": true, "ready": true, "applied_index": 83, "lag": 7, "state_hash": "diverged"},
-		{"id": "n3", "role": "follower", "voter": true, "applied_index": 0, "lag": 90}]}`,
 	"/v1/warehouse/space": `{"used_bytes": 9, "limit_bytes": 9, "alarms": ["no_space"]}`,
 	"/v1/auth/tokens": `{"tokens": [
 		{"id": "a", "name": "old", "user": "ann", "created": "2020-01-01T00:00:00Z", "expires": "2020-01-02T00:00:00Z"},
@@ -41,10 +37,7 @@ func TestRareStatesDoNotLookHealthy(t *testing.T) {
 		})
 	})
 
-	page := server.Open("/portal/cluster")
-	page.WaitFor(`/ready\s+90\s+0\s.*inconsistent\s+83\s+7\s.*down\s+–\s+–\s/s.test(document.querySelector('tbody').innerText)`)
-
-	page.Go("/portal/keys?show=quotas")
+	page := server.Open("/portal/keys?show=quotas")
 	page.WaitText("The store is full.")
 
 	page.Go("/portal/access?show=tokens")

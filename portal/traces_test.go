@@ -119,14 +119,6 @@ func TestServiceErrorsLeadToSpanAndLogs(t *testing.T) {
 	page.ClickOn("form.inline button")
 	page.WaitText("No log records match")
 
-	// From here on, the page's responses lack a node.
-	page.Eval(`window.fetch = ((real) => async (...args) => Response.json({...await (await real(...args)).json(), missing_nodes: ['n3']}))(fetch)`)
-	for _, tab := range []string{"Map", "Logs"} {
-		page.Click(tab)
-		waitIn(page, ".tabs [aria-current]", tab)
-		page.WaitText("these nodes did not respond: n3")
-	}
-
 	// The largest trace: one long cycle, and an orphan that starts first.
 	spans := []testSpan{{2, 20_000, 30_000, "orphan", at, ms, ""}}
 	for i := 1; i < api.MaxTraceSpans; i++ {

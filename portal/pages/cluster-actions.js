@@ -1,6 +1,6 @@
 // What is done with members, each behind a question that says what it means.
 import {html, useState} from '../lib/preact.js';
-import {Confirm, Dialog, Field, Problem} from '../ui/parts.js';
+import {Confirm, CopyButton, Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
 import {useForce} from './cluster-streams.js';
@@ -22,11 +22,11 @@ export function Question({cluster, asked, close}) {
 const pathOfMember = (member) => '/v1/system/cluster/members/' + encodeURIComponent(member.id);
 
 const Lead = ({member, close}) => html`<${Confirm} title=${t`Make ${member.id} the leader?`} verb=${t`Transfer leadership`}
-	close=${close} action=${() => call('POST', '/v1/system/cluster/leader', {to: member.id})}>
+	close=${close} action=${() => call('POST', '/v1/system/cluster/leader', {to: member.id})} done=${t`Leadership was transferred to ${member.id}.`}>
 	<p>${t`Writes pause during the transfer, usually for less than a second. No acknowledged write is lost.`}</p><//>`;
 
 const Promote = ({member, close}) => html`<${Confirm} title=${t`Promote ${member.id} to voter?`} verb=${t`Promote`}
-	close=${close} action=${() => call('POST', pathOfMember(member) + '/promote')}>
+	close=${close} action=${() => call('POST', pathOfMember(member) + '/promote')} done=${t`${member.id} was promoted to voter.`}>
 	<p>${member.role === 'replica' ? t`The node will count towards the quorum, and cannot become a read replica again.`
 		: t`The node is promoted automatically once it has caught up. A lagging voter still counts towards the quorum.`}</p>
 	${member.lag > 0 && html`<p class="note warn">${t`The node is ${num(member.lag)} log entries behind.`}</p>`}<//>`;
@@ -35,11 +35,13 @@ const Promote = ({member, close}) => html`<${Confirm} title=${t`Promote ${member
 function Rest({member, close}) {
 	const on = !member.maintenance, [reason, type] = useState(''), forced = useForce();
 	return html`<${Confirm} title=${on ? t`Put ${member.id} into maintenance mode?` : t`Take ${member.id} out of maintenance mode?`} verb=${on ? t`Start maintenance` : t`End maintenance`}
+		done=${on ? t`${member.id} is in maintenance mode.` : t`The maintenance of ${member.id} has ended.`}
 		close=${close} action=${() => forced.attempt((force) => call('PUT', pathOfMember(member) + '/maintenance', {on, force, ...reason && {reason}}))}>
 		${on ? html`<p>${t`The node finishes its current work, leaves new work to the other nodes and keeps replicating data. You can then stop it without affecting clients.`}</p>
 			<${Field} name="reason" label=${t`Reason`}><input value=${reason} placeholder=${t`new disk`} onInput=${(e) => type(e.target.value)} /><//>
 			${forced.isOffered && forced.checkbox(t`Start maintenance anyway`)}`
-			: member.maintenance.reason && html`<p>${t`Maintenance reason: ${member.maintenance.reason}`}</p>`}<//>`;
+			: html`<p>${t`The node accepts clients and new work again.`}</p>
+				${member.maintenance.reason && html`<p>${t`Maintenance reason: ${member.maintenance.reason}`}</p>`}`}<//>`;
 }
 
 // Remove says how many may fail afterwards, and wants the name typed: the folder can't come back.
@@ -49,8 +51,10 @@ function Remove({cluster, member, close}) {
 	const needed = Math.floor(stay.length / 2) + 1, isLost = cluster.quorum.state === 'lost';
 
 	return html`<${Confirm} danger title=${t`Remove ${member.id} permanently?`} verb=${t`Remove node`} word=${member.id} ready=${!isLost} close=${close}
-		action=${() => forced.attempt((force) => call('DELETE', pathOfMember(member) + (force ? '?force=true' : '')))}>
-		<p>${t`Its data directory cannot be reused. The machine can join again with an empty one.`}</p>
+		action=${() => forced.attempt((force) => call('DELETE', pathOfMember(member) + (force ? '?force=true' : '')))} done=${t`Node ${member.id} was removed.`}>
+		<p>${t`Its data directory cannot be reused. The machine can join again with an empty one.`}
+			${' '}${t`The traces and logs that it stores can no longer be searched.`}</p>
+		${member.id === cluster.seen_from && html`<p>${t`This node serves the page. Afterwards, open the portal on another node.`}</p>`}
 		<p class=${alive - needed < 1 ? 'note warn' : 'note'}>${isLost
 			? t`A node cannot be removed without a quorum. Restart the missing nodes with their data directories.`
 			: alive < needed
@@ -63,20 +67,15 @@ function Remove({cluster, member, close}) {
 // AddMember invites a new node, and gives the command by which it joins. That may have a secret, which is shown once.
 function AddMember({cluster, close}) {
 	const free = [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => 'n' + n).find((id) => !cluster.nodes.some((n) => n.id === id)) ?? '';
-	const [id, setID] = useState(free), [host, setHost] = useState(''), [made, setMade] = useState(null), [copied, setCopied] = useState(false);
+	const [id, setID] = useState(free), [host, setHost] = useState(''), [made, setMade] = useState(null);
 	const [replica, setReplica] = useState(false), {busy, error, run} = useAction();
 	const invite = async (e) => {
 		e.preventDefault();
 		setMade(await run(() => call('POST', '/v1/system/cluster/invitations', {id, ...host && {host}, ...replica && {replica}})));
-		setCopied(false);
-	};
-	const copy = async () => {
-		await navigator.clipboard.writeText(made.line);
-		setCopied(true);
 	};
 
 	return html`<${Dialog} kind="drawer" label=${t`Add a node`} close=${close}><form onSubmit=${invite}><h1>${t`Add a node`}</h1>
-		<${Field} name="id node node_id" label=${t`Node ID`} hint=${t`The ID cannot be changed later.`}>
+		<${Field} name="id node node_id" label=${t`Node ID`} hint=${t`The ID cannot be changed later. An earlier join token for it stops working.`}>
 			<input value=${id} autofocus onInput=${(e) => { setID(e.target.value.trim()); setMade(null); }} /><//>
 		<${Field} name="address host hosts" label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>
 			<input value=${host} placeholder="HOST" onInput=${(e) => { setHost(e.target.value.trim()); setMade(null); }} /><//>
@@ -85,9 +84,9 @@ function AddMember({cluster, close}) {
 		${error && html`<${Problem} error=${error} />`}
 		${made && html`<p>${replica ? t`Run this command on the new node's machine.`
 			: t`Run this command on the new node's machine. The node becomes a voter once it has caught up.`}</p>
-			<pre class="command mono">${made.line}</pre>`}
+			<pre class="command mono select-all">${made.line}</pre>`}
 		${made?.token && html`<p class="note">${t`The join token works once, expires after a day and is shown only here. Afterwards, start the node with ${html`<code>nekoq serve</code>`}.`}</p>`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Close`}</button>
-			${made ? html`<button type="button" class="main" onClick=${copy}>${copied ? t`Copied` : t`Copy command`}</button>`
+			${made ? html`<${CopyButton} class="main" text=${made.line}>${t`Copy command`}<//>`
 				: html`<button data-writes class="main" disabled=${busy || !id}>${t`Create join command`}</button>`}</p></form><//>`;
 }

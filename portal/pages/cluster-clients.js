@@ -43,18 +43,15 @@ export function Clients({id}) {
 		['', ({name, address}) => html`<button data-writes class="bare" onClick=${() => ask({target: {name, address}, lift: true})}>${t`Unblock …`}</button>`],
 	];
 
-	/** @param {{clients: Client[], refused: Block[]}} response */
-	const show = ({clients, refused}) => html`
+	/** @param {{clients: Client[], refused: Block[], truncated?: boolean}} response */
+	const show = ({clients, refused, truncated}) => html`
 		${refused.length > 0 && html`<h2>${t`Blocked clients`}</h2><${Table} label=${t`Blocked clients`} rows=${refused} columns=${blockColumns} />
 			<h2>${t`Clients`}</h2>`}
-		${clients.length ? html`<${Table} label=${t`Clients`} rows=${clients} columns=${clientColumns} />` : html`<p class="empty">${t`No connections.`}</p>`}`;
+		${clients.length ? html`<${Table} label=${t`Clients`} rows=${clients} columns=${clientColumns} />` : html`<p class="empty">${t`No connections.`}</p>`}
+		${truncated && html`<p class="soft">${t`Only the first 1,000 clients of each listener are shown.`}</p>`}`;
 
-	const close = () => {
-		ask(null);
-		list.reload();
-	};
 	return html`<section><${Answer} of=${list}>${show}<//></section>
-		${change && html`<${ConfirmChange} change=${change} close=${close} />`}`;
+		${change && html`<${ConfirmChange} change=${change} close=${() => ask(null)} />`}`;
 }
 
 /** @param {{change: Change, close: () => void}} props */
@@ -62,7 +59,11 @@ function ConfirmChange({change: {target, lift}, close}) {
 	const who = target.name ?? target.address;
 	const action = () => call('POST', '/v1/system/clients/refuse', {...target, for: lift ? '0s' : '10m'});
 
-	if (lift) return html`<${Confirm} title=${t`Unblock ${who}?`} verb=${t`Unblock`} close=${close} action=${action} />`;
-	return html`<${Confirm} title=${t`Block ${who}?`} verb=${t`Block`} danger close=${close} action=${action}>
+	if (lift) {
+		return html`<${Confirm} title=${t`Unblock ${who}?`} verb=${t`Unblock`} close=${close} action=${action} done=${t`${who} is no longer blocked.`}>
+			<p>${t`All nodes accept the requests of ${who} again.`}</p><//>`;
+	}
+	return html`<${Confirm} title=${t`Block ${who}?`} verb=${t`Block`} danger close=${close} action=${action} done=${t`${who} is blocked for 10 minutes.`}>
+		<p>${target.name ? t`This blocks the user ${who} at every address and listener.` : t`This blocks every client at the address ${who}.`}</p>
 		<p>${t`All nodes end its connections and waiting requests, and reject its requests for 10 minutes. That includes the portal, if you are this client.`}</p><//>`;
 }

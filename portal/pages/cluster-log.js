@@ -5,11 +5,12 @@ import {Answer} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {moment, t} from '../ui/text.js';
 
+const maxLines = 300;
 const levels = {debug: () => t`all levels`, info: () => t`info and above`, warn: () => t`warnings and errors`, error: () => t`errors only`};
 
 export function Log({url, id}) {
 	const level = url.searchParams.get('level') ?? 'debug', filter = url.searchParams.get('filter') ?? '';
-	const query = new URLSearchParams({node: id, level, limit: 300, ...filter && {q: filter}});
+	const query = new URLSearchParams({node: id, level, limit: maxLines, ...filter && {q: filter}});
 	const log = useGet(`/v1/system/log?${query}`, {every: 2000});
 
 	return html`<section class="log"><div class="row tools">
@@ -18,7 +19,8 @@ export function Log({url, id}) {
 			<select aria-label=${t`Level`} value=${level} onChange=${(e) => setQuery({level: e.target.value})}>
 				${Object.entries(levels).map(([name, say]) => html`<option value=${name}>${say()}</option>`)}</select></div>
 		<${Answer} of=${log} none=${(d) => !d.lines.length} empty=${t`No matching log lines.`}>
-			${(d) => html`<${Lines} lines=${d.lines} />`}<//></section>`;
+			${(d) => html`<${Lines} lines=${d.lines} />
+				${d.lines.length === maxLines && html`<p class="soft">${t`Only the newest ${maxLines} matching lines are shown.`}</p>`}`}<//></section>`;
 }
 
 // Lines stays at the end while one is there, and keeps still when one has scrolled up.

@@ -53,7 +53,7 @@ function Figures({id}) {
 
 	return html`<section>${past?.time.length > 1 ? html`<div class="charts">${charts.map(([title, unit, values, format]) => html`
 			<${Chart} key=${title} title=${title} unit=${unit} times=${past.time} values=${values} format=${format} />`)}</div>`
-			: html`<p class="empty charts-wait">${history.error?.detail ?? t`Metrics appear about 30 seconds after the node starts.`}</p>`}</section>
+			: html`<p class="empty charts-wait">${history.error?.detail ?? (history.data && t`Metrics appear about 30 seconds after the node starts.`)}</p>`}</section>
 		<section><${Answer} of=${node}>${(n) => html`<dl class="facts">
 			<dt>${t`Version`}</dt><dd>${n.version} (${n.go})</dd>
 			<dt>${t`Uptime`}</dt><dd>${n.uptime.replace(/\.\d+s$/, 's')}</dd>

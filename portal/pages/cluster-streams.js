@@ -7,6 +7,8 @@ import {num, t} from '../ui/text.js';
 /** @typedef {{name: string, state: string, wanted: number, replicas: string[], current: string[], may_fail: number, single_consumers?: {name: string, node: string}[]}} Stream */
 /** @typedef {{total: number, under_replicated: number, no_leader: number, lost: number, affected: Stream[]}} Summary */
 
+const maxAffected = 100; // the server's limit
+
 /** @param {Stream} stream */
 function stateOf(stream) {
 	if (stream.state === 'lost') return ['bad', t`messages lost`];
@@ -29,7 +31,8 @@ export function Streams({streams}) {
 
 	return html`<section><h2>${t`Streams and event logs`}</h2>
 		<p>${t`${num(streams.total)} in all: ${num(streams.under_replicated)} under-replicated, ${num(streams.no_leader)} without a leader, ${num(streams.lost)} lost.`}</p>
-		${streams.affected.length > 0 && html`<${Table} label=${t`Streams at risk`} rows=${streams.affected} columns=${columns} />`}</section>`;
+		${streams.affected.length > 0 && html`<${Table} label=${t`Streams at risk`} rows=${streams.affected} columns=${columns} />`}
+		${streams.affected.length === maxAffected && html`<p class="soft">${t`Only the ${maxAffected} streams at the highest risk are listed.`}</p>`}</section>`;
 }
 
 /** Offers to force an action on a node, once the server has rejected it for what it would harm. */

@@ -4,6 +4,7 @@ import {go} from '../ui/address.js';
 import {Elsewhere, Health, MemberName, lagOf, memberState} from '../ui/health.js';
 import {Answer, Confirm, Dot, Problem, Table, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
+import {callLong} from '../ui/tasks.js';
 import {bytes, num, t} from '../ui/text.js';
 import {Actions, Question} from './cluster-actions.js';
 import {Backups} from './cluster-backups.js';
@@ -20,27 +21,23 @@ export default function Cluster({url, rest}) {
 		<div class="row"><${Health} cluster=${c} />
 			${c.nodes[0].address && html`<button data-writes class="push" onClick=${() => ask({what: 'add'})}>${t`Add a node …`}</button>`}</div>
 		<${Elsewhere} cluster=${c} />
-		<${Site} mode=${c.site} reload=${cluster.reload} />
-		${c.pending_version && html`<${Upgrade} version=${c.pending_version} reload=${cluster.reload} />`}
+		<${Site} mode=${c.site} />
+		${c.pending_version && html`<${Upgrade} version=${c.pending_version} />`}
 		<p class="soft">${t`Reported by ${c.seen_from}. Quorum: ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
 		<section><${Members} nodes=${c.nodes} ask=${ask} /></section>
 		${c.streams && html`<${Streams} streams=${c.streams} />`}
 		<${Compare} cluster=${c} />
-		<${Backups} />
-		<${Question} cluster=${c} asked=${asked} close=${() => { ask(null); cluster.reload(); }} />`}<//>`;
+		<${Question} cluster=${c} asked=${asked} close=${() => ask(null)} />`}<//>
+		${(cluster.data || cluster.error) && html`<${Backups} />`}`;
 }
 
-function Upgrade({version, reload}) {
+function Upgrade({version}) {
 	const [asking, setAsking] = useState(false);
-	const close = () => {
-		setAsking(false);
-		reload();
-	};
 	return html`<p class="note warn row"><span>${t`The upgrade to cluster version ${version} is not finalized, so its new features are off.`}</span>
 			<button data-writes class="push" onClick=${() => setAsking(true)}>${t`Finalize the upgrade …`}</button></p>
-		${asking && html`<${Confirm} title=${t`Finalize the upgrade`} verb=${t`Raise the cluster version`} close=${close}
-			action=${() => call('POST', '/v1/system/cluster/finalize')}>
-			<p>${t`The nodes cannot return to the previous binary afterwards.`}</p><//>`}`;
+		${asking && html`<${Confirm} title=${t`Finalize the upgrade`} verb=${t`Raise the cluster version`} close=${() => setAsking(false)}
+			action=${() => call('POST', '/v1/system/cluster/finalize')} done=${t`The upgrade was finalized.`}>
+			<p>${t`This turns on the features of cluster version ${version}.`} ${t`The nodes cannot return to the previous binary afterwards.`}</p><//>`}`;
 }
 
 const Members = ({nodes, ask}) => html`<${Table} label=${t`Nodes`} rows=${nodes} open=${(n) => go('/portal/cluster/' + n.id)} columns=${[
@@ -60,12 +57,12 @@ function Compare({cluster}) {
 	const {busy, error, run} = useAction(), [found, setFound] = useState(null);
 	const report = !found || cluster.hashes?.index > found.index && !cluster.hashes.equal ? cluster.hashes : found;
 	const compare = async () => {
-		const now = await run(() => call('POST', '/v1/system/cluster/hashes', {content: true}));
+		const now = await run(() => callLong('POST', '/v1/system/cluster/hashes', {content: true}), t`The check has finished.`);
 		if (now) setFound(now);
 	};
 
 	return html`<section><h2>${t`Consistency check`}</h2>
-		<p class="row">${report ? html`<${Verdict} report=${report} />` : t`No check has run yet.`}
+		<p class="row">${report ? html`<${Verdict} report=${report} />` : cluster.leader_id ? t`No check has run yet.` : t`Unavailable until the cluster has a leader.`}
 			<button data-writes disabled=${busy} onClick=${compare}>${busy ? t`Checking …` : t`Run a full check`}</button></p>
 		${error && html`<${Problem} error=${error} />`}</section>`;
 }

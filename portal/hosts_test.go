@@ -40,7 +40,7 @@ func TestInvitedHostShowsStateMetricsAndHistory(t *testing.T) {
 	page.Click("Invite hosts …")
 	page.Fill("Labels", "role")
 	page.Click("Create token")
-	page.WaitText(`The label "role" must have the form NAME=VALUE.`)
+	page.WaitText(`Line 1 is "role". Expected: name=value`)
 	page.Fill("Labels", "role=web\rzone=a")
 	page.Fill("Number of hosts", "3")
 	page.Click("Create token")

@@ -1,15 +1,14 @@
 // @ts-check
 // One app: its rollout, instances, releases and logs.
-import {html, useState} from '../lib/preact.js';
+import {html} from '../lib/preact.js';
 import {Managed} from '../ui/managed.js';
-import {Answer, Badge, Confirm, Table, Tabs, When} from '../ui/parts.js';
-import {call} from '../ui/server.js';
+import {Answer, Badge, Table, Tabs, When} from '../ui/parts.js';
 import {many, num, t} from '../ui/text.js';
+import {Actions} from './hosts-app-actions.js';
 import {appLink, appLook, appName, appPath} from './hosts-apps.js';
 import {Logs} from './hosts-logs.js';
 import {base, HostName, MaintenanceBadge, progressMs, State, Up, usePolled} from './hosts-parts.js';
 import {Releases} from './hosts-releases.js';
-import {RollBack} from './hosts-rollback.js';
 
 /** @import {App, Instance, Rollout} from './hosts-apps.js' */
 /** @import {StateLook, TableColumn} from './hosts-parts.js' */
@@ -26,7 +25,7 @@ export function AppPage({area, name, url}) {
 	const current = tabs.find((tab) => tab.href === `${link}?show=${url.searchParams.get('show')}`) ?? tabs[0];
 
 	return html`<${Up} href="${base}/apps">${t`Apps`}<//><${Answer} of=${response}>${(/** @type {App} */ app) => html`
-		<div class="row"><h1 class="mono">${appName(app)}</h1><${Managed} list="apps" item=${app} explain /><${Actions} app=${app} reload=${response.reload} /></div>
+		<div class="row"><h1 class="mono">${appName(app)}</h1><${Managed} list="apps" item=${app} explain /><${Actions} app=${app} /></div>
 		<p class="row lead"><${State} look=${appLook(app)} /><span class="soft">
 			${app.current && t`Release ${app.current}` + ' · '}${t`healthy on ${num(app.healthy)} of ${many(app.hosts, '1 host', '{} hosts')}`}
 			${app.owner && ' · ' + t`acts as ${app.owner}`}</span></p>
@@ -35,33 +34,6 @@ export function AppPage({area, name, url}) {
 		${app.rollout && html`<${Progress} app=${app} rollout=${app.rollout} />`}
 		<${Tabs} label=${t`App`} at=${current.href} tabs=${tabs.map((tab) => [tab.name, tab.href])} />
 		<section class="first"><${current.Page} app=${app} url=${url} /></section>`}<//>`;
-}
-
-/** @param {{app: App, reload: () => void}} props */
-function Actions({app, reload}) {
-	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
-	const close = () => {
-		setDialog(null);
-		reload();
-	};
-
-	/** @type {(operation: string, props: {title: unknown, verb: unknown, danger?: boolean, word?: string}, text: unknown) => () => void} */
-	const confirm = (operation, props, text) => () => setDialog(html`
-		<${Confirm} ...${props} action=${() => call('POST', appPath(app, operation), {})} close=${close}><p>${text}</p><//>`);
-	const name = appName(app);
-	const hosts = many(app.hosts, '1 host', '{} hosts');
-	const promote = confirm('/promote', {title: t`Promote release ${app.rollout?.release}?`, verb: t`Promote release`}, t`The rollout continues on the remaining hosts.`);
-	const start = confirm('/restart', {title: t`Start ${name}?`, verb: t`Start`}, t`The app starts on ${hosts}.`);
-	const restart = confirm('/restart', {title: t`Restart ${name}?`, verb: t`Restart`}, t`The app restarts on ${hosts}, one batch at a time.`);
-	const stop = confirm('/stop', {title: t`Stop ${name}?`, verb: t`Stop`, danger: true, word: app.name}, t`The app stops on ${hosts} at once.`);
-
-	return html`<span data-writes class="row push">
-			${app.state === 'awaiting_promotion' && html`<button class="main" onClick=${promote}>${t`Promote …`}</button>`}
-			<button disabled=${!app.current} onClick=${() => setDialog('rollback')}>${t`Roll back …`}</button>
-			${app.state === 'stopped' ? html`<button onClick=${start}>${t`Start …`}</button>` : html`
-				<button disabled=${app.state !== 'running'} onClick=${restart}>${t`Restart …`}</button>
-				<button class="danger" onClick=${stop}>${t`Stop …`}</button>`}</span>
-		${dialog === 'rollback' ? html`<${RollBack} app=${app} close=${close} />` : dialog}`;
 }
 
 /** @param {{app: App, rollout: Rollout}} props */

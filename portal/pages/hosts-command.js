@@ -2,12 +2,16 @@
 // One command: its progress and its result on each host.
 import {html, useEffect, useState} from '../lib/preact.js';
 import {go, setQuery} from '../ui/address.js';
+import {Names} from '../ui/each.js';
 import {List} from '../ui/list.js';
+import {useMay} from '../ui/login.js';
 import {Answer, Confirm, Dialog, Table} from '../ui/parts.js';
-import {call, textOf} from '../ui/server.js';
+import {call} from '../ui/server.js';
+import {plainText} from '../ui/terminal.js';
 import {many, moment, num, t} from '../ui/text.js';
+import {Binary, bytesOf, decodeValue} from '../ui/values.js';
 import {commandLine, commandLink, countDone, formatSelector, Outcomes, resultLook} from './hosts-commands.js';
-import {api, base, Facts, HostName, progressMs, State, Up, usePolled} from './hosts-parts.js';
+import {api, base, Facts, HostName, progressMs, refreshMs, State, Up, usePolled} from './hosts-parts.js';
 
 /** @import {Command} from './hosts-commands.js' */
 /** @import {ListColumn, TableColumn} from './hosts-parts.js' */
@@ -27,6 +31,9 @@ import {api, base, Facts, HostName, progressMs, State, Up, usePolled} from './ho
  * @property {string} [finished]
  * @property {Result[]} [children] The results of an attached cluster.
  */
+
+// A result has the last 1 KiB of each stream, less a character that the cut would split.
+const shortestTailBytes = 1021;
 
 /** @param {{id: string, url: URL}} props */
 export function CommandPage({id, url}) {
@@ -51,11 +58,12 @@ function Header({command, path}) {
 	const [dialog, setDialog] = useState('');
 	const close = () => setDialog('');
 	const unsuccessful = command.total - (command.outcomes?.ok ?? 0);
-	const retry = async () => go(commandLink(await call('POST', `${path}/retry`, {})));
+	const mayRun = useMay('changes', 'command');
+	const input = decodeValue(command.input);
 
 	return html`<div class="row"><h1 class="mono name">${commandLine(command)}</h1>
-			${!command.finished && html`<button data-writes class="push danger" onClick=${() => setDialog('cancel')}>${t`Cancel command …`}</button>`}
-			${command.finished && unsuccessful > 0 && html`<button data-writes class="push" onClick=${() => setDialog('retry')}>${t`Retry …`}</button>`}</div>
+			${mayRun && !command.finished && html`<button data-writes class="push danger" onClick=${() => setDialog('cancel')}>${t`Cancel command …`}</button>`}
+			${mayRun && command.finished && unsuccessful > 0 && html`<button data-writes class="push" onClick=${() => setDialog('retry')}>${t`Retry …`}</button>`}</div>
 		<p class="row lead" role="status"><${Outcomes} command=${command} />
 			${!command.finished && html`<progress max=${command.total} value=${countDone(command)} aria-label=${t`progress`}></progress>`}</p>
 		<${Facts} facts=${[
@@ -66,19 +74,42 @@ function Header({command, path}) {
 			[t`Wait for offline hosts`, command.expire],
 			[t`Hosts per batch`, command.batch],
 			[t`Failed hosts tolerated`, command.max_failed?.toString()],
-			[t`Input`, command.input && html`<pre class="output mono" tabindex="0">${textOf(command.input)}</pre>`],
+			[t`Input`, input instanceof Binary ? input.description : input && html`<pre class="output mono" tabindex="0">${input}</pre>`],
 		]} />
-		${dialog === 'cancel' && html`<${Confirm} danger title=${t`Cancel this command?`} verb=${t`Skip remaining hosts`} action=${() => call('POST', `${path}/cancel`, {})} close=${close}>
-			<p>${t`Hosts that have not started it are skipped. The others run it to the end.`}</p><//>`}
-		${dialog === 'retry' && html`<${Confirm} title=${many(unsuccessful, 'Retry on 1 host?', 'Retry on {} hosts?')} verb=${t`Retry`} action=${retry} close=${close}>
-			<p>${t`This runs the command again on every host where it did not succeed. A host that has not reported yet does so first, and does not repeat a success.`}</p><//>`}`;
+		${dialog === 'cancel' && html`<${Cancel} command=${command} path=${path} close=${close} />`}
+		${dialog === 'retry' && html`<${Retry} command=${command} path=${path} hosts=${unsuccessful} close=${close} />`}`;
+}
+
+/** @param {{command: Command, path: string, close: () => void}} props */
+function Cancel({command, path, close}) {
+	const done = (/** @type {Command} */ {outcomes}) => outcomes?.skipped
+		? many(outcomes.skipped, '1 host was skipped.', '{} hosts were skipped.') : t`No host was skipped, because all had started.`;
+
+	return html`<${Confirm} danger title=${t`Cancel this command?`} verb=${t`Skip remaining hosts`} done=${done}
+		action=${() => call('POST', `${path}/cancel`, {})} close=${close}>
+		<pre class="command mono">${commandLine(command)}</pre>
+		<p>${t`Hosts that have not started it are skipped. The others run it to the end.`}</p><//>`;
+}
+
+/** @param {{command: Command, path: string, hosts: number, close: () => void}} props */
+function Retry({command, path, hosts, close}) {
+	/** @type {{data: {results: Result[]} | null}} */
+	const {data} = usePolled(`${path}/results?limit=1000`, refreshMs);
+	const names = data?.results.filter(({state}) => state !== 'ok').map(({host}) => host) ?? [];
+	const retry = async () => go(commandLink(await call('POST', `${path}/retry`, {})));
+
+	return html`<${Confirm} title=${many(hosts, 'Retry on 1 host?', 'Retry on {} hosts?')} verb=${t`Retry`} done=${t`The command was sent.`} action=${retry} close=${close}>
+		<pre class="command mono">${commandLine(command)}</pre>
+		<p>${t`This runs the command again on every host where it did not succeed. A host that has not reported yet does so first, and does not repeat a success.`}</p>
+		${names.length > 0 && html`<${Names} names=${names} />`}
+		${data && names.length < hosts && html`<p class="soft">${t`Hosts that are not listed: ${num(hosts - names.length)}.`}</p>`}<//>`;
 }
 
 /** @param {Result} result */
 const secondsOf = ({started, finished, late}) => started && finished && !late ? (Date.parse(finished) - Date.parse(started)) / 1000 : null;
 
 /** @type {(result: Result) => string} */
-const searchText = ({code, error, stdout, stderr, children = []}) => [code, error, stdout, stderr, ...children.flatMap((child) => [child.host, searchText(child)])].join(' ');
+const searchText = ({code, error, stdout, stderr, children = []}) => [code, error, plainText(stdout), plainText(stderr), ...children.flatMap((child) => [child.host, searchText(child)])].join(' ');
 
 /** @returns {ListColumn<Result>[]} */
 const resultColumns = () => [
@@ -92,7 +123,17 @@ const resultColumns = () => [
 
 /** @param {{stdout?: string, stderr?: string}} props */
 const Streams = ({stdout, stderr}) => Object.entries({stdout, stderr}).filter(([, text]) => text).map(([name, text]) => html`
-	<div class="stream"><span class="soft">${name}</span><pre class="output mono" tabindex="0" data-stream=${name}>${text}</pre></div>`);
+	<div class="stream"><span class="soft">${name}</span><pre class="output mono" tabindex="0" data-stream=${name}>${plainText(text)}</pre></div>`);
+
+/**
+ * describeOmission says why a result lacks the exact output.
+ * @param {Result} result
+ */
+function describeOmission({stdout = '', stderr = ''}) {
+	const isShort = [stdout, stderr].every((text) => new Blob([text]).size < shortestTailBytes);
+	if (isShort && (stdout + stderr).includes('\uFFFD')) return t`Bytes that are not UTF-8 were replaced.`;
+	return t`The start of the output is cut off.`;
+}
 
 /** @param {{result: Result}} props */
 function Details({result}) {
@@ -106,6 +147,7 @@ function Details({result}) {
 
 	return html`${result.late && html`<p class="soft">${t`The host reported this result late.`}</p>`}
 		${(result.error || result.code) && html`<p class="wraps">${result.error} <code class="soft">${result.code}</code></p>`}
+		${result.more && html`<p class="soft">${describeOmission(result)}</p>`}
 		<${Streams} stdout=${result.stdout} stderr=${result.stderr} />
 		${Boolean(result.children?.length) && html`<${Table} label=${t`Results in ${result.host}`} rows=${result.children} columns=${columns} />`}`;
 }
@@ -113,10 +155,11 @@ function Details({result}) {
 /** @param {{path: string, host: string, close: () => void}} props */
 function WholeOutput({path, host, close}) {
 	const response = usePolled(`${path}/results/${encodeURIComponent(host)}/output`, 0);
+	const lossyText = (/** @type {string | undefined} */ base64) => new TextDecoder().decode(bytesOf(base64));
 
 	return html`<${Dialog} kind="wide" label=${t`Output on ${host}`} close=${close}>
 		<div class="row"><h1>${t`Output on ${host}`}</h1><button class="push" onClick=${close}>${t`Close`}</button></div>
 		<${Answer} of=${response}>${(/** @type {{stdout?: string, stderr?: string, truncated?: boolean}} */ output) => html`<section class="first">
 			${output.truncated && html`<p class="note warn">${t`Only the last 1 MiB of each stream was kept.`}</p>`}
-			<${Streams} stdout=${textOf(output.stdout)} stderr=${textOf(output.stderr)} /></section>`}<//><//>`;
+			<${Streams} stdout=${lossyText(output.stdout)} stderr=${lossyText(output.stderr)} /></section>`}<//><//>`;
 }

@@ -3,6 +3,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {useMay} from '../ui/login.js';
 import {When} from '../ui/parts.js';
 import {num, t} from '../ui/text.js';
 import {api, base, formatLabels, refreshMs, State} from './hosts-parts.js';
@@ -91,9 +92,10 @@ export const commandColumns = () => [
 /** @param {{url: URL}} props */
 export function Commands({url}) {
 	const [asking, setAsking] = useState(false);
+	const mayRun = useMay('changes', 'command');
 
 	return html`<p class="row"><span class="soft">${t`A command runs once on each selected host. Results are kept for 7 days.`}</span>
-			<button data-writes class="push" onClick=${() => setAsking(true)}>${t`Run a command …`}</button></p>
+			${mayRun && html`<button data-writes class="push" onClick=${() => setAsking(true)}>${t`Run a command …`}</button>`}</p>
 		<${List} url=${url} path="${api}/commands" field="commands" every=${refreshMs} columns=${commandColumns()}
 			idOf=${(/** @type {Command} */ command) => command.id} open=${(/** @type {Command} */ command) => go(commandLink(command))}
 			empty=${html`${t`No commands yet. Allow one in the agent.toml of a host, then run it by its name:`}

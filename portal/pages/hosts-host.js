@@ -1,21 +1,17 @@
 // @ts-check
 // One host: its state, metrics, apps, commands, facts and history.
 import {html, useState} from '../lib/preact.js';
-import {go} from '../ui/address.js';
 import {useMay} from '../ui/login.js';
-import {Answer, Badge, Confirm, Field, Form, Table, When} from '../ui/parts.js';
-import {call} from '../ui/server.js';
+import {Answer, Badge, Table, When} from '../ui/parts.js';
 import {bytes, moment, t} from '../ui/text.js';
+import {Edit, Maintenance, Remove} from './hosts-actions.js';
 import {appColumns} from './hosts-apps.js';
 import {commandColumns} from './hosts-commands.js';
 import {Metrics} from './hosts-metrics.js';
-import {
-	api, base, Facts, formatLabels, hostLook, hostPath, LabelList, LabelsField, MaintenanceBadge, parseLabels, refreshMs, State, Up, useFields, usePolled,
-} from './hosts-parts.js';
+import {api, base, Facts, hostLook, hostPath, LabelList, MaintenanceBadge, refreshMs, State, Up, usePolled} from './hosts-parts.js';
 import {RunForm} from './hosts-run.js';
 
 /** @import {Host, ListColumn, StateLook, TableColumn} from './hosts-parts.js' */
-/** @typedef {{host: Host, close: () => void}} DialogProps */
 
 /** @param {{name: string, url: URL}} props */
 export function HostPage({name, url}) {
@@ -23,7 +19,7 @@ export function HostPage({name, url}) {
 	const query = `host=${encodeURIComponent(name)}`;
 
 	return html`<${Up} href=${base}>${t`Hosts`}<//><${Answer} of=${response}>${(/** @type {Host} */ host) => html`
-		<${Header} host=${host} reload=${response.reload} />
+		<${Header} host=${host} />
 		${!host.cluster && html`<${Metrics} host=${name} url=${url} />
 			<${Related} title=${t`Apps`} kind="app" path="${api}/apps?${query}&limit=1000" field="apps" columns=${appColumns().slice(0, 4)}
 				empty=${t`No app selects this host.`} />`}
@@ -32,20 +28,18 @@ export function HostPage({name, url}) {
 		<div class="halves"><${Machine} host=${host} /><${History} events=${host.history ?? []} /></div>`}<//>`;
 }
 
-/** @param {{host: Host, reload: () => void}} props */
-function Header({host, reload}) {
+/** @param {{host: Host}} props */
+function Header({host}) {
 	const [dialog, setDialog] = useState('');
-	const close = () => {
-		setDialog('');
-		reload();
-	};
+	const close = () => setDialog('');
+	const mayChange = useMay('changes', 'host'), mayRun = useMay('changes', 'command');
 
 	return html`<div class="row"><h1 class="mono">${host.name}</h1>${host.cluster && html`<${Badge}>${t`cluster`}<//>`}
-			<span data-writes class="row push">
-				<button onClick=${() => setDialog('run')}>${t`Run a command …`}</button>
+			${mayChange && html`<span data-writes class="row push">
+				${mayRun && html`<button onClick=${() => setDialog('run')}>${t`Run a command …`}</button>`}
 				<button onClick=${() => setDialog('edit')}>${t`Area and labels …`}</button>
 				<button onClick=${() => setDialog('maintenance')}>${host.maintenance ? t`End maintenance …` : t`Start maintenance …`}</button>
-				<button class="danger" onClick=${() => setDialog('remove')}>${t`Remove …`}</button></span></div>
+				<button class="danger" onClick=${() => setDialog('remove')}>${t`Remove …`}</button></span>`}</div>
 		<p class="row lead"><${State} look=${hostLook(host)} /><span class="soft">${t`since ${moment(host.since)}`} · ${t`area ${host.area}`}</span>
 			<${MaintenanceBadge} of=${host} /><${LabelList} labels=${host.labels} /></p>
 		${!host.online && html`<p class="note bad">${t`No heartbeats arrive. Check that the agent is running and can reach the cluster.`}</p>`}
@@ -53,46 +47,6 @@ function Header({host, reload}) {
 		${dialog === 'edit' && html`<${Edit} host=${host} close=${close} />`}
 		${dialog === 'maintenance' && html`<${Maintenance} host=${host} close=${close} />`}
 		${dialog === 'remove' && html`<${Remove} host=${host} close=${close} />`}`;
-}
-
-/**
- * Edit sends only what the user changed, so that it keeps the changes that others made meanwhile.
- * @param {DialogProps} props
- */
-function Edit({host: latest, close}) {
-	const [{name, area, labels = {}}] = useState(latest);
-	const {fields, input} = useFields({area, labels: formatLabels(labels, '\n')});
-	const submit = () => {
-		const wanted = parseLabels(fields.labels);
-		return call('PATCH', hostPath(name), {
-			area: fields.area === area ? undefined : fields.area.trim(),
-			labels: Object.fromEntries(Object.entries(wanted).filter(([label, value]) => labels[label] !== value)),
-			remove_labels: Object.keys(labels).filter((label) => !Object.hasOwn(wanted, label)),
-		});
-	};
-
-	return html`<${Form} title=${t`Area and labels of ${name}`} verb=${t`Save`} submit=${submit} close=${close}>
-		<p class="soft">${t`The area and the labels decide which apps and secrets a host gets.`}</p>
-		<${Field} name="area" label=${t`Area`}><input class="mono" required ...${input('area')} /><//>
-		<${LabelsField} input=${input('labels')} /><//>`;
-}
-
-/** @param {DialogProps} props */
-function Maintenance({host, close}) {
-	const [on] = useState(!host.maintenance);
-
-	return html`<${Confirm} title=${on ? t`Start maintenance of ${host.name}?` : t`End maintenance of ${host.name}?`} verb=${on ? t`Start maintenance` : t`End maintenance`}
-		action=${() => call('PUT', `${hostPath(host.name)}/maintenance`, {on})} close=${close}>
-		<p>${on ? t`The host rejects new commands, finishes running ones, takes its apps out of discovery and gets no releases.`
-			: t`The host accepts commands again, returns its apps to discovery and gets the releases that it missed.`}</p><//>`;
-}
-
-/** @param {DialogProps} props */
-function Remove({host, close}) {
-	const remove = () => call('DELETE', hostPath(host.name)).then(() => go(base));
-
-	return html`<${Confirm} danger title=${t`Remove ${host.name}?`} verb=${t`Remove`} word=${host.name} action=${remove} close=${close}>
-		<p>${t`This revokes the host's key and deletes its history and metrics. To return, it must enrol again.`}</p><//>`;
 }
 
 /**
@@ -106,8 +60,9 @@ function Related({title, kind, path, field, columns, empty}) {
 	if (!permitted) return null;
 
 	const cells = columns.map((column) => [column.head, column.cell ?? column.value, column.num && 'num']);
-	return html`<section><h2>${title}</h2><${Answer} of=${response}>${(/** @type {Record<string, Row[]>} */ list) => list[field]?.length
-		? html`<${Table} label=${title} rows=${list[field]} columns=${cells} />` : html`<p class="soft">${empty}</p>`}<//></section>`;
+	return html`<section><h2>${title}</h2><${Answer} of=${response}>${(/** @type {Record<string, Row[]>} */ list) => html`
+		${list[field]?.length > 0 && html`<${Table} label=${title} rows=${list[field]} columns=${cells} />`}
+		${list.filtered ? html`<p class="soft">${t`some items hidden by permissions`}</p>` : !list[field]?.length && html`<p class="soft">${empty}</p>`}`}<//></section>`;
 }
 
 /** @param {{host: Host}} props */

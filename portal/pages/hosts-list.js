@@ -3,6 +3,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {List} from '../ui/list.js';
+import {useMay} from '../ui/login.js';
 import {Badge, When} from '../ui/parts.js';
 import {bytes, t} from '../ui/text.js';
 import {InviteButton} from './hosts-invites.js';
@@ -30,10 +31,11 @@ const columns = () => [
 /** @param {{url: URL}} props */
 export function Hosts({url}) {
 	const [selected, setSelected] = useState(/** @type {string[] | null} */ (null));
+	const mayRun = useMay('changes', 'command');
 	const actions = [{name: t`Run a command …`, run: (/** @type {Host[]} */ hosts) => setSelected(hosts.map((host) => host.name))}];
 
 	return html`<p class="row"><span class="soft">${t`A host is a machine that runs the NekoQ agent.`}</span><${InviteButton} /></p>
-		<${List} url=${url} path="${api}/hosts" field="hosts" every=${refreshMs} columns=${columns()} actions=${actions}
+		<${List} url=${url} path="${api}/hosts" field="hosts" every=${refreshMs} columns=${columns()} actions=${mayRun ? actions : undefined}
 			idOf=${(/** @type {Host} */ host) => host.name} open=${(/** @type {Host} */ host) => go(hostLink(host.name))}
 			empty=${t`No hosts yet. Choose "Invite hosts" to get the command that enrols a machine.`} />
 		${selected && html`<${RunForm} hosts=${selected} close=${() => setSelected(null)} />`}`;

@@ -3,6 +3,7 @@
 import {html, useEffect, useRef} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
 import {Answer} from '../ui/parts.js';
+import {plainText} from '../ui/terminal.js';
 import {many, t} from '../ui/text.js';
 import {appPath} from './hosts-apps.js';
 import {refreshMs, usePolled} from './hosts-parts.js';
@@ -47,5 +48,5 @@ function Log({log}) {
 
 	if (log.error) return html`<p class="note bad wraps">${log.error}</p>`;
 	if (!log.text) return html`<p class="empty">${t`No output yet.`}</p>`;
-	return html`<pre class="output app-log mono" tabindex="0" ref=${box} onScroll=${scrolled}>${log.text}</pre>`;
+	return html`<pre class="output app-log mono" tabindex="0" ref=${box} onScroll=${scrolled}>${plainText(log.text)}</pre>`;
 }

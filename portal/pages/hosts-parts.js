@@ -1,7 +1,8 @@
 // @ts-check
 // Paths, types and small components that the pages of hosts, commands and apps share.
 import {html, useState} from '../lib/preact.js';
-import {Badge, Field} from '../ui/parts.js';
+import {PairsField} from '../ui/parsed.js';
+import {Badge} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
@@ -78,25 +79,9 @@ const pairsOf = (labels = {}) => Object.entries(labels).map(([name, value]) => `
 /** @type {(labels: Labels | undefined, separator?: string) => string} */
 export const formatLabels = (labels, separator = ' ') => pairsOf(labels).join(separator);
 
-/** @param {string} text */
-export const linesOf = (text) => text.split('\n').filter((line) => line.trim());
-
-/**
- * parseLabels reads one NAME=VALUE from each line, and throws if a line has another form.
- * @param {string} text
- * @returns {Labels}
- */
-export function parseLabels(text) {
-	return Object.fromEntries(linesOf(text).map((line) => {
-		const at = line.indexOf('=');
-		if (at < 1) throw {detail: t`The label "${line}" must have the form NAME=VALUE.`, errors: [{field: 'labels'}]};
-		return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
-	}));
-}
-
-/** @param {{input: object}} props */
-export const LabelsField = ({input}) => html`<${Field} name="labels" label=${t`Labels`} hint=${t`One per line, such as role=web.`}>
-	<textarea class="mono" rows="3" placeholder="role=web" ...${input}></textarea><//>`;
+/** @param {{labels?: Labels, set: (labels?: Labels) => void}} props */
+export const LabelsField = ({labels, set}) => html`<${PairsField} name="labels" label=${t`Labels`} hint=${t`One per line, such as role=web.`}
+	pairs=${labels} set=${set} />`;
 
 /** @param {{labels?: Labels}} props */
 export const LabelList = ({labels}) => html`<span class="labels">${pairsOf(labels).map((pair) => html`<${Badge}>${pair}<//> `)}</span>`;

@@ -12,6 +12,8 @@ import {refreshMs, State, usePolled} from './hosts-parts.js';
 /** @import {App, Release} from './hosts-apps.js' */
 /** @import {StateLook, TableColumn} from './hosts-parts.js' */
 
+const maxReleases = 20; // the server's limit
+
 /** @type {(app: App, every: number) => {data: {releases: Release[]} | null}} */
 export const useReleases = (app, every) => usePolled(appPath(app, '/releases'), every);
 
@@ -40,6 +42,7 @@ export function Releases({app, url}) {
 
 	return html`<${Answer} of=${response}>${() => html`<${Table} label=${t`Releases`} rows=${releases} columns=${columns}
 			open=${(/** @type {Release} */ release) => setQuery({release: release.number})} />`}<//>
+		${releases.length >= maxReleases && html`<p class="soft">${t`Only the last ${maxReleases} releases are listed.`}</p>`}
 		${opened >= 0 && html`<${Definition} release=${releases[opened]} previous=${releases[opened + 1]} close=${() => setQuery({release: ''})} />`}`;
 }
 

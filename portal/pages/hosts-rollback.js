@@ -25,7 +25,7 @@ const activeNumber = (app) => app.rollout?.release ?? app.current;
  * revisionOf changes when an app is applied, rolled back, stopped or started, but not as a rollout advances.
  * @param {App} app
  */
-const revisionOf = (app) => [app.latest.number, app.latest.created, activeNumber(app), app.state === 'stopped'].join();
+export const revisionOf = (app) => [app.latest.number, app.latest.created, activeNumber(app), app.state === 'stopped'].join();
 
 /** @param {string[]} names */
 function formatNames(names) {
@@ -74,13 +74,14 @@ function Preview({app, title, releases, candidates, close}) {
 			<option key=${number} value=${number}>${t`Release ${number}`} · ${moment(created)}</option>`)}</select></label>`;
 
 	return html`<${Review} title=${title} about=${picker} choice=${chosen} verb=${t`Roll back`} action=${rollBack} close=${close}
+		done=${t`${appName(app)} is returning to release ${target.number}.`}
 		of=${{revision: revisionOf(app), release: target.number}} sides=${sidesOf(active, target, t`Current: release ${active.number}`)}>
 		${releases.filter(({number}) => number !== active.number && number !== target.number).map((release) => {
 			const hosts = (app.instances ?? []).filter((instance) => instance.release === release.number).map(({host}) => host);
 			return hosts.length > 0 && html`<${Sides} always ...${sidesOf(release, target, t`Still on ${formatNames(hosts)}: release ${release.number}`)} />`;
 		})}
 		<${Placement} app=${app} active=${active} target=${target} />
-		${target.config && html`<p class="note">${t`The app gets the configuration values and secrets that release ${target.number} had. Only their versions are shown.`}</p>`}
+		${Object.keys(target.config ?? {}).length > 0 && html`<p class="note">${t`The app gets the configuration values and secrets that release ${target.number} had. Only their versions are shown.`}</p>`}
 		${app.state === 'stopped' && html`<p class="note warn">${t`The app is stopped. A rollback starts it.`}</p>`}<//>`;
 }
 

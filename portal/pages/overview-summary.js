@@ -121,7 +121,7 @@ export function Summary() {
  */
 function Count({title, href, kind, path, tally}) {
 	const permitted = useMay('reads', kind);
-	const {data, error} = /** @type {{data: object | null, error: {code?: string, status?: number} | null}} */ (useGet(permitted && path, {every: refreshMs}));
+	const {data, error} = /** @type {{data: {filtered?: boolean} | null, error: {code?: string, status?: number} | null}} */ (useGet(permitted && path, {every: refreshMs}));
 
 	if (!data) {
 		const disabled = error?.code === 'service_off' || error?.status === 404; // the root path of a disabled service is not routed
@@ -133,6 +133,6 @@ function Count({title, href, kind, path, tally}) {
 	return html`<div><div><a href=${href}>${title}</a></div>
 		<strong>${num(count)}${more && '+'}</strong><div class="soft">${detail}</div>
 		${problem && html`<div><${Dot} is="warn" />${problem}</div>`}
-		${'filtered' in data && html`<div class="soft">${t`some items hidden by permissions`}</div>`}
+		${data.filtered && html`<div class="soft">${t`some items hidden by permissions`}</div>`}
 		${more && html`<div class="soft">${t`Based on the first ${num(count)}.`}</div>`}</div>`;
 }

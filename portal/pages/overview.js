@@ -31,7 +31,7 @@ export default function Overview({url}) {
 			<section><h2>${t`Nodes`}</h2><${Members} nodes=${c.nodes} /></section>
 			<section><h2>${t`Recent changes`}</h2>${!c.leader_id ? html`<p class="empty">${t`Unavailable until the cluster has a leader.`}</p>`
 				: store.error?.code === 'service_off' ? html`<p class="empty">${t`The key-value store is disabled on this node.`}</p>`
-				: store.data && html`<${Latest} store=${store.data} />`}</section>
+				: store.data ? html`<${Latest} store=${store.data} />` : store.error && html`<p class="empty">${store.error.detail}</p>`}</section>
 		</div>`}<//>`;
 }
 
@@ -87,7 +87,7 @@ function configRow(name, deleted, at) {
 // Latest begins with the last changes and goes on live. What changes all the time takes one line, not all of them.
 function Latest({store}) {
 	const [from] = useState(Math.max(1, store.compact_revision ?? 0, store.revision - 50)), [since, add] = useState([]);
-	const keys = useGet(`/v1/warehouse/watch?prefix=&revision=${from}&wait=1s&values=false`);
+	const keys = useGet(`/v1/warehouse/watch?prefix=&revision=${from}&wait=1s&values=false`, {once: true});
 	const items = useGet(`/v1/warehouse/config/items?latest=${latestRows}`);
 	const note = (rowOf, read) => ({event, changes = []}) => {
 		if (event === 'reset') read.reload(); // the stream has missed changes
@@ -101,12 +101,15 @@ function Latest({store}) {
 		...(items.data?.items ?? []).map((i) => configRow(`${i.area}/${i.group}/${i.key}`, false, timeOf(i)))];
 	const newest = new Map([...before, ...since.toReversed()].map((row) => [row.id, row]));
 	const rows = [...newest.values()].sort((a, b) => a.at < b.at ? 1 : -1).slice(0, latestRows);
-	if (!rows.length && !keys.data && store.keys) return keys.error && html`<p class="empty">${keys.error.detail}</p>`;
+	const error = keys.error ?? items.error;
+	if (!rows.length && error) return html`<p class="empty">${error.detail}</p>`;
+	if (!rows.length && !keys.data && store.keys) return null;
 	if (!rows.length) return html`<p class="empty">${store.keys ? t`No recent changes to keys or configuration.` : t`The key-value store is empty.`}${' '}
 		${!store.keys && html`<a href="/portal/keys">${t`Create the first key`}</a>`}</p>`;
 	return html`<${Table} label=${t`Recent changes`} rows=${rows} columns=${[
 		[t`Name`, (row) => html`<a class="name mono" href=${row.link}>${row.name}</a>
 			${row.isConfig && html`${' '}<${Badge}>${t`configuration`}<//>`}${row.deleted && html`${' '}<${Badge} is="bad">${t`deleted`}<//>`}`],
 		[t`Time`, (row) => row.at && html`<${When} at=${row.at} />`, 'num'],
-	]} />`;
+	]} />
+		${error && html`<p class="soft">${t`Some changes may be missing:`} ${error.detail}</p>`}`;
 }

@@ -2,6 +2,7 @@
 // The charts of a service, with the releases of the app of the same name.
 import {html, useMemo} from '../lib/preact.js';
 import {Chart} from '../ui/chart.js';
+import {useMay} from '../ui/login.js';
 import {Badge} from '../ui/parts.js';
 import {moment, num, t} from '../ui/text.js';
 import {appLink, appPath} from './hosts-apps.js';
@@ -35,7 +36,8 @@ function everyStep({step, points}, hours) {
  * @param {string} name
  */
 function useReleases(name) {
-	const apps = /** @type {{apps?: AppRef[]} | null} */ (usePolled(`${hostsApi}/apps?limit=1000`, 0).data)?.apps?.filter((app) => app.name === name);
+	const path = useMay('reads', 'app') && `${hostsApi}/apps?limit=1000`;
+	const apps = /** @type {{apps?: AppRef[]} | null} */ (usePolled(path, 0).data)?.apps?.filter((app) => app.name === name);
 	const app = apps?.find(({area}) => area === 'default') ?? apps?.[0];
 	const list = /** @type {{releases: Release[]} | null} */ (usePolled(app ? appPath(app, '/releases') : null, refreshMs).data);
 	return {app, releases: list?.releases};

@@ -3,6 +3,7 @@
 import {html, useEffect, useLayoutEffect, useMemo, useRef, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
 import {Answer, Dialog, Problem} from '../ui/parts.js';
+import {plainText} from '../ui/terminal.js';
 import {language, many, t} from '../ui/text.js';
 import {Facts, useFields, usePolled} from './hosts-parts.js';
 import {Attributes, Choice, linkTo, mono, Omissions, OriginAttributes, Range, rangeOf, traceLink} from './traces-parts.js';
@@ -117,7 +118,7 @@ function Line({record, inTrace, open}) {
 		return html`<li class=${record.level}><time datetime=${record.time}>${timeFormat.format(new Date(record.time))}</time>
 			<span class="level">${record.level}</span>
 			<button class="source" title=${source} onClick=${() => open(record)}>${source}</button>
-			<span><span class="text">${record.body}</span>
+			<span><span class="text">${plainText(record.body)}</span>
 				<span class="soft text">${record.attributes?.map(({key, value}) => ` ${key}=${value}`).join('')}</span>
 				${link && html`<span class="soft"> <a href=${link}>${inTrace ? t`span` : t`trace`}</a></span>`}</span></li>`;
 	}, [record]);
@@ -126,7 +127,7 @@ function Line({record, inTrace, open}) {
 /** @param {{record: LogRecord, close: () => void}} props */
 const RecordDetails = ({record, close}) => html`<${Dialog} label=${t`Log record`} close=${close}>
 	<form method="dialog" class="row"><h1>${t`Log record`}</h1><button class="push">${t`Close`}</button></form>
-	<p class="mono wraps">${record.body}</p>
+	<p class="mono wraps">${plainText(record.body)}</p>
 	<${Facts} facts=${[
 		[t`Severity`, mono(record.severity_text || record.level)], [t`Logger`, mono(record.scope, record.scope_version)],
 		[t`Event name`, mono(record.event_name)],

@@ -2,14 +2,16 @@
 // One service: its charts, operations, traces and sampling rate.
 import {html, useState} from '../lib/preact.js';
 import {setQuery} from '../ui/address.js';
+import {checkUnchanged, useEdit} from '../ui/edit.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Field, Form, Table} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
-import {Up, useFields, usePolled} from './hosts-parts.js';
+import {Up, usePolled} from './hosts-parts.js';
 import {Charts} from './traces-charts.js';
 import {api, base, Choice, errorRate, figureCells, linkTo, MatchTable, Omissions, Range, rangeOf, refreshMs} from './traces-parts.js';
 
+/** @import {InputEvent} from './hosts-parts.js' */
 /** @import {Metrics} from './traces-charts.js' */
 /** @import {Coverage, Match, NamedFigures} from './traces-parts.js' */
 /** @typedef {{default: number, services: {service: string, rate: number}[]}} SamplingList */
@@ -73,33 +75,48 @@ function Matches({title, query, empty}) {
 }
 
 /** @type {(rate: number) => number} */
-const percentOf = (rate) => Number((100 * rate).toPrecision(6));
+const percentOf = (rate) => Number((100 * rate).toPrecision(15));
+
+/**
+ * rateOf rounds away the error of the division, which would store 0.7 % as 0.006999999999999999.
+ * @param {string} percent
+ */
+const rateOf = (percent) => Number((Number(percent) / 100).toPrecision(15));
+
+/** @type {(list: SamplingList, service: string) => number | undefined} */
+const ownRate = (list, service) => list.services?.find((entry) => entry.service === service)?.rate;
 
 /** @param {{service: string}} props */
 function Sampling({service}) {
 	const response = usePolled(`${api}/sampling`, refreshMs), [editing, setEditing] = useState(false);
 	const list = /** @type {SamplingList | null} */ (response.data);
-	if (!list) return null;
+	if (!list) return response.error && html`<span class="soft">${t`Sampling: unknown`}</span>`;
 
-	const own = list.services?.find((entry) => entry.service === service)?.rate;
+	const own = ownRate(list, service);
 	return html`<span class="soft">${own === undefined ? t`Sampling: ${percentOf(list.default)} % (default)` : t`Sampling: ${percentOf(own)} %`}</span>
 		<${Managed} list="sampling" item=${{service: own === undefined ? '' : service}} />
 		<button data-writes onClick=${() => setEditing(true)}>${t`Set sampling …`}</button>
-		${editing && html`<${SamplingForm} service=${service} rate=${own} saved=${response.reload} close=${() => setEditing(false)} />`}`;
+		${editing && html`<${SamplingForm} service=${service} rate=${own} close=${() => setEditing(false)} />`}`;
 }
 
-/** @param {{service: string, rate?: number, saved: () => void, close: () => void}} props */
-function SamplingForm({service, rate, saved, close}) {
-	const {fields, input} = useFields({percent: rate === undefined ? '' : String(percentOf(rate))});
+/**
+ * A rate has no revision, so it serves as one itself.
+ * @param {{service: string, rate?: number, close: () => void}} props
+ */
+function SamplingForm({service, rate, close}) {
+	const edit = useEdit({value: rate === undefined ? '' : String(percentOf(rate)), revision: rate});
 	const submit = async () => {
-		if (fields.percent !== '') await call('PUT', `${api}/sampling${rate === undefined ? '?new=true' : ''}`, {service, rate: Number(fields.percent) / 100});
-		else if (rate !== undefined) await call('DELETE', linkTo(`${api}/sampling`, {service}));
-		saved();
-	};
+		checkUnchanged(edit.revision, ownRate(await call('GET', `${api}/sampling`), service));
 
-	return html`<${Form} title=${t`Sampling rate`} verb=${t`Save`} submit=${submit} close=${close}>
+		if (edit.value === '') return call('DELETE', linkTo(`${api}/sampling`, {service}));
+		return call('PUT', linkTo(`${api}/sampling`, {new: edit.revision === undefined}), {service, rate: rateOf(edit.value)});
+	};
+	const done = edit.value === '' ? t`${service} has the default sampling rate.` : t`The sampling rate of ${service} is ${edit.value} %.`;
+
+	return html`<${Form} title=${t`Sampling rate`} verb=${t`Save`} done=${done} edit=${edit} ready=${edit.changed} submit=${submit} close=${close}>
 		<${Managed} list="sampling" item=${{service}} explain />
 		<p class="soft">${t`The service applies the rate, so its SDK needs a remote sampler. NekoQ stores every span that it receives.`}</p>
 		<${Field} name="rate" label=${t`Percentage of traces to record`} hint=${t`Leave empty for the default rate.`}>
-			<input type="number" min="0" max="100" step="any" ...${input('percent')} /><//><//>`;
+			<input type="number" min="0" max="100" step="any" value=${edit.value}
+				onInput=${(/** @type {InputEvent} */ e) => edit.write(e.target.value)} /><//><//>`;
 }

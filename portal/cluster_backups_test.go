@@ -65,7 +65,7 @@ func TestUploadedBackupsOnAFollower(t *testing.T) {
 	page.Expect("502")
 	leader.Stop()
 	followers[1].Stop()
-	page.WaitText("has no leader, so the status of the backups is unknown")
+	page.WaitText("The state of the backups is unknown until the cluster has a leader.")
 	page.WaitGone("Lag of the continuous backup")
 	page.WaitGone("No uploaded backup is known.")
 	page.WaitFor(`document.querySelector('tbody').innerText.match(/\bdown\b/g)?.length === 2`)
@@ -130,7 +130,7 @@ func TestBackupDirectoryOnAFollower(t *testing.T) {
 	page.Expect("502")
 	leader.Stop()
 	followers[1].Stop()
-	page.WaitText("has no leader, so the status of the backups is unknown")
+	page.WaitText("The state of the backups is unknown until the cluster has a leader.")
 	page.WaitGone("Next backup:")
 	waitFiles(page, followers[0])
 }

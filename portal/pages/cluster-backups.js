@@ -34,11 +34,16 @@ export function Backups() {
 	return html`<section class="backups"><h2>${t`Backups`}</h2>
 		<p class="row"><span class="soft"><${Places} scheduled=${scheduled} status=${status.data} /></span>
 			<${Buttons} writer=${hasDir && writer} url=${url} /></p>
-		${unknown && html`<p class="note warn" role="status">${t`The state of the backups is unknown:`} ${unknown.detail}</p>`}
+		${unknown && html`<p class="note warn" role="status">${describeUnknown(unknown)}</p>`}
 		${failure && html`<p class="note bad">${failure}</p>`}
 		${status.data?.last_full && html`<p>${t`Last full backup:`} <${When} at=${status.data.last_full} /></p>`}
 		${url && html`<${Uploads} status=${status.data} />`}
 		${files.length > 0 && html`<${Files} all=${files} />`}</section>`;
+}
+
+function describeUnknown(error) {
+	if (error.code === 'no_leader') return t`The state of the backups is unknown until the cluster has a leader.`;
+	return html`${t`The state of the backups is unknown:`} ${error.detail}`;
 }
 
 function Places({scheduled, status}) {

@@ -23,7 +23,7 @@ export default function Cluster({url, rest}) {
 		<${Elsewhere} cluster=${c} />
 		<${Site} mode=${c.site} />
 		${c.pending_version && html`<${Upgrade} version=${c.pending_version} />`}
-		<p class="soft">${t`Reported by ${c.seen_from}. Quorum: ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
+		<p class="soft">${t`Reported by ${c.seen_from}. A quorum needs ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
 		<section><${Members} nodes=${c.nodes} ask=${ask} /></section>
 		${c.streams && html`<${Streams} streams=${c.streams} />`}
 		<${Compare} cluster=${c} />

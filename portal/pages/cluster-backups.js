@@ -2,6 +2,7 @@
 import {html} from '../lib/preact.js';
 import {download} from '../ui/download.js';
 import {ActionButton, Table, When} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {useGet} from '../ui/server.js';
 import {callLong} from '../ui/tasks.js';
 import {bytes, num, t} from '../ui/text.js';
@@ -59,6 +60,7 @@ function Places({scheduled, status}) {
 function Buttons({writer, url}) {
 	const save = () => callLong('POST', '/v1/system/backups', {node: writer});
 	const upload = () => callLong('POST', '/v1/system/backups/upload', {});
+	if (!useAllowed('admin', 'system/backup')) return null;
 
 	return html`<span class="row push">
 		${writer && html`<${ActionButton} action=${save} done=${(file) => t`The backup ${file.name} was written on ${writer}.`}>${t`Back up now`}<//>`}

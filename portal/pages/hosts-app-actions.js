@@ -3,8 +3,8 @@
 import {html, useState} from '../lib/preact.js';
 import {Names} from '../ui/each.js';
 import {checkUnchanged} from '../ui/edit.js';
-import {useMay} from '../ui/login.js';
 import {Confirm} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {appName, appPath} from './hosts-apps.js';
@@ -17,7 +17,7 @@ import {revisionOf, RollBack} from './hosts-rollback.js';
 export function Actions({app}) {
 	const [dialog, setDialog] = useState(/** @type {{Shown: Function} | null} */ (null));
 	const open = (/** @type {Function} */ Shown) => () => setDialog({Shown});
-	if (!useMay('changes', 'app')) return null;
+	if (!useAllowed('write', `app/${app.area ?? 'default'}/${app.name}`)) return null;
 
 	return html`<span data-writes class="row push">
 			${app.state === 'awaiting_promotion' && html`<button class="main" onClick=${open(Promote)}>${t`Promote …`}</button>`}

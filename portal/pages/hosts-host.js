@@ -3,6 +3,7 @@
 import {html, useState} from '../lib/preact.js';
 import {useMay} from '../ui/login.js';
 import {Answer, Badge, Table, When} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {bytes, moment, t} from '../ui/text.js';
 import {Edit, Maintenance, Remove} from './hosts-actions.js';
 import {appColumns} from './hosts-apps.js';
@@ -32,14 +33,18 @@ export function HostPage({name, url}) {
 function Header({host}) {
 	const [dialog, setDialog] = useState('');
 	const close = () => setDialog('');
-	const mayChange = useMay('changes', 'host'), mayRun = useMay('changes', 'command');
+
+	const resource = `host/${host.area}/${host.name}`;
+	const isAdmin = useAllowed('admin', resource), mayWrite = useAllowed('write', resource);
+	const mayRun = useMay('changes', 'command') && mayWrite;
+	const maintenance = host.maintenance ? t`End maintenance …` : t`Start maintenance …`;
 
 	return html`<div class="row"><h1 class="mono">${host.name}</h1>${host.cluster && html`<${Badge}>${t`cluster`}<//>`}
-			${mayChange && html`<span data-writes class="row push">
+			<span data-writes class="row push">
 				${mayRun && html`<button onClick=${() => setDialog('run')}>${t`Run a command …`}</button>`}
-				<button onClick=${() => setDialog('edit')}>${t`Area and labels …`}</button>
-				<button onClick=${() => setDialog('maintenance')}>${host.maintenance ? t`End maintenance …` : t`Start maintenance …`}</button>
-				<button class="danger" onClick=${() => setDialog('remove')}>${t`Remove …`}</button></span>`}</div>
+				${isAdmin && html`<button onClick=${() => setDialog('edit')}>${t`Area and labels …`}</button>`}
+				${(isAdmin || mayWrite) && html`<button onClick=${() => setDialog('maintenance')}>${maintenance}</button>`}
+				${isAdmin && html`<button class="danger" onClick=${() => setDialog('remove')}>${t`Remove …`}</button>`}</span></div>
 		<p class="row lead"><${State} look=${hostLook(host)} /><span class="soft">${t`since ${moment(host.since)}`} · ${t`area ${host.area}`}</span>
 			<${MaintenanceBadge} of=${host} /><${LabelList} labels=${host.labels} /></p>
 		${!host.online && html`<p class="note bad">${t`No heartbeats arrive. Check that the agent is running and can reach the cluster.`}</p>`}

@@ -5,6 +5,7 @@ import {setQuery} from '../ui/address.js';
 import {checkUnchanged, useEdit} from '../ui/edit.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Field, Form, Table} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {Up, usePolled} from './hosts-parts.js';
@@ -90,12 +91,13 @@ const ownRate = (list, service) => list.services?.find((entry) => entry.service 
 function Sampling({service}) {
 	const response = usePolled(`${api}/sampling`, refreshMs), [editing, setEditing] = useState(false);
 	const list = /** @type {SamplingList | null} */ (response.data);
+	const maySet = useAllowed('admin', `telemetry/${service}`);
 	if (!list) return response.error && html`<span class="soft">${t`Sampling: unknown`}</span>`;
 
 	const own = ownRate(list, service);
 	return html`<span class="soft">${own === undefined ? t`Sampling: ${percentOf(list.default)} % (default)` : t`Sampling: ${percentOf(own)} %`}</span>
 		<${Managed} list="sampling" item=${{service: own === undefined ? '' : service}} />
-		<button data-writes onClick=${() => setEditing(true)}>${t`Set sampling …`}</button>
+		${maySet && html`<button data-writes onClick=${() => setEditing(true)}>${t`Set sampling …`}</button>`}
 		${editing && html`<${SamplingForm} service=${service} rate=${own} close=${() => setEditing(false)} />`}`;
 }
 

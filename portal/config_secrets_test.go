@@ -129,6 +129,13 @@ func TestConfigOverridesWithRightsToOneArea(t *testing.T) {
 	page.Click("greeting")
 	waitValue(page, "Welcome!")
 
+	page.Click("All items of shop")
+	waitIn(page, ".levels", "Welcome!")
+	page.Click("Export …")
+	page.Expect("403")
+	page.Click("Download")
+	waitIn(page, "dialog [role=alert]", "may not")
+
 	page = server.OpenAs("root", "/portal/config?show=compare&left_group=shop&right_area=eu")
 	page.WaitText("The values differ.")
 }

@@ -40,6 +40,7 @@ func TestConfigUnsavedTextInTwoTabs(t *testing.T) {
 	waitIn(b, "dialog", "The saved draft is discarded.")
 	waitIn(b, "dialog", "Welcome! A")
 	b.Picture("config-replaced-draft")
+	b.Expect("which=draft") // the page may still ask for the draft that ends
 	b.Click("Publish")
 	b.WaitText("Release 3 is live")
 	require.Equal(t, "Welcome! BB", published(server, "default/shop/greeting"))
@@ -62,8 +63,34 @@ func TestConfigRejectedReleaseKeepsTheDraft(t *testing.T) {
 	write(page, " Two")
 	page.Click("Review and publish …")
 	page.Click("Publish")
-	waitIn(page, "dialog [role=alert]", "may not")
+	waitIn(page, "dialog [role=alert]", "may not write config/")
 	require.Contains(t, server.Do("GET", item+"?which=draft", ""), `"content":"Welcome! One"`)
+}
+
+// The user may not run a transaction.
+func TestConfigReleaseEndsDraftAndCanaryWithRightsToOneGroup(t *testing.T) {
+	t.Parallel()
+	const item = configAPI + "/items/default/shop/motto"
+	server := portaltest.Start(t)
+	server.EnableAuth()
+	server.AddUser("ann", "allow read,write config/default/shop/*")
+	server.Do("PUT", item+"/gray/beta", `{"content":"beta","rule":{"percent":5}}`)
+
+	page := server.OpenAs("ann", "/portal/config/shop/motto?area=default")
+	write(page, "one")
+	page.Click("Save as draft")
+	page.WaitText("Draft by")
+	write(page, " two")
+	page.Click("Review and publish …")
+	page.Click("End the canary release, so that its clients also receive this")
+	page.ExpectRecovery("/v1/txn")
+	page.Expect("/v1/txn")
+	page.Expect("which=draft") // the page may still ask for the draft that ends
+	page.Click("Publish")
+	page.WaitText("default/shop/motto was published.")
+
+	require.Equal(t, "one two", published(server, "default/shop/motto"))
+	require.NotRegexp(t, `"draft":|"beta"`, server.Do("GET", item, ""))
 }
 
 func TestConfigEditOfAStaleDraftNeedsForce(t *testing.T) {
@@ -79,6 +106,7 @@ func TestConfigEditOfAStaleDraftNeedsForce(t *testing.T) {
 	page.Click("Some clients (canary release)")
 	require.False(t, portaltest.Eval[bool](page, canConfirm), "an edit of a stale draft should need force")
 	page.ClickOn(forceOption)
+	page.Expect("which=draft") // the page may still ask for the draft that ends
 	page.Click("Start canary release")
 	page.WaitFor(noDialog)
 	require.Contains(t, server.Do("GET", item+"?which=gray:first", ""), `"content":"old and new"`)

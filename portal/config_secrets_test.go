@@ -94,6 +94,7 @@ func TestConfigDraftBecomesSecret(t *testing.T) {
 	page.WaitText("Draft by")
 	page.Click("Review and publish …")
 	page.ClickOn(secretOption)
+	page.Expect("which=draft") // the page may still ask for the draft that ends
 	page.Click("Publish")
 	page.WaitText("Release 1 is live")
 	requireStoredSecret(t, server, "default/shop/token", "release", "one")

@@ -6,8 +6,8 @@ const isServed = () => fetch('/portal/ui/mark.svg', {cache: 'no-store'}).then((r
 
 // loadModule imports a module, and goes on trying while the server is away. failed is called with each error.
 //
-// Browsers may remember that a module could not be had. Then only loading the portal anew helps, which loses nothing: drafts
-// outlive it. It is done once a minute at most, in case the module itself is broken.
+// Browsers may remember that a module could not be had. Then only reloading the portal helps, and the browser asks first if
+// that would lose an edit. It is done once a minute at most, in case the module itself is broken.
 export async function loadModule(load, failed = () => {}) {
 	for (let served = false; ; await wait(1000)) {
 		try { return await load(); } catch (error) { failed(error); }

@@ -7,7 +7,7 @@ import {Signal} from './signal.js';
 import {isDown, isRefused, noteAnswer, noteFailure, noteFiltered, retryPause} from './standing.js';
 import {t} from './text.js';
 import {isLeaving} from './user.js';
-import {Binary, bytesOf} from './values.js';
+import {Binary} from './values.js';
 
 const withoutSession = ['/v1/auth/login', '/v1/auth/logout'];
 const patience = {GET: 15_000, other: 60_000}; // ms; the server gives up after 10 s, and then says why
@@ -261,14 +261,4 @@ export function useCheck(path, body) {
 		};
 	}, [path, text]);
 	return answer;
-}
-
-export {bytesOf} from './values.js';
-
-// textOf reads a value that is text. Other bytes are shown as replacement characters.
-export const textOf = (base64) => new TextDecoder('utf-8', {ignoreBOM: true}).decode(bytesOf(base64));
-
-// exactTextOf gives null for what is no text, which an editor would destroy.
-export function exactTextOf(base64) {
-	try { return new TextDecoder('utf-8', {ignoreBOM: true, fatal: true}).decode(bytesOf(base64)); } catch { return null; }
 }

@@ -248,7 +248,7 @@ export function useAction() {
 const idle = {busy: false, error: null, result: null};
 
 // useCheck asks the server about what somebody types, with a POST that changes nothing, as soon as they rest. It gives the
-// answer to the newest body, null until there is one, and {problem} when the server refuses it.
+// newest answer, which lags while they type, null until there is one, and {problem} when the server refuses it.
 export function useCheck(path, body) {
 	const [answer, set] = useState(null), text = body && JSON.stringify(body);
 	useEffect(() => {

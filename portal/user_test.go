@@ -1,0 +1,117 @@
+package portal_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/portal/portaltest"
+)
+
+const (
+	secretItem = "/portal/config/shop/password?area=default"
+	storage    = "JSON.stringify([{...localStorage}, {...sessionStorage}])"
+)
+
+// startWithSecret runs a server with a key, a secret, and a user who may read only the first.
+func startWithSecret(t *testing.T) *portaltest.Server {
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/warehouse/kv/motto", "stored")
+	server.Do("POST", configAPI+"/items/default/shop/password/publish", `{"content":"hunter2","secret":true}`)
+	server.EnableAuth()
+	server.AddUser("intern", "allow read,write *", "deny * secret")
+	return server
+}
+
+func expectDenials(pages ...*portaltest.Page) {
+	for _, page := range pages {
+		page.Expect("401")
+		page.Expect("403")
+	}
+}
+
+func waitInEditor(page *portaltest.Page, text string) {
+	page.WaitFor(editor + ".querySelector('.cm-content').innerText.trim() === `" + text + "`")
+}
+
+func waitUntilCleared(page *portaltest.Page) {
+	page.WaitFor("performance.getEntriesByType('navigation')[0].type === 'reload'")
+}
+
+func TestLogoutClearsEveryTabAndTheStorage(t *testing.T) {
+	t.Parallel()
+	server := startWithSecret(t)
+	page := server.OpenAs("root", "/portal/keys/motto")
+	closed, revealing := page.OpenTab("/portal/keys/other"), page.OpenTab(secretItem)
+	expectDenials(page, closed, revealing)
+
+	overwrite(page, "typed in an open tab")
+	overwrite(closed, "typed in a closed tab")
+	closed.Close()
+	page.WaitFor(storage + ".includes('typed in a closed tab')")
+	revealing.Click("Reveal")
+	waitInEditor(revealing, "hunter2")
+
+	page.Click("Log out")
+	waitUntilCleared(page)
+	waitUntilCleared(revealing)
+	require.Equal(t, "[{},{}]", portaltest.Eval[string](page, storage))
+	require.Zero(t, page.LeaveWarnings())
+
+	// One login serves both tabs.
+	revealing.LogIn("intern")
+	revealing.WaitText("This value is secret")
+	waitInEditor(revealing, "")
+	waitInEditor(page, "stored")
+}
+
+func TestTypedSecretIsNeverStored(t *testing.T) {
+	t.Parallel()
+	page := startWithSecret(t).OpenAs("root", secretItem)
+	overwrite(page, "swordfish")
+	page.WaitText("Unsaved changes")
+
+	page.Go(secretItem)
+	require.Equal(t, 1, page.LeaveWarnings())
+	require.NotContains(t, portaltest.Eval[string](page, storage), "swordfish")
+	waitInEditor(page, "")
+}
+
+func TestExpiredSessionKeepsEditsForItsUserAlone(t *testing.T) {
+	t.Parallel()
+	server := startWithSecret(t)
+	server.AddUser("ann", "allow * *")
+	page := server.OpenAs("ann", secretItem)
+	expectDenials(page)
+	expire := func() {
+		server.Do("DELETE", "/v1/auth/users/ann/sessions", "")
+		page.Eval("dispatchEvent(new Event('focus'))")
+		page.WaitText("Authentication is required")
+	}
+
+	overwrite(page, "swordfish")
+	expire()
+	require.False(t, portaltest.Eval[bool](page, "document.querySelector('main').checkVisibility({visibilityProperty: true})"))
+	page.LogIn("ann")
+	waitInEditor(page, "swordfish")
+
+	// The text of a key also outlasts a reload before the login.
+	page.Go("/portal/keys/motto")
+	overwrite(page, "ann's motto")
+	expire()
+	page.Eval("location.reload()")
+	waitUntilCleared(page)
+	page.LogIn("ann")
+	waitInEditor(page, "ann's motto")
+
+	// A write that waits for the login is not sent as the next user.
+	page.Go("/portal/keys/motto")
+	page.Click("Review and save")
+	page.HoldResponsesUntil("/kv/motto")
+	server.Do("DELETE", "/v1/auth/users/ann/sessions", "")
+	page.Click("Save")
+	page.LogIn("intern")
+	waitInEditor(page, "stored")
+	require.NotContains(t, portaltest.Eval[string](page, storage), "ann")
+	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/motto", ""), `"version":1`)
+}

@@ -136,6 +136,8 @@ func TestHostCommands(t *testing.T) {
 	page.Picture("hosts-run")
 	submit(page)
 	page.WaitText("3 unfinished")
+	page.Click("Cancel command …")
+	page.Click("Cancel")
 
 	long := "first line\n" + strings.Repeat("worker reloaded\n", 100)
 	task := web1.finish(api.ResultReport{Outcome: api.OK, ExitStatus: new(0), Output: api.Output{Stdout: []byte(long)}})

@@ -49,7 +49,9 @@ func TestMQTT(t *testing.T) {
 	page.Fill("Client ID, user or address", "DISPLAY")
 	page.Click("Search")
 	page.WaitGone("sensor")
-	confirm("Disconnect …", "Disconnect")
+	page.Click("Select all")
+	page.Click("Disconnect …")
+	page.Click("Disconnect")
 	page.WaitText("2 sessions (1 connected)")
 
 	for range backlog + 2 {

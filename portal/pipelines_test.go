@@ -213,7 +213,8 @@ func TestPipelineEditKeepsItsSecrets(t *testing.T) {
 	// A draft may hold a password, so neither the browser's storage nor another tab gets it.
 	page := server.OpenAs("ann", "/portal/pipelines/shop-post?show=edit")
 	pastePipeline(page, strings.Replace(file.Text, "before", "typed-text", 1))
-	page.WaitText("Discard …")
+	page.Click("Discard …")
+	page.Click("Cancel")
 	other := page.OpenTab("/portal/pipelines/shop-post?show=edit")
 	other.WaitFor(editor + "?.textContent.includes('before')")
 	other.Close()

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"nekoq/portal/portaltest"
 	"nekoq/services/localswitch"
 )
 
@@ -20,15 +21,15 @@ var rareStates = map[string]string{
 			"behind": true}]}`,
 }
 
-func TestRareStatesDoNotLookHealthy(t *testing.T) {
-	t.Parallel()
-	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler {
+// startWithResponses runs a server that has fixed responses for some paths.
+func startWithResponses(t *testing.T, responses map[string]string) *portaltest.Server {
+	return startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/v1/watch" { // it would replace these states with the real ones
 				<-r.Context().Done()
 				return
 			}
-			if body, ok := rareStates[r.URL.Path]; ok {
+			if body, ok := responses[r.URL.Path]; ok {
 				w.Header().Set("Content-Type", "application/json")
 				_, _ = io.WriteString(w, body)
 				return
@@ -36,6 +37,11 @@ func TestRareStatesDoNotLookHealthy(t *testing.T) {
 			h.ServeHTTP(w, r)
 		})
 	})
+}
+
+func TestRareStatesDoNotLookHealthy(t *testing.T) {
+	t.Parallel()
+	server := startWithResponses(t, rareStates)
 
 	page := server.Open("/portal/keys?show=quotas")
 	page.WaitText("The store is full.")

@@ -120,7 +120,8 @@ func TestJobActionsShowTheirOutcome(t *testing.T) {
 	page.Expect("403") // of the preview
 	page.Expect("409")
 	page.ClickOn("td.pick input")
-	page.Click("Run now")
+	page.Click("Run now …")
+	page.Click("Run")
 	waitIn(page, "[role=alert]", "shop-close")
 
 	// The run's time is no longer one of the schedule.

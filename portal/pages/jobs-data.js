@@ -1,7 +1,9 @@
 // What all pages of jobs know: addresses, and how states, times and schedules are said.
 import {html} from '../lib/preact.js';
 import {When} from '../ui/parts.js';
+import {call} from '../ui/server.js';
 import {language, many, moment, num, t} from '../ui/text.js';
+import {setUnsaved} from '../ui/unsaved.js';
 
 export const api = '/v1/scheduling', base = '/portal/jobs';
 
@@ -11,6 +13,14 @@ export const jobLink = ({area, name}) => `${base}/${encodeURIComponent(area)}/${
 
 // fullName leaves the area default out, as the command line does.
 export const fullName = ({area, name}) => !area || area === 'default' ? name : `${area}/${name}`;
+
+export const editIdOf = ({area, name}) => `job ${area}/${name}`;
+
+// deleteJob also drops the job's unsaved edit, which no page could reach any more.
+export async function deleteJob(job, revision) {
+	await call('DELETE', `${jobPath(job)}&if_revision=${revision}`);
+	setUnsaved(editIdOf(job), undefined);
+}
 
 // Each state has a shape and a word. What is well has no colour.
 const states = () => ({
@@ -38,9 +48,18 @@ export function tookText(seconds) {
 export const took = (run) => run.started ? ((run.ended ? new Date(run.ended) : new Date()) - new Date(run.started)) / 1000 : null;
 export const isLate = (run, after) => secondsOf(run.late) >= (secondsOf(after) || 60);
 
+// conditionText names the outcome that a dependency waits for, unless that is success.
+export const conditionText = (on) => ({failure: t`on failure`, end: t`on completion`})[on];
+
+// upstreamText lists the jobs that a job runs after, with their conditions.
+export const upstreamText = (after = []) => after.map(({area, job, on}) => {
+	const name = fullName({area, name: job});
+	return conditionText(on) ? `${name} (${conditionText(on)})` : name;
+}).join(', ');
+
 // dueText says shortly when a job is due.
-export function dueText({schedule, after = []}) {
-	const names = after.map((d) => fullName({area: d.area, name: d.job})).join(', ');
+export function dueText({schedule, after}) {
+	const names = upstreamText(after);
 	const when = !schedule ? '' : schedule.cron ? html`<span class="mono">${schedule.cron}</span>`
 		: schedule.quartz ? html`Quartz <span class="mono">${schedule.quartz}</span>` : schedule.every ? t`every ${shortTime(schedule.every)}`
 		: schedule.after_end ? t`${shortTime(schedule.after_end)} after the previous run ends` : schedule.at ? t`once, ${moment(schedule.at)}` : '';

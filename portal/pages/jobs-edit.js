@@ -1,12 +1,12 @@
 // The definition of a job: what most jobs need as fields, and all of it as text. Both change the same definition.
-import {html, useState} from '../lib/preact.js';
+import {html, useRef, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Conflict, useEdit} from '../ui/edit.js';
 import {JsonEditor, jsonSyntax, PairsField, useParsed} from '../ui/parsed.js';
 import {Field, Problem} from '../ui/parts.js';
 import {call, useAction, useCheck, useGet} from '../ui/server.js';
 import {language, t} from '../ui/text.js';
-import {api, base, fullName, jobLink, jobPath, ScheduleWarning, Times} from './jobs-data.js';
+import {api, base, editIdOf, fullName, jobLink, jobPath, ScheduleWarning, Times} from './jobs-data.js';
 import {commaSyntax, dependencySyntax, TextField} from './jobs-fields.js';
 import {checkMasks} from './jobs-hidden.js';
 import {Target} from './jobs-target.js';
@@ -22,7 +22,7 @@ export function Edit({job: loaded}) {
 
 	// The response to a save is newer than what the page has loaded, and the next edit may begin before the reload.
 	const [saved, setSaved] = useState(null), job = saved?.revision > loaded?.revision ? saved : loaded;
-	const edit = useEdit({id: job ? `job ${job.area}/${job.name}` : 'new job', value: job ? specOf(job) : newSpec(), revision: job?.revision ?? 0});
+	const edit = useEdit({id: job ? editIdOf(job) : 'new job', value: job ? specOf(job) : newSpec(), revision: job?.revision ?? 0});
 	const naming = useEdit({id: 'name of the new job', value: {name: '', area: 'default'}, revision: 0}), at = job ?? naming.value;
 	const taken = !job && ['already_exists', 'revision_mismatch'].includes(error?.code);
 
@@ -65,7 +65,7 @@ export function Edit({job: loaded}) {
 
 function Fields({at, edit: {value: spec, stored, set}}) {
 	const hint = t`One per line, such as day=monday.`;
-	return html`<${Due} at=${at} spec=${spec} set=${set} /><${Target} target=${spec.target} stored=${stored.target} set=${(target) => set({target})} />
+	return html`<${Due} at=${at} spec=${spec} stored=${stored} set=${set} /><${Target} target=${spec.target} stored=${stored.target} set=${(target) => set({target})} />
 		<div class="fields"><${PairsField} name="params" label=${t`Parameters`} hint=${hint} pairs=${spec.params} set=${(params) => set({params})} />
 			<${PairsField} name="labels" label=${t`Labels`} hint=${hint} pairs=${spec.labels} set=${(labels) => set({labels})} /></div><${Care} spec=${spec} set=${set} />`;
 }
@@ -88,12 +88,19 @@ const starts = {cron: '0 9 * * mon-fri', quartz: '0 0 9 ? * MON-FRI', every: '15
 const examples = () => [['*/15 * * * *', t`every 15 minutes`], ['30 2 * * *', t`nightly`], ['0 9 * * mon-fri', t`weekdays`], ['0 8 1 * *', t`first day of the month`], ['0 18 LW * *', t`last weekday of the month`]];
 
 // Due says in words what the cron text means, with the next ten times, while one types.
-function Due({at, spec, set}) {
-	const schedule = spec.schedule ?? {}, kind = Object.keys(starts).concat('at').find((name) => schedule[name] !== undefined) ?? 'none', {start, end, jitter, exclude, include, zone} = schedule;
+function Due({at, spec, stored, set}) {
+	const schedule = spec.schedule ?? {}, kind = Object.keys(starts).concat('at').find((name) => schedule[name] !== undefined) ?? 'none';
+
+	// A manual job has no schedule, so the way back to one continues with the last that it had.
+	const last = useRef();
+	last.current = spec.schedule ?? last.current;
+	const previous = last.current ?? stored.schedule ?? {}, {start, end, jitter, exclude, include, zone} = previous;
 	const rest = JSON.parse(JSON.stringify({start, end, jitter, exclude, include, zone})), setValue = (name, value) => set({schedule: {...rest, [name]: value}});
+
 	// An expression with a ? is probably Quartz's, so it stays when its type is corrected.
 	const carried = (next) => next === 'quartz' && String(schedule.cron).includes('?') ? schedule.cron : undefined;
-	const choose = (next) => next === 'none' ? set({schedule: undefined}) : setValue(next, carried(next) ?? starts[next] ?? new Date(Date.now() + 3_600_000).toISOString());
+	const firstValue = (next) => carried(next) ?? previous[next] ?? stored.schedule?.[next] ?? starts[next] ?? new Date(Date.now() + 3_600_000).toISOString();
+	const choose = (next) => next === 'none' ? set({schedule: undefined}) : setValue(next, firstValue(next));
 	const value = schedule[kind], next = useCheck(value && api + '/preview', value && {area: at.area, job: at.name || 'new', schedule, count: 10, lang: language});
 
 	return html`<section><h2>${t`Schedule`}</h2><div class="halves"><div>
@@ -107,7 +114,7 @@ function Due({at, spec, set}) {
 			${['cron', 'quartz'].includes(kind) && html`<${Field} name="schedule.zone" label=${t`Time zone`}><input class="mono" list="zones" value=${zone ?? ''} placeholder="UTC" onInput=${(e) => set({schedule: {...schedule, zone: e.target.value}})} /><//>
 				<datalist id="zones">${Intl.supportedValuesOf('timeZone').map((name) => html`<option value=${name} />`)}</datalist>`}
 			${kind !== 'none' && html`<${Calendars} schedule=${schedule} set=${(part) => set({schedule: {...schedule, ...part}})} />`}
-			<${TextField} name="after" label=${t`Depends on`} hint=${t`The job runs after all of these jobs have succeeded. Separate names with commas.`}
+			<${TextField} name="after" label=${t`Depends on`} hint=${t`The job waits for all of these jobs: NAME must succeed, NAME:failure must fail, and NAME:end may do either. Separate them with commas.`}
 				syntax=${dependencySyntax} value=${spec.after} set=${(after) => set({after})} /></div>
 		<div class="preview" role="status">${next?.problem?.status === 403 ? html`<p class="soft">${t`The preview needs permission to read all jobs of the area.`}</p>`
 			: next?.problem ? html`<${Problem} error=${next.problem} />` : next?.words && html`<h2>${next.words}</h2><${ScheduleWarning} text=${next.warning} /><${Times} times=${next.times} zone=${zone || 'UTC'} />`}</div></div></section>`;

@@ -45,22 +45,22 @@ export const argumentSyntax = {
 };
 
 /** @param {Dependency} dependency */
-const upstreamName = ({area, job}) => area ? `${area}/${job}` : job;
+const formatDependency = ({area, job, on}) => (area ? `${area}/` : '') + job + (on ? `:${on}` : '');
 
-/** @type {(name: string) => Dependency} */
-function dependencyOn(name) {
-	const slash = name.indexOf('/');
-	return slash <= 0 ? {job: name} : {area: name.slice(0, slash), job: name.slice(slash + 1)};
+/** @type {(text: string) => Dependency} */
+function parseDependency(text) {
+	const [, area, job, on] = text.match(/^(?:([^/:]+)\/)?([^:]*)(?::(.*))?$/) ?? [];
+	return {...area && {area}, job, ...on && {on}};
 }
 
 /**
- * The text has only the names. A job that stays in it keeps its condition.
+ * A dependency is written as [AREA/]JOB[:CONDITION].
  * @type {Syntax<Dependency[]>}
  */
 export const dependencySyntax = {
 	empty: [],
-	format: (dependencies) => dependencies.map(upstreamName).join(', '),
-	parse: (text, formatted) => itemsOf(text, /[\s,]/).map((name) => formatted.find((old) => upstreamName(old) === name) ?? dependencyOn(name)),
+	format: (dependencies) => dependencies.map(formatDependency).join(', '),
+	parse: (text) => itemsOf(text.replace(/\s*:\s*/g, ':'), /[\s,]/).map(parseDependency),
 };
 
 /**

@@ -4,7 +4,7 @@ import {go} from '../ui/address.js';
 import {Answer} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
-import {api, fullName, isBad, jobLink, stateWord} from './jobs-data.js';
+import {api, conditionText, fullName, isBad, jobLink, stateWord} from './jobs-data.js';
 import {activityOf} from './jobs-status.js';
 
 const row = 40, letter = 6.8, gap = 90; // px; a letter is that wide at most on average
@@ -33,8 +33,6 @@ function placeJobs(jobs, edges) {
 	return {places, width: 16 + widths.reduce((sum, width) => sum + width, 0), height: Math.max(...filled) * row};
 }
 
-const conditions = () => ({failure: t`on failure`, end: t`on completion`});
-
 function Picture({jobs, edges}) {
 	const [at, point] = useState(null), {places, width, height} = placeJobs(jobs, edges), top = (p) => p.y * row + row / 2;
 	const edge = (e) => {
@@ -42,7 +40,7 @@ function Picture({jobs, edges}) {
 		if (!from || !to) return '';
 		const x1 = from.left + widthOf(from.job), x2 = to.left - 10, middle = (x1 + x2) / 2;
 		return html`<path class="${on ? 'on' : ''} ${e.met ? 'met' : ''}" d="M${x1} ${top(from)} C${middle} ${top(from)} ${middle} ${top(to)} ${x2} ${top(to)}" />
-			${conditions()[e.on] && html`<text class="soft" x=${x2} y=${top(to) - 6} text-anchor="end">${conditions()[e.on]}</text>`}`;
+			${conditionText(e.on) && html`<text class="soft" x=${x2} y=${top(to) - 6} text-anchor="end">${conditionText(e.on)}</text>`}`;
 	};
 	const node = ({job, ...place}) => {
 		const {paused, last_outcome: last} = job.state, name = fullName(job), note = noteOf(job);

@@ -8,7 +8,7 @@ import {ActionButton, Answer, Badge, Confirm, Owner, Tabs, When} from '../ui/par
 import {Review} from '../ui/review.js';
 import {call, useCheck, useGet} from '../ui/server.js';
 import {language, many, num, t} from '../ui/text.js';
-import {api, base, fullName, isBad, isLate, jobLink, jobPath, ScheduleWarning, secondsOf, State, stateWord, Times, took, tookText, zoneOf} from './jobs-data.js';
+import {api, base, deleteJob, fullName, isBad, isLate, jobLink, jobPath, ScheduleWarning, secondsOf, State, stateWord, Times, took, tookText, upstreamText, zoneOf} from './jobs-data.js';
 import {Edit} from './jobs-edit.js';
 import {Backfill, RunNow} from './jobs-actions.js';
 import {hasHidden, sidesOf} from './jobs-hidden.js';
@@ -39,7 +39,7 @@ export function Job({area, name, url}) {
 // Delete acts on the revision at which it was opened.
 function Delete({job, close}) {
 	const [revision] = useState(job.revision), name = fullName(job);
-	const remove = () => call('DELETE', `${jobPath(job)}&if_revision=${revision}`).then(() => go(base));
+	const remove = () => deleteJob(job, revision).then(() => go(base));
 	return html`<${Confirm} danger title=${t`Delete job ${name}?`} verb=${t`Delete`} word=${job.name} action=${remove} done=${t`Job ${name} was deleted.`} close=${close}>
 		<p>${t`This also deletes its history and kills its active runs.`}</p><//>`;
 }
@@ -88,12 +88,14 @@ function Strip({job}) {
 function Next({job}) {
 	const {schedule} = job, from = job.state.next && new Date(new Date(job.state.next) - 1).toISOString(); // so that it moves on
 	const next = useCheck(schedule && api + '/preview', schedule && {area: job.area, job: job.name, schedule, from, count: 5, lang: language});
-	if (!schedule) return html`<section><h2>${t`Schedule`}</h2><p class="soft">${job.after?.length ? t`After ${job.after.map((d) => fullName({area: d.area, name: d.job})).join(', ')}` : t`Runs only when triggered manually.`}</p>
+	const after = job.after?.length > 0 && t`After ${upstreamText(job.after)}`;
+	if (!schedule) return html`<section><h2>${t`Schedule`}</h2><p class="soft">${after || t`Runs only when triggered manually.`}</p>
 		<${ScheduleWarning} text=${job.state.warning} /></section>`;
 
 	// A user who may read only this job gets no preview.
 	const times = next?.problem ? job.state.next && [{at: job.state.next, moved: job.state.moved}] : next?.times;
 	return html`<section><h2>${next?.words ?? t`Schedule`}</h2><${ScheduleWarning} text=${next?.warning || job.state.warning} /><${Times} times=${times} zone=${schedule.zone} />
+		${after && html`<p class="soft">${after}</p>`}
 		${job.state.paused && html`<p class="soft">${t`The job is paused: these runs will be skipped.`}</p>`}</section>`;
 }
 

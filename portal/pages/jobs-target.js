@@ -28,6 +28,7 @@ export function Target({target, stored, set}) {
 			${Object.entries(kinds()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
 		${kind === 'http' && html`<div class="fields">${field('url', t`URL`, t`For example, http://orders:8080/close.`, {placeholder: 'http://'})}
 			<${Field} name="method" label=${t`Method`}><select value=${now.method || 'POST'} onChange=${(e) => put('method', e.target.value)}>${[...new Set(['POST', 'GET', 'PUT', 'PATCH', 'DELETE', now.method || 'POST'])].map((m) => html`<option>${m}</option>`)}</select><//></div>
+			${(stored.http?.secret || now.secret) && field('secret', t`Signing secret`, t`(hidden) keeps the stored secret. If you change the URL, enter it again.`, {autocomplete: 'off'})}
 			${headers()}${long('body', t`Body`, template)}`}
 		${kind === 'worker' && html`${field('queue', t`Queue`, t`A worker on this queue executes the run.`)}${long('input', t`Input`, template)}`}
 		${kind === 'message' && html`<div class="fields">${field('topic', t`Topic`)}${field('key', t`Routing key`)}</div>${headers()}${long('content', t`Content`, template)}`}

@@ -7,12 +7,13 @@ import {Managed} from '../ui/managed.js';
 import {Answer, Confirm, Tabs, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
-import {api, base, dueText, fullName, jobLink, jobPath, State, zoneOf} from './jobs-data.js';
+import {api, base, deleteJob, dueText, fullName, jobLink, State, zoneOf} from './jobs-data.js';
 import {Edit} from './jobs-edit.js';
 import {Graph} from './jobs-graph.js';
 import {Job} from './jobs-job.js';
 import {Rules} from './jobs-rules.js';
 import {Run} from './jobs-run.js';
+import {RunSelected} from './jobs-run-selected.js';
 import {Status, statusOf} from './jobs-status.js';
 import {Timeline} from './jobs-timeline.js';
 import {Workers} from './jobs-workers.js';
@@ -46,7 +47,7 @@ function Sentence() {
 const choices = () => [['', t`All jobs`], ['failing', t`Failing`], ['running', t`Running or waiting`], ['paused', t`Paused`]];
 
 function All({url}) {
-	const only = url.searchParams.get('only') ?? '', [doomed, doom] = useState(null);
+	const only = url.searchParams.get('only') ?? '', [doomed, doom] = useState(null), [toRun, askToRun] = useState(null);
 	const columns = [
 		{name: 'name', head: t`Job`, value: fullName, cell: (job) => html`<a class="mono" href=${jobLink(job)}>${fullName(job)}</a> <${Managed} list="jobs" item=${job} />`},
 		{name: 'status', head: t`Status`, value: (job) => statusOf(job.state), cell: (job) => html`<${Status} of=${job.state} />`},
@@ -60,9 +61,9 @@ function All({url}) {
 
 	const each = (operation) => (jobs) => callEach(jobs, fullName, operation);
 	const pause = (paused) => each((job) => call('POST', api + '/pause', {area: job.area, job: job.name, paused}));
-	const remove = each((job) => call('DELETE', `${jobPath(job)}&if_revision=${job.revision}`));
+	const remove = each((job) => deleteJob(job, job.revision));
 	const actions = [
-		{name: t`Run now`, write: each((job) => call('POST', jobPath(job, '/run'), {})), done: (jobs) => many(jobs.length, '1 run was started.', '{} runs were started.')},
+		{name: t`Run now …`, run: (jobs, done) => askToRun({jobs, done})},
 		{name: t`Pause`, write: pause(true), done: (jobs) => many(jobs.length, '1 job was paused.', '{} jobs were paused.')},
 		{name: t`Resume`, write: pause(false), done: (jobs) => many(jobs.length, '1 job was resumed.', '{} jobs were resumed.')},
 		{name: t`Delete …`, danger: true, run: (jobs, done) => doom({jobs, done})},
@@ -72,6 +73,7 @@ function All({url}) {
 		<${List} url=${url} path=${api + '/jobs' + (only && '?only=' + only)} field="jobs" of="runs" every=${5000} columns=${columns} idOf=${fullName} open=${(job) => go(jobLink(job))} actions=${actions}
 			empty=${only ? t`No matches.` : html`${t`No jobs yet. A job sends an HTTP request, publishes a message or runs on a worker, on a schedule.`}
 				${' '}<a data-writes href="${base}/new">${t`Create the first job`}</a>`} />
+		${toRun && html`<${RunSelected} ...${toRun} close=${() => askToRun(null)} />`}
 		${doomed && html`<${Confirm} danger title=${many(doomed.jobs.length, 'Delete 1 job?', 'Delete {} jobs?')} verb=${t`Delete`} word="delete" close=${() => doom(null)}
 			action=${() => remove(doomed.jobs).then(doomed.done)} done=${many(doomed.jobs.length, '1 job was deleted.', '{} jobs were deleted.')}>
 			<${Names} names=${doomed.jobs.map(fullName)} /><p>${t`This also deletes their history and kills their active runs.`}</p><//>`}`;

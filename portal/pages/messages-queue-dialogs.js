@@ -6,6 +6,7 @@ import {callEach, Names} from '../ui/each.js';
 import {Answer, Confirm, Field, Form} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t, zone} from '../ui/text.js';
+import {setUnsaved} from '../ui/unsaved.js';
 import {inHost, localName, shownName} from './messages-vhosts.js';
 
 /** @typedef {{name: string, ready: number, running: number, retrying: number, blocked: number, delayed?: number, dead?: number}} Group */
@@ -14,6 +15,9 @@ import {inHost, localName, shownName} from './messages-vhosts.js';
 
 /** @param {string} queue */
 export const queuePath = (queue) => '/v1/mq/queues/' + segmentOf(queue);
+
+/** @param {string} queue */
+export const editIdOf = (queue) => 'queue ' + queue;
 
 /** @param {string | undefined} group */
 export const groupName = (group) => group || `${t`(default)`}`;
@@ -63,6 +67,7 @@ export function DeleteQueue({queue, close}) {
 
 	const remove = async () => {
 		await call('DELETE', `${queuePath(queue.name)}?if_revision=${revision}`);
+		setUnsaved(editIdOf(queue.name), undefined);
 		go(inHost('/portal/messages'));
 	};
 
@@ -81,7 +86,9 @@ export function Replay({queue, group: selected, close}) {
 	const [chosen, setTopic] = useState('');
 	const [time, setTime] = useState('');
 	const [skip, setSkip] = useState(false);
+	const [typedName, setTypedName] = useState('');
 	const skips = Boolean(time) && skip;
+	const isConfirmed = !skips || typedName === localName(queue.name);
 
 	const bindings = useGet('/v1/mq/bindings?queue=' + encodeURIComponent(queue.name), {of: 'messages'});
 	const bound = /** @type {{bindings: {topic: string}[]} | null} */ (bindings.data)?.bindings ?? [];
@@ -107,11 +114,27 @@ export function Replay({queue, group: selected, close}) {
 		<${Field} name="time" label=${t`Start time`} hint=${t`In ${zone}. Leave empty to start with the oldest retained message.`}>
 			<input type="datetime-local" step="1" value=${time} onInput=${(/** @type {InputEvent} */ e) => setTime(e.target.value)} /><//>
 		${time && html`<label class="row"><input type="checkbox" checked=${skip} onChange=${() => setSkip(!skip)} />
-			${t`Skip earlier messages: delete those that are not consumed yet`}</label>`}`;
+			${t`Skip earlier messages: delete those that are not consumed yet`}</label>`}
+		${skips && html`<${ConfirmSkip} queue=${queue} group=${group} typed=${typedName} type=${setTypedName} />`}`;
 
-	return html`<${Form} title=${t`Replay messages`} verb=${t`Replay`} danger=${skips} ready=${Boolean(topic) && !retainsNothing} submit=${replay} done=${done} close=${close}>
+	return html`<${Form} title=${t`Replay messages`} verb=${skips ? t`Delete earlier messages and replay` : t`Replay`} danger=${skips}
+			ready=${Boolean(topic) && !retainsNothing && isConfirmed} submit=${replay} done=${done} close=${close}>
 		<p>${t`Consumer group ${groupName(group)} of queue ${shownName(queue.name)} receives the retained messages again that match its bindings, including those it has acknowledged.`}</p>
 		<${Answer} of=${bindings} none=${() => topics.length === 0} empty=${t`No bindings. Bind this queue on the page of a topic.`}>${fields}<//><//>`;
+}
+
+/**
+ * ConfirmSkip gives an upper bound, since the server does not count a group's messages by topic or time.
+ * @param {{queue: Queue, group: string, typed: string, type: (text: string) => void}} props
+ */
+function ConfirmSkip({queue, group, typed, type}) {
+	const figures = queue.groups.find(({name}) => name === group);
+	const most = figures ? purgeableOf(figures) : 0;
+
+	return html`<p class="note warn">${many(most, 'Up to 1 waiting message will be deleted.', 'Up to {} waiting messages will be deleted.')}
+			${' '}${t`Running messages, delayed messages and dead letters are kept.`}</p>
+		<${Field} label=${t`Type ${html`<code>${localName(queue.name)}</code>`} to confirm`}>
+			<input class="mono" value=${typed} autocomplete="off" spellcheck="false" onInput=${(/** @type {InputEvent} */ e) => type(e.target.value)} /><//>`;
 }
 
 /** @param {{topic: string}} props */

@@ -1,11 +1,12 @@
 // Settings of a queue. What is left empty has the default that stands in the field.
-import {html, useState} from '../lib/preact.js';
+import {html, useLayoutEffect, useState} from '../lib/preact.js';
 import {Conflict, useEdit} from '../ui/edit.js';
 import {Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
+import {isSame} from '../ui/values.js';
 import {SpecFields, specOf} from './messages-fields.js';
-import {queuePath} from './messages-queue-dialogs.js';
+import {editIdOf, queuePath} from './messages-queue-dialogs.js';
 
 const statusFields = ['name', 'groups', 'amqp', 'paused'];
 
@@ -29,7 +30,11 @@ export function Settings({queue: loaded, readOnly}) {
 	const {busy, error, run} = useAction();
 	const [saved, setSaved] = useState(null); // until the page has loaded it, the next edit would begin at the old revision
 	const queue = saved?.revision > loaded.revision ? saved : loaded;
-	const edit = useEdit({id: 'queue ' + queue.name, value: specOf(queue, statusFields), revision: queue.revision, storable: true});
+	const edit = useEdit({id: editIdOf(queue.name), value: specOf(queue, statusFields), revision: queue.revision, storable: true});
+
+	// A pause changes the revision too, but none of the settings that a save replaces.
+	const hasSameSettings = isSame(edit.base, edit.stored);
+	useLayoutEffect(() => { if (edit.outdated && hasSameSettings) edit.rebase(); });
 
 	const save = async () => {
 		const stored = await call('PUT', `${queuePath(queue.name)}?if_revision=${edit.revision}`, edit.value);
@@ -44,7 +49,7 @@ export function Settings({queue: loaded, readOnly}) {
 
 	return html`<form onSubmit=${submit}>${queue.amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
 		<fieldset disabled=${readOnly}><${SpecFields} fields=${fields()} spec=${edit.value} set=${edit.set} /></fieldset>
-		${error && html`<${Problem} error=${error} />`}${!busy && html`<${Conflict} edit=${edit} />`}
+		${error && html`<${Problem} error=${error} />`}${!busy && !hasSameSettings && html`<${Conflict} edit=${edit} />`}
 		<p class="row">${!readOnly && html`<button data-writes class="main" disabled=${busy || !edit.changed || edit.outdated}>${t`Save`}</button>`}
 			${edit.changed && html`<button type="button" disabled=${busy} onClick=${edit.discard}>${t`Discard`}</button>`}</p></form>`;
 }

@@ -91,7 +91,9 @@ export function NewWebhook({close}) {
 /** @param {{hook: Spec, close: () => void}} props */
 export function EditWebhook({hook: opened, close}) {
 	const list = /** @type {{webhooks: Spec[]} | null} */ (useGet('/v1/mq/webhooks?queue=' + encodeURIComponent(opened.queue), {of: 'messages'}).data);
-	const hook = list?.webhooks.find((other) => other.group === opened.group) ?? opened;
+	const current = list?.webhooks.find((other) => other.group === opened.group);
+	const hook = current ?? opened;
+	const deletion = list && !current && t`Somebody has deleted this webhook, so it cannot be saved.`;
 
 	// A new secret is no part of the edit, which a conflict would display.
 	const [secret, setSecret] = useState('');
@@ -103,15 +105,16 @@ export function EditWebhook({hook: opened, close}) {
 	const save = () => setWebhook(hook.queue, {...spec, signed: signature === 'keep', secret: signature === 'replace' ? secret : undefined}, edit.revision);
 
 	return html`<${Form} title=${t`Webhook of ${webhookName(hook)}`} verb=${t`Save`} done=${t`The webhook was saved.`}
-			edit=${edit} ready=${signature !== 'replace' || secret !== ''} submit=${save} close=${close}>
+			edit=${edit} ready=${!deletion && (signature !== 'replace' || secret !== '')} submit=${save} close=${close}>
 		<${Managed} list="webhooks" item=${hook} explain />
 		<p class="soft">${t`${mask} keeps a stored secret. If you change the URL, enter all secrets again.`}
 			${' '}${hook.owner && t`You become the owner, whose permissions the deliveries need.`}</p>
 		<${WebhookFields} spec=${spec} set=${edit.set}>
-			<${Field} name="signed" label=${t`Signature`} invalid=${t`The destination has changed, so the stored secret cannot be kept. Enter it again as a new one.`}>
+			<${Field} name="signed" label=${t`Signature`} invalid=${deletion || t`The destination has changed, so the stored secret cannot be kept. Enter it again as a new one.`}>
 				<select value=${signature} onChange=${(/** @type {InputEvent} */ e) => edit.set({signature: e.target.value})}>
 					${Object.entries(options).map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select><//>
 			${signature === 'replace' && html`<${SecretField} value=${secret} set=${setSecret} />`}<//>
 		<label class="row"><input type="checkbox" checked=${Boolean(spec.disabled)} onChange=${() => edit.set({disabled: spec.disabled ? undefined : true})} />
-			${t`Disabled: messages wait in the queue`}</label><//>`;
+			${t`Disabled: messages wait in the queue`}</label>
+		${deletion && html`<p class="note bad" role="alert">${deletion}</p>`}<//>`;
 }

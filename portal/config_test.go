@@ -95,7 +95,7 @@ func TestConfigFirstValue(t *testing.T) {
 	page.WaitFor(`!document.querySelector('dialog')`)
 	require.Equal(t, "port: [80]", published(server, "default/shop/app.yaml"))
 	page.Click("Configuration")
-	page.WaitText("1 item. No pending changes.")
+	page.WaitText("1 item.")
 
 	// A secret one is shown to who asks for it.
 	server.Do("POST", configAPI+"/items/default/shop/db.password/publish", `{"content":"sesame","secret":true}`)

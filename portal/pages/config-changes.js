@@ -26,7 +26,7 @@ export default function Changes({url}) {
 	const Asked = asked && (asked.items.length ? asked.what : NoDrafts);
 	return html`<${List} url=${url} path="${api}/items?has=draft&has=scheduled&has=gray" field="items" of="config:" name="waiting" idOf=${nameOf}
 			columns=${columns} actions=${actions}
-			empty=${t`No pending changes. Drafts, scheduled releases and canary releases appear here.`} />
+			empty=${t`No content is waiting in a draft, a scheduled release or a canary release. For drafted deletions, see Drafts.`} />
 		${Asked && html`<${Asked} ...${asked} close=${() => ask(null)} />`}`;
 }
 

@@ -56,7 +56,7 @@ function sentence({items, drafts, scheduled, gray}) {
 		gray && many(gray, '1 item in a canary release', '{} items in canary releases'),
 	].filter(Boolean).join(', ');
 	const all = many(items, '1 item', '{} items');
-	return waits ? t`${all}, with ${waits}.` : t`${all}. No pending changes.`;
+	return waits ? t`${all}, with ${waits}.` : t`${all}.`;
 }
 
 function Groups({url, empty}) {

@@ -6,7 +6,8 @@ import {Confirm, Dialog, Form, Problem, Table} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {callLong} from '../ui/tasks.js';
 import {num, t} from '../ui/text.js';
-import {base, pipelinePath} from './pipelines-parts.js';
+import {setUnsaved} from '../ui/unsaved.js';
+import {base, editIdOf, pipelinePath} from './pipelines-parts.js';
 
 /** @import {TableColumn} from './hosts-parts.js' */
 /** @import {Pipeline} from './pipelines-parts.js' */
@@ -124,6 +125,7 @@ function Delete({name, topic, close}) {
 	const remove = async () => {
 		const response = await call('DELETE', pipelinePath(name));
 		deleted.current = true;
+		setUnsaved(editIdOf(name), undefined);
 		if (response.leftovers?.length) setLeftovers(response.leftovers);
 		else go(base);
 	};

@@ -10,7 +10,7 @@ import {call, callExact, useAction, useCheck} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {Up, useFields} from './hosts-parts.js';
 import {fieldOf} from './pipelines-json.js';
-import {base, pipelineLink, pipelinePath, useFile} from './pipelines-parts.js';
+import {base, editIdOf, pipelineLink, pipelinePath, useFile} from './pipelines-parts.js';
 import {isWhole, useBadRecord} from './pipelines-record.js';
 import {starters} from './pipelines-starters.js';
 import {Trial} from './pipelines-try.js';
@@ -43,6 +43,13 @@ export function EditPipeline({pipeline}) {
  * @param {string} text
  */
 function nameIn(text) {
+	try {
+		const {name} = JSON.parse(text);
+		if (typeof name === 'string' && name) return name;
+	} catch {
+		// It is YAML, or not finished yet.
+	}
+
 	const names = [...text.matchAll(/(?:^|[{,])([ \t]*)["']?name["']?\s*:\s*["']?([\w-]{1,63})/gm)];
 	const depth = (/** @type {RegExpMatchArray} */ match) => /^[{,]/.test(match[0]) ? text.length : match[1].length;
 	return names.sort((a, b) => depth(a) - depth(b))[0]?.[2] ?? 'pipeline';
@@ -60,7 +67,7 @@ async function loadPreview(name, work) {
 /** @param {{file: PipelineFile, pipeline?: Pipeline, sample?: string, picker?: unknown}} props */
 function FileEditor({file, pipeline, sample, picker}) {
 	const editor = /** @type {{default: Function} | null} */ (useModule(() => import('../ui/editor.js')));
-	const edit = useEdit({id: `pipeline ${pipeline?.name ?? ''}`, value: file.text, revision: file.revision});
+	const edit = useEdit({id: editIdOf(pipeline?.name ?? ''), value: file.text, revision: file.revision});
 	const {changed, outdated, discard} = edit;
 	const work = {text: edit.value, base: {text: edit.base, revision: edit.revision}};
 	const name = pipeline?.name ?? nameIn(work.text);

@@ -48,6 +48,9 @@ export const pipelinePath = (name) => `${api}/${encodeURIComponent(name)}`;
 /** @param {string} name */
 export const pipelineLink = (name) => `${base}/${encodeURIComponent(name)}`;
 
+/** @param {string} name */
+export const editIdOf = (name) => `pipeline ${name}`;
+
 /**
  * useDefinition loads a pipeline's definition as JSON text, for Answer.
  * @param {string} name

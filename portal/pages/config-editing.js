@@ -60,8 +60,10 @@ function useChange(at, stored) {
 		// Only the user's own choice makes a content plain. Without one, the server decides.
 		content: isEdited ? {content: edit.value, secret: isSecret || secrecy.value} : undefined,
 
-		// The user may have typed on while the request was under way.
-		noteSaved: () => { if ((getUnsaved(id)?.value ?? edit.value) === edit.value) discard(); },
+		noteSaved() {
+			edit.saved();
+			if (!getUnsaved(id)) secrecy.discard(); // else the user has typed on, and the choice holds for that text too
+		},
 	};
 }
 
@@ -74,6 +76,7 @@ export default function Editing({at, stored, reload}) {
 
 	const done = (response) => {
 		change.noteSaved();
+		if (saving.error) saving.clear();
 		reload();
 		return response;
 	};

@@ -1,6 +1,5 @@
 // @ts-check
 // The unsaved texts of keys.
-import {useEffect, useRef} from '../lib/preact.js';
 import {useEdit} from '../ui/edit.js';
 import {adoptUnsavedUnder, getUnsaved, hasUnsaved, setUnsaved, unsavedIds} from '../ui/unsaved.js';
 import {isSame} from '../ui/values.js';
@@ -24,19 +23,8 @@ export function useKeyEdit(key, now, value) {
 	const revision = now.deleted ? 0 : now.mod_revision;
 	const edit = useEdit({id, value, revision, storable: true});
 
-	// A saved text stays in the editor until the next version arrives, so that the old one does not flash up.
-	const saved = /** @type {{current: unknown}} */ (useRef());
-	useEffect(() => () => {
-		if (getUnsaved(id) && getUnsaved(id)?.value === saved.current) edit.discard();
-		saved.current = undefined;
-	}, [now.mod_revision]);
-
 	const cameOrWent = !edit.revision !== !revision;
-	return {
-		...edit,
-		overtaken: cameOrWent || !isSame(edit.base, value),
-		noteSaved: () => { saved.current = edit.value; },
-	};
+	return {...edit, overtaken: cameOrWent || !isSame(edit.base, value)};
 }
 
 /**

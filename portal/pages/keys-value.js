@@ -43,7 +43,7 @@ function Value({name, now, path, old, reload}) {
 	useLayoutEffect(() => { if (!mine.changed && asked?.what === 'review') close(); }, [mine.changed]);
 	const save = async (over) => {
 		await putKey(name, over, mine.value);
-		mine.noteSaved();
+		mine.saved();
 	};
 	const isNew = now.deleted && !mine.overtaken; // there is nothing to compare with
 	const review = async () => {

@@ -39,7 +39,7 @@ export function Settings({queue: loaded, readOnly}) {
 	const save = async () => {
 		const stored = await call('PUT', `${queuePath(queue.name)}?if_revision=${edit.revision}`, edit.value);
 		setSaved(stored);
-		edit.discard();
+		edit.saved();
 		return stored;
 	};
 	const submit = (e) => {

@@ -80,7 +80,7 @@ function FileEditor({file, pipeline, sample, picker}) {
 	const review = () => run(async () => {
 		const preview = await loadPreview(name, work);
 		if (preview.problem) throw new Error(preview.problem);
-		setDialog(html`<${Review} preview=${preview} pipeline=${pipeline} saved=${discard} close=${close} />`);
+		setDialog(html`<${Review} preview=${preview} pipeline=${pipeline} saved=${edit.saved} close=${close} />`);
 	});
 	const confirmDiscard = () => setDialog(html`<${Confirm} title=${t`Discard your draft?`} verb=${t`Discard`} danger action=${discard}
 		done=${t`Your draft was discarded.`} close=${close}>

@@ -40,7 +40,7 @@ function Definition({name, area, now, reload}) {
 		// The request replaces the definition. The server puts back the secrets that it has hidden in the check.
 		const next = {...edit.value, protect: numberOf(edit.value.protect), check: now.check};
 		if (!await run(() => call('PUT', `${path}?${of}&if_revision=${edit.revision}`, next), t`Saved the settings of ${name}.`)) return;
-		edit.discard();
+		edit.saved();
 		reload();
 	};
 

@@ -20,7 +20,8 @@ import {isSame} from './values.js';
  * @property {(value: Value) => void} write Takes what an input has made of the value.
  * @property {(fields: Partial<Value>) => void} set Is write for some fields of an object.
  * @property {(value: Value) => void} replace Is write for a value that did not come from an input.
- * @property {() => void} discard Ends the edit. Call it after a save, too.
+ * @property {() => void} saved Reports that this `value` has been stored. What the user has typed since stays.
+ * @property {() => void} discard
  * @property {() => void} rebase Continues the edit on what is stored now.
  */
 
@@ -41,6 +42,15 @@ export function useEdit({value: stored, revision, id: givenId, storable = false}
 	useMemo(() => adoptUnsaved(id), [id]);
 	useLayoutEffect(() => () => { if (!givenId) setUnsaved(id, undefined); }, [id]);
 
+	// The response to a save comes before the new value does. Meanwhile the inputs must not go back to the old one,
+	// and when it comes, it is no conflict for what the user has typed since.
+	const lastSave = /** @type {{current?: {id: string, value: Value, revision: unknown}}} */ (useRef());
+	if (lastSave.current && (lastSave.current.id !== id || !isSame(lastSave.current.revision, revision))) {
+		const typedSince = lastSave.current.id === id && getUnsaved(id);
+		if (typedSince && isSame(lastSave.current.value, stored)) setUnsaved(id, {...typedSince, base: stored, revision});
+		lastSave.current = undefined;
+	}
+
 	// The edit ends by itself when the stored value has become the same, as after a save.
 	const kept = getUnsaved(id);
 	const mine = kept && !isSame(kept.value, stored) ? kept : undefined;
@@ -48,7 +58,7 @@ export function useEdit({value: stored, revision, id: givenId, storable = false}
 		if (kept && getUnsaved(id) === kept) setUnsaved(id, mine && {...mine, storable});
 	}, [id, mine, storable]);
 
-	const value = mine ? mine.value : stored;
+	const value = (mine ?? lastSave.current ?? {value: stored}).value;
 	const [key, setInputValue] = useInputKey(id, value);
 	const [, redraw] = useState(0);
 
@@ -63,14 +73,23 @@ export function useEdit({value: stored, revision, id: givenId, storable = false}
 		replace(next);
 	};
 
+	const saved = () => {
+		lastSave.current = {id, value, revision: mine ? mine.revision : revision};
+		if (isSame(getUnsaved(id)?.value, value)) setUnsaved(id, undefined);
+		redraw((n) => n + 1);
+	};
+	const discard = () => {
+		lastSave.current = undefined;
+		keep(undefined);
+	};
+
 	return {
-		value, stored, key, write, replace,
+		value, stored, key, write, replace, saved, discard,
 		revision: mine ? mine.revision : revision,
 		base: mine ? mine.base : stored,
 		changed: Boolean(mine),
 		outdated: mine !== undefined && !isSame(mine.revision, revision),
 		set: (fields) => write({...getUnsaved(id)?.value ?? value, ...fields}),
-		discard: () => keep(undefined),
 		rebase: () => keep(mine && {base: stored, revision, storable, value: merge(mine.base, mine.value, stored)}),
 	};
 }

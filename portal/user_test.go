@@ -115,3 +115,21 @@ func TestExpiredSessionKeepsEditsForItsUserAlone(t *testing.T) {
 	require.NotContains(t, portaltest.Eval[string](page, storage), "ann")
 	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/motto", ""), `"version":1`)
 }
+
+func TestLogoutWhileTheServerIsAwayEndsTheSessionLater(t *testing.T) {
+	t.Parallel()
+	server := startWithSecret(t)
+	page := server.OpenAs("root", secretItem)
+	expectDenials(page)
+	page.Click("Reveal")
+	waitInEditor(page, "hunter2")
+
+	page.Eval("window.fetch = () => Promise.reject(new TypeError('offline'))")
+	page.Click("Log out")
+	page.WaitText("the session may still be open")
+	page.WaitFor("!document.querySelector('.editor')")
+
+	page.Eval("location.reload()")
+	page.WaitText("Authentication is required")
+	require.Equal(t, "[{},{}]", portaltest.Eval[string](page, storage))
+}

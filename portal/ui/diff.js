@@ -1,6 +1,6 @@
 // What differs between two texts: in one column (Diff), or side by side (Sides). What differs within a line is marked.
-import {html, useMemo} from '../lib/preact.js';
-import {t} from './text.js';
+import {html, useMemo, useState} from '../lib/preact.js';
+import {many, t} from './text.js';
 import {compareOpaque, Opaque} from './values.js';
 
 const largestTable = 4e6; // cells; beyond it the whole middle is shown as replaced
@@ -86,6 +86,19 @@ const shownLines = (from, to) => markWithinLines(compareLines(from, to).map(([si
 
 const context = 3; // equal lines around each change
 
+const firstLines = 2000; // more would keep the browser busy for seconds
+
+// useNearLines tells which lines to draw: the changed ones and their context. Of very many, it offers the later ones with a button.
+function useNearLines(isChanged) {
+	const [showsAll, showAll] = useState(false), near = isChanged.map(() => false);
+	isChanged.forEach((changed, i) => { if (changed) near.fill(true, Math.max(0, i - context), i + context + 1); });
+
+	const later = showsAll ? [] : [...near.keys()].filter((i) => near[i]).slice(firstLines);
+	if (later.length) near.fill(false, later[0]);
+	return [near, later.length > 0 && html`<div class="gap"><button type="button" class="bare" onClick=${() => showAll(true)}>
+		${many(later.length, 'Show 1 more line', 'Show {} more lines')}</button></div>`];
+}
+
 const hasOpaque = ({from, to}) => from instanceof Opaque || to instanceof Opaque;
 
 // OpaqueSides stands for a comparison with a secret or a binary value, which have no lines.
@@ -102,14 +115,13 @@ export const Sides = (props) => html`<${hasOpaque(props) ? OpaqueSides : TextSid
 
 function TextDiff({from, to}) {
 	const lines = useMemo(() => shownLines(from, to), [from, to]);
+	const [near, more] = useNearLines(lines.map(([sign]) => sign !== ' '));
 	if (from === to) return html`<p class="empty">${t`No differences.`}</p>`;
 
-	const near = lines.map(() => false);
-	lines.forEach(([sign], i) => { if (sign !== ' ') near.fill(true, Math.max(0, i - context), i + context + 1); });
 	return html`<div class="diff" tabindex="0" role="group" aria-label=${t`changes`}>
 		${lines.map(({0: sign, 1: line, 2: a, 3: b, mark}, i) => near[i]
 			? html`<div class=${{'+': 'add', '-': 'del'}[sign]}><i>${b || a}</i>${sign} ${markedLine(line, mark)}</div>`
-			: near[i - 1] && html`<div class="soft"><i></i>…</div>`)}</div>`;
+			: near[i - 1] && html`<div class="soft"><i></i>…</div>`)}${more}</div>`;
 }
 
 // pairLines puts what went beside what came: [old line, new line], either of which may be missing.
@@ -139,13 +151,12 @@ function Side({line, number, is}) {
 // there even when nothing differs.
 function TextSides({from, to, left, right, always}) {
 	const pairs = useMemo(() => pairLines(shownLines(from, to)), [from, to]);
+	const [near, more] = useNearLines(pairs.map(([old, now]) => old !== now));
 	if (from === to && !always) return html`<p class="empty">${t`No differences.`}</p>`;
 
-	const near = pairs.map(() => false);
-	pairs.forEach(([old, now], i) => { if (old !== now) near.fill(true, Math.max(0, i - context), i + context + 1); });
 	return html`<div class="sides" tabindex="0" role="group" aria-label=${t`changes`}>
 		<div class="head">${left}</div><div class="head">${right}</div>${from === to && html`<div class="gap">${t`No differences.`}</div>`}
 		${pairs.map(([old, now], i) => near[i]
 			? html`<${Side} line=${old} number=${2} is="del" /><${Side} line=${now} number=${3} is="add" />`
-			: near[i - 1] && html`<div class="gap">…</div>`)}</div>`;
+			: near[i - 1] && html`<div class="gap">…</div>`)}${more}</div>`;
 }

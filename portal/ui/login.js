@@ -5,7 +5,7 @@ import {call, logIns, useAction} from './server.js';
 import {Signal, useSignal} from './signal.js';
 import {isDown, retryPause} from './standing.js';
 import {t} from './text.js';
-import {forgetUser, hasLoggedIn, otherTabLoggedIn, setUser as setBrowserUser} from './user.js';
+import {forgetUser, hasLoggedIn, otherTabLoggedIn, owesLogout, setOwesLogout, setUser as setBrowserUser} from './user.js';
 
 // LogIn asks for a name and a password, or a token, when the server wants to know who asks.
 export function LogIn() {
@@ -27,11 +27,7 @@ export function LogIn() {
 		setBrowserUser(session.user);
 		logIns.done();
 	};
-	const close = () => {
-		if (now?.user !== 'anonymous') openAgain((n) => n + 1);
-		else if (hasLoggedIn()) forgetUser();
-		else logIns.done(false);
-	};
+	const close = () => now?.user === 'anonymous' && !hasLoggedIn() ? logIns.done(false) : openAgain((n) => n + 1);
 
 	// After an expired session, the page is hidden until its user is back. The provider then opens in another tab, so that this
 	// one keeps its unsaved edits.
@@ -43,6 +39,7 @@ export function LogIn() {
 		<${Field} name="token" label=${t`Or an API token`}><input name="token" type="password" value=${token} autocomplete="off" placeholder="nqt_…" onInput=${(e) => setToken(e.target.value)} /><//>
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends">${elsewhere && html`<a class="push" target=${hasExpired ? '_blank' : undefined} href=${'/v1/auth/oidc?return=' + encodeURIComponent(location.pathname + location.search)}>${t`Log in with ${elsewhere}`}</a>`}
+			${hasExpired && html`<button type="button" onClick=${logOut}>${t`Log out`}</button>`}
 			<button class="main" disabled=${busy || !token && !(user && password)}>${busy ? t`Working …` : t`Log in`}</button></p>
 	</form><//>`;
 }
@@ -51,9 +48,27 @@ export function LogIn() {
 const self = {now: null, hasAsked: false, changed: new Signal(), retry: undefined};
 const isNamed = (answer) => Boolean(answer.user) && answer.user !== 'anonymous';
 
+// endSession is done when there is no session any more. Only the server can end one, and remove its cookie.
+async function endSession() {
+	await call('POST', '/v1/auth/logout').catch((error) => { if (error.status !== 401) throw error; });
+	setOwesLogout(false);
+}
+
+// logOut clears the browser even if the server does not respond. The session then ends before the portal shows anything again.
+async function logOut() {
+	try {
+		await endSession();
+		forgetUser();
+	} catch (error) {
+		forgetUser(t`The portal was cleared, but the session may still be open. It ends when the portal is next opened in this browser.` + '\n' + error.detail);
+		setOwesLogout(true);
+	}
+}
+
 async function askSelf() {
 	clearTimeout(self.retry);
 	try {
+		if (owesLogout()) await endSession();
 		self.now = await call('GET', '/v1/auth');
 		if (!self.now.enabled) setBrowserUser('');
 		else if (isNamed(self.now)) setBrowserUser(self.now.user);
@@ -61,7 +76,7 @@ async function askSelf() {
 	} catch (error) {
 		if (isDown(error)) self.retry = setTimeout(askSelf, retryPause);
 	}
-	self.hasAsked = true;
+	self.hasAsked = !owesLogout();
 	self.changed.notify();
 }
 
@@ -102,7 +117,5 @@ export function Self() {
 		return html`<span class="self"><button class="bare" onClick=${enter}>${t`Log in`}</button></span>`;
 	}
 
-	const hasEnded = (error) => { if (error.status !== 401) throw error; };
-	const leave = () => run(() => call('POST', '/v1/auth/logout').catch(hasEnded).then(forgetUser));
-	return html`<span class="self">${now.user} <button class="bare" disabled=${busy} onClick=${leave}>${t`Log out`}</button></span>`;
+	return html`<span class="self">${now.user} <button class="bare" disabled=${busy} onClick=${() => run(logOut)}>${t`Log out`}</button></span>`;
 }

@@ -42,12 +42,21 @@ export function setUser(name) {
 	else user = name;
 }
 
-/** forgetUser clears the storage and every tab. */
-export function forgetUser() {
+/**
+ * forgetUser clears the storage and every tab.
+ * @param {string} [problem] What this tab shows instead of reloading.
+ */
+export function forgetUser(problem) {
 	clearStorage();
 	tabs.postMessage(null);
-	restart();
+	restart(problem);
 }
+
+/** owesLogout reports whether the user has logged out while the server was away, so that the cookie is still valid. */
+export const owesLogout = () => localStorage.getItem('logout') !== null;
+
+/** @param {boolean} isOwed */
+export const setOwesLogout = (isOwed) => isOwed ? localStorage.setItem('logout', '') : localStorage.removeItem('logout');
 
 /** @param {string} name */
 const isOtherUser = (name) => hasLoggedIn() && name !== user;
@@ -58,12 +67,17 @@ function clearStorage() {
 	}
 }
 
-// restart empties the page at once, because the reload can take long or fail.
-function restart() {
+/**
+ * restart empties the page at once, because the reload can take long or fail.
+ * @param {string} [problem]
+ */
+function restart(problem) {
 	isRestarting = true;
 	sessionStorage.clear();
 	document.body.replaceChildren();
-	location.reload();
+
+	if (problem) document.body.append(Object.assign(document.createElement('p'), {className: 'note bad', role: 'alert', textContent: problem}));
+	else location.reload();
 }
 
 tabs.onmessage = (/** @type {MessageEvent<string | null>} */ {data: name}) => {

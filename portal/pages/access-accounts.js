@@ -151,7 +151,7 @@ function Keys({account, unsaved, showSecret}) {
 
 /** @param {{created: NewKey, close: () => void}} props */
 function Secret({created, close}) {
-	return html`<${Dialog} kind="box" label=${t`Copy the secret now`} close=${close}><h1>${t`Copy the secret now`}</h1>
+	return html`<${Dialog} stays kind="box" label=${t`Copy the secret now`} close=${close}><h1>${t`Copy the secret now`}</h1>
 		<p>${t`It will not be shown again.`}</p>
 		<dl class="facts secret"><dt>${t`Service account`}</dt><dd class="mono">${created.service}</dd>
 			<dt>${t`Access key`}</dt><dd class="mono">${created.key}</dd><dt>${t`Secret`}</dt><dd class="mono">${created.secret}</dd></dl>

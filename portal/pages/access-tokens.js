@@ -28,7 +28,11 @@ export function Tokens({url}) {
 	const revoke = async () => {
 		const created = [];
 		while (doomed.pending.length > 0) { // after a failure, the next attempt goes on from there
-			created.push(...(await call('POST', `/v1/auth/tokens/${doomed.pending[0].id}/revoke`, choice ? {[choice]: true} : {})).created);
+			const {id} = doomed.pending[0], revocation = await call('POST', `/v1/auth/tokens/${id}/revoke`, choice ? {[choice]: true} : {}).catch((error) => {
+				if (error.status === 404) doomed.pending.shift(); // somebody else has revoked it
+				throw {...error, detail: t`Token ${id}: ${error.detail}` + '\n' + many(doomed.pending.length, '1 selected token is still valid.', '{} selected tokens are still valid.')};
+			});
+			created.push(...revocation.created);
 			doomed.pending.shift();
 		}
 		leave(choice === 'cascade' ? [] : created.filter((c) => !doomed.rows.some((row) => row.id === c.id)));
@@ -40,7 +44,8 @@ export function Tokens({url}) {
 		<${List} listsOwn url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: confirm}]} />
 		${asked && html`<${NewToken} close=${() => ask(false)} />`}
-		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`} action=${revoke} close=${() => doom(null)}>
+		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`}
+			done=${many(doomed.rows.length, '1 token was revoked.', '{} tokens were revoked.')} action=${revoke} close=${() => doom(null)}>
 			<${Names} names=${doomed.rows.map((k) => `${k.name || k.id} (${k.user})`)} />
 			<p>${t`Requests with a revoked token are rejected on all protocols.`} ${t`Work that was applied with it is blocked until it is applied again.`}</p>
 			<${CreatedChoice} value=${choice} set=${choose} /><//>`}`;
@@ -59,7 +64,8 @@ export function Sessions({url}) {
 	const end = () => callEach(doomed.rows, nameOf, (row) => call('DELETE', '/v1/auth/sessions/' + row.id)).then(doomed.done);
 	return html`<${List} listsOwn url=${url} path="/v1/auth/sessions" field="sessions" columns=${columns} idOf=${(s) => s.id} empty=${t`No active sessions.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
-		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 session?', 'Revoke {} sessions?')} verb=${t`Revoke`} action=${end} close=${() => doom(null)}>
+		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 session?', 'Revoke {} sessions?')} verb=${t`Revoke`}
+			done=${many(doomed.rows.length, '1 session was revoked.', '{} sessions were revoked.')} action=${end} close=${() => doom(null)}>
 			<${Names} names=${doomed.rows.map(nameOf)} /><p>${t`The user must log in again.`}</p><//>`}`;
 }
 
@@ -75,7 +81,7 @@ function NewToken({close}) {
 	const field = (name, label, hint) => html`<${Field} name=${name} label=${label} hint=${hint}>
 		<input class="mono" value=${token[name]} spellcheck="false" onInput=${(e) => set({...token, [name]: e.target.value})} /><//>`;
 
-	if (made) return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><h1>${t`Copy the token now`}</h1>
+	if (made) return html`<${Dialog} stays kind="box" label=${t`New token`} close=${close}><h1>${t`Copy the token now`}</h1>
 		<p>${t`It will not be shown again.`}</p><pre class="diff">${made.token}</pre>
 		${made.expires && html`<p>${t`Expires`} <${When} at=${made.expires} /></p>`}
 		${made.warnings?.map((warning) => html`<p class="note warn">${warning}</p>`)}

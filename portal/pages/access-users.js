@@ -1,7 +1,7 @@
 // Users, groups and roles.
 import {html, useState} from '../lib/preact.js';
 import {callEach, Names} from '../ui/each.js';
-import {useEdit} from '../ui/edit.js';
+import {checkUnchanged, useEdit} from '../ui/edit.js';
 import {List} from '../ui/list.js';
 import {Managed} from '../ui/managed.js';
 import {Answer, Badge, Confirm, Field, Form, NameField} from '../ui/parts.js';
@@ -120,9 +120,15 @@ function EditRole({old, close}) {
 	const all = old.rules ?? [], own = all.slice(0, all.length - (old.etcd_rules ?? 0)), granted = all.slice(own.length);
 	const description = old.description ?? '', edit = useEdit({value: {rules: own.join('\n'), description}, revision: {all, description}});
 	const [name, type] = useState(old.name ?? ''), lines = edit.value.rules.split('\n').map((line) => line.trim()).filter(Boolean);
-	const submit = () => call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {
-		rules: lines, description: edit.value.description, if_rules: old.name && edit.revision.all,
-	});
+	const submit = async () => {
+		// The request replaces the description too, and its condition covers only the rules.
+		const stored = old.name && (await call('GET', '/v1/auth/roles')).roles.find((role) => role.name === name);
+		if (stored) checkUnchanged(edit.base.description, stored.description ?? '');
+
+		return call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {
+			rules: lines, description: edit.value.description, if_rules: old.name && edit.revision.all,
+		});
+	};
 
 	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} edit=${edit} verb=${t`Save`} done=${t`Saved role ${name}.`}
 			ready=${name && !old.built_in} submit=${submit} close=${close}>

@@ -74,7 +74,7 @@ function AddMember({cluster, close}) {
 		setMade(await run(() => call('POST', '/v1/system/cluster/invitations', {id, ...host && {host}, ...replica && {replica}})));
 	};
 
-	return html`<${Dialog} kind="drawer" label=${t`Add a node`} close=${close}><form onSubmit=${invite}><h1>${t`Add a node`}</h1>
+	return html`<${Dialog} stays=${Boolean(made)} kind="drawer" label=${t`Add a node`} close=${close}><form onSubmit=${invite}><h1>${t`Add a node`}</h1>
 		<${Field} name="id node node_id" label=${t`Node ID`} hint=${t`The ID cannot be changed later. An earlier join token for it stops working.`}>
 			<input value=${id} autofocus onInput=${(e) => { setID(e.target.value.trim()); setMade(null); }} /><//>
 		<${Field} name="address host hosts" label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>

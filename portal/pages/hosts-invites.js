@@ -72,7 +72,7 @@ function JoinCommand({invite, close}) {
 	const command = `nekoq agent join ${invite.token} && nekoq agent`;
 
 	// Browsers offer the clipboard only on HTTPS and localhost. Elsewhere a click selects the command.
-	return html`<${Dialog} kind="box" label=${t`Run this on each host`} close=${close}><h1>${t`Run this on each host`}</h1>
+	return html`<${Dialog} stays kind="box" label=${t`Run this on each host`} close=${close}><h1>${t`Run this on each host`}</h1>
 		<pre class="command mono select-all">${command}</pre>
 		<p>${t`The token can enrol ${many(invite.uses_left, '1 host', '{} hosts')} until ${moment(invite.expires)}. It will not be shown again.`}</p>
 		<p class="soft lead">${t`A host runs only the commands and apps that its agent.toml allows.`}</p>

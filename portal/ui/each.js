@@ -12,7 +12,7 @@ const succeededIn = new WeakMap();
 
 /**
  * callEach runs an action for every item, and then throws a problem that names those that failed. If the user tries
- * again with the same array, the items that have succeeded are left out.
+ * again with the same array, as a dialog does, the items that have succeeded are left out.
  * @template Item
  * @param {Item[]} items
  * @param {(item: Item) => string} nameOf

@@ -62,14 +62,15 @@ export function useSeen(now, version) {
 }
 
 // Dialog is the browser's own: it keeps the focus inside, gives it back, and closes by Escape, or by a click beside it as long
-// as nothing was typed. kind is drawer (beside the page, for reading), box (a question) or palette.
-export function Dialog({kind = 'drawer', label, close, children}) {
+// as nothing was typed, and unless it stays because it shows something only once.
+// kind is drawer (beside the page, for reading), box (a question) or palette.
+export function Dialog({kind = 'drawer', label, stays, close, children}) {
 	const ref = useRef(), typed = useRef(false);
 	useEffect(() => { ref.current.showModal(); }, []);
 	const closeOutside = (e) => {
 		const box = ref.current.getBoundingClientRect(); // a click beside the dialog has it as target, as one on its edge
 		const inside = e.clientX >= box.left && e.clientX <= box.right && e.clientY >= box.top && e.clientY <= box.bottom;
-		if (e.target === ref.current && !inside && !typed.current) ref.current.close();
+		if (e.target === ref.current && !inside && !typed.current && !stays) ref.current.close();
 	};
 	const noteTyping = () => { typed.current = kind !== 'palette'; };
 	return html`<dialog ref=${ref} class=${kind} aria-label=${label} onClose=${close} onMouseDown=${closeOutside} onInput=${noteTyping}>${children}</dialog>`;

@@ -4,6 +4,7 @@
 //
 // When the tab closes or reloads, it leaves its storable edits in the browser's storage, and the next tab that opens
 // the same item takes them out. Edits that may hold a secret never go there, so the browser asks before it drops them.
+import {exact, parseJSON} from './digits.js';
 import {Signal} from './signal.js';
 import {isLeaving, ownsStorage} from './user.js';
 
@@ -51,7 +52,7 @@ export function adoptUnsaved(id) {
 	const name = !edits.has(id) && newestStored(id);
 	if (!name) return;
 
-	edits.set(id, JSON.parse(localStorage.getItem(name) ?? ''));
+	edits.set(id, exact(parseJSON(localStorage.getItem(name) ?? '')));
 	localStorage.removeItem(name);
 }
 

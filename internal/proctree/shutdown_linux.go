@@ -44,7 +44,7 @@ func (t *Tree) signalTopDown(ctx context.Context, signal syscall.Signal, s *Shut
 			clear(readers)
 			due = slices.DeleteFunc(slices.Clone(running), s.isCleanup)
 		}
-		if s.signalOnce(ctx, due, signal) {
+		if s.signalOnce(ctx, due, readers, signal, save) {
 			save()
 			continue // one of them may have started a process between the scan and its signal
 		}
@@ -104,7 +104,7 @@ func (s *Shutdown) isCleanup(p process) bool {
 
 // signalOnce signals those of the processes that have not had the signal, and reports whether there were any.
 // Many programs take a second signal as the order to drop their work. Parents must come first.
-func (s *Shutdown) signalOnce(ctx context.Context, processes []process, signal syscall.Signal) (sent bool) {
+func (s *Shutdown) signalOnce(ctx context.Context, processes []process, readers pipeReaders, signal syscall.Signal, save func()) bool {
 	if s.Signalled == nil {
 		s.Signalled = map[int]uint64{}
 	}
@@ -121,17 +121,26 @@ func (s *Shutdown) signalOnce(ctx context.Context, processes []process, signal s
 			s.CleanupTicks = awaitNextTick()
 		}
 
-		if p.isToldToStop(signal) || p.signal(signal) {
-			s.Signalled[p.pid], sent = p.startTicks, true
-		}
-		if p.paused {
-			p.signal(syscall.SIGCONT)
-		}
+		s.send(p, signal)
 		if p.hasTrap(signal) {
-			s.awaitTrap(ctx, p, processes, signal)
+			save() // or a caller that is killed during the wait would make the trap run again
+			s.awaitTrap(ctx, p, processes, readers, signal)
 		}
 	}
-	return sent
+	return slices.ContainsFunc(processes, s.hasSignalled)
+}
+
+// send signals a process unless we or a trap have done so, and ends its pause.
+func (s *Shutdown) send(p process, signal syscall.Signal) {
+	if s.hasSignalled(p) {
+		return
+	}
+	if p.isToldToStop(signal) || p.signal(signal) {
+		s.Signalled[p.pid] = p.startTicks
+	}
+	if p.paused {
+		p.signal(syscall.SIGCONT)
+	}
 }
 
 func (s *Shutdown) hasSignalled(p process) bool {

@@ -218,7 +218,7 @@ func TestCommandThatStartsJustBeforeTheSignalGetsIt(t *testing.T) {
 			s.expect("started")
 
 			shutdown := &Shutdown{Grace: time.Hour, Began: time.Now()}
-			require.True(t, shutdown.signalOnce(t.Context(), scanned, syscall.SIGTERM))
+			require.True(t, shutdown.signalOnce(t.Context(), scanned, nil, syscall.SIGTERM, func() {}))
 			require.Equal(t, trap != "", shutdown.CleanupTicks != 0, "only a trap can start a cleanup")
 			require.NoError(t, s.StopGracefully(wait.Context(t), syscall.SIGTERM, shutdown, func() {}))
 			require.Len(t, shutdown.Signalled, 2)
@@ -260,8 +260,8 @@ func TestNoProcessGetsTheSignalTwice(t *testing.T) {
 	// The next run leaves the worker alone, also when all processes are due.
 	running := Find(s.id).members()
 	require.Len(t, running, 2)
-	require.False(t, shutdown.signalOnce(t.Context(), shutdown.topmost(running, nil), syscall.SIGTERM))
-	require.False(t, shutdown.signalOnce(t.Context(), running[:1], syscall.SIGTERM))
-	require.True(t, shutdown.signalOnce(t.Context(), running, syscall.SIGTERM))
-	require.False(t, shutdown.signalOnce(t.Context(), running, syscall.SIGTERM))
+	require.False(t, shutdown.signalOnce(t.Context(), shutdown.topmost(running, nil), nil, syscall.SIGTERM, func() {}))
+	require.False(t, shutdown.signalOnce(t.Context(), running[:1], nil, syscall.SIGTERM, func() {}))
+	require.True(t, shutdown.signalOnce(t.Context(), running, nil, syscall.SIGTERM, func() {}))
+	require.False(t, shutdown.signalOnce(t.Context(), running, nil, syscall.SIGTERM, func() {}))
 }

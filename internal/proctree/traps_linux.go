@@ -1,6 +1,7 @@
 package proctree
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"syscall"
@@ -63,11 +64,45 @@ func (p process) isToldToStop(signal syscall.Signal) bool {
 }
 
 // awaitTrap gives a shell that has just had the signal the time to pass it on to its paused children.
-func (s *Shutdown) awaitTrap(ctx context.Context, shell process, processes []process, signal syscall.Signal) {
-	isLeftOut := func(p process) bool { return p.parent == shell.pid && p.paused && !p.isToldToStop(signal) }
-	shell.await(ctx, func(now process) bool {
+func (s *Shutdown) awaitTrap(ctx context.Context, shell process, processes []process, readers pipeReaders, signal syscall.Signal) {
+	isLeftOut := func(p process) bool {
+		return p.parent == shell.pid && p.paused && !s.hasSignalled(p) && !p.isToldToStop(signal)
+	}
+	hasHadItsTurn := func(now process) bool {
 		return !slices.ContainsFunc(processes, isLeftOut) || s.isIdle(now, processes)
+	}
+
+	shell.await(ctx, hasHadItsTurn)
+	if slices.ContainsFunc(processes, isLeftOut) && s.endForeground(ctx, shell, readers, signal) {
+		shell.await(ctx, hasHadItsTurn)
+	}
+}
+
+// endForeground ends the command for which a shell may have put off its trap, such as the sleep in
+//
+//	worker & pid=$!; while kill -0 $pid; do sleep 1; done
+//
+// and reports whether there was one. If the shell has such a command, it is the newest child. One that handles the
+// signal may take long to end, and the others must not stay paused for that.
+func (s *Shutdown) endForeground(ctx context.Context, shell process, readers pipeReaders, signal syscall.Signal) bool {
+	// The children are read again, because a loop may have started its next command since the scan.
+	children := slices.DeleteFunc(shell.children(), func(p process) bool { return s.isCleanup(p) || readers.has(p) })
+	if len(children) == 0 {
+		return false
+	}
+	newest := slices.MaxFunc(children, func(a, b process) int {
+		if a.startTicks == b.startTicks {
+			return cmp.Compare(a.pid, b.pid)
+		}
+		return cmp.Compare(a.startTicks, b.startTicks)
 	})
+	if newest.catches(signal) {
+		return false
+	}
+
+	s.send(newest, signal)
+	newest.await(ctx, func(now process) bool { return now.ended })
+	return true
 }
 
 // isIdle reports whether a shell sleeps, and not for a command of its trap. The signal has woken it, so it has
@@ -77,16 +112,24 @@ func (s *Shutdown) isIdle(shell process, earlier []process) bool {
 		return false
 	}
 
-	for _, pid := range listProcesses() {
-		p, err := readProcess(pid)
-		if err == nil && p.parent == shell.pid && s.isCleanup(p) && !slices.ContainsFunc(earlier, p.is) {
+	for _, p := range shell.children() {
+		if s.isCleanup(p) && !slices.ContainsFunc(earlier, p.is) {
 			return false
 		}
 	}
 
 	// The search misses a command that the shell has reaped meanwhile.
 	now, err := readProcess(shell.pid)
-	return err == nil && now.childFaults == shell.childFaults
+	return err == nil && now.sleeping && now.childFaults == shell.childFaults
+}
+
+func (p process) children() (children []process) {
+	for _, pid := range listProcesses() {
+		if child, err := readProcess(pid); err == nil && child.parent == p.pid {
+			children = append(children, child)
+		}
+	}
+	return children
 }
 
 // await waits until the state of a process meets a condition, or the process or ctx has ended.

@@ -2,6 +2,7 @@ package proctree
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -67,6 +68,7 @@ func (s *script) expectOneSignal(signal syscall.Signal, trapOutput ...string) {
 func TestProgramOfAScriptWithATrapGetsOneSignal(t *testing.T) {
 	const background = "; " + report + " & p=$!; wait"
 	const forwarder = `trap 'kill $p; echo done; wait $p' TERM` + background
+	const loop = `trap 'kill $p; echo done; wait $p; exit' TERM; ` + report + ` & p=$!; while kill -0 $p; do `
 	done := []string{"done"}
 	scripts := map[string]struct {
 		text       string
@@ -79,6 +81,8 @@ func TestProgramOfAScriptWithATrapGetsOneSignal(t *testing.T) {
 		"forwards and polls":       {`trap 'kill $p; echo done; while kill -0 $p; do sleep 0.01; done' TERM` + background, done},
 		"forwards to a forwarder":  {`trap 'kill $p; wait $p' TERM; (` + forwarder + `) & p=$!; wait`, done},
 		"forwards to a subshell":   {`trap 'kill $p; echo done; wait $p' TERM; (` + report + `; exit) & p=$!; wait`, done},
+		"forwards after a sleep":   {loop + `sleep 1000; done`, done},
+		"forwards in a fast loop":  {loop + `sleep 0.01; done`, done},
 
 		"only cleans up":            {`trap 'sleep 0.05; echo done; exit' TERM` + background, done},
 		"only waits":                {`trap 'echo done; wait $p' TERM` + background, done},
@@ -131,4 +135,16 @@ func TestProgramThatAnEarlierRunLeftPausedContinues(t *testing.T) {
 	finish := s.stop(time.Second)
 	s.expectOneSignal(syscall.SIGTERM)
 	finish()
+}
+
+func TestSignalToAShellIsSavedBeforeItsCommandsContinue(t *testing.T) {
+	s := startScript(t, `trap 'kill $p; wait $p' TERM; `+report+` & p=$!; wait`)
+	members := s.members()
+	shutdown := &Shutdown{Began: time.Now(), Grace: time.Hour}
+
+	var saved []map[int]uint64
+	save := func() { saved = append(saved, maps.Clone(shutdown.Signalled)) }
+	shutdown.signalOnce(wait.Context(t), members, nil, syscall.SIGTERM, save)
+	require.Equal(t, []map[int]uint64{{s.id.PID: s.id.StartTicks}}, saved)
+	s.expectOneSignal(syscall.SIGTERM)
 }

@@ -141,8 +141,8 @@ func (s *Service) diffOfDraft(ctx context.Context, v *state.View, row *table.Row
 			head += fmt.Sprintf("secret %t -> %t\n", from.Secret, to.Secret)
 		}
 	}
-	equal := from.Hash == to.Hash || s.areEqualSecrets(ctx, row.Address, &from, fromBytes, &to, toBytes)
-	return head + secretDiff(fromName, toName, equal), nil
+	comparison := s.compareSecrets(ctx, row.Address, &from, fromBytes, &to, toBytes)
+	return head + secretDiff(fromName, toName, comparison), nil
 }
 
 // draftLook collects the drafts that one read shows to a possible reviewer.

@@ -301,8 +301,9 @@ func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, err
 		out := &api.Diff{From: req.From, To: req.To, Equal: req.From == req.To || from.Hash == to.Hash}
 		fromName, toName := req.Path()+"@"+req.From, req.Path()+"@"+req.To
 		if from.Secret || to.Secret {
-			out.Equal = out.Equal || s.areEqualSecrets(ctx, req.Address, &from, fromBytes, &to, toBytes)
-			out.Unified = secretDiff(fromName, toName, out.Equal)
+			comparison := s.compareSecrets(ctx, req.Address, &from, fromBytes, &to, toBytes)
+			out.Equal = comparison == secretsEqual
+			out.Unified = secretDiff(fromName, toName, comparison)
 			return out, nil
 		}
 		out.Unified, err = unifiedDiff(ctx, fromName, toName, from.Type, to.Type, fromBytes, toBytes)

@@ -131,29 +131,49 @@ func withoutDetails(err error) error {
 		With(errs.Detail{Field: "content"})
 }
 
-// areEqualSecrets reports whether two encrypted contents of an item have the same type and plaintext. It is false for a
-// caller who may not read them, who could otherwise test a guess by saving it as a draft.
-func (s *Service) areEqualSecrets(
+// secretComparison is what a caller may know about two contents of which at least one is secret.
+type secretComparison int
+
+const (
+	secretsNotCompared secretComparison = iota
+	secretsEqual
+	secretsDiffer
+)
+
+// compareSecrets compares the type and plaintext of two encrypted contents of an item. It does not for a caller who may
+// not read them, who could otherwise test a guess by saving it as a draft.
+func (s *Service) compareSecrets(
 	ctx context.Context, a api.Address, from *api.Content, fromBytes []byte, to *api.Content, toBytes []byte,
-) bool {
-	if !from.Secret || !to.Secret || from.Type != to.Type {
-		return false
+) secretComparison {
+	if from.Hash == to.Hash {
+		return secretsEqual
 	}
-	if !auth.May(ctx, s.auth, []auth.Demand{{Action: auth.Read, Resource: api.SecretResource(a)}}) {
-		return false
+	if !from.Secret || !to.Secret || !auth.May(ctx, s.auth, []auth.Demand{{Action: auth.Read, Resource: api.SecretResource(a)}}) {
+		return secretsNotCompared
 	}
 
 	fromPlain, fromErr := decryptContent(s.keys, a, from, fromBytes)
 	toPlain, toErr := decryptContent(s.keys, a, to, toBytes)
-	return fromErr == nil && toErr == nil && bytes.Equal(fromPlain, toPlain)
+	switch {
+	case fromErr != nil || toErr != nil:
+		return secretsNotCompared
+	case from.Type == to.Type && bytes.Equal(fromPlain, toPlain):
+		return secretsEqual
+	}
+	return secretsDiffer
 }
 
 // secretDiff returns the placeholder for a diff that involves a secret.
-func secretDiff(from, to string, equal bool) string {
-	if equal {
+func secretDiff(from, to string, comparison secretComparison) string {
+	head := "--- " + from + "\n+++ " + to + "\n"
+	switch comparison {
+	case secretsEqual:
 		return ""
+	case secretsDiffer:
+		return head + "The contents differ and are secret.\n"
+	default:
+		return head + "The contents are secret and were not compared.\n"
 	}
-	return "--- " + from + "\n+++ " + to + "\nThe contents differ and are secret.\n"
 }
 
 // Reseal supports key rotation. It re-encrypts each content that was encrypted with an older key and

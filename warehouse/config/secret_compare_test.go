@@ -28,6 +28,14 @@ func TestOnlyAReaderLearnsThatTwoSecretsAreEqual(t *testing.T) {
 		require.False(t, isEqual(operator, "draft"), "a guess should not be confirmed")
 		require.True(t, isEqual(c, "draft"))
 
+		text := func(c *centre) string {
+			diff, err := c.Diff(c.ctx, api.DiffRequest{Address: password, From: "2", To: "draft"})
+			require.NoError(t, err)
+			return diff.Unified
+		}
+		require.Contains(t, text(c), "The contents differ and are secret.")
+		require.Contains(t, text(operator), "The contents are secret and were not compared.")
+
 		drafts, err := c.Drafts(c.ctx, api.DraftsRequest{})
 		require.NoError(t, err)
 		require.Empty(t, drafts.Drafts[0].Diff)

@@ -2089,7 +2089,7 @@ export interface DeviceSession {
 }
 
 export interface Diff {
-  /** Whether both sides have the same type and content. */
+  /** Whether both sides are known to have the same type and content. Secrets are compared only for a caller who may read them. */
   equal: boolean;
   /** Old side of the diff. */
   from: string;

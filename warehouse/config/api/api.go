@@ -445,7 +445,7 @@ type DiffRequest struct {
 type Diff struct {
 	From    string `json:"from" doc:"Old side of the diff."`
 	To      string `json:"to" doc:"New side of the diff."`
-	Equal   bool   `json:"equal" doc:"Whether both sides have the same type and content."`
+	Equal   bool   `json:"equal" doc:"Whether both sides are known to have the same type and content. Secrets are compared only for a caller who may read them."`
 	Unified string `json:"unified" doc:"Differences in unified diff format."`
 }
 

@@ -3,6 +3,8 @@ package cli
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/cmd/nekoq/internal/cli/exit"
 )
 
@@ -25,4 +27,18 @@ func TestCanNamesTheServiceAccount(t *testing.T) {
 	s.has("auth user set anonymous --role root")
 	s.has("auth enable")
 	s.fails("auth can orders read key/a", exit.NotFound, "service/orders")
+}
+
+func TestCanWithTheCallersOwnName(t *testing.T) {
+	s := newTerminal(t)
+	require.Zero(t, s.run("", "auth", "role", "set", "near", "--rule", "allow read key/near/*").code)
+	s.ok(t, "", "auth user set carol --role near --password long-enough-password")
+	s.ok(t, "", "auth enable --password long-enough-password")
+
+	can := func(user string) result {
+		return s.run("", "--user", "carol:long-enough-password", "auth", "can", user, "read", "key/near/x")
+	}
+	own := can("carol")
+	require.Zero(t, own.code, own.out+own.errOut)
+	require.Contains(t, can("root").errOut, "auth/users/root")
 }

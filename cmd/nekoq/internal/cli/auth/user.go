@@ -117,6 +117,16 @@ func (a *app) authCan() *cobra.Command {
 	cmd.Flags().StringVar(&req.ClientID, "client-id", "", "MQTT client ID of the simulated request")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.User, req.Action, req.Resource = args[0], args[1], args[2]
+
+		// A question without a name needs no permission, and is judged by the caller's address and token.
+		self, err := client.Call(ctx, c, &api.GetSelf, &operation.Empty{})
+		if err != nil {
+			return err
+		}
+		if req.User == self.User {
+			req.User = ""
+		}
+
 		decision, err := client.Call(ctx, c, &api.Can, &req)
 		if err = a.PrintResponse(err, decision, func(t *output.Table) { t.Row(decision.Reason) }); err == nil && !decision.Allowed {
 			return exit.Status(exit.Denied)

@@ -150,14 +150,21 @@ func (x *checkSealer) mayEncrypt() bool { return x.version() >= clusterversion.I
 // resolveSecretNames gives a check of a request the secret headers that must be stored. old is the stored check of
 // the same name, and zero if there is none.
 func (x *checkSealer) resolveSecretNames(field string, c, old *api.Check) error {
-	field += ".secret_headers"
-	names, err := outgoing.UpdateSecretNames(field, c.SecretHeaders, secretNamesOf(old), c.Headers, isHidden)
+	listField := field + ".secret_headers"
+	names, err := outgoing.UpdateSecretNames(listField, c.SecretHeaders, secretNamesOf(old), c.Headers, isHidden)
+	if err != nil {
+		return err
+	}
+	if err := outgoing.CheckHidden(field+".headers", names, c.Headers, old.Headers, isHidden); err != nil {
+		return err
+	}
+
 	c.SecretHeaders = names.Field()
 	switch {
-	case err != nil || len(names) == 0:
-		return err
+	case len(names) == 0:
+		return nil
 	case c.Type != "http":
-		return errs.Invalid(field, names[0], "none, because only an http check sends headers")
+		return errs.Invalid(listField, names[0], "none, because only an http check sends headers")
 	case x.version() >= clusterversion.DeclaredSecrets:
 		return nil
 	}

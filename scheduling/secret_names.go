@@ -71,6 +71,9 @@ func resolveSecretNames(r state.Reader, area, job string, spec *api.JobSpec) (*a
 	if err != nil {
 		return nil, err
 	}
+	if err := outgoing.CheckHidden(sent.field, names, sent.values, stored.values, isHidden); err != nil {
+		return nil, err
+	}
 	if r.ClusterVersion() >= clusterversion.DeclaredSecrets {
 		return withSecretNames(spec, names), nil
 	}

@@ -123,6 +123,32 @@ func TestHeaderOfACheckStaysSecret(t *testing.T) {
 	})
 }
 
+func TestHiddenUnderANewNameIsRejected(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		node := startInProcess(t, server.Deps{Log: testLog{t}}, func(c *configs.Config) { c.Scheduling.Commands = []string{"/bin/true"} })
+		c := connectInProcess(t, node, client.Config{Timeout: wait.Timeout})
+
+		for _, text := range []string{
+			"jobs: [{name: http, target: {http: {url: 'http://127.0.0.1:1/', headers: {%s: %s}}}}]",
+			"{topics: [{name: t}], jobs: [{name: message, target: {message: {topic: t, headers: {%s: %s}}}}]}",
+			"jobs: [{name: command, target: {command: {program: /bin/true, env: {%s: %s}}}}]",
+			"services: [{name: s, check: {type: http, target: /health, headers: {%s: [%s]}}}]",
+			"instances: [{service: i, id: i, addresses: [127.0.0.1], port: 1, checks: [{type: http, target: /health, headers: {%s: [%s]}}]}]",
+		} {
+			apply := func(name, value string) error {
+				_, err := readWithSecrets(t, fmt.Sprintf(text, name, value)).Apply(t.Context(), c, applyOptions{})
+				return err
+			}
+			const problem = "Other: (hidden) keeps a stored secret, and there is none under this name"
+
+			assert.ErrorContains(t, apply("Other", outgoing.Hidden), problem, "new: %s", text)
+			require.NoError(t, apply("Shop", "{env: HEADER}"))
+			assert.ErrorContains(t, apply("Other", outgoing.Hidden), problem, "renamed: %s", text)
+			assert.NoError(t, apply("Shop", outgoing.Hidden))
+		}
+	})
+}
+
 func TestURLFromAReferenceShowsOnlyItsHost(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const text = `

@@ -52,3 +52,18 @@ func UpdateSecretNames[V any](field string, sent *[]string, stored SecretNames, 
 	}
 	return names, nil
 }
+
+// CheckHidden rejects Hidden under a name that is not secret, as after the renaming of an exported header. It would be
+// stored and sent as it is written. values are the headers or variables in the named field of the request, and stored
+// are those that they replace.
+func CheckHidden[V any](field string, secrets SecretNames, values, stored map[string]V, isHidden func(V) bool) error {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !isHidden(values[name]) || secrets.Covers(name) || isHidden(stored[name]) {
+			continue
+		}
+		field += "." + name
+		return errs.New(errs.InvalidArgument, "%s: %s keeps a stored secret, and there is none under this name; send the value", field, Hidden).
+			With(errs.Detail{Field: field, Help: "send the value instead of " + Hidden})
+	}
+	return nil
+}

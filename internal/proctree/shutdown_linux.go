@@ -122,7 +122,9 @@ func (s *Shutdown) signalOnce(ctx context.Context, processes []process, readers 
 		}
 
 		s.send(p, signal)
-		if p.hasTrap(signal) {
+
+		isPausedChild := func(child process) bool { return child.parent == p.pid && child.paused }
+		if p.hasTrap(signal) && slices.ContainsFunc(processes, isPausedChild) {
 			save() // or a caller that is killed during the wait would make the trap run again
 			s.awaitTrap(ctx, p, processes, readers, signal)
 		}

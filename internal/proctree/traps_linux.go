@@ -73,7 +73,8 @@ func (s *Shutdown) awaitTrap(ctx context.Context, shell process, processes []pro
 	}
 
 	shell.await(ctx, hasHadItsTurn)
-	if slices.ContainsFunc(processes, isLeftOut) && s.endForeground(ctx, shell, readers, signal) {
+	if slices.ContainsFunc(processes, isLeftOut) {
+		s.endForeground(ctx, shell, readers, signal)
 		shell.await(ctx, hasHadItsTurn)
 	}
 }
@@ -82,13 +83,13 @@ func (s *Shutdown) awaitTrap(ctx context.Context, shell process, processes []pro
 //
 //	worker & pid=$!; while kill -0 $pid; do sleep 1; done
 //
-// and reports whether there was one. If the shell has such a command, it is the newest child. One that handles the
-// signal may take long to end, and the others must not stay paused for that.
-func (s *Shutdown) endForeground(ctx context.Context, shell process, readers pipeReaders, signal syscall.Signal) bool {
+// If the shell has such a command, it is the newest child. One that handles the signal is left for later: it may
+// take long to end, and the others must not stay paused for that.
+func (s *Shutdown) endForeground(ctx context.Context, shell process, readers pipeReaders, signal syscall.Signal) {
 	// The children are read again, because a loop may have started its next command since the scan.
 	children := slices.DeleteFunc(shell.children(), func(p process) bool { return s.isCleanup(p) || readers.has(p) })
 	if len(children) == 0 {
-		return false
+		return
 	}
 	newest := slices.MaxFunc(children, func(a, b process) int {
 		if a.startTicks == b.startTicks {
@@ -97,12 +98,11 @@ func (s *Shutdown) endForeground(ctx context.Context, shell process, readers pip
 		return cmp.Compare(a.startTicks, b.startTicks)
 	})
 	if newest.catches(signal) {
-		return false
+		return
 	}
 
 	s.send(newest, signal)
 	newest.await(ctx, func(now process) bool { return now.ended })
-	return true
 }
 
 // isIdle reports whether a shell sleeps, and not for a command of its trap. The signal has woken it, so it has

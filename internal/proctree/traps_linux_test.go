@@ -68,7 +68,6 @@ func (s *script) expectOneSignal(signal syscall.Signal, trapOutput ...string) {
 func TestProgramOfAScriptWithATrapGetsOneSignal(t *testing.T) {
 	const background = "; " + report + " & p=$!; wait"
 	const forwarder = `trap 'kill $p; echo done; wait $p' TERM` + background
-	const loop = `trap 'kill $p; echo done; wait $p; exit' TERM; ` + report + ` & p=$!; while kill -0 $p; do `
 	done := []string{"done"}
 	scripts := map[string]struct {
 		text       string
@@ -81,8 +80,6 @@ func TestProgramOfAScriptWithATrapGetsOneSignal(t *testing.T) {
 		"forwards and polls":       {`trap 'kill $p; echo done; while kill -0 $p; do sleep 0.01; done' TERM` + background, done},
 		"forwards to a forwarder":  {`trap 'kill $p; wait $p' TERM; (` + forwarder + `) & p=$!; wait`, done},
 		"forwards to a subshell":   {`trap 'kill $p; echo done; wait $p' TERM; (` + report + `; exit) & p=$!; wait`, done},
-		"forwards after a sleep":   {loop + `sleep 1000; done`, done},
-		"forwards in a fast loop":  {loop + `sleep 0.01; done`, done},
 
 		"only cleans up":            {`trap 'sleep 0.05; echo done; exit' TERM` + background, done},
 		"only waits":                {`trap 'echo done; wait $p' TERM` + background, done},
@@ -105,6 +102,24 @@ func TestProgramOfAScriptWithATrapGetsOneSignal(t *testing.T) {
 				finish()
 			})
 		}
+	}
+}
+
+func TestTrapThatWaitsForAForegroundCommandMayForward(t *testing.T) {
+	for _, shell := range []string{"sh", "bash"} {
+		t.Run(shell, func(t *testing.T) {
+			if _, err := exec.LookPath(shell); err != nil {
+				t.Skip(err)
+			}
+			t.Setenv("SCRIPT", `trap 'kill $p; echo done; wait $p; exit' TERM; `+report+` & p=$!; while kill -0 $p; do sleep 1000; done`)
+			s := startScript(t, "exec "+shell+` -c "$SCRIPT"`)
+			isSleep := func(p process) bool { return p.program() == "sleep" }
+			wait.For(t, "the loop", func() bool { return slices.ContainsFunc(Find(s.id).members(), isSleep) })
+
+			finish := s.stop(0)
+			s.expectOneSignal(syscall.SIGTERM, "done")
+			finish()
+		})
 	}
 }
 

@@ -64,8 +64,10 @@ func TestIncompleteScheduledBackupRaisesAnAlert(t *testing.T) {
 
 		// A retry within the period repairs it.
 		js.down.Store(false)
+		announced := *insist(s, &api.List, &api.ListRequest{}).Next
 		time.Sleep(5 * time.Minute)
 		s.awaitAlert("backups", alertsapi.Resolved, "")
+		require.WithinDuration(t, announced, files()[0].Manifest.Taken, 15*time.Second, "the list names the time of the retry")
 		require.Contains(t, s.get("/metrics"), "\nnekoq_backup_failed 0")
 		require.Len(t, files(), 1)
 		require.Empty(t, files()[0].Manifest.Omissions())

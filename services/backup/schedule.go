@@ -37,7 +37,6 @@ const (
 
 // runSchedule writes a backup whenever one is due and this node is responsible for it.
 func (s *Service) runSchedule() {
-	var failedAt time.Time
 	loop := leader.Loop{Clock: s.Clock, Interval: pollInterval}
 	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
 		now := s.Clock.Now().UTC()
@@ -45,15 +44,40 @@ func (s *Service) runSchedule() {
 		switch {
 		case !s.isBackupNode(cfg) || s.mode(s.ctx) == state.SiteHeld:
 			s.recordOutcome(nil) // the node that has taken over reports its own failures
-			failedAt = time.Time{}
-		case s.clusterTag() != "" && now.Sub(failedAt).Abs() >= retryAfter: // a cluster without its ID has not formed yet
+			s.retryAt.Store(nil)
+		case s.clusterTag() != "" && s.awaitedRetry(now) == nil: // a cluster without its ID has not formed yet
 			if err := s.saveIfDue(cfg, now); err != nil && s.ctx.Err() == nil {
-				failedAt = now
+				s.retryAt.Store(new(now.Add(retryAfter)))
 				s.Logger.Error("backup failed; retrying", "folder", cfg.Dir, "error", err, "pause", retryAfter)
 			}
 		}
 		return leader.Wait()
 	})
+}
+
+// awaitedRetry returns when the schedule goes on after a failure, or nil if it does not pause. A clock that has
+// jumped back does not prolong the pause.
+func (s *Service) awaitedRetry(now time.Time) *time.Time {
+	at := s.retryAt.Load()
+	if at == nil || !now.Before(*at) || at.Sub(now) > retryAfter {
+		return nil
+	}
+	return at
+}
+
+// nextBackup returns when the schedule next writes a backup.
+func (s *Service) nextBackup(cfg *Config, now time.Time) time.Time {
+	due := lastDueTime(cfg, now).Add(cfg.Every)
+	retry := s.awaitedRetry(now)
+	if retry == nil {
+		return due
+	}
+
+	// A backup on request may have ended the failure, which leaves nothing to retry.
+	if s.lastFailure() == nil && due.After(*retry) {
+		return due
+	}
+	return *retry
 }
 
 // isBackupNode reports whether this node writes the scheduled backups.
@@ -254,7 +278,7 @@ func (s *Service) List(ctx context.Context, _ *api.ListRequest) (*api.Backups, e
 		out.Error = errs.From(f.err).Message
 	}
 	if s.isBackupNode(cfg) && s.mode(ctx) != state.SiteHeld {
-		out.Next = new(lastDueTime(cfg, s.Clock.Now().UTC()).Add(cfg.Every))
+		out.Next = new(s.nextBackup(cfg, s.Clock.Now().UTC()))
 	}
 
 	list, err := s.listFiles(cfg.Dir)

@@ -86,6 +86,8 @@ type Service struct {
 	failed *failure
 	watch  atomic.Pointer[leaderWatch] // nil unless this node leads an active cluster
 
+	retryAt atomic.Pointer[time.Time] // after a failure, the schedule pauses until then
+
 	damaged sync.Map // the names of streams; damage shows only after the manifest, so the next backup declares it
 }
 

@@ -38,8 +38,13 @@ export function Edit({job: loaded}) {
 	const save = async () => {
 		checkMasks(edit.value, edit.stored);
 		const stored = await call('PUT', `${jobPath(at)}&if_revision=${edit.revision}`, edit.value);
-		endEdit();
-		job ? setSaved(stored) : go(jobLink(stored));
+		if (job) {
+			edit.saved();
+			setSaved(stored);
+		} else {
+			endEdit();
+			go(jobLink(stored));
+		}
 		return stored;
 	};
 

@@ -21,7 +21,7 @@ func TestDiskLeadsToThePurgeOfAnEventLog(t *testing.T) {
 	page.WaitText("2 messages are retained")
 
 	page.Click("Purge …")
-	page.WaitText("2 messages will be deleted.")
+	waitIn(page, "dialog", "All its messages will be deleted, also those that consumers have not read. 2 messages")
 	page.Fill("Type clicks to confirm", "clicks")
 	page.Click("Purge")
 	page.WaitText("0 messages are retained")

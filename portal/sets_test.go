@@ -56,12 +56,12 @@ var markedDialogs = []struct{ list, path, control string }{
 	{"config_groups", "config/shop", "Settings …"},
 	{"limits", "jobs/rules", "db"},
 	{"sampling", "traces/service?name=checkout", "Set sampling …"},
+	{"quotas", "keys?show=quotas", "Edit …"},
 }
 
 // markedRows has the pages on which a click on an item's row opens such a dialog, by list.
 var markedRows = map[string]string{
 	"instances":        "services/db",
-	"quotas":           "keys?show=quotas",
 	"roles":            "access?show=roles",
 	"service_accounts": "access?show=accounts",
 	"user_groups":      "access?show=groups",

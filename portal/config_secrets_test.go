@@ -26,7 +26,7 @@ func requireStoredSecret(t *testing.T, server *portaltest.Server, path, which, t
 	require.True(t, item.Secret, "the %s of %s should be secret", which, path)
 }
 
-// A user who may not reveal a secret takes a new value through every stage, and is told that the versions differ.
+// A user who may not reveal a secret takes a new value through every stage, and is never told that the versions are equal.
 func TestConfigSecretThroughEveryStage(t *testing.T) {
 	t.Parallel()
 	const path = "default/shop/db.json"
@@ -41,7 +41,7 @@ func TestConfigSecretThroughEveryStage(t *testing.T) {
 		page.Click("Save as draft")
 		page.WaitText("Draft by")
 		page.Click("Review and publish …")
-		waitIn(page, "dialog", "The values differ.")
+		waitIn(page, "dialog .sides", " differ.")
 	}
 
 	saveDraft("2")
@@ -53,15 +53,17 @@ func TestConfigSecretThroughEveryStage(t *testing.T) {
 
 	page.WaitText("Clients do not see your changes")
 	page.Click("Promote …")
-	waitIn(page, "dialog", "The values differ.")
+	waitIn(page, "dialog .sides", " differ.")
 	page.Click("Publish")
 	page.WaitText("Release 2 is live")
 	requireStoredSecret(t, server, path, "release", "2")
 
 	page.Click("Release 1")
-	page.WaitText("The values differ.")
+	page.WaitText("The values may differ.")
+	asRoot := server.OpenAs("root", portaltest.Eval[string](page, "location.pathname + location.search"))
+	asRoot.WaitText("The values differ.")
 	page.Click("Roll back to release 1 …")
-	waitIn(page, "dialog", "The values differ.")
+	waitIn(page, "dialog .sides", " differ.")
 	page.Click("Roll back")
 	page.WaitText("Release 3 is live")
 	requireStoredSecret(t, server, path, "release", "[1]")
@@ -79,7 +81,7 @@ func TestConfigSecretThroughEveryStage(t *testing.T) {
 	server.Do("PUT", configAPI+"/items/"+path+"/draft", `{"content":"5"}`)
 	page.Go("/portal/config/shop?area=default")
 	page.Click("Review and publish …")
-	waitIn(page, "dialog", "The values differ.")
+	waitIn(page, "dialog .sides", " differ.")
 	page.Click("Publish")
 	page.WaitText("1 draft was published.")
 	requireStoredSecret(t, server, path, "release", "5")

@@ -2,6 +2,7 @@
 // Reads the contents of an item. One that the server withholds is a Secret from here on, so it cannot be sent as text.
 import {html, useEffect, useRef} from '../lib/preact.js';
 import {Answer, Dialog} from '../ui/parts.js';
+import {useAllowed} from '../ui/rights.js';
 import {useGet} from '../ui/server.js';
 import {isRefused} from '../ui/standing.js';
 import {t} from '../ui/text.js';
@@ -142,7 +143,7 @@ export function useStored(own, inherited, reveal) {
 }
 
 /**
- * useComparison reads two contents of an item, for `Sides`. The server compares them if both are secret.
+ * useComparison reads two contents of an item, for `Sides`. The server compares them if both are secret, and the user may read them.
  * @param {Item} item
  * @param {string} from A name such as draft, gray:NAME or a release number. "nothing" stands for no content.
  * @param {string} to
@@ -155,10 +156,13 @@ export function useComparison(item, from, to) {
 	const diff = useAtRevision(areSecret ? `${itemPath(item)}/diff?${new URLSearchParams({from, to})}` : '', item.revision);
 	const reads = [left, right, diff];
 
+	const isCompared = useAllowed('read', `secret/${item.area}/${item.group}/${item.key}`);
+	const differentTo = isCompared ? to : undefined;
+
 	const isComplete = (left.data || from === 'nothing') && (right.data || to === 'nothing') && (diff.data || !areSecret);
 	const data = isComplete && {
 		from: contentOf(left.data, from),
-		to: contentOf(right.data, diff.data?.equal ? from : to),
+		to: contentOf(right.data, diff.data?.equal ? from : differentTo),
 		revision: Math.min(item.revision, left.data?.revision ?? Infinity, right.data?.revision ?? Infinity),
 	};
 	return {

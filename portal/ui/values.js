@@ -90,6 +90,6 @@ export function compareOpaque(from, to) {
 	const isUnknown = (/** @type {string | Opaque} */ a, /** @type {string | Opaque} */ b) =>
 		a instanceof Secret && (a.identity === undefined || !(b instanceof Secret));
 
-	if (isUnknown(from, to) || isUnknown(to, from)) return t`A secret is not shown, so the values cannot be compared here.`;
+	if (isUnknown(from, to) || isUnknown(to, from)) return t`The values may differ. A secret that is not shown cannot be compared.`;
 	return isSame(from, to) ? t`The values are equal.` : t`The values differ.`;
 }

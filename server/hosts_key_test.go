@@ -28,8 +28,9 @@ var hostKeyOperations = []string{
 	// Its apps lend it these.
 	"naming.query", "naming.query_many", "naming.watch", "naming.history", "traces.export",
 
-	// These find only the caller's own clients, tokens, invitations and virtual hosts.
+	// These find only the caller's own clients, tokens, invitations, virtual hosts and tasks.
 	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list", "mq.vhost_list",
+	"system.task", "system.task_cancel", "system.tasks",
 
 	// These authorize each item.
 	"system.apply", "system.export", "system.set_list", "system.set_forget",

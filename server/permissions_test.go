@@ -170,7 +170,7 @@ func (n *permissionNode) check(t *testing.T, row documented) {
 
 		lesser := [][]string{{"allow * " + resource, "deny " + permission}}
 		// With fewer names a trace is filtered, which needs one to exist: package traces tests that.
-		byTraceID := row.operation == "traces.get" || row.operation == "traces.node_trace"
+		byTraceID := slices.Contains([]string{"traces.get", "traces.node_trace", "traces.node_failed"}, row.operation)
 		if !byTraceID && (action != "delete" || !slices.Contains(others, "allow write "+resource)) { // which includes delete
 			lesser = append(lesser, []string{"allow " + action + " " + fewerNames})
 		}

@@ -17,7 +17,7 @@ export const kinds = {
 };
 export const sampleOf = (kind) => kinds[kind]?.[0] ?? '';
 
-// The server confirms the creation of a generator that already exists with the same options, although its numbers do not begin anew.
+// The server confirms the creation of a generator that already exists with the same options, although its numbers do not start again.
 async function exists(name) {
 	const found = await getQuietly('/v1/numgen/generators?limit=1&prefix=' + encodeURIComponent(name), new AbortController().signal);
 	return found?.generators[0]?.name === name;

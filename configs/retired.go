@@ -41,6 +41,15 @@ func (l *loader) handleRetired(key string, raw any, origin string) bool {
 
 // Misconfigured returns a warning for each setting that was given and has no effect, or not the intended one.
 func (l *Loaded) Misconfigured() []string {
+	warnings := l.Ignored()
+	for _, key := range slices.Sorted(maps.Keys(l.unexpandedSecrets())) {
+		warnings = append(warnings, describeUnexpanded(key))
+	}
+	return warnings
+}
+
+// Ignored returns a warning for each setting that was given and has no effect.
+func (l *Loaded) Ignored() []string {
 	var warnings []string
 	for _, key := range slices.Sorted(maps.Keys(l.ignored)) {
 		warnings = append(warnings, fmt.Sprintf("%s (%s) is ignored: %s", key, l.ignored[key], retiredKeys[key]))
@@ -48,9 +57,6 @@ func (l *Loaded) Misconfigured() []string {
 	if l.Cluster.Peer.JoinToken != "" && !l.Insecure {
 		warnings = append(warnings,
 			"cluster.join_token is ignored: only an insecure cluster uses it; add nodes to a secure cluster with `nekoq cluster invite`")
-	}
-	for _, key := range slices.Sorted(maps.Keys(l.unexpandedSecrets())) {
-		warnings = append(warnings, describeUnexpanded(key))
 	}
 	return warnings
 }

@@ -78,9 +78,13 @@ func TestNumgen(t *testing.T) {
 				require.Contains(t, made.Warning, "--after-restore")
 				made.Warning = ""
 			}
-			if got, err := g.Get(ctx, name); err != nil || *got != *made {
-				t.Fatal(got, err)
+			got, err := g.Get(ctx, name)
+			require.NoError(t, err)
+			if name == "format" {
+				require.EqualValues(t, 10_012, got.Next)
 			}
+			made.Next = got.Next // only a read reports it
+			require.Equal(t, made, got)
 		}
 		if _, err := g.IDs(ctx, "id128", 10_001); !errs.Has(err, errs.InvalidArgument) {
 			t.Fatal(err)

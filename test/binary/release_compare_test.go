@@ -12,10 +12,10 @@ import (
 	"nekoq/services/testkit/process"
 )
 
-// changedByRestore are the fields that a restore changes on purpose (docs/reference/backup.md): revisions and the positions
-// of event logs jump, and runs that have not ended are lost.
+// changedByRestore are the fields that a restore changes on purpose (docs/reference/backup.md): revisions, the positions
+// of event logs and the next numbers of generators jump, and runs that have not ended are lost.
 var changedByRestore = []string{
-	"used_bytes", "topics.kept.last", "jobs.state.running", "jobs.state.waiting", "runs.state", "runs.reason", "runs.not_before",
+	"used_bytes", "next", "topics.kept.last", "jobs.state.running", "jobs.state.waiting", "runs.state", "runs.reason", "runs.not_before",
 }
 
 // requireSameData requires a node to return everything that read.txt returned before.

@@ -549,7 +549,11 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 	var last []byte
 	var scanErr error
 	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, _ *table.Plan) bool {
-		jobRuns := api.JobRuns{JobName: api.JobName{Area: head.Area, Name: head.Name}, Runs: []api.Run{}}
+		jobRuns := api.JobRuns{
+			JobName:   api.JobName{Area: head.Area, Name: head.Name},
+			Runs:      []api.Run{},
+			LateAfter: operation.Duration(time.Duration(head.Rules.LateAfter) * time.Millisecond),
+		}
 		scanErr = wanted.scanHistory(view, job, head, 0, func(_ uint64, out *api.Run) bool {
 			if jobRuns.More = len(jobRuns.Runs) == maxRuns; !jobRuns.More {
 				jobRuns.Runs = append(jobRuns.Runs, *out)

@@ -92,6 +92,8 @@ type JobRuns struct {
 	JobName
 	Runs []Run `json:"runs" doc:"Runs, newest first."`
 	More bool  `json:"more,omitempty" doc:"Whether the period contains older runs."`
+
+	LateAfter operation.Duration `json:"late_after,omitempty" doc:"The job's delay after which a run is late."`
 }
 
 // RunJobRequest runs a job now.

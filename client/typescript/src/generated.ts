@@ -3542,6 +3542,8 @@ export interface JobName {
 export interface JobRuns {
   /** Name of the area. */
   area: string;
+  /** The job's delay after which a run is late. */
+  late_after?: string;
   /** Whether the period contains older runs. */
   more?: boolean;
   /** Name of the job. */

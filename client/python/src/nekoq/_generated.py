@@ -3438,6 +3438,8 @@ class JobName(TypedDict):
 class JobRuns(TypedDict):
     area: str
     """Name of the area."""
+    late_after: NotRequired[str]
+    """The job's delay after which a run is late."""
     more: NotRequired[bool]
     """Whether the period contains older runs."""
     name: str

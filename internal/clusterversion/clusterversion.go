@@ -215,4 +215,5 @@ const (
 	ConfigConflicts   = 7 // a draft, a canary or a scheduled release undoes nobody's change
 	EscapedReferences = 7 // a reference in a double-quoted string is escaped
 	InheritedSecrets  = 7 // an override of a secret, and its release after a deletion, are secret
+	ScopeRevisions    = 7 // the applier checks the if_revision of a scope
 )

@@ -102,7 +102,7 @@ func (s *Service) scopeProposer(ctx context.Context, scope *api.Scope) (replica.
 		return nil, err
 	}
 	defer v.Release()
-	if v.ClusterVersion() >= clusterversion.ConfigConflicts {
+	if v.ClusterVersion() >= clusterversion.ScopeRevisions {
 		return replica.Conditional(s.replica, scope.New, scope.IfRevision, row), nil
 	}
 

@@ -12,7 +12,7 @@ import (
 )
 
 func TestAScopeIsUpdatedOnlyAtItsRevision(t *testing.T) {
-	versions := map[string]uint32{"during an upgrade": clusterversion.ConfigConflicts - 1, "after it": clusterversion.Latest}
+	versions := map[string]uint32{"during an upgrade": clusterversion.ScopeRevisions - 1, "after it": clusterversion.Latest}
 	for name, version := range versions {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {

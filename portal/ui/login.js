@@ -80,6 +80,14 @@ async function askSelf() {
 	self.changed.notify();
 }
 
+// The cookie of an expired session is gone, so the server would take the next write for one of the user anonymous.
+logIns.confirmUser = async () => {
+	if (!hasLoggedIn() || logIns.wanted) return;
+
+	await askSelf();
+	if (logIns.wanted) await logIns.wait();
+};
+
 logIns.others.add(askSelf);
 otherTabLoggedIn.listen(() => logIns.wanted && logIns.done());
 addEventListener('focus', askSelf); // the cookie may have changed outside the portal
@@ -110,12 +118,12 @@ export function useMay(does, kind) {
 
 // Self says as whom one is here, with the way out; nothing while identities are off.
 export function Self() {
-	const now = useSelf(), {busy, run} = useAction();
+	const now = useSelf();
 	if (!now?.user) return null;
 	if (now.user === 'anonymous') {
 		const enter = async () => await logIns.wait() && location.reload();
 		return html`<span class="self"><button class="bare" onClick=${enter}>${t`Log in`}</button></span>`;
 	}
 
-	return html`<span class="self">${now.user} <button class="bare" disabled=${busy} onClick=${() => run(logOut)}>${t`Log out`}</button></span>`;
+	return html`<span class="self">${now.user} <button class="bare" onClick=${logOut}>${t`Log out`}</button></span>`;
 }

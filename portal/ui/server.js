@@ -61,7 +61,7 @@ export async function getQuietly(path, signal) {
 // logIns are the requests that wait until somebody has logged in (login.js). others want to know of each log-in.
 // Who goes on without one, as the user anonymous, is asked again only for a change.
 export const logIns = {
-	wanted: false, declined: false, waiting: [], others: new Set(), tell: () => {},
+	wanted: false, declined: false, waiting: [], others: new Set(), tell: () => {}, confirmUser: async () => {},
 	wait() {
 		this.wanted = true;
 		this.tell();
@@ -226,6 +226,7 @@ export function useAction() {
 		clearOutcomes();
 		set({...idle, busy: true});
 		try {
+			await logIns.confirmUser();
 			const result = await action() ?? {};
 			set({...idle, result});
 			if (done) {

@@ -107,9 +107,9 @@ func TestExpiredSessionKeepsEditsForItsUserAlone(t *testing.T) {
 	// A write that waits for the login is not sent as the next user.
 	page.Go("/portal/keys/motto")
 	page.Click("Review and save")
-	page.HoldResponsesUntil("/kv/motto")
+	page.WaitFor("document.querySelector('dialog button.main:enabled')")
 	server.Do("DELETE", "/v1/auth/users/ann/sessions", "")
-	page.Click("Save")
+	page.Eval("document.querySelector('main dialog button.main').click()") // a background read may have asked for the login first
 	page.LogIn("intern")
 	waitInEditor(page, "stored")
 	require.NotContains(t, portaltest.Eval[string](page, storage), "ann")
@@ -132,4 +132,42 @@ func TestLogoutWhileTheServerIsAwayEndsTheSessionLater(t *testing.T) {
 	page.Eval("location.reload()")
 	page.WaitText("Authentication is required")
 	require.Equal(t, "[{},{}]", portaltest.Eval[string](page, storage))
+}
+
+func TestWriteAfterTheCookieHasExpiredIsNotAnonymous(t *testing.T) {
+	t.Parallel()
+	server := startWithSecret(t)
+	server.Do("PUT", "/v1/auth/users/anonymous", `{"roles":["intern"]}`)
+	page := server.OpenAs("root", "/portal/keys/motto")
+	overwrite(page, "root's motto")
+	page.Click("Review and save")
+	page.WaitFor("document.querySelector('dialog button.main:enabled')")
+
+	page.Eval("fetch('/v1/auth/logout', {method: 'POST'})") // removes the cookie, as its expiry does
+	page.Eval("document.querySelector('main dialog button.main').click()")
+	page.WaitText("Authentication is required")
+	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/motto", ""), `"version":1`)
+
+	page.LogIn("root")
+	page.WaitText("by http:root")
+	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/motto", ""), `"version":2`)
+}
+
+// A phone ends a hidden tab without an event, and later loads it again with its own storage.
+func TestTextOutlastsTheEndOfAHiddenTab(t *testing.T) {
+	t.Parallel()
+	page := startWithSecret(t).OpenAs("root", secretItem)
+	overwrite(page, "swordfish")
+	page.WaitText("Unsaved changes")
+	page.Eval("import('/portal/ui/address.js').then(({go}) => go('/portal/keys/motto'))")
+	waitInEditor(page, "stored")
+	overwrite(page, "typed on a phone")
+
+	page.Eval("Object.defineProperty(document, 'hidden', {value: true})")
+	page.Eval("document.dispatchEvent(new Event('visibilitychange'))")
+	require.NotContains(t, portaltest.Eval[string](page, storage), "swordfish")
+
+	page.Eval("Storage.prototype.setItem = Storage.prototype.removeItem = () => {}") // nothing more gets through
+	page.Go("/portal/keys/motto")
+	waitInEditor(page, "typed on a phone")
 }

@@ -3,7 +3,8 @@
 // expired session, and two tabs never share one.
 //
 // When the tab closes or reloads, it leaves its storable edits in the browser's storage, and the next tab that opens
-// the same item takes them out. Edits that may hold a secret never go there, so the browser asks before it drops them.
+// the same item takes them out. A hidden tab keeps a copy in its own storage, because a phone ends such tabs without
+// notice. Edits that may hold a secret go into neither, so the browser asks before it drops them.
 import {exact, parseJSON} from './digits.js';
 import {Signal} from './signal.js';
 import {isLeaving, ownsStorage} from './user.js';
@@ -49,6 +50,7 @@ export const getUnsaved = (id) => edits.get(id);
  * @param {string} id
  */
 export function adoptUnsaved(id) {
+	recoverCopy();
 	const name = !edits.has(id) && newestStored(id);
 	if (!name) return;
 
@@ -106,6 +108,38 @@ function takeBack() {
 	handedOver = [];
 }
 
+function keepCopy() {
+	const storable = [...edits].filter(([, edit]) => edit.storable);
+	if (!ownsStorage() || storable.length === 0) return;
+
+	try {
+		sessionStorage.setItem('unsaved', JSON.stringify({owner: localStorage.getItem('owner'), edits: storable}));
+	} catch {
+		// The storage is full.
+	}
+}
+
+// takeCopy returns what this tab had when the browser ended it.
+function takeCopy() {
+	const text = sessionStorage.getItem('unsaved');
+	sessionStorage.removeItem('unsaved');
+	return /** @type {{owner: string, edits: [string, Unsaved<unknown>][]} | null} */ (text && exact(parseJSON(text)));
+}
+
+let copy = takeCopy();
+
+// recoverCopy waits until the user of this tab is known, because the copy may be that of another one.
+function recoverCopy() {
+	if (!copy || !ownsStorage()) return;
+
+	if (copy.owner === localStorage.getItem('owner')) {
+		for (const [id, edit] of copy.edits) edits.set(id, edit);
+	}
+	copy = null;
+}
+
+document.addEventListener('visibilitychange', () => document.hidden ? keepCopy() : takeCopy());
+
 // The user may still decide to stay, so this only tries whether everything fits.
 addEventListener('beforeunload', (event) => {
 	if (isLeaving()) return;
@@ -114,7 +148,9 @@ addEventListener('beforeunload', (event) => {
 	takeBack();
 });
 addEventListener('pagehide', () => {
+	recoverCopy();
 	handOver();
 	handedOver = [];
 	edits.clear();
+	takeCopy();
 });

@@ -6,6 +6,7 @@ import {actionEnded, read, showCall, usualInterval} from './server.js';
 import {isDown, isRefused, retryPause} from './standing.js';
 
 export const pageSize = 500;
+const pausePerPageMs = 200;
 
 /**
  * @typedef {object} Source
@@ -49,6 +50,16 @@ class Loader {
 		this.catchUp();
 	}
 
+	/** noteChange reloads a short list at once. A long one waits, or a busy subject would keep it loading. */
+	noteChange() {
+		if (this.shown.pages <= 1) {
+			this.reload();
+		} else if (!this.isOutdated) {
+			this.isOutdated = true;
+			if (!this.isReading) this.reloadAfter(pausePerPageMs * this.shown.pages);
+		}
+	}
+
 	/** @param {number} ms */
 	reloadAfter(ms) {
 		clearTimeout(this.timer);
@@ -82,7 +93,7 @@ class Loader {
 		// A long list is reloaded less often, so that it costs the server no more than a short one.
 		const {of, every = of ? 0 : usualInterval} = this.source.current;
 		if (this.hasFailed) this.reloadAfter(retryPause);
-		else if (this.isOutdated) this.reloadAfter(100 * this.shown.pages);
+		else if (this.isOutdated) this.reloadAfter(pausePerPageMs * this.shown.pages);
 		else if (every && !(error && isRefused(error))) this.reloadAfter(every * Math.max(1, this.shown.pages));
 	}
 
@@ -138,7 +149,7 @@ export function useRows(source) {
 			onLive((/** @type {boolean} */ live) => live && list.hasFailed && list.reload()),
 			actionEnded.listen(() => list.reloadAfter(300)),
 		];
-		if (of) ends.push(follow(of, () => list.reload()));
+		if (of) ends.push(follow(of, () => list.noteChange()));
 
 		list.reload();
 		return () => ends.forEach((end) => end());

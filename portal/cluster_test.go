@@ -83,7 +83,7 @@ func TestManageACluster(t *testing.T) {
 	// The node's local information is still readable.
 	overview.Click("Messages")
 	overview.WaitFor(`document.querySelector('main tbody')?.innerText.includes('mail')`)
-	overview.WaitText("Not confirmed since")
+	overview.WaitText("Not confirmed by the cluster")
 }
 
 // A stream with one replica is shown as an exception, and its node goes into maintenance only by force.

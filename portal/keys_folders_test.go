@@ -105,7 +105,7 @@ func TestDeleteAndRestoreAFolder(t *testing.T) {
 	page.WaitText("Delete 2 keys?")
 	page.Fill("Type delete to confirm", "delete")
 	page.Type("\r")
-	page.WaitText("2 keys were changed.")
+	page.WaitText("2 keys were changed or deleted.")
 	require.Equal(t, "other", keysOf(server, ""))
 
 	page.Click("Undo …")
@@ -164,7 +164,7 @@ func TestSelectedKeysAreDeletedTogether(t *testing.T) {
 	page.Fill("Type delete to confirm", "delete")
 	before := server.Do("GET", "/v1/warehouse/status", "")
 	page.Type("\r")
-	page.WaitText("3 keys were changed.")
+	page.WaitText("3 keys were changed or deleted.")
 	require.Equal(t, "x/a x/e x/f", keysOf(server, "x/"))
 	require.Equal(t, "7", member(before, "revision"))
 	require.Equal(t, "8", member(server.Do("GET", "/v1/warehouse/status", ""), "revision"), "not one step")

@@ -30,7 +30,7 @@ export function FolderPage({url, folder}) {
 			<button data-writes class="bare" onClick=${() => ask('import')}>${t`Import values …`}</button>
 			${folder && mayDelete && html`<button data-writes class="bare danger" onClick=${() => askPlan('delete', () => planDelete(folder))}>${t`Delete …`}</button>`}</div>
 		${(error ?? exporting.error) && html`<${Problem} error=${error ?? exporting.error} />`}
-		${undo && html`<div class="note row" role="status">${many(undo.count, '1 key was changed.', '{} keys were changed.')}
+		${undo && html`<div class="note row" role="status">${many(undo.count, '1 key was changed or deleted.', '{} keys were changed or deleted.')}
 			<button data-writes class="bare" onClick=${() => rollBack(undo.revision)}>${t`Undo …`}</button></div>`}
 
 		<${Tabs} label=${t`Views`} at=${at ? here + '?tab=' + at : here} tabs=${[[t`Keys`, here], [t`Changes`, here + '?tab=changes']]} />

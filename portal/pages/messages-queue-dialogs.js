@@ -74,7 +74,8 @@ export function DeleteQueue({queue, close}) {
 	return html`<${Confirm} danger title=${t`Delete queue ${name}?`} verb=${t`Delete`} word=${localName(queue.name)}
 			action=${remove} done=${t`Queue ${name} was deleted.`} close=${close}>
 		<p>${t`This also deletes its bindings, its webhooks, and these consumer groups with their messages and dead letters:`}</p>
-		<${Names} names=${queue.groups.map((group) => groupWithCount(group, messagesOf(group)))} /><//>`;
+		<${Names} names=${queue.groups.map((group) => groupWithCount(group, messagesOf(group)))} />
+		<p>${t`Programs and pipelines that read this queue, or publish to it, will fail.`}</p><//>`;
 }
 
 /**

@@ -84,7 +84,7 @@ function usePlaceKeys(open) {
 function Fresh() {
 	const {dead, old} = useStanding(), live = useLiveState();
 	const text = dead ? t`No response since ${clock(dead)}: data is out of date`
-		: old ? t`Not confirmed since ${clock(old)}: data may be stale`
+		: old ? t`Not confirmed by the cluster: data may be stale`
 		: live.live ? t`Live` : live.lost ? t`No live updates since ${clock(live.since)}` : t`Connected`;
 	return html`<span class=${dead ? 'stale silent' : old ? 'stale' : ''} role="status">${text}</span>`;
 }

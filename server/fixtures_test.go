@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 	"golang.org/x/crypto/argon2"
 
 	"nekoq/client"
@@ -30,7 +31,13 @@ import (
 	"nekoq/test/nodes"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+// If nats-server is shut down while it creates a stream's Raft group, it does not close that group's log. A server that
+// we have failed to stop still shows, by its other goroutines.
+func TestMain(m *testing.M) {
+	leaks.Main(m,
+		goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server.(*fileStore).flushStreamStateLoop"),
+		goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server/ats.Register.func1"))
+}
 
 // testLog sends log lines to the test.
 type testLog struct{ t testing.TB }

@@ -357,7 +357,7 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 			page.Messages = startingAt(req.Since, page.Messages)
 			return page, nil
 		}
-		if !errors.Is(err, errReplicaBehind) {
+		if !errors.Is(err, errReplicaBehind) && !errors.Is(err, errLostDelivery) {
 			return nil, err
 		}
 		sleep.For(ctx, backoff.Delay(time.Millisecond, 200*time.Millisecond, attempt))

@@ -33,6 +33,7 @@ const (
 
 var (
 	errSilentConsumer = errors.New("the consumer of the event log does not respond")
+	errLostDelivery   = errors.New("a message was lost on its way from the consumer of the event log")
 	errExceedsPull    = errors.New("the next message is larger than the pull may be")
 )
 
@@ -42,11 +43,12 @@ type puller struct {
 	conn     *nats.Conn
 	consumer *jetstream.ConsumerInfo
 	budget   *pullBudget
-	maxBytes int // of one pull, or 0 for any size
+	maxBytes int     // of one pull, or 0 for any size
+	received *uint64 // the number of the consumer's deliveries that have arrived
 }
 
 func (l *Logs) newPuller(js jetstream.JetStream, consumer jetstream.Consumer) puller {
-	p := puller{conn: js.Conn(), consumer: consumer.CachedInfo(), budget: l.pulls}
+	p := puller{conn: js.Conn(), consumer: consumer.CachedInfo(), budget: l.pulls, received: new(uint64)}
 	if l.external == nil {
 		// A log may have messages from a time when the limits were higher. The server would close the connection.
 		p.maxBytes = int(l.deps.MaxPending - pullHeadroom)
@@ -156,6 +158,9 @@ func (p puller) pull(ctx context.Context, maxMessages int, wait time.Duration) (
 		if m.Reply == "" { // a stored message may have a status too
 			return messages, p.errorOf(m.Header)
 		}
+		if err := p.countDelivery(m); err != nil {
+			return nil, err
+		}
 		messages = append(messages, m)
 
 		receivedBytes += m.Size()
@@ -165,6 +170,22 @@ func (p puller) pull(ctx context.Context, maxMessages int, wait time.Duration) (
 		silence.Reset(wait + pullTimeout)
 	}
 	return messages, nil
+}
+
+// countDelivery fails unless a message is the consumer's next delivery. NATS drops messages between nodes, as when one
+// has just started, and a consumer without acknowledgements does not send them again. The reader would continue after
+// the page, and never get such a message.
+func (p puller) countDelivery(m *nats.Msg) error {
+	meta, err := m.Metadata()
+	if err != nil {
+		return err
+	}
+
+	*p.received++
+	if meta.Sequence.Consumer != *p.received {
+		return errLostDelivery
+	}
+	return nil
 }
 
 // errorOf returns the error for the status that has ended a pull, or nil if there are no more messages.

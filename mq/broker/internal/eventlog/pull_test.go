@@ -164,3 +164,18 @@ func TestAPageEndsEarlyWhenMemoryIsShort(t *testing.T) {
 	_, err = read()
 	require.ErrorIs(t, err, memory.ErrBusy)
 }
+
+func TestAPageNeverLacksAMessageThatWasLostOnItsWay(t *testing.T) {
+	log := newPlainLog(t)
+	log.publish("", "one")
+	log.publish("", "two")
+	source := log.puller(1<<20, 1)
+
+	// The consumer has sent its first message, but not to this reader.
+	_, err := log.js.Conn().RequestWithContext(t.Context(), fmt.Sprintf(server.JSApiRequestNextT, "log", source.consumer.Name), nil)
+	require.NoError(t, err)
+
+	var page api.LogPage
+	require.ErrorIs(t, source.fillPage(t.Context(), 10, &page), errLostDelivery)
+	require.Empty(t, page.Messages)
+}

@@ -17,7 +17,7 @@ from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
 from .encoding import clip, describe, duration, parse_duration, to_seconds
-from .json_decoding import decode
+from .json_decoding import parse_json
 from .receiver import Receiver
 from .runtime import Handler, Scope, T, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
@@ -110,7 +110,7 @@ class Message:
             return json.loads(self.body)
 
         try:
-            return decode(json.loads(self.body), into)
+            return parse_json(self.body, into)
         except ValueError as error:
             self._decoding_error = error
             raise

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import json
 import reprlib
 from base64 import b64decode
 from collections import abc
@@ -41,6 +42,11 @@ _FROM_ARRAY: dict[object, Callable[[list[Any]], object]] = {
 @cache
 def _field_types(kind: type) -> dict[str, Any]:
     return get_type_hints(kind, include_extras=True)
+
+
+def parse_json(text: bytes, into: Any) -> Any:
+    """Return a JSON text as the type `into`."""
+    return decode(json.loads(text), into)
 
 
 def decode(value: Any, into: Any, path: str = "body") -> Any:

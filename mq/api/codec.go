@@ -13,9 +13,10 @@ import (
 // responses. Decoders ignore trailing bytes, so that newer versions can append fields.
 
 var (
-	maxMessages = operation.ListLimit[PublishRequest]("Messages")
-	maxHeaders  = operation.ListLimit[NewMessage]("Headers")
-	maxReceipts = operation.ListLimit[SettleRequest]("Receipts")
+	maxMessages  = operation.ListLimit[PublishRequest]("Messages")
+	maxHeaders   = operation.ListLimit[NewMessage]("Headers")
+	maxReceipts  = operation.ListLimit[SettleRequest]("Receipts")
+	maxUnstarted = operation.ListLimit[SettleRequest]("Unstarted")
 )
 
 // readError returns the error that stopped r, if any: an exceeded limit or malformed input.
@@ -170,23 +171,42 @@ func (t *Taken) Decode(b []byte) error {
 // Append appends the binary encoding of r to b.
 func (r *SettleRequest) Append(b []byte) []byte {
 	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, r.Queue), r.Action), r.Reason)
-	b = record.AppendUints(b, uint64(r.Delay), uint64(len(r.Receipts)))
-	for _, receipt := range r.Receipts {
-		b = record.AppendBytes(b, receipt)
+	b = appendReceipts(record.AppendUints(b, uint64(r.Delay)), r.Receipts)
+	if r.Stack == "" && !r.Late && len(r.Unstarted) == 0 {
+		return b
 	}
-	return b
+
+	b = record.AppendBool(record.AppendBytes(b, r.Stack), r.Late)
+	return appendReceipts(b, r.Unstarted)
 }
 
 // Decode parses the encoding written by Append.
 func (r *SettleRequest) Decode(b []byte) error {
 	d := record.NewReader(b)
 	r.Queue, r.Action, r.Reason, r.Delay = string(d.Bytes()), string(d.Bytes()), string(d.Bytes()), operation.Duration(d.Uint())
-	d.Within(maxReceipts)
-	r.Receipts = make([]string, d.CountOf(1))
-	for i := range r.Receipts {
-		r.Receipts[i] = string(d.Bytes())
+	r.Receipts = readReceipts(&d, maxReceipts)
+	if d.Len() > 0 {
+		r.Stack, r.Late = string(d.Bytes()), d.Bool()
+		r.Unstarted = readReceipts(&d, maxUnstarted)
 	}
 	return readError(&d, "acknowledgement request")
+}
+
+func appendReceipts(b []byte, receipts []string) []byte {
+	b = record.AppendUints(b, uint64(len(receipts)))
+	for _, receipt := range receipts {
+		b = record.AppendBytes(b, receipt)
+	}
+	return b
+}
+
+func readReceipts(d *record.Reader, limit record.ListLimit) []string {
+	d.Within(limit)
+	receipts := make([]string, d.CountOf(1))
+	for i := range receipts {
+		receipts[i] = string(d.Bytes())
+	}
+	return receipts
 }
 
 func appendHeaders(b []byte, headers Headers) []byte {

@@ -115,8 +115,8 @@ type PublishRequest struct {
 	Topic    string             `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000."`
 	Producer string             `json:"producer,omitempty" maxBytes:"1024" doc:"Producer group of the caller."`
-	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
-	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
+	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay. A negative one means now."`
+	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time. A past one means now."`
 
 	// Queue replaces Topic in the Go SDK's MQ.Send, which then sends an [EnqueueRequest].
 	Queue string `json:"-"`
@@ -126,8 +126,8 @@ type PublishRequest struct {
 type EnqueueRequest struct {
 	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000, without a key."`
-	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
-	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time."`
+	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay. A negative one means now."`
+	At       time.Time          `json:"at,omitzero" doc:"Deliver the messages at this time. A past one means now."`
 }
 
 // Published is the response to a [PublishRequest] or [FinishRequest].
@@ -213,6 +213,7 @@ type Message struct {
 	Since     time.Time `json:"since,omitzero" doc:"Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer."`
 	BlockedBy string    `json:"blocked_by,omitempty" doc:"For a blocked message: the ID of the running or retrying message that has the same ordering key."`
 	LastError string    `json:"last_error,omitempty" doc:"Reason why the latest failed delivery has failed."`
+	Stack     string    `json:"stack,omitempty" doc:"In lists of a queue's messages and dead letters: the innermost frames of the latest exception or panic in a handler, one on each line."`
 
 	Properties json.RawMessage `json:"properties,omitempty" doc:"In lists of a queue's messages and dead letters: an object with the properties and typed headers of a message that was published over AMQP."`
 
@@ -272,6 +273,10 @@ type SettleRequest struct {
 	Receipts []string           `json:"receipts" maxCount:"1000" maxBytes:"1024" doc:"Receipts of the messages, from 1 to 1,000."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."`
 	Reason   string             `json:"reason,omitempty" maxBytes:"256" doc:"Reason to record in the message's delivery history."`
+	Stack    string             `json:"stack,omitempty" maxBytes:"1024" doc:"For retry and reject: the innermost frames of the handler's exception or panic. Each line is one frame, as function (file:line), and the innermost is first."`
+
+	Late      bool     `json:"late,omitempty" doc:"For ack: the handlers have completed their work, so a receipt also counts if the message was delivered again or has used up its deliveries. It does not count after a redrive or a seek, on an exactly_once topic, or while another delivery is running and the message has an ordering key or its queue has max_unacked."`
+	Unstarted []string `json:"unstarted,omitempty" maxCount:"1000" maxBytes:"1024" doc:"With late: receipts of later deliveries of the same messages, which the consumer has and will not start before the response. They do not count as running."`
 }
 
 // Settled is the response to a [SettleRequest].

@@ -4661,9 +4661,9 @@ export interface MqDeleted {
 }
 
 export interface MqEnqueueBody {
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000, without a key. */
   messages: NewMessage[];
@@ -4791,6 +4791,8 @@ export interface MqMessage {
   reply_to?: string;
   /** Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer. */
   since?: string;
+  /** In lists of a queue's messages and dead letters: the innermost frames of the latest exception or panic in a handler, one on each line. */
+  stack?: string;
   /** In lists of a queue's messages and dead letters: the state of the message in its consumer group. */
   state?: "ready" | "running" | "retrying" | "blocked" | "delayed" | "dead";
   /** Message body, if it is valid UTF-8. */
@@ -4813,9 +4815,9 @@ export interface MqPolicySetBody {
 }
 
 export interface MqPrepareBody {
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000. */
   messages: NewMessage[];
@@ -4824,9 +4826,9 @@ export interface MqPrepareBody {
 }
 
 export interface MqPublishBody {
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000. */
   messages: NewMessage[];
@@ -4922,10 +4924,16 @@ export interface MqSeekBody {
 export interface MqSettleBody {
   /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait. */
   delay?: string;
+  /** For ack: the handlers have completed their work, so a receipt also counts if the message was delivered again or has used up its deliveries. It does not count after a redrive or a seek, on an exactly_once topic, or while another delivery is running and the message has an ordering key or its queue has max_unacked. */
+  late?: boolean;
   /** Reason to record in the message's delivery history. */
   reason?: string;
   /** Receipts of the messages, from 1 to 1,000. */
   receipts: string[];
+  /** For retry and reject: the innermost frames of the handler's exception or panic. Each line is one frame, as function (file:line), and the innermost is first. */
+  stack?: string;
+  /** With late: receipts of later deliveries of the same messages, which the consumer has and will not start before the response. They do not count as running. */
+  unstarted?: string[];
 }
 
 export interface MqTakeBody {
@@ -10792,9 +10800,9 @@ export type MqDelayedListOutput = MessageList;
 export interface MqEnqueueInput {
   /** Name of the queue. */
   queue: string;
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000, without a key. */
   messages: NewMessage[];
@@ -11102,9 +11110,9 @@ export type MqPolicySetOutput = Policy;
 export interface MqPrepareInput {
   /** Name of the topic. */
   topic: string;
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000. */
   messages: NewMessage[];
@@ -11134,9 +11142,9 @@ export type MqPreparedListOutput = MessageList;
 export interface MqPublishInput {
   /** Name of the topic. */
   topic: string;
-  /** Deliver the messages at this time. */
+  /** Deliver the messages at this time. A past one means now. */
   at?: string;
-  /** Deliver the messages after this delay. */
+  /** Deliver the messages after this delay. A negative one means now. */
   delay?: string;
   /** Messages to publish, from 1 to 1,000. */
   messages: NewMessage[];
@@ -11470,10 +11478,16 @@ export interface MqSettleInput {
   action: "ack" | "retry" | "return" | "extend" | "reject" | "release";
   /** For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait. */
   delay?: string;
+  /** For ack: the handlers have completed their work, so a receipt also counts if the message was delivered again or has used up its deliveries. It does not count after a redrive or a seek, on an exactly_once topic, or while another delivery is running and the message has an ordering key or its queue has max_unacked. */
+  late?: boolean;
   /** Reason to record in the message's delivery history. */
   reason?: string;
   /** Receipts of the messages, from 1 to 1,000. */
   receipts: string[];
+  /** For retry and reject: the innermost frames of the handler's exception or panic. Each line is one frame, as function (file:line), and the innermost is first. */
+  stack?: string;
+  /** With late: receipts of later deliveries of the same messages, which the consumer has and will not start before the response. They do not count as running. */
+  unstarted?: string[];
 }
 
 export type MqSettleOutput = Settled;
@@ -15049,7 +15063,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-retry": { "queue": "", "group": "", "ids": "" },
   "mq-seek": { "queue": "", "group": "", "id": "", "skip": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
-  "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
+  "mq-settle": { "queue": "", "action": "", "delay": "", "late": "", "reason": "", "receipts": "", "stack": "", "unstarted": "" },
   "mq-subscribe": { "queue": "", "group": "", "prefetch": "", "ack_wait": "", "member": "", "auto_ack": "", "wait": "" },
   "mq-take": { "queue": "", "wait": "", "ack_wait": "", "consumer_id": "", "group": "", "lost_takes": "", "max": "", "member": "", "return_only": "", "take_id": "" },
   "mq-topic-delete": { "topic": "", "if_revision": "" },

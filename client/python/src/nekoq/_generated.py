@@ -4541,9 +4541,9 @@ class MqDeleted(TypedDict):
 
 class MqEnqueueBody(TypedDict):
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000, without a key."""
 
@@ -4639,6 +4639,8 @@ class MqMessage(TypedDict):
     """Subject to send the reply to."""
     since: NotRequired[str]
     """Time at which the state began. For a ready or blocked message, the time since which it has waited for a consumer."""
+    stack: NotRequired[str]
+    """In lists of a queue's messages and dead letters: the innermost frames of the latest exception or panic in a handler, one on each line."""
     state: NotRequired[Literal["ready", "running", "retrying", "blocked", "delayed", "dead"]]
     """In lists of a queue's messages and dead letters: the state of the message in its consumer group."""
     text: NotRequired[str]
@@ -4662,9 +4664,9 @@ class MqPolicySetBody(TypedDict):
 
 class MqPrepareBody(TypedDict):
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
     producer: NotRequired[str]
@@ -4673,9 +4675,9 @@ class MqPrepareBody(TypedDict):
 
 class MqPublishBody(TypedDict):
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
     producer: NotRequired[str]
@@ -4789,10 +4791,16 @@ class MqSeekBody(TypedDict):
 class MqSettleBody(TypedDict):
     delay: NotRequired[Duration]
     """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
+    late: NotRequired[bool]
+    """For ack: the handlers have completed their work, so a receipt also counts if the message was delivered again or has used up its deliveries. It does not count after a redrive or a seek, on an exactly_once topic, or while another delivery is running and the message has an ordering key or its queue has max_unacked."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
     receipts: list[str]
     """Receipts of the messages, from 1 to 1,000."""
+    stack: NotRequired[str]
+    """For retry and reject: the innermost frames of the handler's exception or panic. Each line is one frame, as function (file:line), and the innermost is first."""
+    unstarted: NotRequired[list[str]]
+    """With late: receipts of later deliveries of the same messages, which the consumer has and will not start before the response. They do not count as running."""
 
 
 class MqTakeBody(TypedDict):
@@ -10700,9 +10708,9 @@ class MqEnqueueInput(TypedDict):
     queue: str
     """Name of the queue."""
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000, without a key."""
 
@@ -11032,9 +11040,9 @@ class MqPrepareInput(TypedDict):
     topic: str
     """Name of the topic."""
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
     producer: NotRequired[str]
@@ -11066,9 +11074,9 @@ class MqPublishInput(TypedDict):
     topic: str
     """Name of the topic."""
     at: NotRequired[str]
-    """Deliver the messages at this time."""
+    """Deliver the messages at this time. A past one means now."""
     delay: NotRequired[Duration]
-    """Deliver the messages after this delay."""
+    """Deliver the messages after this delay. A negative one means now."""
     messages: list[NewMessage]
     """Messages to publish, from 1 to 1,000."""
     producer: NotRequired[str]
@@ -11411,10 +11419,16 @@ class MqSettleInput(TypedDict):
     """Action to apply: ack, retry, return, extend, reject or release."""
     delay: NotRequired[Duration]
     """For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the queue's back_off or ack_wait."""
+    late: NotRequired[bool]
+    """For ack: the handlers have completed their work, so a receipt also counts if the message was delivered again or has used up its deliveries. It does not count after a redrive or a seek, on an exactly_once topic, or while another delivery is running and the message has an ordering key or its queue has max_unacked."""
     reason: NotRequired[str]
     """Reason to record in the message's delivery history."""
     receipts: list[str]
     """Receipts of the messages, from 1 to 1,000."""
+    stack: NotRequired[str]
+    """For retry and reject: the innermost frames of the handler's exception or panic. Each line is one frame, as function (file:line), and the innermost is first."""
+    unstarted: NotRequired[list[str]]
+    """With late: receipts of later deliveries of the same messages, which the consumer has and will not start before the response. They do not count as running."""
 
 
 MqSettleOutput: TypeAlias = Settled

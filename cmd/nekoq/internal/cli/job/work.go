@@ -103,12 +103,14 @@ func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []stri
 		"NEKOQ_ATTEMPT="+strconv.FormatUint(run.Attempt, 10), "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(run.Token, 10),
 		"NEKOQ_SHARD="+strconv.Itoa(run.Shard), "NEKOQ_SHARDS="+strconv.Itoa(run.Shards))
 	c.Env = append(c.Env, tracecontext.Parse(run.Traceparent, run.Tracestate).Environ()...)
-	for name, value := range run.Params {
-		c.Env = append(c.Env, "NEKOQ_PARAM_"+strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))+"="+value)
+	params, err := paramsEnviron(run.Params)
+	if err != nil {
+		return err
 	}
+	c.Env = append(c.Env, params...)
 	c.WaitDelay = run.StopTime()
 
-	err := child.Run(c)
+	err = child.Run(c)
 	if err != nil {
 		a.Notef("run %s of %s: %v", run.Run, run.Job, err)
 	}

@@ -2,15 +2,13 @@
 
 import { setImmediate } from "node:timers/promises";
 
-import { AckDeadline } from "./ack-deadline.js";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
-import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
-import type { MqMessage } from "./generated.js";
-import { asContext, checkOptions } from "./options.js";
+import { Message } from "./message.js";
+import { ACK, isAbortError, LOST, LOST_BUT_RUNNING, type Outcome, requestedOutcome, retry, RETURN } from "./outcome.js";
 import { Receiver } from "./receiver.js";
 import { checkRange } from "./settings.js";
-import { Alarm, type Duration, formatDuration, milliseconds, parseDuration, startTimer } from "./time.js";
+import { Alarm, type Duration, formatDuration, milliseconds, startTimer } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
 
 const MAX_BATCH = 1000;
@@ -18,8 +16,6 @@ const MAX_AUTO_PREFETCH = 256;
 const PREFETCH_TIME = 250;
 const STALL_TIME = 1000;
 const MAX_BUSY_TIME = 20;
-const MAX_REASON_BYTES = 256;
-const MAX_DELAY = 100 * 365 * 864e5;
 const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
 /** How long a consumer waits for a handler that it has interrupted. */
 const STOP_TIME = 1000;
@@ -39,149 +35,6 @@ export interface ConsumeOptions extends Stoppable {
    * is abandoned, and the next message takes its place, even one with the same ordering key. Default: no limit.
    */
   timeout?: Duration;
-}
-
-/** Throw it in a handler to have the message delivered again after `delay`. */
-export class Retry extends Error {
-  override readonly name = "Retry";
-  readonly delay: number | undefined;
-
-  constructor(reason = "", options: { delay?: Duration } = {}) {
-    super(reason);
-    const { delay } = checkOptions(options, ["delay"]);
-    this.delay = delay === undefined ? undefined : milliseconds("delay", delay);
-    // Checked in the handler, because a delay that the server rejects would stop the consumer.
-    if ((this.delay ?? 0) > MAX_DELAY) throw new RangeError(`delay is ${this.delay} ms; it must be at most 100 years`);
-  }
-}
-
-/** Throw it in a handler to make the message a dead letter. */
-export class Reject extends Error {
-  override readonly name = "Reject";
-}
-
-export class Message {
-  readonly id: string;
-  readonly body: Buffer;
-  readonly topic: string;
-  readonly key: string;
-  readonly headers: Record<string, string | string[]>;
-  readonly attempt: number;
-  /** In a topic with `order_by`, messages with the same value are handled one at a time. */
-  readonly order: string;
-  /** @internal */
-  readonly receipt: string;
-  /** @internal */
-  readonly deadline: AckDeadline;
-  /** @internal Whether it has waited for a message with the same `order`. */
-  follows = false;
-  /** @internal Whether a handler relies on its deadline. */
-  watched = false;
-  /** @internal */
-  readonly receivedAt = performance.now();
-  /** @internal When the time limit of its running handler ends. */
-  timesOutAt = Infinity;
-  #lost: AbortController | undefined;
-  #mayKnowOfLoss = false;
-
-  constructor(item: MqMessage, requestedAt = performance.now()) {
-    asContext(this);
-    this.id = item.id;
-    this.body = item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64");
-    this.topic = item.topic;
-    this.key = item.key ?? "";
-    this.headers = item.headers ?? {};
-    this.attempt = item.attempt ?? 1;
-    this.order = item.order ?? "";
-    this.receipt = item.receipt ?? "";
-    this.deadline = new AckDeadline(requestedAt, item.ack_wait ? parseDuration(item.ack_wait) : MAX_DELAY);
-  }
-
-  get text(): string {
-    return this.body.toString();
-  }
-
-  /** Parses the body. Integers beyond 2^53 become strings, and `T` is not checked at run time. */
-  json<T = unknown>(): T {
-    return parseJSON(this.text) as T;
-  }
-
-  /** Becomes true before another consumer may get the message. The handler should then return, and the message is delivered again. */
-  get lost(): boolean {
-    if (performance.now() >= this.timesOutAt) this.lose(); // a busy handler keeps timers from firing
-    const { isLost } = this;
-    this.#mayKnowOfLoss ||= isLost;
-    return isLost;
-  }
-
-  /** @internal Whether a handler that has returned may have left its work unfinished. */
-  get hasStoppedHandler(): boolean {
-    return this.#mayKnowOfLoss && this.isLost;
-  }
-
-  /** @internal Like `lost`, for the consumer itself. */
-  get isLost(): boolean {
-    if (this.watched && performance.now() >= this.deadline.abortAt) this.lose(); // a busy handler keeps timers from firing
-    return this.#lost?.signal.aborted ?? false;
-  }
-
-  /** Aborts when the message is lost, which includes the end of the handler's time limit or of the grace period. */
-  get signal(): AbortSignal {
-    this.#mayKnowOfLoss = true;
-    return (this.#lost ??= new AbortController()).signal;
-  }
-
-  /** @internal Whether the server has a copy, which it has not of an at_most_once message. */
-  get stored(): boolean {
-    return !this.receipt.startsWith("direct-");
-  }
-
-  /** @internal */
-  get hasTimeToStart(): boolean {
-    return !this.stored || performance.now() < this.deadline.startBy;
-  }
-
-  /** @internal */
-  lose(): void {
-    this.watched = false;
-    (this.#lost ??= new AbortController()).abort();
-  }
-}
-
-type Outcome = Pick<Input<"mq-settle">, "action" | "delay" | "reason">;
-
-const ACK: Outcome = { action: "ack" };
-const RETURN: Outcome = { action: "return" };
-/** By this reason, the server counts a lost delivery, and not a handler's failure. */
-const LOST: Outcome = { action: "retry", reason: "the client disconnected" };
-/** Leaves the handler more time to stop. */
-const LOST_BUT_RUNNING: Outcome = { ...LOST, delay: "2s" };
-
-/** Returns the outcome that a handler has asked for by throwing, if any. */
-function requestedOutcome(error: unknown): Outcome | undefined {
-  try {
-    if (error instanceof Reject) return reject(error.message);
-    return error instanceof Retry ? retry(error.message, error.delay) : undefined;
-  } catch {
-    return undefined; // a getter or a proxy has thrown
-  }
-}
-
-function isAbortError(error: unknown): boolean {
-  try {
-    return error instanceof Error && error.name === "AbortError";
-  } catch {
-    return false; // a getter or a proxy has thrown
-  }
-}
-
-function reject(reason: string): Outcome {
-  return { action: "reject", reason: clip(reason, MAX_REASON_BYTES) };
-}
-
-function retry(reason: string, delay?: number): Outcome {
-  // A negative delay selects the queue's back-off.
-  return { action: "retry", reason: clip(reason, MAX_REASON_BYTES), delay: formatDuration("delay", delay) ?? "-1s" };
 }
 
 function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {

@@ -1,10 +1,11 @@
 import { randomUUID } from "node:crypto";
 
 import type { Supervisor } from "./background.js";
-import { type ConsumeOptions, Consumer, Message } from "./consumer.js";
+import { type ConsumeOptions, Consumer } from "./consumer.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
+import { Message } from "./message.js";
 import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
 import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-message.js";
 import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";

@@ -1,5 +1,5 @@
-import { Message } from "./consumer.js";
 import type { MqMessage } from "./generated.js";
+import { Message } from "./message.js";
 import type { Abortable } from "./transport.js";
 
 export type MessageState = NonNullable<MqMessage["state"]>;

@@ -1,9 +1,9 @@
 // Steps for Client.transact. Any other step is an object with `do` and `with`.
 
 import type { ConfigSetOptions } from "./config.js";
-import type { Message } from "./consumer.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
+import type { Message } from "./message.js";
 import { encodeMessage, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { formatDuration } from "./time.js";

@@ -1,0 +1,95 @@
+// One delivery of a message, as its handler sees it.
+
+import { AckDeadline } from "./ack-deadline.js";
+import { parseJSON } from "./encoding.js";
+import type { MqMessage } from "./generated.js";
+import { asContext } from "./options.js";
+import { MAX_DELAY, parseDuration } from "./time.js";
+
+export class Message {
+  readonly id: string;
+  readonly body: Buffer;
+  readonly topic: string;
+  readonly key: string;
+  readonly headers: Record<string, string | string[]>;
+  readonly attempt: number;
+  /** In a topic with `order_by`, messages with the same value are handled one at a time. */
+  readonly order: string;
+  /** @internal */
+  readonly receipt: string;
+  /** @internal */
+  readonly deadline: AckDeadline;
+  /** @internal Whether it has waited for a message with the same `order`. */
+  follows = false;
+  /** @internal Whether a handler relies on its deadline. */
+  watched = false;
+  /** @internal */
+  readonly receivedAt = performance.now();
+  /** @internal When the time limit of its running handler ends. */
+  timesOutAt = Infinity;
+  #lost: AbortController | undefined;
+  #mayKnowOfLoss = false;
+
+  constructor(item: MqMessage, requestedAt = performance.now()) {
+    asContext(this);
+    this.id = item.id;
+    this.body = item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64");
+    this.topic = item.topic;
+    this.key = item.key ?? "";
+    this.headers = item.headers ?? {};
+    this.attempt = item.attempt ?? 1;
+    this.order = item.order ?? "";
+    this.receipt = item.receipt ?? "";
+    this.deadline = new AckDeadline(requestedAt, item.ack_wait ? parseDuration(item.ack_wait) : MAX_DELAY);
+  }
+
+  get text(): string {
+    return this.body.toString();
+  }
+
+  /** Parses the body. Integers beyond 2^53 become strings, and `T` is not checked at run time. */
+  json<T = unknown>(): T {
+    return parseJSON(this.text) as T;
+  }
+
+  /** Becomes true before another consumer may get the message. The handler should then return, and the message is delivered again. */
+  get lost(): boolean {
+    if (performance.now() >= this.timesOutAt) this.lose(); // a busy handler keeps timers from firing
+    const { isLost } = this;
+    this.#mayKnowOfLoss ||= isLost;
+    return isLost;
+  }
+
+  /** @internal Whether a handler that has returned may have left its work unfinished. */
+  get hasStoppedHandler(): boolean {
+    return this.#mayKnowOfLoss && this.isLost;
+  }
+
+  /** @internal Like `lost`, for the consumer itself. */
+  get isLost(): boolean {
+    if (this.watched && performance.now() >= this.deadline.abortAt) this.lose(); // a busy handler keeps timers from firing
+    return this.#lost?.signal.aborted ?? false;
+  }
+
+  /** Aborts when the message is lost, which includes the end of the handler's time limit or of the grace period. */
+  get signal(): AbortSignal {
+    this.#mayKnowOfLoss = true;
+    return (this.#lost ??= new AbortController()).signal;
+  }
+
+  /** @internal Whether the server has a copy, which it has not of an at_most_once message. */
+  get stored(): boolean {
+    return !this.receipt.startsWith("direct-");
+  }
+
+  /** @internal */
+  get hasTimeToStart(): boolean {
+    return !this.stored || performance.now() < this.deadline.startBy;
+  }
+
+  /** @internal */
+  lose(): void {
+    this.watched = false;
+    (this.#lost ??= new AbortController()).abort();
+  }
+}

@@ -1,0 +1,396 @@
+// A job worker: one loop polls for runs, and another reports their logs and results.
+
+import { randomUUID } from "node:crypto";
+
+import { Background, type Supervisor } from "./background.js";
+import { clip } from "./encoding.js";
+import { ClosedError, describe, hasCode } from "./errors.js";
+import type { Assignment, DoneRun, Polled } from "./generated.js";
+import { formatJSON } from "./json.js";
+import { asContext } from "./options.js";
+import { checkRange } from "./settings.js";
+import { Alarm, formatDuration, parseDuration } from "./time.js";
+import type { Input, RequestOptions } from "./transport.js";
+
+// One character more than a run keeps, or the server could not mark a result as truncated.
+const MAX_RESULT_BYTES = (32 << 10) + 4;
+const MAX_PENDING_CHARS = 1 << 20;
+const MAX_REPORT_CHARS = 128 << 10;
+const MAX_REPORT_ENTRIES = 1000;
+const MAX_POLL_WAIT = 10_000;
+// Runs are cancelled after this part of the lease. The rest is for stopping them, and for the fifteenth
+// by which a server may postpone a renewal.
+const SAFE_LEASE = 3 / 4;
+const TIMEOUT_CHECK_LEAD = 1000; // a poll ends this long before a timeout, which may have changed
+const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
+
+/** One attempt of a job. */
+export interface Run {
+  readonly id: string;
+  readonly job: string;
+  readonly input: string;
+  readonly params: Readonly<Record<string, string>>;
+  readonly attempt: number;
+  readonly due: Date;
+  readonly shard: number;
+  readonly shards: number;
+  /** A fencing token that increases with each attempt. */
+  readonly token: number;
+  /** Aborts when the run is killed or times out, and before it can pass on because no node responds. */
+  readonly signal: AbortSignal;
+  /** Adds lines to the run's log. It never blocks: a backlog over 1 MiB is dropped. */
+  readonly log: (text: string) => void;
+  readonly progress: (percent: number) => void;
+}
+
+export type Handler = (run: Run) => unknown;
+
+/** The worker's record of a run. */
+interface Execution {
+  readonly ref: { run: string; token: number };
+  readonly cancel: AbortController;
+  /** Whether the server asked to cancel it. */
+  killed: boolean;
+  /** Why this process has cancelled it by its own clock. */
+  stoppedAs?: "timed_out" | "lost";
+  /** Whether the handler has taken the signal, and so may leave its work unfinished. */
+  watchesSignal: boolean;
+  timeoutAt: number;
+  readonly timeoutAlarm: Alarm;
+  droppedChars: number;
+}
+
+/** A result or, without an outcome, a log entry. */
+interface Report {
+  execution: Execution;
+  text: string;
+  outcome?: DoneRun["outcome"];
+}
+
+function stop(execution: Execution, reason: Execution["stoppedAs"]): void {
+  execution.stoppedAs ??= reason;
+  execution.cancel.abort();
+}
+
+function setTimeLeft(execution: Execution, left: string): void {
+  execution.timeoutAt = performance.now() + parseDuration(left);
+  execution.timeoutAlarm.set(execution.timeoutAt);
+}
+
+/** Returns what to report for a handler that has succeeded or failed. */
+function finalOutcome({ killed, stoppedAs, watchesSignal }: Execution, outcome: Report["outcome"]): Report["outcome"] {
+  if (killed) return "killed";
+  if (outcome === "succeeded" && !watchesSignal) return outcome;
+  return stoppedAs ?? outcome;
+}
+
+/** Whether a run is certain to meet its start_within. It may be as old as its poll. */
+function isInTime({ start_within: left }: Assignment, asked: number): boolean {
+  return !left || performance.now() - asked < parseDuration(left);
+}
+
+/** Executes runs until it is closed. It registers again if its lease expires. */
+export class Worker extends Background {
+  /** @internal */
+  override readonly serves = true;
+  readonly #profile: Input<"scheduling-worker-register">;
+  readonly #handler: Handler;
+  readonly #grace: number;
+  readonly #stopReporting = new AbortController();
+
+  #id = "";
+  #lease = 0;
+  /** Until when runs may continue without another poll. */
+  #deadline = 0;
+  readonly #deadlineAlarm = new Alarm(() => this.#enforceLease());
+  /** Whether the servers accept "timeouts", "timed_out" and "lost". */
+  #serversKnowDeadlines = false;
+
+  readonly #running = new Set<Execution>();
+  /** The IDs of the runs that have a handler, even an abandoned one. */
+  readonly #handling = new Set<string>();
+  /** The token of each run's lost attempt; see `#finish`. */
+  readonly #unreported = new Map<string, number>();
+  /** In order, so that a log precedes its result. */
+  readonly #reports: Report[] = [];
+  readonly #progress = new Map<Execution, number>();
+  #pendingChars = 0;
+
+  constructor(supervisor: Supervisor, profile: Input<"scheduling-worker-register">, handler: Handler, grace: number) {
+    super(supervisor, `worker of "${profile.queues.join(", ")}"`);
+    this.#profile = profile;
+    this.#handler = handler;
+    this.#grace = grace;
+  }
+
+  /** @internal */
+  async register(signal?: AbortSignal): Promise<void> {
+    const sent = performance.now();
+    const { worker, lease, deadlines = false } = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
+    this.#id = worker;
+    this.#lease = parseDuration(lease);
+    this.#serversKnowDeadlines = deadlines;
+    this.#unreported.clear();
+    this.#extendLease(sent);
+  }
+
+  protected async run(): Promise<void> {
+    void this.#report();
+    for (;;) {
+      try {
+        for (;;) await this.persist(() => this.#poll(false));
+      } catch (error) {
+        if (!hasCode(error, "lease_not_found")) throw error;
+      }
+      this.warn("the lease has expired; registering again");
+      this.#abandonRunning();
+      await this.persist(() => this.register(this.stopping));
+    }
+  }
+
+  protected override async cleanUp(): Promise<void> {
+    // Keep the lease, but accept no more runs, until the handlers or the grace period end.
+    const deadline = performance.now() + this.#grace;
+    do {
+      await this.#poll(true).catch(() => undefined);
+      const pause = Math.min(deadline - performance.now(), this.#lease / 3, 1000);
+      await this.state.until(() => this.#running.size === 0, pause);
+    } while (this.#running.size > 0 && performance.now() < deadline);
+    this.#abandonRunning();
+    this.#deadlineAlarm.clear();
+
+    await this.state.until(() => this.#reports.length === 0, this.transport.settings.timeout);
+    this.#stopReporting.abort(this.stopping.reason);
+    this.state.notify();
+    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout() });
+  }
+
+  /** Moves the deadline of the runs after a successful request, which was sent at the given time. */
+  #extendLease(sent: number): void {
+    this.#deadline = sent + this.#lease * SAFE_LEASE;
+    this.#deadlineAlarm.set(this.#deadline);
+  }
+
+  /**
+   * Cancels the runs by this process's clock: a worker that is cut off gets no cancellation.
+   * They stay this worker's until their handlers return, because its lease may still be alive.
+   */
+  #enforceLease(): void {
+    if (this.#running.size > 0) this.warn("cannot renew the lease; cancelling the runs");
+    for (const execution of this.#running) stop(execution, "lost");
+  }
+
+  /** Only a response confirms a renewal, so a poll is shorter when runs depend on it. */
+  #pollWait(): number {
+    const now = performance.now();
+    if (this.#deadline - now < this.#lease / 3) return 0;
+
+    const checks = [...this.#running].map(({ timeoutAt }) => Math.ceil(timeoutAt - TIMEOUT_CHECK_LEAD - now));
+    const usual = this.#lease / (checks.length > 0 ? 6 : 3);
+    return Math.min(usual, MAX_POLL_WAIT, ...checks.filter((check) => check > 0));
+  }
+
+  /** A frozen node must be abandoned before the lease expires. */
+  #timeout(): number {
+    return Math.min(Math.max(this.#lease / 3, 1000), this.transport.settings.timeout);
+  }
+
+  #request(input: Omit<Input<"scheduling-worker-poll">, "worker">, options: RequestOptions): Promise<Polled> {
+    return this.transport.call("scheduling-worker-poll", { worker: this.#id, ...input }, { timeout: this.#timeout(), ...options });
+  }
+
+  #abandonRunning(): void {
+    const abandoned = [...this.#running];
+    this.#running.clear();
+    for (const { cancel } of abandoned) cancel.abort();
+  }
+
+  async #poll(leaving: boolean): Promise<void> {
+    // A run that is not listed is assigned again, so it stays listed until its result has arrived.
+    // A killed run is left out, or each poll would return at once to cancel it.
+    const finished = this.#reports.filter(({ outcome }) => outcome).map(({ execution }) => execution);
+    const listed = [...this.#running, ...finished].filter(({ killed }) => !killed);
+    const wait = formatDuration("wait", leaving ? 0 : this.#pollWait());
+    const input = { running: listed.map(({ ref }) => ref), wait, leaving, timeouts: this.#serversKnowDeadlines || undefined };
+
+    const sent = performance.now();
+    const polled = await this.#request(input, { key: false, signal: leaving ? undefined : this.stopping });
+    this.#extendLease(sent);
+
+    for (const execution of listed.filter(({ ref }) => polled.cancel?.includes(ref.run))) {
+      execution.killed = true;
+      execution.cancel.abort();
+    }
+
+    for (const { run, token, timeout } of polled.timeouts ?? []) {
+      const execution = listed.find(({ ref }) => ref.run === run && ref.token === token);
+      if (execution && this.#running.has(execution)) setTimeLeft(execution, timeout);
+    }
+
+    // A later poll has the runs again, if they are still this worker's.
+    if (performance.now() >= this.#deadline) return;
+    for (const assignment of polled.runs ?? []) {
+      if (!isInTime(assignment, sent)) continue; // the next poll has the run again, unless it is too late
+      if (this.#unreported.get(assignment.run) !== assignment.token) void this.#execute(assignment);
+    }
+  }
+
+  async #execute(assignment: Assignment): Promise<void> {
+    const { run: id, token, timeout } = assignment;
+    const execution: Execution = {
+      ref: { run: id, token },
+      cancel: new AbortController(),
+      killed: false,
+      watchesSignal: false,
+      timeoutAt: Infinity,
+      timeoutAlarm: new Alarm(() => stop(execution, "timed_out")),
+      droppedChars: 0,
+    };
+    this.#running.add(execution);
+    // An older server could not tell this worker of a raised timeout.
+    if (timeout && this.#serversKnowDeadlines) setTimeLeft(execution, timeout);
+
+    let outcome: Report["outcome"] = "succeeded";
+    let output: string;
+    try {
+      const result = await this.#callHandler(execution, assignment);
+      output = this.#outputOf(id, result ?? "");
+    } catch (error) {
+      outcome = "failed";
+      output = describe(error);
+      if (!execution.cancel.signal.aborted) this.warn(`the handler of run ${id} failed: ${output}`);
+      this.#log(execution, describe(error, { stack: true }));
+    }
+    execution.timeoutAlarm.clear();
+
+    // A run that this worker has abandoned has no result: the job's on_lost applies.
+    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, outcome), output);
+    this.state.notify();
+  }
+
+  /** First waits for the handler of the run's earlier attempt, which may ignore its cancellation. */
+  async #callHandler(execution: Execution, assignment: Assignment): Promise<unknown> {
+    const { run: id } = assignment;
+    const { signal } = execution.cancel;
+    while (this.#handling.has(id)) {
+      signal.addEventListener("abort", () => this.state.notify());
+      await this.state.until(() => signal.aborted || !this.#handling.has(id));
+      signal.throwIfAborted();
+    }
+
+    this.#handling.add(id);
+    try {
+      return await this.#handler(this.#contextOf(execution, assignment));
+    } finally {
+      this.#handling.delete(id);
+    }
+  }
+
+  #contextOf(execution: Execution, assignment: Assignment): Run {
+    const { run: id, job, input = "", params = {}, attempt, due, shard = 0, shards = 0, token } = assignment;
+    return asContext({
+      id,
+      job,
+      input,
+      params,
+      attempt,
+      due: new Date(due),
+      shard,
+      shards,
+      token,
+      get signal() {
+        execution.watchesSignal = true;
+        return execution.cancel.signal;
+      },
+      log: (text: string) => this.#log(execution, text),
+      progress: (percent: number) => this.#setProgress(execution, percent),
+    });
+  }
+
+  #finish(execution: Execution, outcome: Report["outcome"], output: string): void {
+    if (outcome === "lost" && !this.#serversKnowDeadlines) {
+      // An older server counts the attempt as lost once its redeliveries have been ignored.
+      this.#unreported.set(execution.ref.run, execution.ref.token);
+    } else {
+      this.#enqueue({ execution, text: clip(output, MAX_RESULT_BYTES), outcome });
+    }
+  }
+
+  /** A result without a JSON form must not fail work that was done. */
+  #outputOf(run: string, result: unknown): string {
+    try {
+      return typeof result === "string" ? result : formatJSON(result);
+    } catch (error) {
+      this.warn(`the result of run ${run} is stored as plain text, because it has no JSON form: ${describe(error)}`);
+      return describe(result);
+    }
+  }
+
+  #log(execution: Execution, text: string): void {
+    if (!this.#running.has(execution)) return;
+    for (const [piece] of text.matchAll(LOG_PIECES)) {
+      if (this.#pendingChars + piece.length > MAX_PENDING_CHARS) execution.droppedChars += piece.length;
+      else this.#enqueue({ execution, text: piece });
+    }
+  }
+
+  #setProgress(execution: Execution, percent: number): void {
+    checkRange("percent", Math.floor(percent), 0, 100);
+    if (this.#running.has(execution)) this.#progress.set(execution, Math.floor(percent));
+    this.state.notify();
+  }
+
+  #enqueue(report: Report): void {
+    const { execution } = report;
+    if (execution.droppedChars > 0) {
+      const text = `(${execution.droppedChars} characters of the log were dropped)`;
+      execution.droppedChars = 0;
+      this.#enqueue({ execution, text });
+    }
+
+    this.#reports.push(report);
+    this.#pendingChars += report.text.length;
+    this.state.notify();
+  }
+
+  async #report(): Promise<void> {
+    const { signal } = this.#stopReporting;
+    for (;;) {
+      await this.state.until(() => signal.aborted || this.#reports.length > 0 || this.#progress.size > 0);
+      // Let log lines gather, but send a result at once.
+      await this.state.until(() => signal.aborted || Boolean(this.#reports.at(-1)?.outcome), 100);
+      if (signal.aborted) return;
+
+      let chars = 0;
+      const batch: Report[] = [];
+      for (const report of this.#reports.slice(0, MAX_REPORT_ENTRIES)) {
+        batch.push(report);
+        chars += report.text.length;
+        if (chars >= MAX_REPORT_CHARS) break;
+      }
+
+      await this.#send(batch, signal);
+      this.#reports.splice(0, batch.length);
+      this.#pendingChars -= chars;
+      this.state.notify();
+    }
+  }
+
+  async #send(batch: Report[], signal: AbortSignal): Promise<void> {
+    const input = {
+      report_only: true,
+      log: batch.filter(({ outcome }) => !outcome).map(({ execution, text }) => ({ ...execution.ref, text })),
+      done: batch.filter(({ outcome }) => outcome).map(({ execution, text, outcome }) => ({ ...execution.ref, outcome, output: text })),
+      running: [...this.#progress].map(([{ ref }, progress]) => ({ ...ref, progress })),
+    };
+    this.#progress.clear();
+
+    try {
+      const key = randomUUID();
+      const { refused = [] } = await this.persist(() => this.#request(input, { key, signal }), { signal });
+      for (const { run, message } of refused) this.warn(`the result of run ${run} was rejected: ${message}`);
+    } catch (error) {
+      this.warn(error instanceof ClosedError ? "a report was not confirmed before the shutdown" : `a report was rejected: ${describe(error)}`);
+    }
+  }
+}

@@ -3,14 +3,14 @@
 from . import aio, api, step, testing, txn
 from ._blocking import Client, ConfigListener, Consumer, Lock, Registration, Watch, Worker
 from ._core.config import ConfigValues
-from ._core.consumer import Message, Reject, Retry
 from ._core.discovery import Instance
 from ._core.encoding import parse_duration
 from ._core.inspection import MessageState, QueuedMessage
-from ._core.jobs import Run
 from ._core.kv import Entry, Event, TxnResult
+from ._core.message import Message, Reject, Retry
 from ._core.mq import NewMessage
 from ._core.settings import Options
+from ._core.worker import Run
 from ._generated import Duration
 from ._version import __version__
 from .errors import (

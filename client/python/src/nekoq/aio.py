@@ -9,10 +9,10 @@ from ._core import client, settings
 from ._core.config import ConfigListener
 from ._core.consumer import Consumer
 from ._core.discovery import Registration
-from ._core.jobs import Worker
 from ._core.kv import Watch
 from ._core.locks import Lock
 from ._core.tasks import Tasks
+from ._core.worker import Worker
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from ._core.consumer import Message
 from ._core.encoding import duration, present
 from ._core.kv import Fence, if_holding
+from ._core.message import Message
 from ._core.mq import NewMessage, encode_message
 from ._generated import Condition, Duration, Operation, Step
 

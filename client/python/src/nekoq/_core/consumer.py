@@ -4,26 +4,22 @@ from __future__ import annotations
 
 import functools
 import inspect
-import json
 import math
 import time
-from base64 import b64decode
 from collections import deque
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple, cast, overload
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
-from .._generated import Duration
 from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
-from .encoding import clip, describe, duration, parse_duration, to_seconds
-from .json_decoding import parse_json
+from .encoding import clip, describe, duration, parse_duration
+from .message import Message, Reject, Retry, common_fields
 from .receiver import Receiver
-from .runtime import Handler, Scope, T, sleep
+from .runtime import Handler, Scope, sleep
 from .transport import LONG_POLL, Backoff, Transport, log
 
 MAX_BATCH = 1000
-MAX_DELAY = 100 * 365 * 86400
 _MAX_AUTO_PREFETCH = 256
 _PREFETCH_SECONDS = 0.25
 _STALL_SECONDS = 1.0
@@ -34,98 +30,6 @@ _NOT_EXTENDED = "its deadline was not extended in time; check the connection, or
 _STOP_SECONDS = 1.0  # how long a consumer waits for a handler that it has interrupted
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
-
-
-class Retry(Exception):  # noqa: N818
-    """Raise it in a handler to have the message delivered again after `delay`."""
-
-    delay: float | None = None
-
-    def __init__(self, reason: str = "", *, delay: Duration | None = None) -> None:
-        delay = to_seconds(delay)
-        # Checked in the handler, because a delay that the server rejects would stop the consumer.
-        if delay is not None and not (isinstance(delay, int | float) and delay <= MAX_DELAY):
-            raise ValueError(f"delay is {delay!r}; it must be a duration of at most 100 years")
-        super().__init__(reason)
-        self.delay = delay
-
-
-class Reject(Exception):  # noqa: N818
-    """Raise it in a handler to make the message a dead letter."""
-
-
-class _LostFlag:
-    """Stores `Message.lost`, and remembers whether anyone has seen it true."""
-
-    def __get__(self, message: Message | None, owner: type | None = None) -> bool:
-        if message is None:
-            return False  # the default of the field
-        message._loss_noticed = message._is_lost
-        return message._is_lost
-
-    def __set__(self, message: Message, is_lost: bool) -> None:
-        message._is_lost = is_lost
-
-
-@dataclass(eq=False)
-class Message:
-    id: str
-    body: bytes
-    topic: str = ""
-    key: str = ""
-    headers: dict[str, str | list[str]] = field(default_factory=dict)
-    attempt: int = 1
-    order: str = ""
-    """In a topic with `order_by`, messages with the same value are handled one at a time."""
-    receipt: str = field(default="", repr=False)
-    lost: _LostFlag = _LostFlag()
-    """Becomes True before another consumer may get the message. The handler should then return.
-
-    With asyncio, the handler is also cancelled. A handler that has learned of the loss may have
-    left its work unfinished, so its message is delivered again.
-    """
-
-    _is_lost = False
-    _loss_noticed = False
-    _decoding_error = cast(ValueError | None, None)  # an annotation would make it a field
-
-    @property
-    def text(self) -> str:
-        return self.body.decode()
-
-    @overload
-    def json(self, into: type[T]) -> T: ...
-
-    @overload
-    def json(self, into: object = None) -> Any: ...
-
-    def json(self, into: object = None) -> Any:
-        """Parse the body. With `into`, check it against that type, and return an instance.
-
-        The type can be a dataclass, TypedDict, NamedTuple, Pydantic model or built-in type, such as
-        `list[Order]`. Unknown fields are ignored. A body that does not fit the type raises a
-        ValueError. Unless the handler catches it, the message becomes a dead letter at once.
-        """
-        if into is None:
-            return json.loads(self.body)
-
-        try:
-            return parse_json(self.body, into)
-        except ValueError as error:
-            self._decoding_error = error
-            raise
-
-
-def common_fields(item: Any) -> dict[str, Any]:
-    """Return the fields of a Message that the server sends in every kind of response."""
-    return {
-        "id": item["id"],
-        "body": b64decode(item["data"]) if "data" in item else item.get("text", "").encode(),
-        "topic": item["topic"],
-        "key": item.get("key", ""),
-        "headers": item.get("headers") or {},
-        "order": item.get("order", ""),
-    }
 
 
 def _message(item: Any) -> Message:

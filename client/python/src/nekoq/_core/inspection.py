@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 
-from .consumer import Message, common_fields
 from .encoding import parse_time
+from .message import Message, common_fields
 from .topology import Topology
 
 MessageState = Literal["ready", "running", "retrying", "blocked", "delayed", "dead"]

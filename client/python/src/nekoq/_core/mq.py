@@ -8,10 +8,11 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 from .._generated import Duration
-from .consumer import MAX_BATCH, MAX_DELAY, Consumer, Message
+from .consumer import MAX_BATCH, Consumer
 from .encoding import duration, present, to_base64, to_seconds
 from .inspection import Inspection
 from .json_encoding import format_json
+from .message import MAX_DELAY, Message
 from .runtime import Handler
 from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter

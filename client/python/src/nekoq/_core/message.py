@@ -1,0 +1,107 @@
+"""What a handler receives from a consumer, and what it can raise."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode
+from dataclasses import dataclass, field
+from typing import Any, cast, overload
+
+from .._generated import Duration
+from .encoding import to_seconds
+from .json_decoding import parse_json
+from .runtime import T
+
+MAX_DELAY = 100 * 365 * 86400
+
+
+class Retry(Exception):  # noqa: N818
+    """Raise it in a handler to have the message delivered again after `delay`."""
+
+    delay: float | None = None
+
+    def __init__(self, reason: str = "", *, delay: Duration | None = None) -> None:
+        delay = to_seconds(delay)
+        # Checked in the handler, because a delay that the server rejects would stop the consumer.
+        if delay is not None and not (isinstance(delay, int | float) and delay <= MAX_DELAY):
+            raise ValueError(f"delay is {delay!r}; it must be a duration of at most 100 years")
+        super().__init__(reason)
+        self.delay = delay
+
+
+class Reject(Exception):  # noqa: N818
+    """Raise it in a handler to make the message a dead letter."""
+
+
+class _LostFlag:
+    """Stores `Message.lost`, and remembers whether anyone has seen it true."""
+
+    def __get__(self, message: Message | None, owner: type | None = None) -> bool:
+        if message is None:
+            return False  # the default of the field
+        message._loss_noticed = message._is_lost
+        return message._is_lost
+
+    def __set__(self, message: Message, is_lost: bool) -> None:
+        message._is_lost = is_lost
+
+
+@dataclass(eq=False)
+class Message:
+    id: str
+    body: bytes
+    topic: str = ""
+    key: str = ""
+    headers: dict[str, str | list[str]] = field(default_factory=dict)
+    attempt: int = 1
+    order: str = ""
+    """In a topic with `order_by`, messages with the same value are handled one at a time."""
+    receipt: str = field(default="", repr=False)
+    lost: _LostFlag = _LostFlag()
+    """Becomes True before another consumer may get the message. The handler should then return.
+
+    With asyncio, the handler is also cancelled. A handler that has learned of the loss may have
+    left its work unfinished, so its message is delivered again.
+    """
+
+    _is_lost = False
+    _loss_noticed = False
+    _decoding_error = cast(ValueError | None, None)  # an annotation would make it a field
+
+    @property
+    def text(self) -> str:
+        return self.body.decode()
+
+    @overload
+    def json(self, into: type[T]) -> T: ...
+
+    @overload
+    def json(self, into: object = None) -> Any: ...
+
+    def json(self, into: object = None) -> Any:
+        """Parse the body. With `into`, check it against that type, and return an instance.
+
+        The type can be a dataclass, TypedDict, NamedTuple, Pydantic model or built-in type, such as
+        `list[Order]`. Unknown fields are ignored. A body that does not fit the type raises a
+        ValueError. Unless the handler catches it, the message becomes a dead letter at once.
+        """
+        if into is None:
+            return json.loads(self.body)
+
+        try:
+            return parse_json(self.body, into)
+        except ValueError as error:
+            self._decoding_error = error
+            raise
+
+
+def common_fields(item: Any) -> dict[str, Any]:
+    """Return the fields of a Message that the server sends in every kind of response."""
+    return {
+        "id": item["id"],
+        "body": b64decode(item["data"]) if "data" in item else item.get("text", "").encode(),
+        "topic": item["topic"],
+        "key": item.get("key", ""),
+        "headers": item.get("headers") or {},
+        "order": item.get("order", ""),
+    }

@@ -17,14 +17,15 @@ type ConfValue api.Value
 func (v ConfValue) Text() string { return string(v.Bytes) }
 
 // Decode decodes the content into the pointer dst, according to its content type:
-//   - json, yaml and toml use the struct tags of those names.
+//   - json, yaml and toml use the struct tags of those names. Large integers in JSON keep their digits, as in [HandleJSON].
 //   - properties decodes into a struct with "properties" tags, or into a map of strings.
 //   - text decodes into a string, a []byte or an encoding.TextUnmarshaler.
 func (v ConfValue) Decode(dst any) error {
 	var err error
-	if v.Type != api.Text {
-		err = format.Decode(v.Type, v.Bytes, dst)
-	} else {
+	switch v.Type {
+	case api.JSON:
+		err = unmarshalJSON(v.Bytes, dst)
+	case api.Text:
 		switch p := dst.(type) {
 		case *string:
 			*p = string(v.Bytes)
@@ -35,6 +36,8 @@ func (v ConfValue) Decode(dst any) error {
 		default:
 			err = errs.New(errs.InvalidArgument, "text content can be decoded into a string, bytes or a TextUnmarshaler, not into %T", dst)
 		}
+	default:
+		err = format.Decode(v.Type, v.Bytes, dst)
 	}
 	if err != nil {
 		return errs.New(errs.InvalidArgument, "%s: cannot decode the %s content into %T", v.Key, v.Type, dst).Wrap(err)

@@ -31,8 +31,26 @@ export interface EncodedRequest extends HttpRequest {
 
 const HTML_OPERATIONS: OperationName[] = ["docs", "docs-file", "portal", "mq-next"];
 
+/** The fields of requests that hold an application's text. The SDK's own reports, such as logs, must not fail for theirs. */
+const TEXT_FIELDS = ["messages", "steps", "content", "params"];
+
+/** Rejects half of a surrogate pair anywhere in a value. UTF-8 cannot hold one, so it would arrive as U+FFFD. */
+function checkWellFormed(path: string, value: unknown): void {
+  if (typeof value === "string" && !value.isWellFormed()) {
+    throw new TypeError(`${path} has half of a surrogate pair, which UTF-8 cannot hold; cut text between characters, or call toWellFormed()`);
+  }
+  if (typeof value !== "object" || value === null) return;
+
+  for (const [key, part] of Object.entries(value)) {
+    checkWellFormed(Array.isArray(value) ? `${path}[${key}]` : `${path}.${key}`, part);
+  }
+}
+
 export function toBuffer(data: Data): Buffer {
-  if (typeof data === "string") return Buffer.from(data);
+  if (typeof data === "string") {
+    checkWellFormed("value", data);
+    return Buffer.from(data);
+  }
   if (data instanceof Uint8Array) return Buffer.from(data.buffer, data.byteOffset, data.byteLength);
   throw new TypeError(`expected a string or a Uint8Array, not a value of type ${typeof data}; use JSON.stringify`);
 }
@@ -46,12 +64,18 @@ export function clip(text: string, maxBytes: number): string {
 const LONG_NUMBER = /(?:^|[:,[])\s*-?\d{16}/;
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/** Like JSON.parse, but a 64-bit integer that a number cannot hold exactly becomes a decimal string. */
+/** Like JSON.parse, but an integer beyond 2^53 becomes a decimal string, so that it keeps its digits. */
 export function parseJSON(text: string): unknown {
   if (!LONG_NUMBER.test(text)) return JSON.parse(text);
+  return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLargeInteger(token) ? `"${token}"` : token)));
+}
 
-  const isInexact = (token: string) => /^-?[1-9]\d{15,19}$/.test(token) && !Number.isSafeInteger(Number(token));
-  return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isInexact(token) ? `"${token}"` : token)));
+function isLargeInteger(token: string): boolean {
+  if (!/^-?[1-9]\d{15,}$/.test(token) || Number.isSafeInteger(Number(token))) return false;
+
+  // JavaScript and Go write floats below 1e21 without an exponent. One that is too long for an ID stays a number.
+  const isFloat = Math.abs(Number(token)) >= 1e20 && String(Number(token)) === token;
+  return !isFloat;
 }
 
 function toURL(name: string, value: unknown): string {
@@ -63,6 +87,16 @@ function toURL(name: string, value: unknown): string {
 
   // Dots too, because "." and ".." would be resolved as directories.
   return encodeURIComponent(value).replaceAll(".", "%2E");
+}
+
+function formatRequest(fields: Record<string, unknown>): string {
+  const text = JSON.stringify(fields);
+
+  // JSON.stringify escapes a surrogate only if its other half is missing.
+  if (/\\ud[89a-f]/.test(text)) {
+    for (const name of TEXT_FIELDS) checkWellFormed(name, fields[name]);
+  }
+  return text;
 }
 
 /** Distributes the members of an input over the path, the query and the body. */
@@ -100,7 +134,7 @@ export function encodeRequest(operation: OperationName, input: object): EncodedR
   let body: Data | undefined;
   if (info.body) {
     headers["Content-Type"] = info.body === "json" ? "application/json" : "application/octet-stream";
-    body = info.body === "json" ? JSON.stringify(json) : toBuffer((members.body ?? "") as Data);
+    body = info.body === "json" ? formatRequest(json) : toBuffer((members.body ?? "") as Data);
     headers["Content-Length"] = String(Buffer.byteLength(body));
   }
 

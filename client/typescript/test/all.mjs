@@ -5,6 +5,7 @@ import "./connections.mjs";
 import "./discovery.mjs";
 import "./handlers.mjs";
 import "./jobs.mjs";
+import "./json.mjs";
 import "./lifecycle.mjs";
 import "./mq.mjs";
 import "./options.mjs";

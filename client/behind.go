@@ -104,6 +104,7 @@ func (s *nodeSearch) find(ctx context.Context, behind *wire.Conn, f *failures, u
 	}
 
 	for _, ep := range candidates {
+		ep.name.refresh()
 		ep.startDial()
 	}
 	for _, ep := range candidates {

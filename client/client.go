@@ -53,12 +53,13 @@ import (
 // Config configures a [Client]. Only Endpoints is required; zero values select the defaults.
 type Config struct {
 	// Endpoints lists the servers' client ports as host:port, or tls://host:port for TLS. Any node can
-	// serve any request.
+	// serve any request. A name with several addresses counts as one endpoint for each, and the client
+	// follows changes of its records.
 	Endpoints []string
 	// Timeout limits a request whose context has no deadline. Default 5 s.
 	Timeout time.Duration
 	// Dialer replaces the TCP dialer, for example with a tunnel or an in-process server. Setting it
-	// implies NoDiscovery.
+	// implies NoDiscovery. It gets each endpoint as it is listed, so it must resolve names itself.
 	Dialer func(ctx context.Context, endpoint string) (net.Conn, error)
 	// TLS enables TLS if it is set. RootCAs verify the servers, and Certificates can authenticate this
 	// client. If Endpoints have the prefix tls:// and TLS is nil, the system's CAs are trusted.
@@ -217,12 +218,12 @@ func New(cfg Config) (*Client, error) {
 	if err := errors.Join(cfg.stripSchemes(), cfg.validate()); err != nil {
 		return nil, errs.From(err)
 	}
-	discovery := cfg.Dialer == nil && !cfg.NoDiscovery
+	dialsTCP := cfg.Dialer == nil
 	cfg.setDefaults()
 	cfg.tuneTLS()
 	c := &Client{cfg: cfg, generatorKinds: syncmap.New()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.pool = newPool(c, cfg.Endpoints, discovery)
+	c.pool = newPool(c, cfg.Endpoints, dialsTCP)
 	c.registrar, c.lookups = newRegistrar(c), &lookups{c: c, byKey: map[string]*lookup{}}
 	c.publisher = &publisher{c: c, lanes: map[laneKey]*lane{}}
 	return c, nil

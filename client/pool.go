@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/endpoints"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -41,20 +43,42 @@ type pool struct {
 	followOnce sync.Once
 	onReplicas atomic.Bool // the first node that the client reached was a read replica
 	search     nodeSearch
+	lookUp     func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-func newPool(c *Client, addrs []string, discovery bool) *pool {
-	p := &pool{c: c, discovery: discovery}
+// newPool returns a pool of addrs. Unless dialsTCP is set, they have a meaning only for Config.Dialer.
+func newPool(c *Client, addrs []string, dialsTCP bool) *pool {
+	p := &pool{c: c, discovery: dialsTCP && !c.cfg.NoDiscovery, lookUp: endpoints.LookUp}
 	p.search = nodeSearch{pool: p, watches: map[*stream]struct{}{}}
-	var endpoints []*endpoint
+
+	var listed []*endpoint
 	for _, a := range addrs {
-		if !slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.addr == a }) {
-			endpoints = append(endpoints, newEndpoint(p, a))
+		if slices.ContainsFunc(listed, func(e *endpoint) bool { return e.addr == a }) {
+			continue
 		}
+		ep := newEndpoint(p, a)
+		if dialsTCP {
+			ep.followRecords()
+		}
+		listed = append(listed, ep)
 	}
-	p.endpoints.Store(&endpoints)
-	p.current.Store(uint32(rand.IntN(len(endpoints))))
+
+	p.endpoints.Store(&listed)
+	p.current.Store(uint32(rand.IntN(len(listed))))
 	return p
+}
+
+func (p *pool) add(ep *endpoint) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.endpoints.Store(new(append(slices.Clone(*p.endpoints.Load()), ep)))
+}
+
+// prefer makes ep the first choice of later requests.
+func (p *pool) prefer(ep *endpoint) {
+	if !p.c.cfg.Spread {
+		p.current.Store(uint32(slices.Index(*p.endpoints.Load(), ep)))
+	}
 }
 
 // pick returns the endpoint for the next attempt. Starting at the preferred one, it selects the first
@@ -98,7 +122,9 @@ func (p *pool) hasUntried(f *failures) bool {
 func (p *pool) untilReady() time.Duration {
 	earliest := int64(math.MaxInt64)
 	for _, ep := range *p.endpoints.Load() {
-		earliest = min(earliest, ep.notBefore.Load())
+		if !ep.isGone() {
+			earliest = min(earliest, ep.notBefore.Load())
+		}
 	}
 	return max(time.Until(time.Unix(0, earliest)), 0)
 }
@@ -106,7 +132,7 @@ func (p *pool) untilReady() time.Duration {
 // recordUnreachable adds to f the endpoints whose last dial failed, unless f already has them.
 func (p *pool) recordUnreachable(f *failures) {
 	for _, ep := range *p.endpoints.Load() {
-		if err := ep.lastErr.Load(); err != nil && !f.has(ep) {
+		if err := ep.lastErr.Load(); err != nil && !f.has(ep) && !ep.isGone() {
 			f.record(ep, *err)
 		}
 	}
@@ -165,6 +191,11 @@ type endpoint struct {
 	notBefore    atomic.Int64          // end of the backoff in Unix ns; 0 if healthy
 	dialFailures atomic.Int32          // consecutive
 	lastErr      atomic.Pointer[error] // error of the last dial; nil if it succeeded
+	warned       atomic.Bool           // an outage was logged; the endpoints of a name share that of the first
+
+	name       *dnsName                   // nil unless the client resolves addr itself
+	ip         atomic.Pointer[netip.Addr] // one address of name
+	isObsolete atomic.Bool                // name no longer has that address
 }
 
 func newEndpoint(p *pool, addr string) *endpoint {
@@ -177,8 +208,12 @@ func newEndpoint(p *pool, addr string) *endpoint {
 
 func (ep *endpoint) ready() bool {
 	at := ep.notBefore.Load()
-	return at == 0 || time.Now().UnixNano() >= at
+	return !ep.isGone() && (at == 0 || time.Now().UnixNano() >= at)
 }
+
+// isGone reports whether ep's address has left its name, and may belong to another server by now. An open
+// connection stays in use, since some resolvers return only a few addresses at a time.
+func (ep *endpoint) isGone() bool { return ep.isObsolete.Load() && ep.openConn() == nil }
 
 // getConn returns a connection and its slot, dialing if necessary.
 func (ep *endpoint) getConn(ctx context.Context, deadline time.Time) (*slot, *wire.Conn, error) {
@@ -200,7 +235,11 @@ func (ep *endpoint) markFailed(err error) {
 	n := min(ep.dialFailures.Add(1), 16)
 	pause := backoff.Delay(cfg.BackoffMin, cfg.BackoffMax, int(n-1))
 	ep.notBefore.Store(time.Now().Add(backoff.Jitter(pause)).UnixNano())
-	if n == 1 {
+
+	// It is no outage if another address of the name works, as when a server listens on only one of localhost's.
+	siblings := ep.siblings()
+	mayWork := func(other *endpoint) bool { return other.lastErr.Load() == nil && !other.isGone() }
+	if !slices.ContainsFunc(siblings, mayWork) && !siblings[0].warned.Swap(true) {
 		cfg.Logger.Warn("cannot connect to a server", "endpoint", ep.addr, "error", err)
 	}
 }
@@ -209,7 +248,8 @@ func (ep *endpoint) markFailed(err error) {
 func (ep *endpoint) markHealthy(info wire.ServerInfo) {
 	ep.notBefore.Store(0)
 	ep.lastErr.Store(nil)
-	if ep.dialFailures.Swap(0) > 0 {
+	ep.dialFailures.Store(0)
+	if ep.siblings()[0].warned.Swap(false) {
 		ep.p.c.cfg.Logger.Info("the server is reachable again", "endpoint", ep.addr)
 	}
 	ep.p.updateInfo(info)
@@ -268,7 +308,7 @@ func (s *slot) awaitConn(ctx context.Context, deadline time.Time) (*wire.Conn, e
 		if last := s.ep.lastErr.Load(); last != nil {
 			return nil, *last // more informative than a timeout
 		}
-		return nil, errs.New(errs.Unavailable, "%s: no connection before the deadline", s.ep.addr)
+		return nil, errs.New(errs.Unavailable, "%s: no connection before the deadline", s.ep.label())
 	}
 }
 
@@ -301,7 +341,12 @@ func (s *slot) dial(d *dial) {
 // connect dials the endpoint and performs the TLS and protocol handshakes.
 func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	cfg := &ep.p.c.cfg
-	nc, err := cfg.Dialer(ctx, ep.addr)
+	address, err := ep.dialAddress(ctx)
+	if err != nil {
+		return nil, ep.dialError(err)
+	}
+
+	nc, err := cfg.Dialer(ctx, address)
 	if err != nil {
 		return nil, ep.dialError(err)
 	}
@@ -331,7 +376,7 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded):
 		// The server is frozen, or this is another listener, such as HTTP, that is waiting for a request.
 		return nil, errs.New(errs.Unavailable, "%s: connected, but no handshake within %s; check that this is the client port (native.listen)",
-			ep.addr, cfg.DialTimeout)
+			ep.label(), cfg.DialTimeout)
 	case ctx.Err() != nil:
 		return nil, ep.dialError(ctx.Err())
 	case code == errs.Unauthenticated || code == errs.Forbidden ||
@@ -340,7 +385,7 @@ func (ep *endpoint) connect(ctx context.Context) (*wire.Conn, error) {
 	}
 
 	// The server is at its connection limit, has an incompatible version, or is not NekoQ. Another endpoint may work.
-	return nil, errs.New(errs.Unavailable, "%s: %s", ep.addr, errs.From(err).Message).Wrap(err)
+	return nil, errs.New(errs.Unavailable, "%s: %s", ep.label(), errs.From(err).Message).Wrap(err)
 }
 
 // dialError converts a connection failure into a concise unavailable error.
@@ -357,7 +402,7 @@ func (ep *endpoint) dialError(err error) error {
 		reason = op.Err.Error()
 	}
 	// Do not wrap a context error: it comes from the dial's own context, and would be mistaken for the caller's.
-	e := errs.New(errs.Unavailable, "%s: %s", ep.addr, reason)
+	e := errs.New(errs.Unavailable, "%s: %s", ep.label(), reason)
 	if isConnRefused(err) {
 		e = e.Wrap(err)
 	}

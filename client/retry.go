@@ -66,7 +66,8 @@ func (r *retrier) retry(ctx context.Context, attempt func(*endpoint) error) erro
 		ep := r.c.pool.pick(&r.failed)
 		if ep != nil {
 			var err error
-			if r.avoidsBehind {
+			ep, err = ep.connectToName(ctx, &r.failed, r.req.Deadline)
+			if err == nil && r.avoidsBehind {
 				ep, err = r.c.pool.search.avoidBehind(ctx, ep, &r.failed, r.req.Deadline)
 			}
 			if err == nil {
@@ -134,6 +135,7 @@ func (r *retrier) shouldRetry(ep *endpoint, err error) bool {
 
 	r.lastErr = err
 	r.failed.record(ep, err)
+	ep.name.refresh()
 	return true
 }
 
@@ -356,17 +358,19 @@ func (f *failures) describe(prefix string) string {
 			msg = errs.From(x.err).Message
 		}
 		if !strings.HasPrefix(msg, x.ep.addr) {
-			b.WriteString(x.ep.addr + ": ")
+			b.WriteString(x.ep.label() + ": ")
 		}
 		b.WriteString(msg)
 	}
 	return b.String()
 }
 
-// hint returns advice for the most common failure, in which every endpoint refused the connection.
+// hint returns advice for the most common failure, in which every endpoint refused the connection. One
+// address of a name is enough, because a machine without IPv6 fails in another way for ::1.
 func (f *failures) hint() string {
 	for _, x := range f.all {
-		if !isConnRefused(x.err) {
+		refused := func(y failure) bool { return y.ep.addr == x.ep.addr && isConnRefused(y.err) }
+		if !slices.ContainsFunc(f.all, refused) {
 			return ""
 		}
 	}

@@ -214,8 +214,12 @@ func (s *stream) reopen(ctx context.Context) error {
 // reconnect opens the stream at ep or, for a watch, at a better endpoint. It returns the one that it used.
 func (s *stream) reconnect(ep *endpoint, req []byte) (*endpoint, error) {
 	deadline := time.Now().Add(s.c.cfg.DialTimeout)
+	ep, err := ep.connectToName(s.ctx, &s.failed, deadline)
+	if err != nil {
+		return ep, err
+	}
+
 	if s.isWatch {
-		var err error
 		if ep, err = s.c.pool.search.avoidBehind(s.ctx, ep, &s.failed, deadline); err != nil {
 			return ep, err
 		}

@@ -1,4 +1,5 @@
-// Package endpoints decides when the CLI and the Go client may connect to the default address.
+// Package endpoints decides when the CLI and the Go client may connect to the default address, and finds the
+// addresses of an endpoint that is a name.
 package endpoints
 
 import (

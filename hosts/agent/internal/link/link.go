@@ -13,20 +13,24 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
 	"nekoq/client"
 	"nekoq/hosts/enrol"
+	"nekoq/internal/endpoints"
 )
 
 // Link dials the nodes of a cluster.
 type Link struct {
 	unverified func(node string, err error)
 	warned     atomic.Bool // since the last successful handshake
+	lookUp     func(ctx context.Context, host string) ([]netip.Addr, error)
 
 	mu        sync.Mutex
 	addresses []string
+	resolved  map[string][]netip.Addr // the IP addresses of each name, in the order of their turns
 	tls       *tls.Config
 	turn      int
 	node      string
@@ -36,7 +40,10 @@ type Link struct {
 // Take creates a link from the endpoints and TLS settings of cfg, and makes cfg dial through it.
 // It calls unverified for a certificate that fails verification, and not again until a handshake has succeeded.
 func Take(cfg *client.Config, unverified func(node string, err error)) *Link {
-	l := &Link{unverified: unverified, turn: rand.IntN(len(cfg.Endpoints))}
+	l := &Link{
+		unverified: unverified, lookUp: endpoints.LookUp,
+		resolved: map[string][]netip.Addr{}, turn: rand.IntN(len(cfg.Endpoints)),
+	}
 	l.Update(*cfg)
 	cfg.Endpoints, cfg.TLS, cfg.Dialer = []string{"cluster"}, nil, l.dial
 	return l
@@ -60,7 +67,7 @@ func (l *Link) Node() string {
 func (l *Link) Move() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn != nil && len(l.addresses) > 1 {
+	if l.conn != nil && l.hasOtherNode() {
 		_ = l.conn.Close()
 		l.conn = nil
 	}
@@ -73,8 +80,7 @@ func (l *Link) dial(ctx context.Context, _ string) (net.Conn, error) {
 	node, config := l.node, l.tls
 	l.mu.Unlock()
 
-	var dialer net.Dialer
-	conn, err := dialer.DialContext(ctx, "tcp", node)
+	conn, err := l.dialNode(ctx, node)
 	if err != nil {
 		return nil, err
 	}

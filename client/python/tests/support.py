@@ -105,6 +105,11 @@ class Proxy(ThreadingHTTPServer):
         self.canned: list[bytes] = []
         """Raw responses for the next requests, which are not forwarded."""
         self.down = False
+        self.running = threading.Event()
+        """While it is clear, the proxy is frozen."""
+        self.running.set()
+        self.slow: str | None = None
+        """Requests whose path contains it wait until it is reset."""
 
     def requests(self, part: str) -> list[Seen]:
         return [seen for seen in self.seen if part in seen.path]
@@ -132,6 +137,8 @@ class _Forwarder(BaseHTTPRequestHandler):
         body = self.rfile.read(int(headers.get("Content-Length", 0)))
         proxy.seen.append(Seen(self.path, headers, body, self.client_address[1], time.monotonic()))
         self.close_connection = True
+        proxy.running.wait()
+        eventually(lambda: proxy.slow is None or proxy.slow not in self.path)
         if proxy.canned:
             self.wfile.write(proxy.canned.pop(0))
             return

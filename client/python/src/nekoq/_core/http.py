@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import ssl
+import time
+from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 from ..errors import TooLargeError, UnavailableError
 from .runtime import Stream
 
 _MAX_HEAD_BYTES = 64 << 10
+_SEND_BYTES = 64 << 10
 _CLIENT_PORT_PREAMBLE = b"NKQW"
 
 
@@ -18,6 +21,17 @@ class Response(NamedTuple):
     headers: dict[str, str]
     """By lower-case name."""
     body: bytes
+
+
+class Watchdog(NamedTuple):
+    """Ends an exchange with a frozen node early, but lets a slow one go on."""
+
+    wait: float
+    """The seconds for which the request asks the server to wait."""
+    interval: float
+    """The seconds of further silence before each check, and the time for that check."""
+    is_frozen: Callable[[float], Awaitable[bool]]
+    """The check, which takes a deadline."""
 
 
 class Connection:
@@ -29,20 +43,50 @@ class Connection:
         self._max_body_bytes = max_body_bytes
         self._buffer = bytearray()
         self._deadline = 0.0
+        self._watchdog: Watchdog | None = None
 
     def close(self) -> None:
         self._stream.close()
 
-    async def exchange(self, request: bytes, deadline: float) -> Response:
-        self.reusable, self._deadline = False, deadline
+    async def exchange(
+        self, request: bytes, deadline: float, watchdog: Watchdog | None
+    ) -> Response:
+        self.reusable, self._deadline, self._watchdog = False, deadline, watchdog
         # A server that rejects a large request responds before it has read all of it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
-            await self._stream.send(request, deadline)
+            await self._send(request)
 
         try:
             return await self._read_response()
         except ValueError as error:
             raise ConnectionError("the response is not valid HTTP") from error
+
+    async def _send(self, request: bytes) -> None:
+        if not self._watchdog or len(request) <= _SEND_BYTES:
+            await self._stream.send(request, self._deadline)
+            return
+
+        # A frozen node stops reading. A send cannot be resumed after a check, so each part gets
+        # the time of an interval and a check.
+        for start in range(0, len(request), _SEND_BYTES):
+            limit = min(self._deadline, time.monotonic() + 2 * self._watchdog.interval)
+            await self._stream.send(request[start : start + _SEND_BYTES], limit)
+
+    async def _receive(self) -> bytes:
+        if not self._watchdog:
+            return await self._stream.receive(self._deadline)
+
+        wait, interval, is_frozen = self._watchdog
+        check_at = time.monotonic() + wait + interval
+        while check_at + interval < self._deadline:
+            try:
+                return await self._stream.receive(check_at)
+            except TimeoutError as error:
+                is_broken = error.errno is not None  # the kernel has given up on the connection
+                if is_broken or await is_frozen(time.monotonic() + interval):
+                    raise
+            check_at = time.monotonic() + interval
+        return await self._stream.receive(self._deadline)
 
     async def _read_response(self) -> Response:
         while len(self._buffer) < len(_CLIENT_PORT_PREAMBLE):
@@ -91,7 +135,7 @@ class Connection:
         return size
 
     async def _fill(self) -> None:
-        data = await self._stream.receive(self._deadline)
+        data = await self._receive()
         if not data:
             raise ConnectionResetError("the server closed the connection")
         self._buffer += data
@@ -126,7 +170,7 @@ class Connection:
     async def _read_to_end(self) -> bytes:
         while True:
             self._allow(len(self._buffer))
-            data = await self._stream.receive(self._deadline)
+            data = await self._receive()
             if not data:
                 return bytes(self._buffer)
             self._buffer += data

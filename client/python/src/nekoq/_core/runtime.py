@@ -12,6 +12,8 @@ T = TypeVar("T")
 Work: TypeAlias = Coroutine[Any, Any, None]
 Handler: TypeAlias = Callable[[T], object]
 """A function or, with asyncio, also a coroutine function."""
+Address: TypeAlias = tuple[Any, ...]
+"""An IP address and a port, as `getaddrinfo` returns them."""
 
 
 class HandlerError(Exception):
@@ -51,8 +53,9 @@ class Runtime(Protocol):
     """Whether `spawn` works at once in the child of a fork."""
 
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, deadline: float
-    ) -> Stream: ...
+        self, address: Address, host: str, tls: ssl.SSLContext | None, deadline: float
+    ) -> Stream:
+        """Connect to an address. With TLS, its certificate must be valid for `host`."""
 
     def waiter(self) -> Waiter: ...
 
@@ -65,7 +68,7 @@ class Runtime(Protocol):
         """Call the application's code. Whatever it raises of its own accord is an `Exception`."""
 
     async def offload(self, function: Callable[[], T]) -> T:
-        """Call a function that uses the disk."""
+        """Call a function that waits for the disk or the resolver."""
 
     async def until_signal(self, work: Work) -> None:
         """Run work until it ends, or until SIGINT or SIGTERM."""

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import cast
 
-from .runtime import Handler, HandlerError, T, Work
+from .runtime import Address, Handler, HandlerError, T, Work
 from .signals import on_stop_signals
 
 
@@ -165,11 +165,17 @@ class Tasks:
         self._tasks: set[asyncio.Task[None]] = set()  # the loop holds only weak references
 
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, deadline: float
+        self, address: Address, host: str, tls: ssl.SSLContext | None, deadline: float
     ) -> _Stream:
+        ip, port = address[:2]
+        if interface := address[3:] and address[3]:  # of a link-local IPv6 address
+            ip = f"{ip}%{interface}"
+
         # Before Python 3.12, asyncio.wait_for can swallow a cancellation.
         loop = asyncio.get_running_loop()
-        connecting = loop.create_task(loop.create_connection(_Stream, host, port, ssl=tls))
+        connecting = loop.create_task(
+            loop.create_connection(_Stream, ip, port, ssl=tls, server_hostname=host if tls else None)
+        )
         try:
             await asyncio.wait([connecting], timeout=deadline - time.monotonic())
         except asyncio.CancelledError:

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from .runtime import Handler, HandlerError, T, Work
+from .runtime import Address, Handler, HandlerError, T, Work
 from .signals import on_stop_signals
 
 _RECEIVE_BYTES = 64 << 10
@@ -135,22 +135,15 @@ class Threads:
     survives_fork = True
 
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, deadline: float
+        self, address: Address, host: str, tls: ssl.SSLContext | None, deadline: float
     ) -> _Stream:
-        failure = OSError(f"{host} has no address")
-        for family, kind, _, _, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
-            try:
-                with contextlib.ExitStack() as on_failure:
-                    stream = _Stream(socket.socket(family, kind))
-                    on_failure.callback(stream.close)
-                    stream.open(address, host, tls, deadline)
-                    on_failure.pop_all()
-                    return stream
-            except ssl.SSLError:
-                raise
-            except OSError as error:
-                failure = error
-        raise failure
+        stream = _Stream(socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET))
+        try:
+            stream.open(address, host, tls, deadline)
+        except BaseException:
+            stream.close()
+            raise
+        return stream
 
     def waiter(self) -> _Waiter:
         return _Waiter()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 import math
 import os
@@ -10,7 +11,6 @@ import random
 import ssl
 import time
 import weakref
-from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
@@ -23,9 +23,10 @@ from ..errors import (
     UnavailableError,
 )
 from .encoding import Request, decode_body, decode_error, encode_request, parse_time, to_base64
-from .http import Connection, Response
+from .http import Connection, Response, Watchdog
+from .nodes import Node, NodeGroup
 from .runtime import Monitor, Runtime, Semaphore, sleep
-from .settings import Endpoint, Settings, header_value
+from .settings import Settings, header_value
 
 log = logging.getLogger("nekoq")
 
@@ -57,6 +58,10 @@ class Backoff:
 
 class _NoResponseError(UnavailableError):
     """A connection failed after the request may have been sent."""
+
+
+class _NotConnectedError(UnavailableError):
+    """No connection could be opened."""
 
 
 class Stoppable(Protocol):
@@ -101,7 +106,7 @@ class Transport:
         self.state = Monitor(self.runtime)
         self.background: set[Stoppable] = set()
         self.failure: BaseException | None = None  # of a consumer or worker
-        self._idle = {endpoint: deque[Connection]() for endpoint in self.settings.endpoints}
+        self._groups = [NodeGroup(self.runtime, endpoint) for endpoint in self.settings.endpoints]
         self._logging_in = False
         self._searching = False
         self._search_at = -math.inf
@@ -171,10 +176,10 @@ class Transport:
         authenticate: bool,
         renew: Callable[[], Request] | None = None,
     ) -> Response:
-        endpoints = self.settings.endpoints
+        groups = self._groups
         deadline = time.monotonic() + timeout + request.wait
         # A frozen node must leave time for the others.
-        attempt_timeout = timeout / min(len(endpoints), 3) + request.wait
+        attempt_timeout = timeout / min(len(groups), 3) + request.wait
         backoff, uncertain, rejected = Backoff(), False, False
 
         while True:
@@ -186,11 +191,12 @@ class Transport:
                     raise ClosedError("canceled", "the client is closed")
                 if authenticate:
                     token = await self._fresh_token(deadline)
-                return await self._attempt(
-                    endpoints[index],
+                return await self._attempt_group(
+                    groups[index],
                     request,
                     f"{headers}Authorization: {token}\r\n" if token else headers,
                     min(deadline, time.monotonic() + attempt_timeout),
+                    timeout / 3,
                 )
             except Error as error:
                 if isinstance(error, UnauthenticatedError) and token and self._logs_in:
@@ -200,16 +206,16 @@ class Transport:
                         rejected |= is_fresh
                         self._discard_token(token)
                         continue
-                # Only a user can bind a queue, so waiting would just hide the cause.
-                if not error.transient or error.code == "no_binding":
+                if not _is_worth_retrying(error):
                     raise
 
                 uncertain |= bool(request.accepts_key and authenticate and _is_uncertain(error))
                 if error.status != 429 and self._current == index:
-                    self._current = (index + 1) % len(endpoints)
+                    self._current = (index + 1) % len(groups)
 
                 pause = backoff.next(error)
-                if error.code == "shutting_down" and len(endpoints) > 1:
+                has_other_node = len(groups) > 1 or len(groups[0].nodes) > 1
+                if error.code == "shutting_down" and has_other_node:
                     pause -= error.retry_after  # the next node is not the one that asked to wait
                 if time.monotonic() + pause >= deadline:
                     if uncertain:
@@ -230,17 +236,42 @@ class Transport:
         error = UnavailableError("unavailable", detail, retryable=True)
         return _outcome_unknown(error) if uncertain else error
 
-    async def _attempt(
-        self, endpoint: Endpoint, request: Request, headers: str, deadline: float
+    async def _attempt_group(
+        self, group: NodeGroup, request: Request, headers: str, deadline: float, patience: float
     ) -> Response:
-        response = await self._exchange(endpoint, request, headers, deadline)
+        """Send a request to the first node of a group that accepts a connection.
+
+        If the group has other nodes, a frozen one costs only `patience` seconds.
+        """
+        await group.resolve(deadline)
+
+        untried = len(group.nodes)
+        while True:
+            node = group.nodes[0]
+            untried -= 1
+            try:
+                return await self._attempt(node, request, headers, deadline, patience)
+            except Error as error:
+                is_failure = _is_worth_retrying(error) and error.status != 429
+                if is_failure or isinstance(error, TLSError):
+                    await group.leave(node)
+
+                # A server may listen on only one address of localhost, which must cost no pause.
+                can_go_on = untried > 0 and time.monotonic() < deadline
+                if not (can_go_on and isinstance(error, _NotConnectedError)):
+                    raise
+
+    async def _attempt(
+        self, node: Node, request: Request, headers: str, deadline: float, patience: float
+    ) -> Response:
+        response = await self._exchange(node, request, headers, deadline, patience)
         if request.method == "GET" and _BEHIND in response.headers:
-            other = await self._leave(endpoint, deadline, is_poll=bool(request.wait))
+            other = await self._leave(node, deadline, is_poll=bool(request.wait))
             if other and not request.wait:  # a watch continues there with its next poll
                 with contextlib.suppress(Error):
-                    response = await self._exchange(other, request, headers, deadline)
+                    response = await self._exchange(other, request, headers, deadline, patience)
             if not other and response.status < 500:
-                self._warn_behind(endpoint)
+                self._warn_behind(node)
         elif request.method == "GET":
             self._warned_behind = False
 
@@ -248,11 +279,11 @@ class Transport:
             raise decode_error(response)
         is_html = response.headers.get("content-type", "").startswith("text/html")
         if is_html and not request.accepts_html:
-            detail = f"{endpoint.authority}: the response is an HTML page; check the URL and proxy"
+            detail = f"{node}: the response is an HTML page; check the URL and proxy"
             raise _NoResponseError("unavailable", detail, retryable=True)
         return response
 
-    def _warn_behind(self, endpoint: Endpoint) -> None:
+    def _warn_behind(self, node: Node) -> None:
         """Warn once, until a node that is current has served a read."""
         with self.state:
             is_first = not self._warned_behind
@@ -260,44 +291,77 @@ class Transport:
         if is_first:
             log.warning(
                 "results may be out of date: %s has no leader or is behind, and no other is ready",
-                endpoint.authority,
+                node,
             )
 
-    async def _leave(self, behind: Endpoint, deadline: float, *, is_poll: bool) -> Endpoint | None:
+    def _current_node(self) -> Node | None:
+        nodes = self._groups[self._current].nodes
+        return nodes[0] if nodes else None
+
+    async def _leave(self, behind: Node, deadline: float, *, is_poll: bool) -> Node | None:
         """Move from a node that is behind to one that is ready, and return it. Stay if none is."""
-        endpoints = self.settings.endpoints
         with self.state:
             is_due = is_poll or time.monotonic() >= self._search_at
-            searches = is_due and not self._searching and endpoints[self._current] == behind
+            searches = is_due and not self._searching and self._current_node() is behind
             self._searching |= searches
 
         if searches:
             try:
-                await self._search(deadline)
+                await self._search(behind, deadline)
             finally:
                 with self.state:
                     self._searching = False
         elif is_due:
             await self.state.until(lambda: not self._searching, deadline - time.monotonic())
 
-        current = endpoints[self._current]
-        return None if current == behind else current
+        current = self._current_node()
+        return None if current is behind else current
 
-    async def _search(self, deadline: float) -> None:
+    async def _search(self, behind: Node, deadline: float) -> None:
         """Make the next node that is ready the current one."""
-        endpoints, start = self.settings.endpoints, self._current
-        probe = encode_request("readyz", {})
-        for step in range(1, len(endpoints)):
-            index = (start + step) % len(endpoints)
-            limit = min(deadline, time.monotonic() + _PROBE_SECONDS)
+
+        def limit() -> float:
+            return min(deadline, time.monotonic() + _PROBE_SECONDS)
+
+        await behind.group.refresh()
+
+        start = self._current
+        for step in range(1, len(self._groups) + 1):
+            index = (start + step) % len(self._groups)
+            group = self._groups[index]
             with contextlib.suppress(Error):
-                if (await self._exchange(endpoints[index], probe, "", limit)).status == 200:
+                await group.resolve(limit())
+
+            for node in group.nodes:
+                if node is not behind and await self._is_ready(node, limit()):
+                    group.prefer(node)
                     self._current = index
                     return
         self._search_at = time.monotonic() + _SEARCH_PAUSE_SECONDS
 
+    async def _is_ready(self, node: Node, deadline: float) -> bool:
+        try:
+            response = await self._exchange(node, encode_request("readyz", {}), "", deadline)
+        except Error:
+            return False
+        return response.status == 200
+
+    async def _is_frozen(self, node: Node, deadline: float) -> bool:
+        """Report whether a request should give up on a silent node, and try another address.
+
+        The addresses of a name may all lead to one server or load balancer. Giving up on each in
+        turn would fail a request that is merely slow, so a node that is ready may take its time.
+        """
+        await node.group.refresh()
+        return node.has_siblings and not await self._is_ready(node, deadline)
+
     async def _exchange(
-        self, endpoint: Endpoint, request: Request, headers: str, deadline: float
+        self,
+        node: Node,
+        request: Request,
+        headers: str,
+        deadline: float,
+        patience: float = math.inf,
     ) -> Response:
         if request.content_type:
             headers += f"Content-Type: {request.content_type}\r\n"
@@ -305,38 +369,46 @@ class Transport:
             headers += f"Content-Length: {len(request.body)}\r\n"
         head = (
             f"{request.method} {request.target} HTTP/1.1\r\n"
-            f"Host: {endpoint.authority}\r\nUser-Agent: nekoq-python\r\n{headers}\r\n"
+            f"Host: {node.group.endpoint.authority}\r\nUser-Agent: nekoq-python\r\n{headers}\r\n"
         )
 
-        idle = self._idle[endpoint]
         try:
-            connection = idle.pop()
+            connection = node.idle.pop()
         except IndexError:
-            connection = await self._connect(endpoint, deadline)
+            connection = await self._connect(node, deadline, patience)
+
+        watchdog = None
+        if node.group.is_name:
+            is_frozen = functools.partial(self._is_frozen, node)
+            watchdog = Watchdog(request.wait, patience / 2, is_frozen)
 
         try:
-            return await connection.exchange(head.encode() + request.body, deadline)
+            return await connection.exchange(head.encode() + request.body, deadline, watchdog)
         except OSError as error:
-            _close_all(idle)  # they are probably broken too
-            raise _connection_error(_NoResponseError, endpoint, error) from error
+            node.close_idle()  # they are probably broken too
+            raise _connection_error(_NoResponseError, node, error) from error
         finally:
             if (
                 connection.reusable
-                and not self.closed
-                and len(idle) < self.settings.max_connections
+                and not (self.closed or node.obsolete)
+                and len(node.idle) < self.settings.max_connections
             ):
-                idle.append(connection)
+                node.idle.append(connection)
             else:
                 connection.close()
 
-    async def _connect(self, endpoint: Endpoint, deadline: float) -> Connection:
-        settings = self.settings
+    async def _connect(self, node: Node, deadline: float, patience: float) -> Connection:
+        settings, endpoint = self.settings, node.group.endpoint
+        limit = settings.timeout / 3
+        if node.has_siblings:
+            limit = min(limit, patience)
+        deadline = min(deadline, time.monotonic() + limit)
+
         tls = settings.tls if endpoint.secure else None
-        deadline = min(deadline, time.monotonic() + settings.timeout / 3)
         try:
-            stream = await self.runtime.connect(endpoint.host, endpoint.port, tls, deadline)
+            stream = await self.runtime.connect(node.address, endpoint.host, tls, deadline)
         except OSError as error:
-            raise _connection_error(UnavailableError, endpoint, error) from error
+            raise _connection_error(_NotConnectedError, node, error) from error
         return Connection(stream, settings.max_response_bytes)
 
     async def _fresh_token(self, deadline: float) -> str:
@@ -400,8 +472,14 @@ class Transport:
 
     def close(self) -> None:
         self.closed = True
-        for idle in self._idle.values():
-            _close_all(idle)
+        for group in self._groups:
+            for node in group.nodes:
+                node.close_idle()
+
+
+def _is_worth_retrying(error: Error) -> bool:
+    # Only a user can bind a queue, so waiting would just hide the cause.
+    return error.transient and error.code != "no_binding"
 
 
 def _outcome_unknown(last: Error) -> Error:
@@ -415,8 +493,8 @@ def _is_uncertain(error: Error) -> bool:
     return from_proxy or isinstance(error, _NoResponseError | OutcomeUnknownError)
 
 
-def _connection_error(kind: type[Error], endpoint: Endpoint, error: OSError) -> Error:
-    detail = f"{endpoint.authority}: {error}"
+def _connection_error(kind: type[Error], node: Node, error: OSError) -> Error:
+    detail = f"{node}: {error}"
     if isinstance(error, ssl.SSLCertVerificationError):
         return TLSError("tls", f"{detail}; pass the cluster's CA as ca")
     if isinstance(error, ssl.SSLError) and any(
@@ -424,12 +502,6 @@ def _connection_error(kind: type[Error], endpoint: Endpoint, error: OSError) -> 
     ):
         return TLSError("tls", detail)
     return kind("unavailable", detail, retryable=True)
-
-
-def _close_all(connections: deque[Connection]) -> None:
-    with contextlib.suppress(IndexError):
-        while True:
-            connections.pop().close()
 
 
 _transports: weakref.WeakSet[Transport] = weakref.WeakSet()

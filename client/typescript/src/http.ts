@@ -2,6 +2,7 @@
 
 import http from "node:http";
 import https from "node:https";
+import { isIP, type LookupFunction } from "node:net";
 import { urlToHttpOptions } from "node:url";
 
 import type { HttpRequest, HttpResponse } from "./encoding.js";
@@ -12,35 +13,74 @@ import { startTimer } from "./time.js";
 /** A connection failed after the request may have been sent. */
 export class NoResponseError extends UnavailableError {}
 
+/** No connection could be opened. */
+export class NotConnectedError extends UnavailableError {}
+
+/** Ends an exchange with a frozen node early, but lets a slow one go on. */
+export interface Watchdog {
+  /** The time for which the request asks the server to wait. */
+  wait: number;
+  /** The time of further silence before each check, and the time for that check. */
+  interval: number;
+  isFrozen(): Promise<boolean>;
+}
+
+export interface ExchangeOptions {
+  signal?: AbortSignal;
+  /** Whether the process may exit meanwhile. */
+  unref?: boolean;
+  /** The limit for opening a TCP connection. */
+  connectTimeout?: number;
+  watchdog?: Watchdog;
+}
+
 const TLS_FAILURE = /CERT|UNABLE_TO_|UNKNOWN_CA|INVALID_CA|INVALID_PURPOSE|WRONG_VERSION|EPROTO/;
-const NOT_CONNECTED = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN/;
 const CLIENT_PORT_PREAMBLE = "NKQW";
 
-/** One node, with its connections. Idle connections do not keep the process alive. */
-export class Endpoint {
+/** One address of an endpoint, with its connections. Idle connections do not keep the process alive. */
+export class Node {
   readonly #url: URL;
   readonly #address: http.RequestOptions;
   readonly #protocol: typeof http | typeof https;
   readonly #agent: http.Agent;
   readonly #maxBytes: number;
 
-  constructor(url: URL, settings: Settings) {
+  /** If the URL has a name, `ip` is one of its addresses. The Host header and TLS still use the name. */
+  constructor(
+    url: URL,
+    settings: Settings,
+    readonly ip?: string,
+  ) {
     this.#url = url;
     this.#address = urlToHttpOptions(url);
     this.#protocol = url.protocol === "https:" ? https : http;
-    this.#agent = new this.#protocol.Agent({ keepAlive: true, maxFreeSockets: settings.maxConnections, secureContext: settings.tls });
+    this.#agent = new this.#protocol.Agent({
+      keepAlive: true,
+      maxFreeSockets: settings.maxConnections,
+      secureContext: settings.tls,
+      lookup: ip === undefined ? undefined : fixedLookup(ip),
+    });
     this.#maxBytes = settings.maxResponseBytes;
   }
 
-  /** Rejects with a NekoQError, also when the signal aborts. With `unref`, the process may exit meanwhile. */
-  exchange(request: HttpRequest, timeout: number, signal?: AbortSignal, unref = false): Promise<HttpResponse> {
+  get label(): string {
+    return this.ip === undefined ? this.#url.host : `${this.#url.host} (${this.ip})`;
+  }
+
+  get hasIdleConnection(): boolean {
+    return Object.keys(this.#agent.freeSockets).length > 0;
+  }
+
+  /** Rejects with a NekoQError, also when the signal aborts. */
+  exchange(request: HttpRequest, timeout: number, { signal, unref, connectTimeout, watchdog }: ExchangeOptions): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const { hostname, port } = this.#address;
       const { method, path, headers } = request;
       const outgoing = this.#protocol.request({ agent: this.#agent, hostname, port, method, path, headers });
 
       const finish = () => {
-        clearTimeout(timer);
+        stopTimeout();
+        clearTimeout(connectTimer);
         signal?.removeEventListener("abort", abort);
       };
       const fail = (error: Error) => {
@@ -49,9 +89,10 @@ export class Endpoint {
         outgoing.destroy();
       };
       const abort = () => fail(new Error("aborted"));
-      const timer = startTimer(timeout, () => fail(new Error(`no response within ${Math.round(timeout)} ms`)));
+      const abortIfConnecting = () => outgoing.socket?.connecting && fail(new Error(`no connection within ${connectTimeout} ms`));
+      const stopTimeout = startTimeout(timeout, watchdog, (elapsed) => fail(new Error(`no response within ${Math.round(elapsed)} ms`)));
+      const connectTimer = connectTimeout && !outgoing.reusedSocket ? startTimer(connectTimeout, abortIfConnecting).unref() : undefined;
       signal?.addEventListener("abort", abort);
-      timer.unref(); // the socket keeps the process alive, and this timer is cheaper
       if (unref) outgoing.on("socket", (socket) => socket.unref());
 
       outgoing.on("error", fail);
@@ -73,6 +114,13 @@ export class Endpoint {
     });
   }
 
+  /** Closes the idle connections, and the others when their exchanges end. Returns whether none is in progress. */
+  drain(): boolean {
+    this.#agent.maxFreeSockets = 0;
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
+    return Object.keys(this.#agent.sockets).length === 0;
+  }
+
   /** Closes all connections, which fails the exchanges in progress. */
   close(): void {
     this.#agent.destroy();
@@ -80,7 +128,7 @@ export class Endpoint {
 
   #classify(cause: NodeJS.ErrnoException & { rawPacket?: Buffer }, outgoing: http.ClientRequest): NekoQError {
     const code = cause.code ?? "";
-    const detail = `${this.#url.host}: ${cause.message || code}`;
+    const detail = `${this.label}: ${cause.message || code}`;
     if (TLS_FAILURE.test(code)) return new TLSError("tls", `${detail}; check the URL, ca and cert`, { cause });
     if (cause.rawPacket?.indexOf(CLIENT_PORT_PREAMBLE) === 0) {
       const problem = `${this.#url.host} is the client port of an older server`;
@@ -88,7 +136,44 @@ export class Endpoint {
       return new UnavailableError("unavailable", `${problem}; ${advice}`, { retryable: true, cause });
     }
 
-    const unsent = NOT_CONNECTED.test(code) || cause.syscall === "connect" || outgoing.socket?.connecting;
-    return new (unsent ? UnavailableError : NoResponseError)("unavailable", detail, { retryable: true, cause });
+    const unsent = cause.syscall === "connect" || outgoing.socket?.connecting;
+    return new (unsent ? NotConnectedError : NoResponseError)("unavailable", detail, { retryable: true, cause });
   }
+}
+
+/** Returns a resolver that always finds `address`. It responds later, because an error of the connection would otherwise precede its listeners. */
+function fixedLookup(address: string): LookupFunction {
+  const family = isIP(address);
+  return (_, { all }, callback) => setImmediate(callback, null, all ? [{ address, family }] : address, family);
+}
+
+/**
+ * Calls `expire` after the timeout, or once the watchdog finds the node frozen. Returns a function that cancels this.
+ *
+ * The timers do not keep the process alive: the socket does that, and such timers are cheaper.
+ */
+function startTimeout(timeout: number, watchdog: Watchdog | undefined, expire: (elapsed: number) => void): () => void {
+  const began = performance.now();
+  let timer: NodeJS.Timeout;
+  let cancelled = false;
+
+  const schedule = (wait: number) => {
+    const left = timeout - (performance.now() - began);
+    if (watchdog && wait + 2 * watchdog.interval < left) {
+      timer = startTimer(wait + watchdog.interval, () => void watchdog.isFrozen().then(afterCheck)).unref();
+    } else {
+      timer = startTimer(left, () => expire(timeout)).unref();
+    }
+  };
+  const afterCheck = (isFrozen: boolean) => {
+    if (cancelled) return;
+    if (isFrozen) expire(performance.now() - began);
+    else schedule(0);
+  };
+
+  schedule(watchdog?.wait ?? 0);
+  return () => {
+    cancelled = true;
+    clearTimeout(timer);
+  };
 }

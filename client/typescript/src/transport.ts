@@ -4,9 +4,10 @@ import { randomInt, randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 
 import { decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
-import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, UnavailableError } from "./errors.js";
+import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, TLSError, UnavailableError } from "./errors.js";
 import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
-import { Endpoint, NoResponseError } from "./http.js";
+import { type ExchangeOptions, type Node, NoResponseError, NotConnectedError, type Watchdog } from "./http.js";
+import { NodeGroup } from "./nodes.js";
 import type { Abortable, Input } from "./options.js";
 import { headerValue, type Settings } from "./settings.js";
 import { Slots } from "./slots.js";
@@ -27,6 +28,8 @@ const UPKEEP = new Set<OperationName>([
 /** A node that has no leader, or lags far behind it, adds this header to its responses. */
 const BEHIND = "nekoq-behind";
 const PROBE_MS = 1000;
+/** How long a connection may take while its name has untried addresses, as in `net.connect`. */
+const NEXT_ADDRESS_MS = 500;
 /** For how long credentials replace a token while authentication is disabled. */
 const BASIC_MS = 60_000;
 /** Unreachable nodes must not delay every read of an outage. */
@@ -52,7 +55,7 @@ export interface RequestOptions extends Abortable {
 
 export class Transport {
   readonly slots: Slots;
-  readonly #endpoints: Endpoint[];
+  readonly #groups: NodeGroup[];
   readonly #closed = new AbortController();
   #current: number;
   #search: Promise<void> | undefined;
@@ -68,8 +71,8 @@ export class Transport {
 
   constructor(readonly settings: Settings) {
     this.slots = new Slots(settings.maxConnections);
-    this.#endpoints = settings.endpoints.map((url) => new Endpoint(url, settings));
-    this.#current = randomInt(this.#endpoints.length);
+    this.#groups = settings.endpoints.map((url) => new NodeGroup(url, settings));
+    this.#current = randomInt(this.#groups.length);
     this.#token = settings.credentials.token ? `Bearer ${settings.credentials.token}` : "";
     this.#logsIn = Boolean(settings.credentials.user || settings.credentials.key);
     setMaxListeners(0, this.#closed.signal);
@@ -97,7 +100,7 @@ export class Transport {
 
   close(): void {
     this.#closed.abort(new ClosedError());
-    for (const endpoint of this.#endpoints) endpoint.close();
+    for (const group of this.#groups) group.close();
   }
 
   async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean, pool?: Pool, renew?: () => EncodedRequest): Promise<HttpResponse> {
@@ -105,7 +108,7 @@ export class Transport {
     const timeout = milliseconds("timeout", options.timeout ?? this.settings.timeout);
     const deadline = performance.now() + timeout + request.wait;
     // A frozen node must leave time for the others.
-    const attemptTimeout = timeout / Math.min(this.#endpoints.length, 3) + request.wait;
+    const attemptTimeout = timeout / Math.min(this.#groups.length, 3) + request.wait;
     const backoff = new Backoff();
     let uncertain = false;
     let rejectedToken = false;
@@ -118,17 +121,12 @@ export class Transport {
         if (authenticate) token = this.#token;
         if (token) request.headers.Authorization = token;
 
-        const response = await this.#withSlot(pool, deadline, options, () => {
+        return await this.#withSlot(pool, deadline, options, () => {
           this.#throwIfAborted(signal);
           index = this.#current;
-          const limit = Math.min(attemptTimeout, deadline - performance.now());
-          return this.#attempt(index, request, limit, options);
+          const limit = Math.min(deadline, performance.now() + attemptTimeout);
+          return this.#attemptGroup(this.#group(index), request, limit, timeout / 3, options);
         });
-        if (response.status >= 300) throw decodeError(response);
-        if (!request.acceptsHTML && response.headers["content-type"]?.startsWith("text/html")) {
-          throw new NoResponseError("unavailable", "the response is an HTML page; check the URL and proxy", { retryable: true });
-        }
-        return response;
       } catch (error) {
         this.#throwIfAborted(signal);
         if (hasCode(error, "unauthenticated") && token && this.#logsIn && !rejectedToken) {
@@ -136,15 +134,15 @@ export class Transport {
           if (this.#token === token) this.#renewAt = this.#expiresAt = 0;
           continue;
         }
-        // Only a user can bind a queue, so waiting would just hide the cause.
-        if (!isTransient(error) || error.code === "no_binding") throw error;
+        if (!isWorthRetrying(error)) throw error;
 
         rejectedToken = false; // the new token may expire during an outage too
         uncertain ||= authenticate && request.acceptsKey && mayHaveRun(error);
-        if (error.status !== 429 && this.#current === index) this.#current = (index + 1) % this.#endpoints.length;
+        if (error.status !== 429 && this.#current === index) this.#current = (index + 1) % this.#groups.length;
 
         // The next node is not the one that asked to wait.
-        const leavesStoppingNode = error.code === "shutting_down" && this.#endpoints.length > 1;
+        const hasOtherNode = this.#groups.length > 1 || this.#group(index).nodes.length > 1;
+        const leavesStoppingNode = error.code === "shutting_down" && hasOtherNode;
         const pause = backoff.next(leavesStoppingNode ? 0 : error.retryAfter);
         if (performance.now() + pause >= deadline) {
           if (!uncertain) throw error;
@@ -157,11 +155,52 @@ export class Transport {
     }
   }
 
+  #group(index: number): NodeGroup {
+    return this.#groups[index] as NodeGroup;
+  }
+
+  get #currentNode(): Node | undefined {
+    return this.#group(this.#current).nodes[0];
+  }
+
+  /** Sends a request to the first node of a group that accepts a connection. If the group has others, a frozen one costs only `patience`. */
+  async #attemptGroup(group: NodeGroup, request: EncodedRequest, deadline: number, patience: number, { signal, unref }: RequestOptions): Promise<HttpResponse> {
+    if (group.needsResolving) await group.resolve(deadline - performance.now(), [signal, this.#closed.signal], unref);
+
+    for (let untried = group.nodes.length - 1; ; untried--) {
+      const node = group.nodes[0] as Node;
+      const connectTimeout = untried > 0 ? NEXT_ADDRESS_MS : undefined;
+      const watchdog = group.isName ? this.#watchdog(group, node, request.wait, patience / 2) : undefined;
+      try {
+        return checkResponse(request, await this.#attempt(node, request, deadline, { signal, unref, connectTimeout, watchdog }));
+      } catch (error) {
+        this.#throwIfAborted(signal);
+        const isFailure = isWorthRetrying(error) && error.status !== 429;
+        if (isFailure || error instanceof TLSError) group.leave(node);
+
+        // A server may listen on only one address of localhost, which must cost no pause.
+        const canGoOn = untried > 0 && performance.now() < deadline;
+        if (!(canGoOn && error instanceof NotConnectedError)) throw error;
+      }
+    }
+  }
+
+  /**
+   * The addresses of a name may all lead to one server or load balancer. Giving up on each in turn would fail a request
+   * that is merely slow, so a silent node may take its time while it is ready.
+   */
+  #watchdog(group: NodeGroup, node: Node, wait: number, interval: number): Watchdog {
+    const isFrozen = async () => {
+      group.refresh();
+      return group.hasOtherThan(node) && !(await this.#isReady(node, interval, true));
+    };
+    return { wait, interval, isFrozen };
+  }
+
   /** Sends a request to one node. If that is behind, reads move to a node that is ready, or stay if none is. */
-  async #attempt(index: number, request: EncodedRequest, timeout: number, { signal, unref }: RequestOptions): Promise<HttpResponse> {
-    const deadline = performance.now() + timeout;
-    const send = (to: number) => (this.#endpoints[to] as Endpoint).exchange(request, deadline - performance.now(), signal, unref);
-    const response = await send(index);
+  async #attempt(node: Node, request: EncodedRequest, deadline: number, options: ExchangeOptions): Promise<HttpResponse> {
+    const { signal, unref } = options;
+    const response = await node.exchange(request, deadline - performance.now(), options);
     if (request.method !== "GET") return response;
     if (!response.headers[BEHIND]) {
       this.#warnedBehind = false;
@@ -169,38 +208,51 @@ export class Transport {
     }
 
     const isPoll = request.wait > 0;
-    if (this.#current === index && (isPoll || performance.now() >= this.#searchAt)) {
-      this.#search ??= this.#moveToReadyNode().finally(() => (this.#search = undefined));
+    if (this.#currentNode === node && (isPoll || performance.now() >= this.#searchAt)) {
+      this.#search ??= this.#moveToReadyNode(node).finally(() => (this.#search = undefined));
       await race(this.#search, deadline - performance.now(), [signal], unref);
     }
 
-    if (this.#current === index && response.status < 500) this.#warnBehind(index);
+    const current = this.#currentNode ?? node;
+    if (current === node && response.status < 500) this.#warnBehind(node);
 
     // A watch continues on the other node with its next poll.
-    if (this.#current === index || isPoll) return response;
-    return send(this.#current).catch(() => response);
+    if (current === node || isPoll) return response;
+    return current.exchange(request, deadline - performance.now(), { signal, unref }).catch(() => response);
   }
 
   /** Warns once, until a node that is current has served a read. */
-  #warnBehind(index: number): void {
+  #warnBehind(node: Node): void {
     if (this.#warnedBehind) return;
     this.#warnedBehind = true;
-    const { host } = this.settings.endpoints[index] as URL;
-    this.settings.warn(`results may be out of date: ${host} has no leader or is behind, and no other is ready`);
+    this.settings.warn(`results may be out of date: ${node.label} has no leader or is behind, and no other is ready`);
   }
 
-  async #moveToReadyNode(): Promise<void> {
+  async #moveToReadyNode(behind: Node): Promise<void> {
     const start = this.#current;
-    const probe = encodeRequest("readyz", {});
-    for (let step = 1; step < this.#endpoints.length && !this.#closed.signal.aborted; step++) {
-      const index = (start + step) % this.#endpoints.length;
-      const response = await (this.#endpoints[index] as Endpoint).exchange(probe, PROBE_MS, this.#closed.signal).catch(() => undefined);
-      if (response?.status === 200) {
-        this.#current = index;
-        return;
+    this.#group(start).refresh();
+
+    for (let step = 1; step <= this.#groups.length; step++) {
+      const index = (start + step) % this.#groups.length;
+      const group = this.#group(index);
+      if (group.needsResolving) await group.resolve(PROBE_MS, [this.#closed.signal]).catch(() => undefined);
+
+      for (const node of group.nodes) {
+        if (node !== behind && (await this.#isReady(node, PROBE_MS))) {
+          group.prefer(node);
+          this.#current = index;
+          return;
+        }
       }
     }
     this.#searchAt = performance.now() + SEARCH_PAUSE_MS;
+  }
+
+  async #isReady(node: Node, timeout: number, unref = false): Promise<boolean> {
+    const { signal } = this.#closed;
+    if (signal.aborted) return false;
+    const response = await node.exchange(encodeRequest("readyz", {}), timeout, { signal, unref }).catch(() => undefined);
+    return response?.status === 200;
   }
 
   async #withSlot<T>(pool: Pool | undefined, deadline: number, { signal, unref }: RequestOptions, send: () => Promise<T>): Promise<T> {
@@ -263,6 +315,20 @@ export class Transport {
     this.#renewAt = Date.now() + BASIC_MS / 2;
     this.#expiresAt = Date.now() + BASIC_MS;
   }
+}
+
+/** Returns the response if it is a success, and otherwise throws. */
+function checkResponse(request: EncodedRequest, response: HttpResponse): HttpResponse {
+  if (response.status >= 300) throw decodeError(response);
+  if (!request.acceptsHTML && response.headers["content-type"]?.startsWith("text/html")) {
+    throw new NoResponseError("unavailable", "the response is an HTML page; check the URL and proxy", { retryable: true });
+  }
+  return response;
+}
+
+function isWorthRetrying(error: unknown): error is NekoQError {
+  // Only a user can bind a queue, so waiting would just hide the cause.
+  return isTransient(error) && error.code !== "no_binding";
 }
 
 function mayHaveRun(error: NekoQError): boolean {

@@ -8,6 +8,7 @@ import "./jobs.mjs";
 import "./json.mjs";
 import "./lifecycle.mjs";
 import "./mq.mjs";
+import "./names.mjs";
 import "./options.mjs";
 import "./security.mjs";
 import "./store.mjs";

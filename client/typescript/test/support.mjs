@@ -20,7 +20,7 @@ for (const variable of Object.keys(process.env)) {
 
 export const PATIENCE = 60_000;
 export const LONG = "10m";
-export const server = await LocalSwitch.start();
+export const server = await LocalSwitch.start({ settings: { "doors.names": "nekoq.test" } });
 
 /** Declares a test. It gets a unique name, a client, and a second client that goes through a proxy. */
 export function it(title, body) {

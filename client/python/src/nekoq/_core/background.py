@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
@@ -10,8 +11,9 @@ from typing import TYPE_CHECKING
 
 from .._generated import Duration
 from ..errors import ClosedError, Error
+from . import tracing
 from .encoding import to_seconds
-from .runtime import Monitor, T, Work, sleep
+from .runtime import Handler, Monitor, T, Work, sleep
 from .transport import Backoff, Transport, log
 
 if TYPE_CHECKING:
@@ -30,6 +32,7 @@ class Background(ABC):
         self._transport = transport
         self._runtime = transport.runtime
         self._name = name
+        self._context = contextvars.copy_context()  # of the thread or task that starts the loop
         self._warned_of_fork = False
         self._reset_process_state()
 
@@ -163,6 +166,18 @@ class Background(ABC):
         with self._state:
             self._helpers += 1
         self._runtime.spawn(helper(), f"nekoq {self._name}")
+
+    def _call(self, handler: Handler[T], argument: T) -> Awaitable[object]:
+        """Call a handler with a copy of the context variables, so that none reach the next call."""
+        return self._runtime.call(handler, argument, self._context.copy())
+
+    def _call_in_trace(
+        self, handler: Handler[T], argument: T, trace: tracing.Trace | None
+    ) -> Awaitable[object]:
+        """Like `_call`, but in the trace of a message or run, or in none."""
+        context = self._context.copy()
+        context.run(tracing.enter, trace)
+        return self._runtime.call(handler, argument, context)
 
     async def _persist(self, step: Callable[[], Awaitable[T]], *, always: bool = False) -> T:
         """Repeat a step until it succeeds: after transient errors or, with `always`, after all."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..errors import Error, ForbiddenError, NotFoundError
 from .background import Background
+from .handlers import check_handler
 from .runtime import Handler
 from .settings import FilePath
 from .transport import LONG_POLL, Transport, log
@@ -166,6 +167,9 @@ class Config:
         If no node responds within 5 seconds at the start, the listener begins with `cache_file`.
         """
         transport, query = self._transport, self._query(group, area, labels)
+        if on_change is not None:
+            check_handler(transport.runtime, "on_change", on_change)
+
         cache = _Cache(transport, Path(cache_file), query) if cache_file else None
         cached = await cache.load() if cache else None
         timeout = None if cached is None else min(_CACHE_TIMEOUT, transport.settings.timeout)
@@ -237,7 +241,7 @@ class ConfigListener(Background):
             previous, self._current = self.current, ConfigValues(effective)
             if self._on_change and previous.hash != self.current.hash:
                 try:
-                    await self._runtime.call(self._on_change, self.current)
+                    await self._call(self._on_change, self.current)
                 except Exception:
                     log.exception("on_change of the %s failed", self._name)
 

@@ -17,6 +17,7 @@ from .encoding import clip, describe, duration, parse_duration
 from .message import Message, Reject, Retry, common_fields
 from .receiver import Receiver
 from .runtime import Handler, Scope, sleep
+from .tracing import message_trace
 from .transport import LONG_POLL, Backoff, Transport, log
 
 MAX_BATCH = 1000
@@ -321,7 +322,7 @@ class Consumer(Background):
     async def _handle(self, message: Message) -> None:
         started, outcome = time.perf_counter(), None
         try:
-            await self._runtime.call(self._handler, message)
+            await self._call_in_trace(self._handler, message, message_trace(message.headers))
             outcome = _ACK
         except (Retry, Reject) as verdict:
             outcome = _outcome_of(verdict)

@@ -17,6 +17,7 @@ from .encoding import (
     to_seconds,
     with_stored,
 )
+from .handlers import check_handler
 from .runtime import Handler, sleep
 from .transport import Transport, log
 from .worker import Run, Worker
@@ -173,6 +174,7 @@ class Jobs:
         A run is cancelled at its timeout, and before it can pass on because no node responds.
         At shutdown, running handlers have the time `grace` to finish.
         """
+        check_handler(self._transport.runtime, "handler", handler)
         if concurrency < 1:
             raise ValueError(f"concurrency is {concurrency}; use 1 or more")
 

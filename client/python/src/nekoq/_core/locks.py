@@ -15,6 +15,7 @@ from ..errors import ClosedError, Error, LockLostError, NotFoundError
 from .background import Background
 from .caller import CallerLocal
 from .encoding import duration, parse_duration, to_seconds
+from .handlers import check_handler
 from .runtime import sleep
 from .transport import Transport, log
 
@@ -81,7 +82,7 @@ class _Lease(Background):
         return False
 
     async def _notify(self, on_lost: Callable[[], object]) -> None:
-        await self._runtime.call(lambda _: on_lost(), None)
+        await self._call(lambda _: on_lost(), None)
 
     async def _clean_up(self) -> None:
         self.on_lost = None  # it would keep the lock object alive
@@ -122,6 +123,9 @@ class Lock:
         holder: str | None,
         on_lost: Callable[[], object] | None,
     ) -> None:
+        if on_lost is not None:
+            check_handler(transport.runtime, "on_lost", on_lost)
+
         self.kind = kind
         self.name = name
         self._transport = transport

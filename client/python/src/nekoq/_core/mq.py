@@ -10,10 +10,12 @@ from typing import Any
 from .._generated import Duration
 from .consumer import MAX_BATCH, Consumer
 from .encoding import duration, present, to_base64, to_seconds
+from .handlers import check_handler
 from .inspection import Inspection
 from .json_encoding import format_json
 from .message import MAX_DELAY, Message
 from .runtime import Handler
+from .tracing import has_traceparent
 from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter
 
@@ -45,8 +47,8 @@ def _encode_body(body: object) -> str | bytes:
 
 def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
     headers = dict(message.headers or {})
-    if traceparent:
-        headers.setdefault("traceparent", traceparent)
+    if traceparent and not has_traceparent(headers):
+        headers["traceparent"] = traceparent
 
     body = _encode_body(message.body)
     encoded: dict[str, Any] = present(
@@ -171,6 +173,7 @@ class MQ(Inspection):
         a coroutine is cancelled. If it is still running a second later, it is abandoned, and a new
         thread or task takes the next message, even one with the same ordering key.
         """
+        check_handler(self._transport.runtime, "handler", handler)
         if not 1 <= concurrency <= MAX_BATCH:
             raise ValueError(f"concurrency is {concurrency}; use 1 to {MAX_BATCH}")
         if prefetch is not None and not concurrency <= prefetch <= MAX_BATCH:

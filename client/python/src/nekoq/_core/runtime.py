@@ -6,6 +6,7 @@ import ssl
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine
+from contextvars import Context
 from typing import Any, Protocol, TypeAlias, TypeVar
 
 T = TypeVar("T")
@@ -42,6 +43,10 @@ class Waiter(Protocol):
 class Scope(Protocol):
     """Work that can be interrupted at its next wait."""
 
+    @property
+    def interrupted(self) -> bool:
+        """Whether a handler in this scope has been interrupted, even if it then returned."""
+
     async def run(self, work: Work) -> None:
         """Return when the work has ended or was cancelled."""
 
@@ -51,6 +56,10 @@ class Scope(Protocol):
 class Runtime(Protocol):
     survives_fork: bool
     """Whether `spawn` works at once in the child of a fork."""
+    awaits_handlers: bool
+    """Whether a handler can be a coroutine function."""
+    stall_advice: str
+    """The likely causes of timers that fire late, and what to do about them."""
 
     async def connect(
         self, address: Address, host: str, tls: ssl.SSLContext | None, deadline: float
@@ -64,8 +73,11 @@ class Runtime(Protocol):
     def spawn(self, work: Work, name: str) -> None:
         """Run work concurrently."""
 
-    async def call(self, handler: Handler[T], argument: T) -> object:
-        """Call the application's code. Whatever it raises of its own accord is an `Exception`."""
+    async def call(self, handler: Handler[T], argument: T, context: Context) -> object:
+        """Call the application's code in a context, and wait for any future that it returns.
+
+        Whatever it raises of its own accord is an `Exception`.
+        """
 
     async def offload(self, function: Callable[[], T]) -> T:
         """Call a function that waits for the disk or the resolver."""

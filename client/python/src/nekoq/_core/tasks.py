@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import inspect
 import ssl
 import time
+import types
 from collections import deque
-from collections.abc import Callable
-from contextvars import ContextVar
-from typing import cast
+from collections.abc import Callable, Coroutine, Generator
+from contextvars import Context, ContextVar
+from typing import Any, cast
 
+from .handlers import check_result
 from .runtime import Address, Handler, HandlerError, T, Work
 from .signals import on_stop_signals
 
@@ -158,8 +161,49 @@ class _Stream(asyncio.Protocol):
             self._transport.abort()
 
 
+async def _run_handler(handler: Handler[T], argument: T) -> object:
+    """Call a handler, and await the work that it returns, and any that this returns."""
+    result = handler(argument)
+    while result is not None:
+        if isinstance(result, concurrent.futures.Future):
+            result = asyncio.wrap_future(result)
+        if not inspect.isawaitable(result):
+            return check_result(result)
+
+        awaitable, result = result, await result
+        if result is awaitable:  # as with the connection pools and models of some libraries
+            return result
+    return None
+
+
+@types.coroutine
+def _in_context(context: Context, coroutine: Coroutine[Any, Any, T]) -> Generator[Any, Any, T]:
+    """Await a coroutine, and run each of its steps in a context.
+
+    A task for each call would do that too, but takes longer than all else that a consumer does for
+    a message. And a cancellation could arrive after the task's end, but before its result is read.
+    """
+    resume: Callable[[Any], Any] = coroutine.send
+    value: Any = None
+    while True:
+        try:
+            awaited = context.run(resume, value)
+        except StopIteration as end:
+            return cast(T, end.value)
+
+        try:
+            resume, value = coroutine.send, (yield awaited)
+        except BaseException as error:
+            resume, value = coroutine.throw, error
+
+
 class Tasks:
     survives_fork = False
+    awaits_handlers = True
+    stall_advice = (
+        "unless it was suspended, a long call blocked the event loop: "
+        "move that call to another thread (asyncio.to_thread) or process"
+    )
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[None]] = set()  # the loop holds only weak references
@@ -199,16 +243,17 @@ class Tasks:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def call(self, handler: Handler[T], argument: T) -> object:
+    async def call(self, handler: Handler[T], argument: T, context: Context) -> object:
         scope = _current_scope.get()
         try:
-            result = handler(argument)
-            return await result if inspect.isawaitable(result) else result
-        except (Exception, KeyboardInterrupt):
+            return await _in_context(context, _run_handler(handler, argument))
+        except (Exception, KeyboardInterrupt):  # Ctrl-C raises the latter in whatever is running
             raise
         except BaseException as error:
             # In another context, the garbage collector is closing this coroutine.
-            if scope is None or scope.interrupted or scope is not _current_scope.get():
+            if scope is None or scope is not _current_scope.get():
+                raise
+            if scope.interrupted and isinstance(error, asyncio.CancelledError):
                 raise
             raise HandlerError(error) from error
 

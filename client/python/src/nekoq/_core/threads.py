@@ -10,8 +10,11 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from contextvars import Context
 from typing import Any
 
+from .handlers import USE_ASYNCIO, check_result
 from .runtime import Address, Handler, HandlerError, T, Work
 from .signals import on_stop_signals
 
@@ -41,6 +44,8 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 class _Scope:
+    interrupted = False  # a handler runs outside the scope; see `Threads.call`
+
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._cancelled = False
@@ -133,6 +138,11 @@ class _Stream:
 
 class Threads:
     survives_fork = True
+    awaits_handlers = False
+    stall_advice = (
+        "unless it was suspended, a long call kept the interpreter lock (GIL): "
+        "move that call to another process"
+    )
 
     async def connect(
         self, address: Address, host: str, tls: ssl.SSLContext | None, deadline: float
@@ -155,11 +165,13 @@ class Threads:
         # A daemon, so that a handler that outlasts its grace period cannot keep the process alive.
         threading.Thread(target=run, args=(work,), name=name, daemon=True).start()
 
-    async def call(self, handler: Handler[T], argument: T) -> object:
+    async def call(self, handler: Handler[T], argument: T, context: Context) -> object:
         # Cancellation must not unwind the application's code from inside a call to the client.
         outer, _current.scope = _current.scope, None
         try:
-            result = handler(argument)
+            result = context.run(handler, argument)
+            while isinstance(result, Future):
+                result = result.result()
         except Exception:
             raise
         except BaseException as error:
@@ -167,10 +179,13 @@ class Threads:
         finally:
             _current.scope = outer
 
+        if result is None:
+            return None
         if inspect.iscoroutine(result):
-            result.close()
-            raise TypeError("the handler is a coroutine function; use nekoq.aio.Client")
-        return result
+            result.close()  # or Python warns that it was never awaited
+        if inspect.isawaitable(result):
+            raise TypeError(f"the handler returned a {type(result).__name__}, and {USE_ASYNCIO}")
+        return check_result(result)
 
     async def offload(self, function: Callable[[], T]) -> T:
         return function()

@@ -25,6 +25,7 @@ from .encoding import (
 )
 from .job_output import encode_output
 from .runtime import Handler
+from .tracing import parse_trace
 from .transport import Transport, log
 
 _MAX_TEXT_BYTES = 32 << 10  # of one log entry
@@ -76,6 +77,9 @@ class Run:
         """Set when the handler should stop. A coroutine is also cancelled."""
 
         self._worker = worker
+        self._trace = parse_trace(
+            assignment.get("traceparent", ""), assignment.get("tracestate", "")
+        )
         self._scope = worker._runtime.scope()
         self._killed = False  # by the server
         self._stopped_as: str | None = None  # "timed_out" or "lost", by this worker's clock
@@ -151,6 +155,7 @@ class Worker(Background):
         self._deadline = 0.0  # until which runs may continue without another poll
         self._deadlines_changed = False  # wakes the watchdog
         self._servers_know_deadlines = False  # they accept "timeouts", "timed_out" and "lost"
+        self._servers_know_traces = False
 
         self._running: set[Run] = set()
         self._handling: set[str] = set()  # IDs of runs with a handler, even an abandoned one
@@ -172,6 +177,7 @@ class Worker(Background):
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
         self._deadline = sent + self._lease * _SAFE_LEASE
         self._servers_know_deadlines = registered.get("deadlines", False)
+        self._servers_know_traces = registered.get("trace_context", False)
         self._unreported.clear()
 
     async def _run(self) -> None:
@@ -271,6 +277,8 @@ class Worker(Background):
         request = {"running": running, "wait": duration(wait), "leaving": leaving}
         if self._servers_know_deadlines:
             request["timeouts"] = True
+        if self._servers_know_traces:
+            request["trace_context"] = True
         sent = time.monotonic()
         polled = await self._request("scheduling-worker-poll", request, key=False)
         self._deadline = sent + self._lease * _SAFE_LEASE
@@ -308,7 +316,7 @@ class Worker(Background):
             nonlocal outcome, output
             await self._await_turn(run)
             try:
-                result = await self._runtime.call(self._handler, run)
+                result = await self._call_in_trace(self._handler, run, run._trace)
                 outcome, output = "succeeded", encode_output(result)
             except Exception as error:
                 log.exception("the handler of run %s failed", run.id)

@@ -1,0 +1,55 @@
+"""Checks that the body of a handler runs.
+
+Some callables return without an error before their body has begun. Without these checks, their
+messages would be acknowledged and their runs would succeed, although nothing was done.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from types import AsyncGeneratorType, FunctionType, GeneratorType, MethodType
+
+from .runtime import Runtime
+
+USE_ASYNCIO = "the blocking client cannot await it; use nekoq.aio.Client"
+
+_NO_YIELD = "so its body would never run; remove the yield"
+
+
+def check_handler(runtime: Runtime, name: str, handler: object) -> None:
+    """Raise TypeError if no call can run the handler's body. `name` is that of the parameter."""
+    if not callable(handler):
+        raise TypeError(f"{name} is of type {type(handler).__name__}; pass a function")
+
+    while isinstance(handler, functools.partial):
+        handler = handler.func
+    if isinstance(handler, type):
+        if any("__call__" in vars(base) for base in handler.__mro__):
+            raise TypeError(
+                f"{name} is the class {handler.__name__}, so its __call__ would never run; "
+                "pass an instance"
+            )
+        return
+
+    # A decorator may well run a coroutine or a generator, so what it wraps is not examined.
+    for function in (handler, type(handler).__call__):
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{name} is a generator function, {_NO_YIELD}")
+        if inspect.iscoroutinefunction(function) and not runtime.awaits_handlers:
+            raise TypeError(f"{name} is a coroutine function, and {USE_ASYNCIO}")
+
+
+def check_result(result: object) -> object:
+    """Return what a handler has returned, unless that is work which nothing will run."""
+    if isinstance(result, GeneratorType | AsyncGeneratorType):
+        raise TypeError(
+            f"the handler returned the generator {result.__name__}, which nothing iterates over; "
+            "remove the yield, or return a list"
+        )
+    if isinstance(result, FunctionType | MethodType | functools.partial):
+        raise TypeError(
+            "the handler returned a function instead of calling it; "
+            "check it and its decorators for missing parentheses"
+        )
+    return result

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from ._core.encoding import duration, present
 from ._core.kv import Fence, if_holding
-from ._core.message import Message
+from ._core.message import Message, note_settlement
 from ._core.mq import NewMessage, encode_message
 from ._generated import Condition, Duration, Operation, Step
 
@@ -65,7 +65,9 @@ def enqueue(
 def ack(queue: str, *messages: Message) -> Step:
     """Acknowledge messages. If one has passed to another consumer, the transaction is aborted."""
     receipts = [message.receipt for message in messages]
-    return {"do": "mq.settle", "with": {"queue": queue, "action": "ack", "receipts": receipts}}
+    request = {"queue": queue, "action": "ack", "receipts": receipts}
+    note_settlement(request)  # the transaction may be sent after the handler has returned
+    return {"do": "mq.settle", "with": request}
 
 
 def config(group: str, key: str, content: str, *, area: str = "default") -> Step:

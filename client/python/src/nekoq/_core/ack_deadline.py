@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 # A very short ack_wait must not cancel handlers.
 _MIN_EXTENSION_SECONDS = 1.0
 
@@ -13,15 +15,30 @@ class AckDeadline:
     may have started at any moment since.
     """
 
-    __slots__ = ("_at", "extension", "refused")
+    __slots__ = ("_at", "_refused_at", "extension", "requested_at")
 
     def __init__(self, requested_at: float, ack_wait: float) -> None:
         self._at = requested_at + ack_wait
+        self.requested_at = requested_at
         self.extension = max(ack_wait, _MIN_EXTENSION_SECONDS)
-        self.refused = False  # the receipt is no longer valid
+        self._refused_at: float | None = None
 
     def extend_from(self, requested_at: float) -> None:
         self._at = requested_at + self.extension
+        self.requested_at = requested_at
+
+    def refuse(self) -> None:
+        """Record that the server has refused an extension, so the receipt is no longer valid."""
+        self._refused_at = time.monotonic()
+
+    @property
+    def refused(self) -> bool:
+        return self._refused_at is not None
+
+    @property
+    def was_missed(self) -> bool:
+        """Whether it has passed, and not only after something else, such as a purge, ended it."""
+        return (self._refused_at or time.monotonic()) >= self._at
 
     @property
     def extend_at(self) -> float:

@@ -13,11 +13,14 @@ from .._generated import Duration
 from ..errors import ClosedError, Error
 from . import tracing
 from .encoding import to_seconds
+from .handlers import is_stopped_child
 from .runtime import Handler, Monitor, T, Work, sleep
 from .transport import Backoff, Transport, log
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+_SIGNAL_LAG_SECONDS = 1.5  # `run_forever` may take a second to notice a signal
 
 
 class Background(ABC):
@@ -178,6 +181,15 @@ class Background(ABC):
         context = self._context.copy()
         context.run(tracing.enter, trace)
         return self._runtime.call(handler, argument, context)
+
+    async def _is_caused_by_shutdown(self, error: Exception) -> bool:
+        """Whether a handler has failed only because the application is stopping.
+
+        A service manager or Ctrl-C signals a handler's child processes along with this one.
+        """
+        if not is_stopped_child(error):
+            return False
+        return await self._state.until(lambda: self._stopping, _SIGNAL_LAG_SECONDS)
 
     async def _persist(self, step: Callable[[], Awaitable[T]], *, always: bool = False) -> T:
         """Repeat a step until it succeeds: after transient errors or, with `always`, after all."""

@@ -14,6 +14,7 @@ from .ids import IDs
 from .jobs import Jobs
 from .kv import KV
 from .locks import Lock
+from .message import note_settlement
 from .mq import MQ
 from .runtime import Runtime
 from .settings import Settings
@@ -63,7 +64,10 @@ class Client:
     ) -> Answer:
         """Apply steps of any services, all or none, and return their answers. See `nekoq.step`."""
         steps, key = list(steps), idempotency_key or True
-        result: Answer = await self._transport.call("system-txn", {"steps": steps}, key=key)
+        request = {"steps": steps}
+        note_settlement(request)
+
+        result: Answer = await self._transport.call("system-txn", request, key=key)
         for step, answer in zip(steps, result["answers"], strict=True):
             if step["do"] in ("mq.publish", "mq.finish"):
                 self._unrouted.report(step["with"], answer, "warn")
@@ -80,6 +84,8 @@ class Client:
         """Call any operation by its OpenAPI ID. `nekoq.api` has the request and response types."""
         transport, key = self._transport, idempotency_key or True
         timeout = to_seconds(timeout)
+        note_settlement(request)
+
         response = await transport.request(
             operation, request or {}, key=key, timeout=timeout, wait_slots=transport.waits
         )

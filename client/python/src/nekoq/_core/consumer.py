@@ -3,64 +3,32 @@
 from __future__ import annotations
 
 import functools
-import inspect
 import math
 import time
 from collections import deque
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
-from .encoding import clip, describe, duration, parse_duration
-from .message import Message, Reject, Retry, common_fields
+from .encoding import duration, parse_duration
+from .message import Message, Reject, Retry, delivered_message, in_handlers, is_stored
 from .receiver import Receiver
-from .runtime import Handler, Scope, sleep
+from .redeliveries import Redeliveries
+from .runtime import Handler, Scope
+from .settler import ACK, LATE_ACK, LOST, LOST_BUT_RUNNING, RETURN, Outcome, Settler, outcome_of
 from .tracing import message_trace
-from .transport import LONG_POLL, Backoff, Transport, log
+from .transport import LONG_POLL, Transport, log
+from .watchdog import STOP_SECONDS, Watchdog
 
 MAX_BATCH = 1000
 _MAX_AUTO_PREFETCH = 256
 _PREFETCH_SECONDS = 0.25
 _STALL_SECONDS = 1.0
-_UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned message is dropped
-_MAX_REASON_BYTES = 256
 _BACKLOG_TIMEOUT = 10.0
-_NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ack_wait"
-_STOP_SECONDS = 1.0  # how long a consumer waits for a handler that it has interrupted
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
-
-
-def _message(item: Any) -> Message:
-    return Message(**common_fields(item), attempt=item["attempt"], receipt=item["receipt"])
-
-
-def _is_stored(message: Message) -> bool:
-    return not message.receipt.startswith(_UNSTORED_RECEIPT)
-
-
-class _Outcome(NamedTuple):
-    action: str
-    delay: str | None = None
-    reason: str | None = None
-
-
-_ACK, _RETURN = _Outcome("ack"), _Outcome("return")
-# By this reason, the server counts a lost delivery, and not a handler's failure.
-_LOST = _Outcome("retry", reason="the client disconnected")
-_LOST_BUT_RUNNING = _LOST._replace(delay="2s")  # leaves the handler more time to stop
-
-
-def _outcome_of(error: Exception) -> _Outcome:
-    is_verdict = isinstance(error, Retry | Reject)
-    reason = clip(describe(error, str if is_verdict else repr), _MAX_REASON_BYTES)
-    if isinstance(error, Reject):
-        return _Outcome("reject", reason=reason)
-    if isinstance(error, Retry) and error.delay is not None:
-        return _Outcome("retry", duration(max(error.delay, 0)), reason)
-    return _Outcome("retry", "-1s", reason)  # a negative delay selects the queue's back-off
 
 
 @dataclass
@@ -74,7 +42,14 @@ class _TimeLimit:
     @property
     def check_at(self) -> float:
         """When to cancel the handler or, after that, to abandon it."""
-        return self.ends_at + _STOP_SECONDS if self.is_cancelled else self.ends_at
+        return self.ends_at + STOP_SECONDS if self.is_cancelled else self.ends_at
+
+
+def _has_stopped_for_loss(message: Message, scope: Scope, outcome: Outcome) -> bool:
+    """Only a handler that knew nothing of the loss has completed its work by returning."""
+    if scope.interrupted or message._loss_noticed:
+        return True
+    return message._is_lost and outcome is not ACK
 
 
 class Consumer(Background):
@@ -93,8 +68,8 @@ class Consumer(Background):
         timeout: float | None,
     ) -> None:
         super().__init__(transport, f"consumer of {source['queue']!r}")
-        self._source = source
         self._receiver = Receiver(transport, source)
+        self._settler = Settler(transport, source["queue"])
         self._handler = handler
         self._concurrency = concurrency
         self._prefetch = prefetch
@@ -102,21 +77,22 @@ class Consumer(Background):
         self._timeout = timeout
         self._workers = [self._runtime.scope() for _ in range(concurrency)]
         self._reporter = self._runtime.scope()
-        self._watchdog = self._runtime.scope()
+        self._watchdog = Watchdog(self._runtime, self._state, self._enforce_deadlines)
         self._backlog = False  # whether the queue probably has more messages
         self._handler_seconds = 0.0  # a moving average
 
         self._held: dict[Message, AckDeadline] = {}  # not yet settled
+        self._redeliveries = Redeliveries()  # waiting for an earlier delivery to be settled
         self._ready: deque[Message] = deque()
         self._lanes: dict[str, deque[Message]] = {}  # waiting for an earlier message, by order
         self._running: set[Message] = set()
-        self._outcomes: dict[Message, _Outcome] = {}  # not yet confirmed by a server
+        self._outcomes: dict[Message, Outcome] = {}  # not yet confirmed by a server
         self._extend_at = math.inf
 
         self._followers: set[Message] = set()  # held messages that have waited in a lane
         self._watched: dict[Message, Scope] = {}  # in a handler, with the scope of its worker
         self._limits: dict[Message, _TimeLimit] = {}  # in a handler, if there is a timeout
-        self._watch_at = math.inf
+        self._explained_at = -math.inf  # when a missed deadline was last logged
 
         self._unstarted: dict[Message, float] = {}  # in order, with the time when they were taken
         self._last_start = 0.0
@@ -129,7 +105,7 @@ class Consumer(Background):
         with self._state:  # so that a shutdown finds the helpers
             self._start()
             self._spawn(self._reporter.run(self._report()))
-            self._spawn(self._watchdog.run(self._watch()))
+            self._spawn(self._watchdog.run())
             for worker in range(self._concurrency):
                 self._spawn(self._keep_working(worker))
         return self
@@ -148,7 +124,7 @@ class Consumer(Background):
     async def _clean_up(self) -> None:
         with self._state:
             while self._ready:
-                self._finish(self._ready.popleft(), _RETURN)
+                self._finish(self._ready.popleft(), RETURN)
 
         grace_ends = time.monotonic() + self._grace
         try:
@@ -172,10 +148,10 @@ class Consumer(Background):
         for scope in self._workers:
             scope.cancel()
 
-        await self._state.until(lambda: not self._running, _STOP_SECONDS)
+        await self._state.until(lambda: not self._running, STOP_SECONDS)
         with self._state:
             for message in list(self._running):
-                self._finish(message, _LOST_BUT_RUNNING)
+                self._finish(message, LOST_BUT_RUNNING)
 
     # Taking
 
@@ -189,7 +165,7 @@ class Consumer(Background):
         return max(self._concurrency, min(each * self._concurrency, _MAX_AUTO_PREFETCH))
 
     def _room(self) -> int:
-        unhandled = len(self._held) - len(self._outcomes)
+        unhandled = len(self._held) - len(self._outcomes) - len(self._redeliveries)
         return min(self._window() - unhandled, MAX_BATCH - len(self._held))
 
     def _wants_more(self) -> bool:
@@ -218,16 +194,36 @@ class Consumer(Background):
         taken = await self._receiver.take(limit, wait, timeout)
         items = taken.get("messages") or ()
 
-        now = time.monotonic()
         with self._state:
             self._backlog = len(items) == limit
             for item in items:
-                message = _message(item)
                 deadline = AckDeadline(requested_at, _parse_ack_wait(item["ack_wait"]))
-                self._held[message] = deadline
-                self._extend_at = min(self._extend_at, deadline.extend_at)
-                self._enqueue(message, now)
+                self._hold(delivered_message(item), deadline)
+            for message in self._redeliveries.end_take():
+                self._held[message] = AckDeadline(requested_at, ack_wait=0)
+                self._outcomes[message] = LATE_ACK
+            self._release()
+
             if items:
+                self._check_at = min(self._check_at, time.monotonic() + _STALL_SECONDS)
+                self._watchdog.wake_by(math.inf)  # it looks for stalls from now on
+
+    def _hold(self, message: Message, deadline: AckDeadline) -> None:
+        self._held[message] = deadline
+        self._extend_at = min(self._extend_at, deadline.extend_at)
+        if not is_stored(message):
+            self._enqueue(message, time.monotonic())
+        elif replaced := self._redeliveries.add(message):
+            self._outcomes[replaced] = RETURN
+
+    def _release(self) -> None:
+        """Pass on the deliveries that do not wait for an earlier delivery of their message."""
+        now = time.monotonic()
+        for message in self._redeliveries.release():
+            if self._stopping:
+                self._outcomes[message] = RETURN
+            else:
+                self._enqueue(message, now)
                 self._check_at = min(self._check_at, now + _STALL_SECONDS)
 
     def _enqueue(self, message: Message, now: float) -> None:
@@ -255,8 +251,8 @@ class Consumer(Background):
         self._ready.clear()
         self._lanes = {message.order: deque() for message in self._running if message.order}
         for message in unstarted:
-            if _is_stored(message):
-                self._outcomes[message] = _RETURN
+            if is_stored(message):
+                self._outcomes[message] = RETURN
             else:
                 self._enqueue(message, now)
 
@@ -287,15 +283,15 @@ class Consumer(Background):
                 deadline = self._held[message]
 
             if await self._admit(message, deadline, scope):
-                await self._handle(message)
-            if message.lost:
+                await self._handle(message, scope)
+            if message.lost or scope.interrupted:
                 return
 
     async def _admit(self, message: Message, deadline: AckDeadline, scope: Scope) -> bool:
         """Have a message watched if its handler has time to start, and return it otherwise."""
 
         def has_time() -> bool:
-            return time.monotonic() < deadline.start_by or not _is_stored(message)
+            return time.monotonic() < deadline.start_by or not is_stored(message)
 
         # A follower does not wait, because its predecessor may be with another consumer by then.
         if not has_time() and message not in self._followers:
@@ -303,54 +299,56 @@ class Consumer(Background):
                 lambda: has_time() or message.lost or self._stopping, deadline.extension
             )
             if not decided:
-                log.warning("returning message %s unhandled: %s", message.id, _NOT_EXTENDED)
+                self._explain(message, deadline, "is returned unhandled")
 
         with self._state:
             if message not in self._running:
                 return False  # the grace period has ended
             if message.lost or not has_time():
-                self._finish(message, _RETURN)
+                self._finish(message, RETURN)
                 return False
-            if _is_stored(message):
+            if is_stored(message):
                 self._watched[message] = scope
-                self._watch_at = min(self._watch_at, deadline.cancel_at)
+                self._watchdog.wake_by(deadline.cancel_at)
             if self._timeout is not None:
                 limit = self._limits[message] = _TimeLimit(scope, time.monotonic() + self._timeout)
-                self._watch_at = min(self._watch_at, limit.check_at)
+                self._watchdog.wake_by(limit.check_at)
             return True
 
-    async def _handle(self, message: Message) -> None:
+    async def _handle(self, message: Message, scope: Scope) -> None:
         started, outcome = time.perf_counter(), None
+        in_handlers.add(message)
         try:
             await self._call_in_trace(self._handler, message, message_trace(message.headers))
-            outcome = _ACK
-        except (Retry, Reject) as verdict:
-            outcome = _outcome_of(verdict)
+            outcome = ACK
         except Exception as error:
-            log.exception("the handler of message %s failed", message.id)
-            if error is message._decoding_error:  # another delivery would fail in the same way
-                outcome = _outcome_of(Reject(f"cannot decode the body: {error}"))
-            else:
-                outcome = _outcome_of(error)
+            outcome = await self._outcome_of_failure(message, error)
         finally:
+            in_handlers.discard(message)
             seconds = time.perf_counter() - started
             with self._state:
                 self._handler_seconds = ((self._handler_seconds or seconds) * 3 + seconds) / 4
                 self._stalled &= seconds >= _STALL_SECONDS
                 # Without an outcome, the handler's task was cancelled, as when the program ends.
-                if outcome is None or self._has_stopped_for_loss(message, outcome):
-                    outcome = _LOST
+                if outcome is None or _has_stopped_for_loss(message, scope, outcome):
+                    outcome = LOST
                 if message in self._limits and time.monotonic() >= self._limits[message].ends_at:
                     outcome = self._time_out(message)
                 if message in self._running:
                     self._finish(message, outcome)
 
-    def _has_stopped_for_loss(self, message: Message, outcome: _Outcome) -> bool:
-        """Only a handler that knew nothing of the loss has completed its work by returning."""
-        was_told = message._loss_noticed or inspect.iscoroutinefunction(self._handler)
-        return message.lost and (was_told or outcome is not _ACK)
+    async def _outcome_of_failure(self, message: Message, error: Exception) -> Outcome:
+        if isinstance(error, Retry | Reject):
+            return outcome_of(error)
+        if await self._is_caused_by_shutdown(error):
+            return LOST
 
-    def _finish(self, message: Message, outcome: _Outcome) -> None:
+        log.error("the handler of message %s failed", message.id, exc_info=error)
+        if error is message._decoding_error:  # another delivery would fail in the same way
+            error = Reject(f"cannot decode the body: {error}").with_traceback(error.__traceback__)
+        return outcome_of(error)
+
+    def _finish(self, message: Message, outcome: Outcome) -> None:
         """Record an outcome. A message that may come again takes its successors with it."""
         self._running.discard(message)
         self._unstarted.pop(message, None)
@@ -368,29 +366,32 @@ class Consumer(Background):
         else:
             for successor in self._lanes.pop(message.order):
                 del self._unstarted[successor]
-                self._outcomes[successor] = _RETURN
+                self._outcomes[successor] = RETURN
 
     # Watching
 
-    async def _watch(self) -> None:
-        """Cancel handlers before their deadlines, whatever the requests are waiting for."""
-        while True:
-            await self._await_watch()
-            with self._state:
-                now = time.monotonic()
-                for message in [m for m in self._watched if now >= self._held[m].cancel_at]:
-                    log.warning("message %s is lost: %s", message.id, _NOT_EXTENDED)
-                    self._lose(message, cancel=True)
-                self._enforce_limits(now)
+    def _enforce_deadlines(self, now: float) -> float | None:
+        """Cancel handlers before their deadlines, and return when to look again."""
+        for message in [m for m in self._watched if now >= self._held[m].cancel_at]:
+            self._explain(message, self._held[message], "is lost unless its handler completes")
+            self._lose(message, cancel=True)
+        self._enforce_limits(now)
 
-                times = [self._held[message].cancel_at for message in self._watched]
-                times += [limit.check_at for limit in self._limits.values()]
-                self._watch_at = min(times, default=math.inf)
+        times = [self._held[message].cancel_at for message in self._watched]
+        times += [limit.check_at for limit in self._limits.values()]
+        return min(times, default=math.inf) if self._held else None
 
-    async def _await_watch(self) -> None:
-        due = self._watch_at
-        timeout = None if due == math.inf else due - time.monotonic()
-        await self._state.until(lambda: self._watch_at < due, timeout)
+    def _explain(self, message: Message, deadline: AckDeadline, effect: str) -> None:
+        """Log why a deadline was not extended."""
+        self._explained_at = time.monotonic()
+        stall = self._watchdog.explain_stall(deadline.requested_at, deadline.extension / 4)
+        cause = stall or "no server has responded; check the connection"
+        log.warning(
+            "message %s %s: its deadline was not extended in time, because %s, or raise ack_wait",
+            message.id,
+            effect,
+            cause,
+        )
 
     def _lose(self, message: Message, *, cancel: bool) -> None:
         message.lost = True
@@ -417,31 +418,27 @@ class Consumer(Background):
         self._workers[worker] = self._runtime.scope()
         self._spawn(self._keep_working(worker))
 
-    def _time_out(self, message: Message) -> _Outcome:
+    def _time_out(self, message: Message) -> Outcome:
         reason = f"timeout: the handler exceeded its time limit of {duration(self._timeout)}"
         log.warning("message %s failed: %s", message.id, reason)
-        return _outcome_of(Retry(reason))
+        return outcome_of(Retry(reason))
 
     # Reporting
 
     async def _report(self) -> None:
-        """Send outcomes and extensions in turn, so that no extension overrides a retry's delay."""
-        backoff = Backoff()
         while True:
-            await self._await_report()
-            if (now := time.monotonic()) >= self._check_at:
-                with self._state:
-                    self._return_if_stalled(now)
+            await self._persist(self._report_once)
 
-            try:
-                if time.monotonic() >= self._extend_at:
-                    await self._extend()
-                await self._send_outcomes()
-                backoff = Backoff()
-            except Error as error:
-                if not error.transient:
-                    raise
-                await sleep(self._runtime, backoff.next(error))
+    async def _report_once(self) -> None:
+        """Send outcomes and extensions in turn, so that no extension overrides a retry's delay."""
+        await self._await_report()
+        if (now := time.monotonic()) >= self._check_at:
+            with self._state:
+                self._return_if_stalled(now)
+
+        if time.monotonic() >= self._extend_at:
+            await self._extend()
+        await self._send_outcomes()
 
     async def _await_report(self) -> None:
         due = min(self._extend_at, self._check_at)
@@ -458,19 +455,27 @@ class Consumer(Background):
 
         for seconds, messages in batches.items():
             requested_at = time.monotonic()
-            refused = await self._settle(_Outcome("extend", duration(seconds)), messages)
+            extension = Outcome("extend", duration(seconds))
+            refused = await self._settler.settle(extension, messages, seconds)
             with self._state:
                 for message in messages:
                     if code := refused.get(message.receipt):
-                        self._held[message].refused = True
-                        # After not_found, the handler itself may have acknowledged the message.
-                        self._lose(message, cancel=code == "stale_token")
+                        self._note_refusal(message, code)
                     else:
                         self._held[message].extend_from(requested_at)
 
         with self._state:
             times = (deadline.extend_at for deadline in self._extendable().values())
             self._extend_at = min(times, default=math.inf)
+
+    def _note_refusal(self, message: Message, code: str) -> None:
+        deadline = self._held[message]
+        deadline.refuse()
+        if deadline.was_missed and message in self._watched:
+            self._explain(message, deadline, "is lost unless its handler completes")
+
+        # After not_found, the handler itself may have acknowledged the message.
+        self._lose(message, cancel=code == "stale_token")
 
     def _extendable(self) -> dict[Message, AckDeadline]:
         """Include lost messages, which are best left with a handler that goes on regardless."""
@@ -481,34 +486,71 @@ class Consumer(Background):
         }
 
     async def _send_outcomes(self) -> None:
-        batches: dict[_Outcome, list[Message]] = {}
+        batches: dict[Outcome, list[Message]] = {}
         with self._state:
-            for message, outcome in self._outcomes.items():
-                batches.setdefault(outcome, []).append(message)
+            for message in self._outcomes:
+                self._check_lateness(message)
+                batches.setdefault(self._outcomes[message], []).append(message)
 
         for outcome, messages in batches.items():
             if time.monotonic() >= self._extend_at:
                 await self._extend()
-            refused = await self._settle(outcome, messages)
-            with self._state:
-                for message in messages:
-                    del self._held[message], self._outcomes[message]
-                    self._followers.discard(message)
+            if outcome is LATE_ACK:
+                await self._send_late_acks(messages)
+            else:
+                await self._send_outcome(outcome, messages)
 
+    def _check_lateness(self, message: Message) -> bool:
+        """Make an acknowledgement a late one if it has to be and may be, and report whether so."""
+        if self._outcomes[message] is not ACK or message._is_settled_by_handler:
+            return False
+
+        deadline = self._held[message]
+        is_late = deadline.was_missed or deadline.refused or self._redeliveries.waiting_for(message)
+        if not is_late or not is_stored(message):
+            return False
+
+        # One stall delays all messages at once, and needs only one line.
+        if deadline.was_missed and deadline.requested_at > self._explained_at:
+            self._explain(message, deadline, "is acknowledged late")
+        self._outcomes[message] = LATE_ACK
+        return True
+
+    async def _send_outcome(self, outcome: Outcome, messages: list[Message]) -> None:
+        refused = await self._settler.settle(outcome, messages, self._held[messages[0]].extension)
+
+        with self._state:
+            # The deadline may have passed while the request was on its way.
+            late = {m for m in messages if m.receipt in refused and self._check_lateness(m)}
+            self._forget([m for m in messages if m not in late], refused)
+
+    async def _send_late_acks(self, messages: list[Message]) -> None:
+        with self._state:
+            named = {message: self._redeliveries.waiting_for(message) for message in messages}
+        unstarted = [redelivery for redelivery in named.values() if redelivery]
+        ack_wait = self._held[messages[0]].extension
+        refused = await self._settler.settle(LATE_ACK, messages, ack_wait, unstarted)
+
+        with self._state:
+            # The server has not yet judged a redelivery that arrived in the meantime.
+            judged = [m for m in messages if self._redeliveries.waiting_for(m) is named[m]]
+            for message in judged:
+                if named[message] and refused.get(message.receipt) != "stale_token":
+                    del self._held[self._redeliveries.drop_waiting_for(message)]
+            self._forget(judged, refused)
+
+    def _forget(self, messages: list[Message], refused: dict[str, str]) -> None:
+        """Drop messages whose outcomes a server has accepted or refused."""
+        repeated = 0
+        for message in messages:
+            outcome = self._outcomes.pop(message)
+            del self._held[message]
+            self._followers.discard(message)
+            self._redeliveries.settled(message, acked_late=outcome is LATE_ACK)
             # The other refusal, not_found, is the response to a repeated acknowledgement.
-            if outcome is _ACK and (count := list(refused.values()).count("stale_token")):
-                log.warning("%s: %d handled messages were also redelivered", self._name, count)
+            if outcome.action == "ack" and refused.get(message.receipt) == "stale_token":
+                repeated += 1
 
-    async def _settle(self, outcome: _Outcome, messages: list[Message]) -> dict[str, str]:
-        """Return the error code of each receipt that the server refused."""
-        receipts = [message.receipt for message in messages]
-        request = {"queue": self._source["queue"], "receipts": receipts, **outcome._asdict()}
-        # A frozen node must be abandoned before the messages are redelivered.
-        timeout = min(max(self._held[messages[0]].extension, 3), self._transport.settings.timeout)
-        try:
-            settled = await self._transport.call("mq-settle", request, key=False, timeout=timeout)
-        except Error as error:
-            if error.code not in ("stale_token", "not_found"):
-                raise
-            return dict.fromkeys(receipts, error.code)
-        return {one["receipt"]: one["code"] for one in settled.get("refused") or ()}
+        self._release()
+        if repeated:
+            log.warning("%s: %d handled messages were also redelivered", self._name, repeated)

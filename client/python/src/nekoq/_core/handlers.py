@@ -1,6 +1,6 @@
-"""Checks that the body of a handler runs.
+"""What consumers, workers and listeners need to know about the application's handlers.
 
-Some callables return without an error before their body has begun. Without these checks, their
+Some callables return without an error before their body has begun. Without the checks here, their
 messages would be acknowledged and their runs would succeed, although nothing was done.
 """
 
@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import functools
 import inspect
+import signal
+import subprocess
 from types import AsyncGeneratorType, FunctionType, GeneratorType, MethodType
 
 from .runtime import Runtime
 
 USE_ASYNCIO = "the blocking client cannot await it; use nekoq.aio.Client"
 
-_NO_YIELD = "so its body would never run; remove the yield"
+# The return codes of a child process that SIGINT or SIGTERM has ended, and of a shell that ran it.
+_STOPPED_CODES = (-signal.SIGINT, -signal.SIGTERM, 128 + signal.SIGINT, 128 + signal.SIGTERM)
 
 
 def check_handler(runtime: Runtime, name: str, handler: object) -> None:
@@ -35,7 +38,9 @@ def check_handler(runtime: Runtime, name: str, handler: object) -> None:
     # A decorator may well run a coroutine or a generator, so what it wraps is not examined.
     for function in (handler, type(handler).__call__):
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"{name} is a generator function, {_NO_YIELD}")
+            raise TypeError(
+                f"{name} is a generator function, so it would never run; remove its yield"
+            )
         if inspect.iscoroutinefunction(function) and not runtime.awaits_handlers:
             raise TypeError(f"{name} is a coroutine function, and {USE_ASYNCIO}")
 
@@ -53,3 +58,11 @@ def check_result(result: object) -> object:
             "check it and its decorators for missing parentheses"
         )
     return result
+
+
+def is_stopped_child(error: Exception) -> bool:
+    """Whether an error, or its cause, says that a child process was told to stop."""
+    return any(
+        isinstance(one, subprocess.CalledProcessError) and one.returncode in _STOPPED_CODES
+        for one in (error, error.__cause__, error.__context__)
+    )

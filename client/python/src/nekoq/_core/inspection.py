@@ -23,6 +23,8 @@ class QueuedMessage(Message):
     """When the state began."""
     last_error: str | None
     """Why the latest failed delivery has failed."""
+    stack: str | None = None
+    """The innermost frames of the latest exception of a handler, one on each line."""
     blocked_by: str | None
     """The ID of the message that a blocked one waits for."""
     consumer: str | None
@@ -38,6 +40,7 @@ def _queued_message(item: Any) -> QueuedMessage:
         state=item["state"],
         since=parse_time(item["since"]),
         last_error=item.get("last_error"),
+        stack=item.get("stack"),
         blocked_by=item.get("blocked_by"),
         consumer=item["holder"].get("member") if item["state"] == "running" else None,
         due=parse_time(item["due"]) if "due" in item else None,

@@ -172,6 +172,8 @@ class Jobs:
         What the handler returns is the run's output, up to 32 KiB: a string as it is, and other
         values as JSON. An exception fails the run.
         A run is cancelled at its timeout, and before it can pass on because no node responds.
+        A handler that has not stopped 10 s (`scheduling.kill_grace`) after its run has timed out,
+        was killed or has passed on is abandoned, and runs beside later ones.
         At shutdown, running handlers have the time `grace` to finish.
         """
         check_handler(self._transport.runtime, "handler", handler)

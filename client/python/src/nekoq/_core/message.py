@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, cast, overload
 
@@ -13,6 +14,7 @@ from .json_decoding import parse_json
 from .runtime import T
 
 MAX_DELAY = 100 * 365 * 86400
+_UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned message is dropped
 
 
 class Retry(Exception):  # noqa: N818
@@ -66,6 +68,7 @@ class Message:
 
     _is_lost = False
     _loss_noticed = False
+    _is_settled_by_handler = False  # or the handler has tried to; see `note_settlement`
     _decoding_error = cast(ValueError | None, None)  # an annotation would make it a field
 
     @property
@@ -105,3 +108,36 @@ def common_fields(item: Any) -> dict[str, Any]:
         "headers": item.get("headers") or {},
         "order": item.get("order", ""),
     }
+
+
+def delivered_message(item: Any) -> Message:
+    return Message(**common_fields(item), attempt=item["attempt"], receipt=item["receipt"])
+
+
+def is_stored(message: Message) -> bool:
+    return not message.receipt.startswith(_UNSTORED_RECEIPT)
+
+
+in_handlers: set[Message] = set()
+"""The messages that are being handled. A handler may settle its own through any client."""
+
+
+def note_settlement(request: object) -> None:
+    """Rule out late acknowledgements of the messages that a request or transaction step settles.
+
+    If a transaction has failed because its receipt is stale, the message's work was not done. And a
+    late acknowledgement would also delete a message that its handler has asked to retry.
+    """
+    if not in_handlers or not isinstance(request, Mapping):
+        return
+
+    steps = request.get("steps")
+    for step in steps if isinstance(steps, list | tuple) else ():
+        if isinstance(step, Mapping):
+            note_settlement(step.get("with"))
+
+    receipts = request.get("receipts")
+    if isinstance(receipts, list | tuple) and request.get("action") != "extend":
+        for message in in_handlers.copy():  # other threads change it
+            if message.receipt in receipts:
+                message._is_settled_by_handler = True

@@ -162,7 +162,8 @@ class MQ(Inspection):
         """Call the handler with each message of a queue, in the background.
 
         A message is acknowledged when the handler returns. After an exception it is delivered
-        again with the queue's back-off; see also `Retry` and `Reject`.
+        again with the queue's back-off; see also `Retry` and `Reject`. If the handler returns a
+        future, the consumer waits for that. Each call has its own copy of the context variables.
 
         `prefetch` is how many messages this consumer may hold. By default it holds about a quarter
         of a second of work. It returns those that slow handlers keep waiting for a second.

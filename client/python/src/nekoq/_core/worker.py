@@ -27,6 +27,7 @@ from .job_output import encode_output
 from .runtime import Handler
 from .tracing import parse_trace
 from .transport import Transport, log
+from .watchdog import STOP_SECONDS, Watchdog
 
 _MAX_TEXT_BYTES = 32 << 10  # of one log entry
 # One character more than a run keeps, or the server could not mark a result as truncated.
@@ -39,6 +40,7 @@ _MAX_POLL_WAIT = 10.0
 # fifteenth by which a server may postpone a renewal.
 _SAFE_LEASE = 3 / 4
 _TIMEOUT_CHECK_LEAD = 1.0  # a poll ends this long before a timeout, which may have changed
+_DEFAULT_KILL_GRACE = "10s"  # older servers do not report theirs
 
 
 class _Cancellation(threading.Event):
@@ -84,6 +86,7 @@ class Run:
         self._killed = False  # by the server
         self._stopped_as: str | None = None  # "timed_out" or "lost", by this worker's clock
         self._deadline = math.inf
+        self._abandon_at = math.inf
         # An older server could not tell the worker of a raised timeout.
         if worker._servers_know_deadlines and assignment.get("timeout"):
             self._set_timeout(assignment["timeout"])
@@ -113,10 +116,18 @@ class Run:
         self.cancelled.set()
         self._scope.cancel()
 
+    def _end(self, now: float) -> None:
+        """Cancel an attempt that is over for good, and limit its handler's time to stop."""
+        self._cancel()
+        self._abandon_at = min(self._abandon_at, now + self._worker._kill_grace)
+        self._worker._watchdog.wake_by(self._abandon_at)
+
     def _final_outcome(self, outcome: str) -> str:
-        """Return what to report for a handler that has succeeded or failed."""
+        """Return what to report for a handler that has ended with this outcome."""
         if self._killed:
             return "killed"
+        if self._scope.interrupted:
+            return self._stopped_as or "lost"
         if outcome == "succeeded" and not self._cancellation.noticed:
             return outcome
         return self._stopped_as or outcome
@@ -148,17 +159,17 @@ class Worker(Background):
         self._handler = handler
         self._grace = grace
         self._reporter = self._runtime.scope()
-        self._watchdog = self._runtime.scope()
+        self._watchdog = Watchdog(self._runtime, self._state, self._enforce_deadlines)
 
         self._id = ""
         self._lease = 0.0
-        self._deadline = 0.0  # until which runs may continue without another poll
-        self._deadlines_changed = False  # wakes the watchdog
+        self._renewed_at = 0.0  # when the last request was sent that has renewed the lease
+        self._kill_grace = 0.0
         self._servers_know_deadlines = False  # they accept "timeouts", "timed_out" and "lost"
         self._servers_know_traces = False
 
         self._running: set[Run] = set()
-        self._handling: set[str] = set()  # IDs of runs with a handler, even an abandoned one
+        self._handling: dict[str, Run] = {}  # in a handler, even from an expired lease; by ID
         self._unreported: set[tuple[str, int]] = set()  # lost attempts; see _finish
         self._reports: deque[_Report] = deque()  # in order, so that a log precedes its result
         self._pending_chars = 0
@@ -166,16 +177,18 @@ class Worker(Background):
 
     async def _open(self) -> Worker:
         await self._register()
-        self._start()
-        self._spawn(self._reporter.run(self._report()))
-        self._spawn(self._watchdog.run(self._enforce_deadlines()))
+        with self._state:  # so that a shutdown finds the helpers
+            self._start()
+            self._spawn(self._reporter.run(self._report()))
+            self._spawn(self._watchdog.run())
         return self
 
     async def _register(self) -> None:
         sent = time.monotonic()
         registered = await self._transport.call("scheduling-worker-register", self._profile)
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
-        self._deadline = sent + self._lease * _SAFE_LEASE
+        self._renewed_at = sent
+        self._kill_grace = parse_duration(registered.get("kill_grace", _DEFAULT_KILL_GRACE))
         self._servers_know_deadlines = registered.get("deadlines", False)
         self._servers_know_traces = registered.get("trace_context", False)
         self._unreported.clear()
@@ -188,20 +201,24 @@ class Worker(Background):
             except Error as error:
                 if error.code != "lease_not_found":
                     raise
-            log.warning("the lease of the %s has expired; registering again", self._name)
-            self._abandon_running()
+            log.warning(
+                "the lease of the %s has expired; registering again: %s",
+                self._name,
+                self._explain_lapse(),
+            )
+            self._drop_running()
             await self._persist(self._register)
 
     async def _clean_up(self) -> None:
         try:
             await self._drain()
-            self._abandon_running()
             self._watchdog.cancel()
+            await self._interrupt_running()
             await self._state.until(
                 lambda: not self._reports or not self._helpers, self._transport.settings.timeout
             )
         finally:
-            self._abandon_running()
+            self._drop_running()
             self._watchdog.cancel()
             self._reporter.cancel()
         await self._request("scheduling-worker-leave", {}, key=False)
@@ -217,11 +234,23 @@ class Worker(Background):
             if await self._state.until(lambda: not self._running, pause) or remaining <= pause:
                 return
 
-    def _abandon_running(self) -> None:
+    async def _interrupt_running(self) -> None:
+        """Let handlers stop before their runs go to another worker."""
         with self._state:
-            abandoned, self._running = self._running, set()
-        for run in abandoned:
-            run._cancel()
+            for run in self._running:
+                log.warning("the handler of run %s outlasted the grace period", run.id)
+                run._stopped_as = run._stopped_as or "lost"
+                run._cancel()
+
+        await self._state.until(lambda: not self._running, STOP_SECONDS)
+        self._drop_running()
+
+    def _drop_running(self) -> None:
+        """Cancel the runs of a lease that ends. They get no result, so their on_lost applies."""
+        with self._state:
+            dropped, self._running = self._running, set()
+            for run in dropped:
+                run._end(time.monotonic())
 
     async def _request(self, operation: str, members: dict[str, Any], *, key: bool) -> Any:
         # A frozen node must be abandoned before the lease expires.
@@ -231,27 +260,62 @@ class Worker(Background):
 
     # Deadlines
 
-    async def _enforce_deadlines(self) -> None:
-        """Cancel runs by this process's clock: a worker that is cut off gets no cancellation."""
-        while True:
-            with self._state:
-                self._deadlines_changed = False
-                self._cancel_overdue(time.monotonic())
-                deadlines = [run._deadline for run in self._running if not run._stopped_as]
-                due = min([self._deadline, *deadlines]) if deadlines else None
+    @property
+    def _deadline(self) -> float:
+        """Until when runs may continue without another poll."""
+        return self._renewed_at + self._lease * _SAFE_LEASE
 
-            pause = None if due is None else due - time.monotonic()
-            await self._state.until(lambda: self._deadlines_changed, pause)
+    def _enforce_deadlines(self, now: float) -> float | None:
+        """Cancel and abandon handlers, and return when to look again."""
+        self._cancel_overdue(now)
+        for run in [run for run in self._handling.values() if now >= run._abandon_at]:
+            self._abandon(run)
+
+        times = [min(run._deadline, self._deadline) for run in self._running if not run._stopped_as]
+        times += [run._abandon_at for run in self._handling.values()]
+        return min(times, default=math.inf) if self._running or self._handling else None
 
     def _cancel_overdue(self, now: float) -> None:
-        """The runs stay this worker's until their handlers return: its lease may still be alive."""
+        """Cancel runs by this process's clock: a worker that is cut off gets no cancellation."""
         for run in self._running:
             if run._stopped_as or now < min(run._deadline, self._deadline):
                 continue
-            run._stopped_as = "timed_out" if run._deadline <= self._deadline else "lost"
-            if run._stopped_as == "lost":
-                log.warning("the %s cannot renew its lease; cancelling run %s", self._name, run.id)
-            run._cancel()
+
+            if run._deadline <= self._deadline:
+                log.warning("run %s has exceeded its timeout; cancelling it", run.id)
+                run._stopped_as = "timed_out"
+                run._end(now)
+            else:
+                # The lease may still be alive. Then a handler that goes on can succeed, and
+                # abandoning it would only start another attempt beside it.
+                log.warning(
+                    "the %s cannot renew its lease; cancelling run %s: %s",
+                    self._name,
+                    run.id,
+                    self._explain_lapse(),
+                )
+                run._stopped_as = "lost"
+                run._cancel()
+
+    def _explain_lapse(self) -> str:
+        """Return why the lease was not renewed."""
+        if stall := self._watchdog.explain_stall(self._renewed_at, self._lease / 4):
+            return f"{stall}, or raise scheduling.worker_lease"
+        if time.monotonic() < self._deadline:
+            return "a server has ended it"
+        return "no server has responded in time; check the connection"
+
+    def _abandon(self, run: Run) -> None:
+        """Go on without a handler that does not stop."""
+        problem = f"has not stopped {duration(self._kill_grace)} after its cancellation"
+        log.warning("the handler of run %s %s, and runs beside others", run.id, problem)
+        del self._handling[run.id]
+
+        # The server ends an attempt that it has cancelled at about this time, and frees its slot. A
+        # result would confirm that the work has stopped, so even on_lost=fail would allow a retry.
+        if run in self._running and not run._killed:
+            self._finish(run, run._final_outcome("lost"), f"the handler {problem}")
+        self._running.discard(run)
 
     # Polling
 
@@ -281,18 +345,18 @@ class Worker(Background):
             request["trace_context"] = True
         sent = time.monotonic()
         polled = await self._request("scheduling-worker-poll", request, key=False)
-        self._deadline = sent + self._lease * _SAFE_LEASE
+        self._renewed_at = sent
 
         cancelled = set(polled.get("cancel") or ())
         timeouts = {(t["run"], t["token"]): t["timeout"] for t in polled.get("timeouts") or ()}
-        for run in listed:
-            if run.id in cancelled:
-                run._killed = True
-                run._cancel()
-            elif left := timeouts.get((run.id, run.token)):
-                with self._state:
+        with self._state:
+            for run in listed:
+                if run.id in cancelled:
+                    run._killed = True
+                    run._end(time.monotonic())
+                elif left := timeouts.get((run.id, run.token)):
                     run._set_timeout(left)
-                    self._deadlines_changed = True
+                    self._watchdog.wake_by(run._deadline)
 
         for assignment in polled.get("runs") or ():
             if not _is_in_time(assignment, sent):
@@ -304,45 +368,50 @@ class Worker(Background):
                 if (run.id, run.token) in self._unreported:
                     continue
                 self._running.add(run)
-                self._deadlines_changed = True
+                self._watchdog.wake_by(min(run._deadline, self._deadline))
             self._spawn(self._execute(run))
 
     # Executing
 
     async def _execute(self, run: Run) -> None:
-        outcome, output = "failed", ""
+        # This stays if the handler's task is cancelled, as when the program ends.
+        outcome, output = "lost", ""
 
         async def handle() -> None:
             nonlocal outcome, output
             await self._await_turn(run)
-            try:
-                result = await self._call_in_trace(self._handler, run, run._trace)
-                outcome, output = "succeeded", encode_output(result)
-            except Exception as error:
-                log.exception("the handler of run %s failed", run.id)
-                run.log(traceback.format_exc())
-                output = describe(error)
-            finally:
-                with self._state:
-                    self._handling.discard(run.id)
+            outcome, output = await self._handle(run)
 
         try:
             await run._scope.run(handle())
         finally:
             with self._state:
-                # A run that this worker has abandoned has no result: the job's on_lost applies.
-                if run in self._running:
+                if self._handling.get(run.id) is run:
+                    del self._handling[run.id]
+                if run in self._running:  # or else it was dropped or abandoned
                     self._finish(run, run._final_outcome(outcome), output)
                 self._running.discard(run)
 
     async def _await_turn(self, run: Run) -> None:
-        """Wait for the handler of the run's earlier attempt, which may ignore its cancellation."""
+        """Wait until the handler of the run's earlier attempt has returned or is abandoned."""
         while True:
             with self._state:
-                if run.id not in self._handling:
-                    self._handling.add(run.id)
+                if self._handling.setdefault(run.id, run) is run:
+                    self._watchdog.wake_by(run._abandon_at)
                     return
             await self._state.until(lambda: run.id not in self._handling)
+
+    async def _handle(self, run: Run) -> tuple[str, str]:
+        """Return the outcome and the output."""
+        try:
+            result = await self._call_in_trace(self._handler, run, run._trace)
+        except Exception as error:
+            run.log(traceback.format_exc())
+            if await self._is_caused_by_shutdown(error):
+                return "lost", describe(error)  # a failed run would not be repeated
+            log.exception("the handler of run %s failed", run.id)
+            return "failed", describe(error)
+        return "succeeded", encode_output(result)
 
     def _finish(self, run: Run, outcome: str, output: str) -> None:
         self._note_dropped(run)
@@ -376,7 +445,8 @@ class Worker(Background):
 
     def _set_progress(self, run: Run, percent: int) -> None:
         with self._state:
-            self._progress[run] = percent
+            if run in self._running:
+                self._progress[run] = percent
 
     async def _report(self) -> None:
         while True:

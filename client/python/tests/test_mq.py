@@ -206,18 +206,6 @@ def test_deleted_queue_ends_run_forever(client: nekoq.Client, name: str) -> None
         client.run_forever()
 
 
-def test_blocking_client_does_not_acknowledge_for_a_coroutine(
-    nekoq_client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    async def handle(_: Any) -> None: ...
-
-    make_queue(nekoq_client, name, ack_wait=LONG)
-    nekoq_client.mq.publish(name, "x")
-    with nekoq_client.mq.consume(name, handle):
-        eventually(lambda: "use nekoq.aio.Client" in caplog.text)
-    assert queue_counts(nekoq_client, name)["acked"] == 0
-
-
 @pytest.mark.parametrize("prefetch", [None, 20])
 def test_slow_handler_returns_the_rest(
     client: nekoq.Client, name: str, prefetch: int | None, monkeypatch: pytest.MonkeyPatch

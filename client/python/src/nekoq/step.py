@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 
-from ._core.encoding import duration, present
+from ._core.encoding import present
 from ._core.kv import Fence, if_holding
 from ._core.message import Message, note_settlement
-from ._core.mq import NewMessage, encode_message
+from ._core.mq import NewMessage, encode_due, encode_message
 from ._generated import Condition, Duration, Operation, Step
 
 __all__ = ["ack", "config", "enqueue", "ids", "kv", "publish", "run_job"]
@@ -31,6 +32,7 @@ def publish(
     priority: int | None = None,
     ttl: Duration | None = None,
     delay: Duration | None = None,
+    at: datetime | None = None,
     traceparent: str | None = None,
 ) -> Step:
     message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
@@ -38,7 +40,7 @@ def publish(
     if not id:
         # A random ID would make a repetition with the same idempotency key a different request.
         del encoded["id"]
-    request = present(topic=topic, messages=[encoded], delay=duration(delay))
+    request = {"topic": topic, "messages": [encoded], **encode_due(delay, at)}
     return {"do": "mq.publish", "with": request}
 
 
@@ -51,6 +53,7 @@ def enqueue(
     priority: int | None = None,
     ttl: Duration | None = None,
     delay: Duration | None = None,
+    at: datetime | None = None,
     traceparent: str | None = None,
 ) -> Step:
     """Store a message straight in a queue."""
@@ -58,7 +61,7 @@ def enqueue(
     encoded = encode_message(message, traceparent)
     if not id:
         del encoded["id"]
-    request = present(queue=queue, messages=[encoded], delay=duration(delay))
+    request = {"queue": queue, "messages": [encoded], **encode_due(delay, at)}
     return {"do": "mq.enqueue", "with": request}
 
 

@@ -6,7 +6,7 @@ import base64
 import json
 import re
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from functools import cache
 from typing import Any, NamedTuple, cast, overload
 from urllib.parse import quote
@@ -20,6 +20,7 @@ _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h":
 _NUMBER = r"\d+(?:\.\d*)?|\.\d+"
 _DURATION_PART = re.compile(f"({_NUMBER})({'|'.join(_UNITS)})")
 _DURATION = re.compile(f"(?:{_DURATION_PART.pattern})+")
+_EPOCH = datetime.fromtimestamp(0, timezone.utc)
 _HTML_OPERATIONS = ("docs", "docs-file", "portal", "mq-next")
 _is_url_safe = re.compile(r"[\w-][\w/-]*", re.ASCII).fullmatch
 
@@ -48,7 +49,7 @@ def to_seconds(value: Duration | None) -> float | None:
     if isinstance(value, str):
         return parse_duration(value)
     if isinstance(value, datetime):
-        raise TypeError(f"{value} is a time, not a duration; subtract the current time from it")
+        raise TypeError(f"{value} is a time, not a duration; use seconds or a timedelta")
     return value
 
 
@@ -56,6 +57,26 @@ def duration(value: Duration | None) -> str | None:
     """Return a duration as the API takes it."""
     seconds = to_seconds(value)
     return None if seconds is None else f"{seconds:.6f}".rstrip("0").rstrip(".") + "s"
+
+
+def check_delay_or_time(delay: Duration | None, at: datetime | None) -> None:
+    """Check the two options with which a caller can say when a message is due."""
+    if isinstance(delay, datetime):
+        raise TypeError(f"{delay} is a time, not a duration; pass it as at, not as delay")
+    if at is not None and not isinstance(at, datetime):
+        raise TypeError(f"at is {at!r}; use a datetime, or pass a duration as delay")
+    if at is not None and delay is not None:
+        raise ValueError(f"both at ({at}) and delay ({delay}) are given; use one of them")
+
+
+def to_utc(at: datetime) -> datetime:
+    """Return a due time in UTC. A naive one is in the local zone."""
+    # Neither datetime.min nor datetime.max can be converted to every zone.
+    if at.year < _EPOCH.year:
+        return _EPOCH
+    if at.year == datetime.max.year:
+        raise ValueError(f"at is {at}; use a time at most 100 years from now")
+    return at.astimezone(timezone.utc)
 
 
 def parse_time(text: str) -> datetime:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+import time
 from base64 import b64decode
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, cast, overload
 
 from .._generated import Duration
-from .encoding import to_seconds
+from .encoding import check_delay_or_time, to_seconds, to_utc
 from .json_decoding import parse_json
 from .runtime import T
 
@@ -18,15 +20,23 @@ _UNSTORED_RECEIPT = "direct-"  # the prefix for at_most_once, where a returned m
 
 
 class Retry(Exception):  # noqa: N818
-    """Raise it in a handler to have the message delivered again after `delay`."""
+    """Raise it in a handler to have the message delivered again after `delay`, or `at` a time.
+
+    A negative delay or a past time means now. Without either, the queue's back-off applies.
+    """
 
     delay: float | None = None
 
-    def __init__(self, reason: str = "", *, delay: Duration | None = None) -> None:
-        delay = to_seconds(delay)
+    def __init__(
+        self, reason: str = "", *, delay: Duration | None = None, at: datetime | None = None
+    ) -> None:
+        check_delay_or_time(delay, at)
+        delay = to_seconds(delay) if at is None else to_utc(at).timestamp() - time.time()
+
         # Checked in the handler, because a delay that the server rejects would stop the consumer.
         if delay is not None and not (isinstance(delay, int | float) and delay <= MAX_DELAY):
-            raise ValueError(f"delay is {delay!r}; it must be a duration of at most 100 years")
+            given = f"delay is {delay!r}" if at is None else f"at is {at}"
+            raise ValueError(f"{given}; a message can be delayed by at most 100 years")
         super().__init__(reason)
         self.delay = delay
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
+from datetime import datetime
 from typing import Any
 
 from .._generated import Duration
 from .consumer import MAX_BATCH, Consumer
-from .encoding import duration, present, to_base64, to_seconds
+from .encoding import check_delay_or_time, duration, present, to_base64, to_seconds, to_utc
 from .handlers import check_handler
 from .inspection import Inspection
 from .json_encoding import format_json
@@ -63,6 +64,18 @@ def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, An
     return encoded
 
 
+def encode_due(delay: Duration | None, at: datetime | None) -> dict[str, str]:
+    """Return the fields that say when messages are due."""
+    check_delay_or_time(delay, at)
+    if at is not None:
+        return {"at": to_utc(at).isoformat()}
+
+    seconds = to_seconds(delay)
+    if seconds is None or seconds < 0:  # older servers reject a negative delay
+        return {}
+    return {"delay": str(duration(seconds))}
+
+
 class MQ(Inspection):
     def __init__(self, transport: Transport, unrouted: UnroutedReporter) -> None:
         super().__init__(transport)
@@ -79,17 +92,20 @@ class MQ(Inspection):
         priority: int | None = None,
         ttl: Duration | None = None,
         delay: Duration | None = None,
+        at: datetime | None = None,
         traceparent: str | None = None,
         unrouted: OnUnrouted = "warn",
     ) -> str:
         """Store a message and return its ID. The topic ignores a second one with the same `id`.
 
         A string or bytes are sent unchanged, and any other body as JSON.
+        The message is due after `delay`, or `at` a time, which is local if it has no zone.
+        A negative delay or a past time means now.
         A message that reaches no queue is logged. With `unrouted="error"` it is an `UnroutedError`.
         """
         message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
         ids = await self.publish_many(
-            topic, [message], delay=delay, traceparent=traceparent, unrouted=unrouted
+            topic, [message], delay=delay, at=at, traceparent=traceparent, unrouted=unrouted
         )
         return ids[0]
 
@@ -99,6 +115,7 @@ class MQ(Inspection):
         messages: Iterable[object],
         *,
         delay: Duration | None = None,
+        at: datetime | None = None,
         traceparent: str | None = None,
         unrouted: OnUnrouted = "warn",
     ) -> list[str]:
@@ -115,7 +132,7 @@ class MQ(Inspection):
         if not encoded:
             return []
 
-        request = {"topic": topic, "messages": encoded, "delay": duration(delay)}
+        request = {"topic": topic, "messages": encoded, **encode_due(delay, at)}
         # The IDs make a retry safe, and cost the server much less than an idempotency key.
         outlasts_window = self._transport.settings.timeout >= _DEFAULT_DEDUPE_SECONDS
         published = await self._transport.call("mq-publish", request, key=outlasts_window)
@@ -132,18 +149,20 @@ class MQ(Inspection):
         priority: int | None = None,
         ttl: Duration | None = None,
         delay: Duration | None = None,
+        at: datetime | None = None,
         traceparent: str | None = None,
     ) -> str:
         """Store a message straight in a queue, like AMQP's default exchange, and return its ID.
 
         The queue ignores a second message with the same `id`, which returns the ID of the first.
+        For the body, `delay` and `at`, see `publish`.
         """
         message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
         encoded = encode_message(message, traceparent)
         if not id:  # older servers reject an ID; the idempotency key makes a retry safe
             del encoded["id"]
 
-        request = {"queue": queue, "messages": [encoded], "delay": duration(delay)}
+        request = {"queue": queue, "messages": [encoded], **encode_due(delay, at)}
         published = await self._transport.call("mq-enqueue", request)
         return str(published["ids"][0])
 

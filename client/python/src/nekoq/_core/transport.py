@@ -22,6 +22,7 @@ from ..errors import (
     UnauthenticatedError,
     UnavailableError,
 )
+from . import tracing
 from .encoding import Request, decode_body, decode_error, encode_request, parse_time, to_base64
 from .http import Connection, Response, Watchdog
 from .nodes import Node, NodeGroup
@@ -151,13 +152,13 @@ class Transport:
             return encode_request(operation, members() if callable(members) else members)
 
         request = encode()
-        headers = ""
+        headers = tracing.request_headers(operation)
         if isinstance(key, str):
             if not request.accepts_key:
                 raise ValueError(f"{operation} does not accept an idempotency key")
-            headers = f"Idempotency-Key: {header_value('idempotency_key', key)}\r\n"
+            headers += f"Idempotency-Key: {header_value('idempotency_key', key)}\r\n"
         elif key and request.accepts_key:
-            headers = f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
+            headers += f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
 
         timeout = self.settings.timeout if timeout is None else timeout
         slots = wait_slots

@@ -52,9 +52,14 @@ func command(t *testing.T, dir string, args ...string) *exec.Cmd {
 
 // python returns a command that uses the SDK in the checkout.
 func python(t *testing.T, args ...string) *exec.Cmd {
+	return pythonAt(t, debianPython, args...)
+}
+
+// pythonAt is like python, with another interpreter.
+func pythonAt(t *testing.T, interpreter string, args ...string) *exec.Cmd {
 	src, err := filepath.Abs(filepath.Join(pythonDir, "src"))
 	require.NoError(t, err)
-	cmd := command(t, pythonDir, append([]string{debianPython}, args...)...)
+	cmd := command(t, pythonDir, append([]string{interpreter}, args...)...)
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+src)
 	return cmd
 }

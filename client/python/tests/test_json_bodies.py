@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 from uuid import UUID
 
 import pytest
+from json_support import sent
 from support import PATIENCE, eventually, make_queue
 
 import nekoq
@@ -45,25 +46,6 @@ class Order:
     notes: list[int | str] = field(default_factory=list)
 
 
-class Model:
-    """Has the two methods of a Pydantic model that the SDK uses."""
-
-    def __init__(self, fields: object) -> None:
-        self.fields = fields
-
-    def model_dump(self, **_: object) -> object:
-        return self.fields
-
-    @classmethod
-    def model_validate(cls, fields: object) -> "Model":
-        return cls(fields)
-
-
-def sent(body: object) -> nekoq.Message:
-    request: Any = nekoq.step.publish("topic", body)["with"]
-    return nekoq.Message("1", request["messages"][0]["text"].encode())
-
-
 def test_every_way_to_publish_takes_objects(client: nekoq.Client, name: str) -> None:
     make_queue(client, name)
     client.mq.enqueue(name, {"é<": [1.0, 2.5, None, True, b"\x01\x02", 1 << 63]})
@@ -88,7 +70,6 @@ def test_typed_round_trip() -> None:
     order = Order(UUID(int=7), lines, Size.SMALL, {"city": "Oslo"}, at, {4: {"a"}}, b"\xff", "gift")
     assert repr(sent(order).json(into=Order)) == repr(order)
     assert sent([{"count": 1, "newer": 2}]).json(list[Line]) == [Line(1)]
-    assert sent(Model({"a": 1})).json(Model).fields == {"a": 1}
 
 
 def test_nil_slices_and_maps_of_go() -> None:
@@ -117,7 +98,7 @@ if sys.version_info >= (3, 11):
         ([1], Point, "expected 2 items"),
         ({"city": None}, Address | None, "body.city is None"),
         (["xl"], list[Size], "expected Size"),
-        ({"a": 1}, dict[int, int], "a key of body"),
+        ({"a": 1}, dict[int, int], "body has the key 'a'; expected int"),
     ],
 )
 def test_body_that_does_not_fit(body: object, into: object, complaint: str) -> None:

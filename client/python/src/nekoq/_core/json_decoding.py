@@ -1,209 +1,460 @@
-"""Builds an application's types from parsed JSON. It is the reverse of `json_encoding`."""
+"""Builds an application's types from JSON. It is the reverse of `json_encoding`."""
 
 from __future__ import annotations
 
-import dataclasses
-import inspect
 import json
 import reprlib
-from base64 import b64decode
-from collections import abc
-from collections.abc import Callable, Mapping
+import sys
+from collections.abc import Callable, Iterator
 from contextlib import suppress
-from datetime import date, datetime, time
+from datetime import datetime
 from decimal import Decimal
-from enum import Enum
-from functools import cache
-from pathlib import Path
-from types import NoneType, UnionType
-from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
-from uuid import UUID
+from functools import cached_property
+from typing import Any
 
-from .encoding import parse_time
-
-_FROM_TEXT: dict[object, Callable[[str], object]] = {
-    bytes: lambda text: b64decode(text, validate=True),
-    datetime: parse_time,
-    date: date.fromisoformat,
-    time: time.fromisoformat,
-    Decimal: Decimal,
-    Path: Path,
-    UUID: UUID,
-}
-_FROM_ARRAY: dict[object, Callable[[list[Any]], object]] = {
-    list: list,
-    set: set,
-    frozenset: frozenset,
-    abc.Sequence: list,
-    abc.Set: set,
-}
-
-
-@cache
-def _field_types(kind: type) -> dict[str, Any]:
-    return get_type_hints(kind, include_extras=True)
+from .json_instances import create_dataclass, set_field
+from .json_model_input import ModelInput, suspects_of
+from .json_paths import PartError, PartTypeError, Step, public_error
+from .json_types import (
+    FROM_ARRAY,
+    FROM_TEXT,
+    UNTYPED,
+    Array,
+    Constants,
+    DataclassRecord,
+    Dictionary,
+    EmbeddedJSON,
+    Enumeration,
+    Field,
+    FixedTuple,
+    ModelRecord,
+    NamedTupleRecord,
+    OneOf,
+    Record,
+    Scalar,
+    Shape,
+    Text,
+    TypedDictRecord,
+    Unsupported,
+    Untyped,
+    shape_of,
+)
+from .json_unions import Reading, choose
+from .json_values import plain_form
 
 
 def parse_json(text: bytes, into: Any) -> Any:
-    """Return a JSON text as the type `into`."""
-    return decode(json.loads(text), into)
+    """Return a JSON text as the type `into`.
 
-
-def decode(value: Any, into: Any, path: str = "body") -> Any:
-    """Return a parsed value as the type `into`. `path` names the value in errors.
-
-    A ValueError means that the value is wrong, and a TypeError that the type is not supported.
+    A ValueError means that the text is wrong, and a TypeError that the type is not supported.
     """
-    kind, arguments = get_origin(into) or into, get_args(into)
-    if into is Any or into is object or isinstance(into, TypeVar):
-        return value
-    if hasattr(into, "__supertype__"):  # a NewType
-        return decode(value, into.__supertype__, path)
-    if _qualifier(into):
-        return decode(value, arguments[0], path)
-    if kind in (Union, UnionType):
-        return _decode_union(value, into, path)
-    if kind is Literal:
-        _require(value in arguments, value, into, path)
-        return value
-
-    if kind in (NoneType, bool, int, float, str):
-        return _decode_scalar(value, kind, path)
-    if kind in _FROM_TEXT or (isinstance(kind, type) and issubclass(kind, Enum)):
-        return _convert(value, kind, path)
-
-    # Go writes a nil slice or map as null.
-    if kind in _FROM_ARRAY:
-        value = [] if value is None else value
-        return _FROM_ARRAY[kind](_decode_items(value, (*(arguments or [Any]), ...), path))
-    if kind in (dict, abc.Mapping):
-        return _decode_mapping({} if value is None else value, arguments or (Any, Any), path)
-
-    if kind is tuple:
-        return tuple(_decode_items(value, arguments or (Any, ...), path))
-    return _decode_class(value, kind, path)
+    try:
+        return decode_plain(json.loads(text), shape_of(into), text)
+    except PartError as error:
+        failure = public_error(error)
+    except RecursionError:
+        failure = ValueError(
+            f"body is nested too deeply for Python's recursion limit of {sys.getrecursionlimit()}; "
+            "send a flatter value"
+        )
+    raise failure
 
 
-def _qualifier(hint: object) -> str:
-    """Return the name of a wrapper such as `NotRequired[int]`, which Python 3.10 does not have."""
-    name = getattr(get_origin(hint), "__name__", "")
-    return name if name in ("Annotated", "NotRequired", "ReadOnly", "Required") else ""
+def decode_plain(
+    body: Any, shape: Shape, text: bytes | None = None, *, is_checked: bool = False
+) -> Any:
+    """Decode parsed JSON. Its `text` has the digits that did not fit into floats."""
+    decoder = _Decoder(body, text, is_checked)
+    value = decoder.decode(body, shape)
 
-
-def _require(fits: bool, value: object, into: object, path: str) -> None:
-    if not fits:
-        raise _mismatch(value, into, path)
-
-
-def _mismatch(value: object, into: object, path: str) -> ValueError:
-    expected = into.__name__ if isinstance(into, type) else into
-    return ValueError(f"{path} is {reprlib.repr(value)}; expected {expected}")
-
-
-def _decode_union(value: Any, union: Any, path: str) -> Any:
-    if type(value) in get_args(union):
-        return value  # so that `float | int` keeps an integer
-
-    options = [option for option in get_args(union) if option is not NoneType]
-    if len(options) == 1:
-        return decode(value, options[0], path)  # its error names the field
-    for option in options:
-        with suppress(ValueError):
-            return decode(value, option, path)
-    raise _mismatch(value, union, path)
-
-
-def _decode_scalar(value: Any, kind: type, path: str) -> Any:
-    if kind is float and type(value) is int:
-        return float(value)  # all SDKs write 1.0 as 1
-    _require(type(value) is kind, value, kind, path)
+    if decoder.reading.tie:
+        raise decoder.reading.tie
     return value
 
 
-def _convert(value: Any, kind: Any, path: str) -> Any:
-    """Return the member of an enumeration, or a value that JSON holds as a string."""
-    if kind is Decimal and type(value) in (int, float):
-        value = str(value)
-    _require(isinstance(value, str) or kind not in _FROM_TEXT, value, kind, path)
+class _Decoder:
+    """Decodes one body."""
+
+    def __init__(self, body: Any, text: bytes | None, is_checked: bool) -> None:
+        self.reading = Reading()
+        """How well the body has fitted so far, or in a union, how well the current option has."""
+        self._body = body
+        self._text = text
+        self._is_in_union = False
+        self._is_checked = is_checked  # whether the producer knew the current type, see `choose`
+        self._choices: dict[tuple[int, Shape, bool], Reading | PartError] = {}
+
+    def decode(self, value: Any, shape: Shape) -> Any:
+        return _METHODS[type(shape)](self, value, shape)
+
+    def _item(self, container: Any, key: Any, shape: Shape, is_field: bool = False) -> Any:
+        earlier_tie = self.reading.tie
+        try:
+            item = _METHODS[type(shape)](self, container[key], shape)
+        except PartError as error:
+            raise error.within(Step(container, key, is_field)) from None
+
+        if self.reading.tie and not earlier_tie:
+            self.reading.tie = self.reading.tie.within(Step(container, key, is_field))
+        return item
+
+    def _field(self, container: Any, key: str | int, field: Field) -> Any:
+        was_checked = self._is_checked
+        self._is_checked = was_checked or field.is_concrete
+        try:
+            return self._item(container, key, field.shape, is_field=isinstance(key, str))
+        finally:
+            self._is_checked = was_checked
+
+    def _untyped(self, value: Any, _: Shape) -> Any:
+        return value
+
+    def _unsupported(self, _: Any, shape: Shape) -> Any:
+        raise PartTypeError(
+            f"cannot be decoded into {getattr(shape, 'hint', 'Json')!r}; "
+            "use a dataclass, TypedDict, NamedTuple, Pydantic model or built-in type"
+        )
+
+    def _scalar(self, value: Any, shape: Scalar) -> Any:
+        if type(value) is shape.kind:
+            return value
+        if shape.kind is not float or type(value) is not int:
+            raise _mismatch(value, shape.name)
+
+        # All SDKs write 1.0 as 1. An integer that a float would round is kept.
+        is_exact = abs(value) <= sys.float_info.max and float(value) == value
+        return float(value) if is_exact else value
+
+    def _from_text(self, value: Any, shape: Text) -> Any:
+        text = value
+        if shape.kind is Decimal and type(value) in (int, float):
+            text = self._digits(value)
+        if type(text) is not str:
+            raise _mismatch(value, shape.name)
+
+        try:
+            result = FROM_TEXT[shape.kind](text)
+        except (ValueError, ArithmeticError):
+            raise _mismatch(value, shape.name) from None
+
+        self._count_conversion(value, result)
+        return result
+
+    def _digits(self, number: float) -> str:
+        """Return a number as its producer wrote it."""
+        if type(number) is int:
+            return str(number)
+        return self._float_texts.get(id(number)) or repr(number)
+
+    @cached_property
+    def _float_texts(self) -> dict[int, str]:
+        """The text of each float, by its identity. Only a body with a Decimal pays for this."""
+        if self._text is None:
+            return {}
+        return dict(_pair_floats(self._body, json.loads(self._text, parse_float=str)))
+
+    def _count_conversion(self, value: Any, result: object) -> None:
+        if not self._is_in_union:
+            return
+        is_naive = isinstance(result, datetime) and result.tzinfo is None
+        if is_naive or not _is_form_of(result, value):
+            self.reading.conversions += 1
+
+    def _constant(self, value: Any, shape: Constants) -> Any:
+        matches = [constant for constant in shape.values if _is_form_of(constant, value)]
+        if not matches:
+            raise _mismatch(value, shape.name)
+        return self._only(value, matches)
+
+    def _member(self, value: Any, shape: Enumeration) -> Any:
+        # The value of a member can be of any type, such as a tuple, which JSON does not keep.
+        if not shape.has_plain_values:
+            members = dict.fromkeys(shape.kind.__members__.values())
+            if matches := [member for member in members if _is_form_of(member, value)]:
+                return self._only(value, matches)
+
+        try:
+            member = shape.kind(value)
+        except (ValueError, TypeError):
+            raise _mismatch(value, shape.name) from None
+
+        self._count_conversion(value, member)
+        return member
+
+    def _only(self, value: Any, matches: list[Any]) -> Any:
+        """Return the one constant that is written as `value`."""
+        if len(matches) == 1:
+            return matches[0]
+        readings = [Reading(match) for match in matches]
+        return self._accept(choose(value, readings, [], self._is_checked))
+
+    def _array(self, value: Any, shape: Array) -> Any:
+        if value is None and shape.kind is not tuple:
+            value = self._nil([])
+        if type(value) is not list:
+            raise _mismatch(value, "an array")
+
+        items = value
+        if shape.item is not UNTYPED:
+            items = [self._item(value, index, shape.item) for index in range(len(value))]
+
+        try:
+            result = FROM_ARRAY[shape.kind](items)
+        except TypeError:
+            raise _mismatch(value, "items that a set can hold; declare their type") from None
+
+        self.reading.conversions += len(items) - len(result)  # duplicates in a set
+        return result
+
+    def _nil(self, empty: Any) -> Any:
+        """Go writes a nil slice or map as null."""
+        self.reading.conversions += 1
+        return empty
+
+    def _fixed_tuple(self, value: Any, shape: FixedTuple) -> Any:
+        _require_length(value, len(shape.items))
+        return tuple(self._item(value, index, item) for index, item in enumerate(shape.items))
+
+    def _dictionary(self, value: Any, shape: Dictionary) -> Any:
+        if value is None:
+            value = self._nil({})
+        if type(value) is not dict:
+            raise _mismatch(value, "an object")
+
+        has_text_keys = shape.key is UNTYPED or shape.key.kind is str
+        if has_text_keys and shape.item is UNTYPED:
+            return value
+
+        result = {}
+        for text in value:
+            key = text if has_text_keys else self._key(text, shape.key)
+            if key in result:
+                raise PartError(f"has two keys that both mean {reprlib.repr(key)}; send only one")
+            result[key] = self._item(value, text, shape.item)
+        return result
+
+    def _key(self, text: str, shape: Shape) -> Any:
+        """JSON has only strings as keys, so the key "1" may have been a number."""
+        attempts = [self._attempt(text, shape)]
+        with suppress(ValueError):
+            scalar = _parse_scalar(text)
+            attempt = self._attempt(scalar, shape)
+            if isinstance(attempt, Reading) and json.dumps(scalar) != text:
+                attempt.conversions += 1
+            attempts.append(attempt)
+
+        readings = [attempt for attempt in attempts if isinstance(attempt, Reading)]
+        if readings:
+            return self._accept(choose(text, readings, [], self._is_checked))
+        if isinstance(attempts[0], PartTypeError):
+            raise attempts[0]
+        raise PartError(f"has the key {reprlib.repr(text)}; expected {shape.name}")
+
+    def _union(self, value: Any, union: OneOf) -> Any:
+        is_optional = len(union.non_null_options) < len(union.options)
+        if UNTYPED in union.options or (value is None and is_optional):
+            return value
+        if len(union.non_null_options) == 1:
+            shape = union.non_null_options[0]
+            return _METHODS[type(shape)](self, value, shape)  # its error names the field
+
+        if type(value) not in (dict, list):
+            return self._accept(self._choose(value, union))
+
+        # Each option of an outer union comes here again. Without the cache, the work would double
+        # with each level of a body such as {"next": {"next": ...}}.
+        key = (id(value), union, self._is_checked)
+        if key not in self._choices:
+            try:
+                self._choices[key] = self._choose(value, union)
+            except PartError as error:
+                self._choices[key] = error
+
+        choice = self._choices[key]
+        if isinstance(choice, PartError):
+            raise choice
+        return self._accept(choice)
+
+    def _choose(self, value: Any, union: OneOf) -> Reading:
+        readings, errors = [], []
+        for option in union.non_null_options:
+            attempt = self._attempt(value, option)
+            if isinstance(attempt, Reading):
+                readings.append(attempt)
+            else:
+                errors.append(attempt)
+
+        if readings:
+            return choose(value, readings, errors, self._is_checked)
+
+        # A fault in the application's types or code is not the body's, so it must not be hidden.
+        for error in errors:
+            if isinstance(error, PartTypeError) or not isinstance(error.cause, ValueError | None):
+                raise error
+        suspects = frozenset().union(*(error.suspects for error in errors))
+        raise PartError(_mismatch(value, union.name).problem, suspects=suspects)
+
+    def _attempt(self, value: Any, shape: Shape) -> Reading | PartError:
+        outer = self.reading, self._is_in_union
+        self.reading, self._is_in_union = Reading(), True
+        try:
+            self.reading.value = _METHODS[type(shape)](self, value, shape)
+            return self.reading
+        except PartError as error:
+            return error.with_traceback(None)
+        finally:
+            self.reading, self._is_in_union = outer
+
+    def _accept(self, reading: Reading) -> Any:
+        self.reading.include(reading)
+        return reading.value
+
+    def _named_tuple(self, value: Any, record: NamedTupleRecord) -> Any:
+        names = record.cls._fields
+        _require_length(value, len(names))
+
+        items = [self._field(value, index, record.fields[name]) for index, name in enumerate(names)]
+        return _call(value, lambda: record.cls(*items))
+
+    def _typed_dict(self, value: Any, record: TypedDictRecord) -> Any:
+        fields = {}
+        for name in self._match_fields(value, record):
+            fields[name] = self._field(value, name, record.fields[name])
+        return fields
+
+    def _dataclass(self, value: Any, record: DataclassRecord) -> Any:
+        keys = self._match_fields(value, record)
+
+        arguments = {}
+        for name, key in keys.items():
+            field = record.fields[name]
+            if name in record.parameters:
+                arguments[name] = self._field(value, key, field)
+            elif isinstance(field.shape, Constants):
+                self._field(value, key, field)  # the constructor must not run for another tag
+        instance = _call(value, lambda: create_dataclass(record, arguments))
+
+        # These fields have init=False. If the constructor has derived the same value again, its
+        # own is kept, which may have a more exact type than the annotation.
+        for name, key in keys.items():
+            if name not in arguments and not _has_field(instance, name, value[key]):
+                set_field(instance, name, self._field(value, key, record.fields[name]))
+        return instance
+
+    def _match_fields(self, value: Any, record: Record) -> dict[str, str]:
+        """Return the key of each field that an object has.
+
+        Unknown fields are ignored, so that a producer can add one before its consumers know it.
+        """
+        if type(value) is not dict:
+            raise _mismatch(value, record.name)
+
+        keys = {}
+        for name, field in record.fields.items():
+            key = field.alias if field.alias and name not in value else name
+            if key in value:
+                keys[name] = key
+            elif field.is_required:
+                raise _missing(value, record, name)
+
+        if self._is_in_union and len(keys) < len(value):
+            used = set(keys.values())
+            self.reading.unused += [Step(value, key) for key in value if key not in used]
+        return keys
+
+    def _model(self, value: Any, record: ModelRecord) -> Any:
+        model_input = ModelInput(self._digits, counts_unused=self._is_in_union)
+        text = model_input.text(value, record)
+        self.reading.unused += model_input.unused
+
+        try:
+            return _call(value, lambda: record.cls.model_validate_json(text))
+        except PartError as error:
+            if self._is_in_union:
+                error.suspects = suspects_of(error, value)
+            raise
+
+
+_METHODS: dict[type[Shape], Callable[[_Decoder, Any, Any], Any]] = {
+    Untyped: _Decoder._untyped,
+    Scalar: _Decoder._scalar,
+    Text: _Decoder._from_text,
+    Constants: _Decoder._constant,
+    Enumeration: _Decoder._member,
+    Array: _Decoder._array,
+    FixedTuple: _Decoder._fixed_tuple,
+    Dictionary: _Decoder._dictionary,
+    OneOf: _Decoder._union,
+    NamedTupleRecord: _Decoder._named_tuple,
+    TypedDictRecord: _Decoder._typed_dict,
+    DataclassRecord: _Decoder._dataclass,
+    ModelRecord: _Decoder._model,
+    EmbeddedJSON: _Decoder._unsupported,  # only a model can read it
+    Unsupported: _Decoder._unsupported,
+}
+
+
+def _mismatch(value: object, expected: str) -> PartError:
+    return PartError(f"is {reprlib.repr(value)}; expected {expected}")
+
+
+def _missing(value: dict[str, Any], record: Record, name: str) -> PartError:
+    path = (Step(value, name, is_field=True),)
+    if isinstance(record, DataclassRecord) and name not in record.attributes:
+        problem = "is missing, because only fields are sent; make it a field, or give it a default"
+        return PartError(problem, path, suspects=_all_fields(value))
+    return PartError("is missing", path)
+
+
+def _require_length(value: object, length: int) -> None:
+    if type(value) is not list:
+        raise _mismatch(value, "an array")
+    if len(value) != length:
+        raise _mismatch(value, f"{length} items")
+
+
+def _call(value: object, create: Callable[[], object]) -> Any:
+    """Run the application's constructor or validators for a part of the body."""
     try:
-        return _FROM_TEXT.get(kind, kind)(value)
-    except (ValueError, ArithmeticError):
-        raise _mismatch(value, kind, path) from None
+        return create()
+    except RecursionError:
+        raise
+    except Exception as error:
+        raise PartError("is invalid", cause=error, suspects=_all_fields(value)) from None
 
 
-def _decode_items(value: Any, types: tuple[Any, ...], path: str) -> list[Any]:
-    """Decode an array. `types` are as in `tuple[int, str]` or `tuple[int, ...]`."""
-    _require(isinstance(value, list), value, "an array", path)
-    if types[-1] is ...:
-        types = types[:1] * len(value)
-    _require(len(value) == len(types), value, f"{len(types)} items", path)
-    return [decode(item, types[index], f"{path}[{index}]") for index, item in enumerate(value)]
+def _all_fields(value: object) -> frozenset[tuple[int, object]]:
+    keys = value if isinstance(value, dict) else ()
+    return frozenset(Step(value, key).identity for key in keys)
 
 
-def _decode_mapping(value: Any, types: tuple[Any, ...], path: str) -> dict[Any, Any]:
-    _require(isinstance(value, dict), value, "an object", path)
-    key_type, item_type = types
-    return {
-        _decode_key(key, key_type, path): decode(item, item_type, f"{path}[{key!r}]")
-        for key, item in value.items()
-    }
+def _is_form_of(result: object, value: object) -> bool:
+    """Return whether the encoder writes `result` as `value`. In Python, True equals 1."""
+    form = plain_form(result)
+    return bool(form == value) and isinstance(form, bool) == isinstance(value, bool)
 
 
-def _decode_key(key: str, into: Any, path: str) -> Any:
-    """JSON has only strings as keys, so an integer key arrives as one."""
+def _has_field(instance: object, name: str, value: object) -> bool:
+    return hasattr(instance, name) and _is_form_of(getattr(instance, name), value)
+
+
+def _parse_scalar(key: str) -> object:
+    """Return the number, boolean or None that a key spells."""
+    constants = {"true": True, "false": False, "null": None}
+    if key in constants:
+        return constants[key]
     with suppress(ValueError):
-        return decode(key, into)
-    with suppress(ValueError):
-        return decode(int(key), into)
-    raise _mismatch(key, into, f"a key of {path}")
+        return int(key)
+    return float(key)
 
 
-def _decode_class(value: Any, kind: Any, path: str) -> Any:
-    if hasattr(kind, "model_validate"):  # Pydantic
-        return kind.model_validate(value)
-    if hasattr(kind, "_fields"):  # a NamedTuple, which is sent as an array
-        types = tuple(_field_types(kind).get(name, Any) for name in kind._fields)
-        return kind(*_decode_items(value, types, path))
-
-    if hasattr(kind, "__required_keys__"):  # a TypedDict
-        return _decode_fields(value, kind, _keys(kind), path)
-    if dataclasses.is_dataclass(kind) and isinstance(kind, type):
-        return kind(**_decode_fields(value, kind, _parameters(kind), path))
-
-    raise TypeError(
-        f"cannot decode JSON into {kind!r}; use a dataclass, TypedDict, NamedTuple, "
-        "Pydantic model or built-in type"
-    )
-
-
-@cache
-def _keys(kind: Any) -> dict[str, bool]:
-    """Return whether each key of a TypedDict is required."""
-    # With postponed annotations, __required_keys__ overlooks the qualifiers.
-    qualified = {"Required": True, "NotRequired": False}
-    return {
-        name: qualified.get(_qualifier(hint), name in kind.__required_keys__)
-        for name, hint in _field_types(kind).items()
-    }
-
-
-@cache
-def _parameters(kind: type) -> dict[str, bool]:
-    """Return whether each parameter of a constructor is required."""
-    parameters = inspect.signature(kind).parameters
-    return {name: one.default is one.empty for name, one in parameters.items()}
-
-
-def _decode_fields(
-    value: Any, kind: type, required: Mapping[str, bool], path: str
-) -> dict[str, Any]:
-    """Unknown fields are ignored, so that a producer can add one before its consumers know it."""
-    _require(isinstance(value, dict), value, kind, path)
-
-    fields = {}
-    for name, is_required in required.items():
-        if name in value:
-            fields[name] = decode(value[name], _field_types(kind).get(name, Any), f"{path}.{name}")
-        elif is_required:
-            raise ValueError(f"{path}.{name} is missing")
-    return fields
+def _pair_floats(value: Any, exact: Any) -> Iterator[tuple[int, str]]:
+    """Yield the identity of each float, and the text that a second parse has in its place."""
+    if type(value) is float and type(exact) is str:
+        yield id(value), exact
+    elif type(value) is dict:
+        for key, item in value.items():
+            yield from _pair_floats(item, exact[key])
+    elif type(value) is list:
+        for item, exact_item in zip(value, exact, strict=True):
+            yield from _pair_floats(item, exact_item)

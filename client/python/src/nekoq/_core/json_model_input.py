@@ -1,0 +1,175 @@
+"""Prepares parsed JSON for the validation of a Pydantic model."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal
+from functools import lru_cache
+from typing import Any
+
+from .json_models import (
+    computed_keys,
+    converted_fields,
+    is_root_model,
+    read_locations,
+    takes_other_keys,
+)
+from .json_paths import PartError, Step
+from .json_types import (
+    UNTYPED,
+    Array,
+    Dictionary,
+    EmbeddedJSON,
+    FixedTuple,
+    ModelRecord,
+    Nested,
+    OneOf,
+    Record,
+    Shape,
+    item_shapes,
+    options_of,
+)
+
+
+class ModelInput:
+    """Follows a model's fields through a value, and changes what the model would misread.
+
+    Only Pydantic knows which option of a union it will choose, so all are followed at once.
+    """
+
+    def __init__(self, digits: Callable[[float], str], counts_unused: bool) -> None:
+        self.unused: list[Step] = []
+        """The fields that no option reads."""
+        self._digits = digits
+        self._counts_unused = counts_unused
+
+    def text(self, value: Any, model: ModelRecord) -> str:
+        if self._counts_unused or _may_misread(model):
+            value = self._prepare(value, [model])
+        return json.dumps(value)
+
+    def _prepare(self, value: Any, options: list[Shape]) -> Any:
+        options = _without_roots(options)
+        embedded = [one.content for one in options if isinstance(one, EmbeddedJSON)]
+        if embedded and not isinstance(value, str):
+            is_absent = value is None and len(embedded) < len(options)
+            return None if is_absent else json.dumps(self._prepare(value, options_of(embedded)))
+
+        if type(value) is float:
+            # Pydantic reads a number as a float first, which drops a Decimal's further digits.
+            kinds = {option.kind for option in options}
+            return (
+                self._digits(value) if Decimal in kinds and not kinds & {float, object} else value
+            )
+        if options == [UNTYPED]:
+            return value
+        if type(value) is list:
+            items = enumerate(value)
+            return [self._prepare(item, item_shapes(options, index)) for index, item in items]
+        if type(value) is dict:
+            return self._prepare_object(value, options)
+        return value
+
+    def _prepare_object(self, value: dict[str, Any], options: list[Shape]) -> dict[str, Any]:
+        records = [option for option in options if isinstance(option, Record)]
+        others = [option for option in options if not isinstance(option, Record | Array)]
+        computed = {key for record in records for key in computed_keys(record.cls).values()}
+        allows_extra = any(takes_other_keys(record.cls) for record in records)
+
+        prepared = {}
+        for key, item in value.items():
+            shapes = item_shapes(others, key)
+            for record in records:
+                shapes += _shapes_by_key(record).get(key, [])
+
+            if shapes:
+                prepared[key] = self._prepare(item, options_of(shapes))
+            elif key not in computed:  # a model with extra="forbid" would reject its own output
+                prepared[key] = item
+                if not allows_extra:
+                    self.unused.append(Step(value, key, is_field=True))
+        return prepared
+
+
+def _without_roots(options: list[Shape]) -> list[Shape]:
+    """Replace each RootModel by its content, which is all that its JSON has."""
+    contents = []
+    for option in options:
+        if isinstance(option, ModelRecord) and is_root_model(option.cls):
+            contents += _without_roots(item_shapes([option], "root"))
+        else:
+            contents.append(option)
+    return contents
+
+
+@lru_cache(maxsize=1024)
+def _shapes_by_key(record: Record) -> dict[str, list[Shape]]:
+    """Return the shapes in which a class reads each key of its JSON."""
+    locations = read_locations(record.cls)
+
+    shapes: dict[str, list[Shape]] = {}
+    for name, field in record.fields.items():
+        shape = UNTYPED if name in converted_fields(record.cls) else field.shape
+        for key, *rest in locations.get(name, [(name,)]):
+            shapes.setdefault(key, []).append(Nested(object, tuple(rest), shape) if rest else shape)
+    return shapes
+
+
+@lru_cache(maxsize=1024)
+def _may_misread(model: ModelRecord) -> bool:
+    """Return whether a model has anything to prepare. Most have not, and skip that pass."""
+    seen: set[Shape] = set()
+    pending: list[Shape] = [model]
+    while pending:
+        shape = pending.pop()
+        if shape.kind is Decimal or isinstance(shape, EmbeddedJSON):
+            return True
+        if isinstance(shape, Record) and computed_keys(shape.cls):
+            return True
+
+        if shape not in seen:
+            seen.add(shape)
+            pending += _parts(shape)
+    return False
+
+
+def _parts(shape: Shape) -> list[Shape]:
+    match shape:
+        case Array() | Dictionary():
+            return [shape.item]
+        case FixedTuple():
+            return shape.items
+        case OneOf():
+            return shape.options
+        case Record():
+            return [field.shape for field in shape.fields.values()]
+    return []
+
+
+def suspects_of(error: PartError, value: Any) -> frozenset[tuple[int, object]]:
+    """Return the fields of a value that made a model's validation fail."""
+    cause: Any = error.cause
+    details = cause.errors() if type(cause).__module__.startswith("pydantic_core") else []
+    if not details or not all(detail["loc"] for detail in details):
+        return error.suspects
+
+    # A missing field or another tag says that the value is of another class. Its remaining
+    # fields are then not at fault.
+    own = [detail for detail in details if len(detail["loc"]) == 1]
+    if any(detail["type"] == "missing" for detail in own):
+        return frozenset()
+    tags = [detail for detail in own if detail["type"] == "literal_error"]
+
+    suspects = set()
+    for detail in tags or details:
+        if detail["type"] == "extra_forbidden":
+            continue  # the model does not know this field either
+
+        part = value
+        for key in detail["loc"]:  # it also has the names of the options of unions
+            with suppress(LookupError, TypeError):
+                container, part = part, part[key]
+                suspects.add(Step(container, key).identity)
+    return frozenset(suspects)

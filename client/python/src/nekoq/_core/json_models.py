@@ -1,0 +1,201 @@
+"""What the SDK reads from Pydantic's classes. It never imports Pydantic."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections import deque
+from collections.abc import Mapping, Set
+from functools import lru_cache
+from typing import Any
+
+from .json_paths import PartError, Step, not_finite_error, secret_error
+
+Location = tuple[Any, ...]
+"""The keys and indexes that lead to a field in a model's JSON. Only an AliasPath has several."""
+
+_MASK = "**********"
+_ALWAYS_READABLE = frozenset({str, int, bool, type(None)})
+
+
+def is_model(cls: object) -> bool:
+    return isinstance(cls, type) and hasattr(cls, "__pydantic_generic_metadata__")
+
+
+@lru_cache(maxsize=1024)  # a model class is slow to report a missing attribute
+def is_secret(cls: type) -> bool:
+    return hasattr(cls, "get_secret_value")
+
+
+def is_json_marker(hint: object) -> bool:
+    cls = hint if isinstance(hint, type) else type(hint)
+    return (cls.__module__, cls.__name__) == ("pydantic.types", "Json")
+
+
+def is_root_model(cls: type) -> bool:
+    return getattr(cls, "__pydantic_root_model__", False)
+
+
+def is_untyped_version(cls: Any, other: Any) -> bool:
+    """Return whether `cls` is a model such as `Page[Any]`, and `other` is any kind of `Page`."""
+    if not is_model(cls):
+        return False
+    generic = cls.__pydantic_generic_metadata__
+    return cls is not other and Any in generic["args"] and issubclass(other, generic["origin"])
+
+
+def model_fields(cls: Any) -> dict[str, Any]:
+    """Return the FieldInfo of each field of a model or Pydantic dataclass, or else nothing."""
+    if not is_model(cls):
+        return getattr(cls, "__pydantic_fields__", {})
+
+    if not cls.__pydantic_complete__:  # it refers to a class that was defined after it
+        cls.model_rebuild(raise_errors=False)
+    return dict(cls.model_fields)
+
+
+def _config(cls: type) -> Mapping[str, Any]:
+    return getattr(cls, "model_config" if is_model(cls) else "__pydantic_config__", {})
+
+
+def takes_other_keys(cls: type) -> bool:
+    """Return whether a model's own JSON can have keys that are not those of its fields."""
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    has_own_serializer = bool(decorators and decorators.model_serializers)
+    return has_own_serializer or _config(cls).get("extra") == "allow"
+
+
+@lru_cache(maxsize=1024)
+def read_locations(cls: type) -> dict[str, list[Location]]:
+    """Return where validation looks for each field, in the order in which it looks."""
+    config = _config(cls)
+    reads_aliases = config.get("validate_by_alias", True)
+    reads_names = config.get("validate_by_name") or config.get("populate_by_name")
+
+    locations = {}
+    for name, field in model_fields(cls).items():
+        alias = field.validation_alias if reads_aliases else None
+        choices = getattr(alias, "choices", [alias]) if alias else []
+        if reads_names or not choices:
+            choices = [*choices, name]
+        locations[name] = [tuple(getattr(choice, "path", [choice])) for choice in choices]
+    return locations
+
+
+@lru_cache(maxsize=1024)
+def _dumped_fields(cls: type) -> dict[str, tuple[str, Location | None]]:
+    """For each key of `model_dump(by_alias=True)`, return its field, and where to move it."""
+    names = getattr(cls, "__dataclass_fields__", ())
+    dumped: dict[str, tuple[str, Location | None]] = {name: (name, None) for name in names}
+    dumped |= {key: (name, None) for name, key in computed_keys(cls).items()}
+
+    for name, field in model_fields(cls).items():
+        # A name that the model reads is kept, because consumers in other languages know it.
+        key, locations = field.serialization_alias or name, read_locations(cls)[name]
+        dumped[key] = (name, None if (key,) in locations else min(locations, key=len))
+    return dumped
+
+
+@lru_cache(maxsize=1024)
+def computed_keys(cls: type) -> dict[str, str]:
+    """Return the key of each computed field, which is written, but never read."""
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    computed = decorators.computed_fields if decorators else {}
+    return {name: one.info.alias or name for name, one in computed.items()}
+
+
+@lru_cache(maxsize=1024)
+def converted_fields(cls: type) -> set[str]:
+    """Return the fields whose JSON goes to a validator of the application before it has a type."""
+    names = set()
+    for name, field in model_fields(cls).items():
+        kinds = {type(one).__name__ for one in field.metadata}
+        if kinds & {"BeforeValidator", "PlainValidator", "WrapValidator"}:
+            names.add(name)
+
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    for validator in decorators.field_validators.values() if decorators else ():
+        if validator.info.mode != "after":
+            names.update(validator.info.fields)
+    return set(model_fields(cls)) if "*" in names else names
+
+
+def put(target: dict[str, Any], location: Location, value: object) -> None:
+    """Store a value, and create the objects and arrays that lead to it."""
+    container: Any = target
+    for position, key in enumerate(location):
+        if isinstance(container, list):
+            length = key + 1 if key >= 0 else -key
+            container += [None] * (length - len(container))
+        else:
+            container.setdefault(key, None)
+
+        if position == len(location) - 1:
+            container[key] = value
+        elif not isinstance(container[key], dict | list):
+            container[key] = [] if isinstance(location[position + 1], int) else {}
+        container = container[key]
+
+
+def make_readable(value: Any, dumped: Any) -> Any:
+    """Return what Pydantic dumped for a value, with each field under a name that its model reads.
+
+    It also rejects the parts that Pydantic has replaced without an error.
+    """
+    cls: type = type(value)
+    if cls in _ALWAYS_READABLE:
+        return dumped
+    if is_secret(cls) and dumped and dumped in (_MASK, str(value)):
+        raise secret_error()
+    if isinstance(value, float) and not math.isfinite(value) and not isinstance(dumped, str):
+        raise not_finite_error(value)
+
+    # A custom serializer can give a part any form. It is left alone where the two do not match.
+    if is_root_model(cls):
+        return make_readable(value.root, dumped)
+    if isinstance(dumped, dict) and (is_model(cls) or dataclasses.is_dataclass(value)):
+        return _readable_fields(value, dumped)
+    if isinstance(dumped, dict) and isinstance(value, Mapping) and len(value) == len(dumped):
+        return _readable_items(value, dumped)
+    if isinstance(dumped, list) and isinstance(value, list | tuple | Set | deque):
+        items = zip(value, dumped, strict=False)
+        readable = [_readable(Step(value, index), *pair) for index, pair in enumerate(items)]
+        return readable + dumped[len(readable) :]
+    return dumped
+
+
+def _readable(step: Step, value: Any, dumped: Any) -> Any:
+    try:
+        return make_readable(value, dumped)
+    except PartError as error:
+        raise error.within(step) from None
+
+
+def _readable_items(value: Mapping[Any, Any], dumped: dict[str, Any]) -> dict[str, Any]:
+    readable = {}
+    for key, text in zip(value, dumped, strict=True):
+        _readable(Step(value, key), key, text)
+        item = value[text if text in value else key]  # a serializer may have sorted the keys
+        readable[text] = _readable(Step(value, key), item, dumped[text])
+    return readable
+
+
+def _readable_fields(value: Any, dumped: dict[str, Any]) -> dict[str, Any]:
+    cls: type = type(value)
+    fields = _dumped_fields(cls)
+
+    # `getattr` would warn of a deprecated field, and find a method for an extra field named "copy".
+    stored = getattr(value, "__dict__", {}) | (getattr(value, "__pydantic_extra__", None) or {})
+
+    readable: dict[str, Any] = {}
+    for key, item in dumped.items():
+        name, location = fields.get(key, (key, None))
+        original = stored[name] if name in stored else getattr(value, name, None)
+        if type(original) not in _ALWAYS_READABLE:
+            item = _readable(Step(value, name, is_field=True), original, item)
+
+        if location:
+            put(readable, location, item)
+        else:
+            readable[key] = item
+    return readable

@@ -176,4 +176,5 @@ def test_a_watch_continues_within_a_transaction(client: nekoq.Client, name: str)
 
     for position, key in (first.position, "a"), (last.position, "c"):
         with client.kv.watch(name, after=position) as watch:
-            assert (event := watch.next()) and event.key == name + key
+            event = watch.next(PATIENCE)
+        assert event and event.key == name + key

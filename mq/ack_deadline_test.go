@@ -117,3 +117,18 @@ func TestInvalidTakeNumbers(t *testing.T) {
 		}
 	})
 }
+
+func TestOutcomesAreStoredBeforeTheUpgrade(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startQueueOf(t, clusterversion.CompletedWork-1, api.QueueSpec{})
+		first := takeOne(t, s, api.TakeRequest{})
+		_, err := s.Settle(t.Context(), &api.SettleRequest{Queue: "work", Action: api.Retry, Receipts: []string{first.Receipt}, Stack: "f (a.py:1)"})
+		require.NoError(t, err)
+
+		second := takeOne(t, s, api.TakeRequest{})
+		_, err = s.Settle(t.Context(), &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{first.Receipt}, Late: true})
+		require.Equal(t, errs.StaleToken, errs.CodeOf(err))
+		_, err = s.Settle(t.Context(), &api.SettleRequest{Queue: "work", Action: api.Ack, Receipts: []string{second.Receipt}, Late: true})
+		require.NoError(t, err)
+	})
+}

@@ -115,6 +115,7 @@ func toAPIQueuedMessage(w *queuetable.QueuedMessage, status queuetable.MessageSt
 
 	if w.Hold != nil {
 		message.Attempt, message.Past = w.Hold.Attempts, toAPIAttempts(w.Hold.History)
+		message.Stack = w.Hold.Stack
 	}
 	if w.Held {
 		message.Holder = &api.Holder{
@@ -149,6 +150,7 @@ func toAPIDeadLetter(id stored.ID, d *queuetable.DeadLetter) (*api.Message, erro
 	message.Since = fromUnixMillis(d.Time)
 	message.Attempt = d.Attempts
 	message.Past = toAPIAttempts(d.History)
+	message.Stack = d.Stack
 	message.Death = &api.Death{Reason: displayReason(d.Reason), Time: message.Since}
 
 	message.LastError = message.Death.Reason

@@ -242,6 +242,7 @@ func isValidRecord(m *queuetable.PastMessage) bool {
 	return m.ID.Revision > 0 &&
 		m.Priority <= math.MaxUint8 &&
 		len(m.History) <= queuetable.MaxHistory+1 &&
+		len(m.Stack) <= queuetable.MaxStackBytes &&
 		len(m.Topic) <= vhost.MaxStoredName &&
 		len(vhost.Local(m.Topic)) <= api.MaxResourceName &&
 		m.Sent <= maxUnixMillis &&

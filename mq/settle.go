@@ -6,12 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 var actions = map[string]queuetable.Action{
@@ -26,36 +28,19 @@ var actions = map[string]queuetable.Action{
 // Settle applies an action, such as ack or retry, to received messages. Rejected receipts are listed in
 // the response, except that a request with a single receipt fails with an error.
 func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Settled, error) {
-	action, known := actions[req.Action]
-	if !known {
-		return nil, errs.Invalid("action", req.Action, "ack, retry, return, extend, reject or release")
+	if err := checkSettle(ctx, req); err != nil {
+		return nil, err
 	}
-	if len(req.Receipts) == 0 || len(req.Receipts) > queuetable.MaxSettle {
-		return nil, errs.Invalid("receipts", len(req.Receipts), "1 to "+itoa(queuetable.MaxSettle)+" receipts")
-	}
-	if req.Delay < 0 && req.Action != api.Retry {
-		return nil, errs.Invalid("delay", req.Delay, "0s or more")
-	}
-	if len(req.Reason) > 256 {
-		return nil, errs.Invalid("reason", req.Reason[:32]+"...", "at most 256 bytes")
-	}
-
 	receipts := storedReceipts(req.Receipts)
 	if len(receipts) == 0 {
 		return &api.Settled{}, nil
 	}
-	delay := uint64(queuetable.ByQueue)
-	if req.Delay >= 0 {
-		delay = record.Millis(time.Duration(req.Delay))
+
+	settle, err := s.settleCommand(ctx, req, receipts)
+	if err != nil {
+		return nil, err
 	}
-	settle := queuetable.Settle{Queue: req.Queue, Action: action, Delay: delay, Reason: req.Reason, Receipts: make([]queuetable.Receipt, len(receipts))}
-	for i, receipt := range receipts {
-		var err error
-		if settle.Receipts[i], err = parseReceipt(receipt); err != nil {
-			return nil, err
-		}
-	}
-	stored, _, err := replica.SubmitFor[queuetable.Settled](ctx, s.replica, queuetable.KindSettle, &settle)
+	stored, _, err := replica.SubmitFor[queuetable.Settled](ctx, s.replica, queuetable.KindSettle, settle)
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +58,75 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 		return nil, receiptError(errs.Code(resp.Refused[0].Code), receipts[0])
 	}
 	return resp, nil
+}
+
+func checkSettle(ctx context.Context, req *api.SettleRequest) error {
+	_, isKnown := actions[req.Action]
+	isFailure := req.Action == api.Retry || req.Action == api.Reject
+
+	switch {
+	case !isKnown:
+		return errs.Invalid("action", req.Action, "ack, retry, return, extend, reject or release")
+	case len(req.Receipts) == 0 || len(req.Receipts) > queuetable.MaxSettle:
+		return errs.Invalid("receipts", len(req.Receipts), "1 to "+itoa(queuetable.MaxSettle)+" receipts")
+	case req.Delay < 0 && req.Action != api.Retry:
+		return errs.Invalid("delay", req.Delay, "0s or more")
+	case len(req.Reason) > 256:
+		return errs.Invalid("reason", req.Reason[:32]+"...", "at most 256 bytes")
+	case len(req.Stack) > queuetable.MaxStackBytes:
+		return errs.Invalid("stack", len(req.Stack), "at most "+itoa(queuetable.MaxStackBytes)+" bytes")
+	case req.Stack != "" && !isFailure:
+		return errMisplaced("stack", "it applies only to retry and reject, not to "+req.Action)
+	case req.Late && req.Action != api.Ack:
+		return errMisplaced("late", "it applies only to ack, not to "+req.Action)
+	case req.Late && replica.IsStep(ctx):
+		return errMisplaced("late", "a transaction needs the receipt of the latest delivery, or its other steps could be applied twice")
+	case len(req.Unstarted) > 0 && !req.Late:
+		return errMisplaced("unstarted", "it applies only together with late")
+	}
+	return nil
+}
+
+func errMisplaced(field, why string) error {
+	return errs.New(errs.InvalidArgument, "%s: %s; omit it", field, why).With(errs.Detail{Field: field})
+}
+
+// settleCommand converts a request that has passed checkSettle.
+func (s *Service) settleCommand(ctx context.Context, req *api.SettleRequest, receipts []string) (_ *queuetable.Settle, err error) {
+	settle := &queuetable.Settle{Queue: req.Queue, Action: actions[req.Action], Delay: queuetable.ByQueue, Reason: req.Reason}
+	if req.Delay >= 0 {
+		settle.Delay = record.Millis(time.Duration(req.Delay))
+	}
+	if settle.Receipts, err = parseReceipts(receipts); err != nil {
+		return nil, err
+	}
+	if req.Stack == "" && !req.Late {
+		return settle, nil
+	}
+
+	// During a rolling upgrade the outcome must still be stored, so these fields are left out and not rejected.
+	version, err := replica.Read(ctx, s.replica, replica.Stale, (*state.View).ClusterVersion)
+	if err != nil {
+		return nil, err
+	}
+	if version >= clusterversion.HandlerStacks {
+		settle.Stack = req.Stack
+	}
+	if version >= clusterversion.CompletedWork {
+		settle.Late = req.Late
+		settle.Unstarted, err = parseReceipts(storedReceipts(req.Unstarted))
+	}
+	return settle, err
+}
+
+func parseReceipts(texts []string) (_ []queuetable.Receipt, err error) {
+	receipts := make([]queuetable.Receipt, len(texts))
+	for i, text := range texts {
+		if receipts[i], err = parseReceipt(text); err != nil {
+			return nil, err
+		}
+	}
+	return receipts, nil
 }
 
 // storedReceipts filters out the receipts of direct messages, which need no settling.

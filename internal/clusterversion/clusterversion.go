@@ -183,6 +183,8 @@ const (
 	SingleSignOnTokens = 7 // the leader gives an expiry to the stored tokens of users who log in at the provider
 
 	// Messaging.
+	CompletedWork     = 7 // the acknowledgement of a handler that has completed late counts
+	HandlerStacks     = 7 // a message keeps the frames of its latest exception
 	KeptDeadLetters   = 7 // dead letters stay until somebody acts, and have a budget of their own
 	KeptPrepared      = 7 // an undecided prepared message stays while its topic or a queue exists
 	LoggedMQTT        = 7 // an MQTT message is confirmed when its event log has stored it

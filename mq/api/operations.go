@@ -159,7 +159,7 @@ var (
 		Route: "POST " + route + "/queues/{queue}/receipts/{action}", Summary: "Acknowledge, retry or reject messages",
 		Text: "ack: the message was processed. retry: redeliver it after delay. return: processing has not started, so the delivery is not counted. extend: the consumer needs more time. reject: the message cannot be processed and becomes a dead letter. " +
 			"release: forget an acknowledged message of an exactly_once topic. " +
-			"A receipt is valid until the message is delivered to another consumer. In a batch, the valid receipts are applied and the others are reported; a single invalid receipt fails with stale_token or not_found.",
+			"A receipt is valid until the message is delivered again, unless an ack sets late. In a batch, the valid receipts are applied and the others are reported; a single invalid receipt fails with stale_token or not_found.",
 		Needs: func(r *SettleRequest) []auth.Demand { return onQueue(auth.Consume, r.Queue) },
 	}
 	Peek = operation.Call[PeekRequest, MessageList]{

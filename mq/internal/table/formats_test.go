@@ -105,7 +105,7 @@ func TestFormats(t *testing.T) {
 	}, mqttShareSamples(), hostLimitSamples(), isolationSamples(), mqttOrderSamples(), mqttNameSamples(), outageSamples(), suspensionSamples(), keptDefaultGroupSamples(), throttleSamples(), holderDeadlineSamples(),
 		dropSamples(), enqueueSamples(), dropSamples()[1:] /* with reasons */, dueSamples(), settleByIDSamples(),
 		firstBindingSamples(), keptDeadLetterSamples(),
-		mqttAppendSamples()))
+		mqttAppendSamples(), lateSamples()))
 }
 
 // keptDeadLetterSamples leave an expendable dead letter.

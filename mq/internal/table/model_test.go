@@ -35,13 +35,20 @@ type modelMessage struct {
 	until    uint64 // end of the delivery or of the retry delay
 
 	suspect bool // its last failed delivery has timed out
+
+	issued []uint64 // the tokens of its deliveries since it was added or replayed
+	stack  string
 }
 
 type modelLetter struct {
 	sample
 	died    uint64
 	expired bool
+	issued  []uint64 // empty if it was rejected
+	stack   string
 }
+
+func (l *modelLetter) size() uint64 { return l.sample.size() + uint64(len(l.stack)) }
 
 type modelQueue struct {
 	topology.QueueSpec
@@ -186,15 +193,21 @@ func (q *modelQueue) bury(m *modelMessage) {
 		q.totals.Dropped++
 	}
 	if !q.DropDead {
-		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now}
+		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now, issued: m.issued, stack: m.stack}
 	}
+}
+
+func (q *modelQueue) reject(m *modelMessage) {
+	m.issued = nil
+	q.bury(m)
+	q.trimDead()
 }
 
 func (q *modelQueue) expire(m *modelMessage) {
 	q.totals.Expired++
 	q.bury(m)
 	if !q.DropDead {
-		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now, expired: true}
+		q.dead[m.id] = modelLetter{sample: m.sample, died: *q.now, expired: true, issued: m.issued, stack: m.stack}
 	}
 }
 
@@ -267,6 +280,7 @@ func (q *modelQueue) take(limit int, token uint64) (slots []queuetable.Delivery)
 
 		m.suspect = suspect
 		m.attempts++
+		m.issued = append(m.issued, token)
 		m.token, m.until = token, *q.now+q.HeldFor+queuetable.ResponseGrace
 		q.totals.Taken++
 		slots = append(slots, queuetable.Delivery{Priority: uint64(m.priority), ID: m.id, Attempt: m.attempts, HeldFor: q.HeldFor})
@@ -275,18 +289,21 @@ func (q *modelQueue) take(limit int, token uint64) (slots []queuetable.Delivery)
 }
 
 // settle reports whether a receipt is valid.
-func (q *modelQueue) settle(r queuetable.Receipt, action queuetable.Action, delay uint64) bool {
+func (q *modelQueue) settle(r queuetable.Receipt, action queuetable.Action, delay uint64, stack string) bool {
 	m := q.messages[r.ID]
 	if m == nil || m.token != r.Token {
 		return action == queuetable.Ack && q.lateAcks[r.ID] == r.Token
 	}
 
 	m.suspect = m.suspect && action != queuetable.Retry
+	m.stack = cmp.Or(stack, m.stack)
 	switch {
 	case action == queuetable.Ack:
 		delete(q.messages, m.id)
 		q.totals.Acked++
-	case action == queuetable.Reject, action == queuetable.Retry && m.attempts >= q.MaxDeliveries:
+	case action == queuetable.Reject:
+		q.reject(m)
+	case action == queuetable.Retry && m.attempts >= q.MaxDeliveries:
 		q.bury(m)
 		q.trimDead()
 	case action == queuetable.Extend:
@@ -298,6 +315,25 @@ func (q *modelQueue) settle(r queuetable.Receipt, action queuetable.Action, dela
 	case action == queuetable.Return:
 		m.token, m.until, m.attempts = 0, 0, m.attempts-1
 	}
+	return true
+}
+
+// ackLate reports whether the receipt of a handler that has completed counts.
+func (q *modelQueue) ackLate(r queuetable.Receipt) bool {
+	if q.settle(r, queuetable.Ack, 0, "") {
+		return true
+	}
+
+	m := q.messages[r.ID]
+	switch {
+	case m != nil && m.attempts > 0 && slices.Contains(m.issued, r.Token):
+		delete(q.messages, r.ID)
+	case m == nil && q.lateAcks[r.ID] == 0 && slices.Contains(q.dead[r.ID].issued, r.Token):
+		delete(q.dead, r.ID)
+	default:
+		return false
+	}
+	q.totals.Acked++
 	return true
 }
 
@@ -356,15 +392,15 @@ func (q *modelQueue) rejectByID(id stored.ID) queuetable.IDOutcome {
 		return queuetable.IDRunning
 	}
 
-	q.bury(m)
-	q.trimDead()
+	q.reject(m)
 	return queuetable.IDDone
 }
 
 // replay adds the kept messages that the queue lacks, and reports whether it became full.
 func (q *modelQueue) replay(kept map[stored.ID]sample) (moved uint64, full bool) {
 	for _, id := range sortedIDs(kept) {
-		if q.messages[id] != nil {
+		if m := q.messages[id]; m != nil {
+			m.issued = nil
 			continue
 		}
 		if full = !q.accepts(false, kept[id]); full {

@@ -76,7 +76,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 		if _, listed := view.Get(queuetable.DeadOrder, id.Append(binary.BigEndian.AppendUint64(stored.GroupPrefix(stored.ReadGroup(k)), letter.Time))); listed {
 			letter, _, err = queuetable.GetDead(view, stored.ReadGroup(k), id)
 			require.NoError(t, err)
-			c.DeadBytes += uint64(len(letter.Message))
+			c.DeadBytes += uint64(len(letter.Message) + len(letter.Stack))
 		}
 		return true
 	})

@@ -34,7 +34,7 @@ func TestQueuesFollowTheModel(t *testing.T) {
 		s := newSimulation(perRun{t, rt}, rt)
 		rt.Repeat(map[string]func(*rapid.T){
 			"publish": s.publish, "publish more": s.publish, "cancel": s.cancel, "prepare": s.prepare, "finish": s.finish,
-			"take": s.take, "take more": s.take, "settle": s.settle, "settle more": s.settle, "wait": s.wait,
+			"take": s.take, "take more": s.take, "settle": s.settle, "settle more": s.settle, "ack late": s.ackLate, "wait": s.wait,
 			"purge": s.purge, "seek": s.seek, "redrive": s.redrive, "settle by ID": s.settleByID,
 			"change the window": s.changeWindow, "": s.check,
 		})
@@ -305,8 +305,22 @@ func (s *simulation) settle(t *rapid.T) {
 		delay = tick
 	}
 
-	settled := expect[queuetable.Settled](t, s, queuetable.KindSettle, record.Encode(&queuetable.Settle{Action: action, Delay: delay, Receipts: []queuetable.Receipt{receipt}}), "")
-	require.Equal(t, q.settle(receipt, action, delay), len(settled.Rejected) == 0)
+	settle := queuetable.Settle{Action: action, Delay: delay, Receipts: []queuetable.Receipt{receipt}}
+	if action == queuetable.Retry || action == queuetable.Reject {
+		settle.Stack = oneOf(t, "stack", "", "f (a.py:1)", "handle (billing/refunds.py:120)")
+	}
+
+	settled := expect[queuetable.Settled](t, s, queuetable.KindSettle, record.Encode(&settle), "")
+	require.Equal(t, q.settle(receipt, action, delay, settle.Stack), len(settled.Rejected) == 0)
+}
+
+func (s *simulation) ackLate(t *rapid.T) {
+	q := s.queue(t)
+	receipt := recent(t, "receipt", s.receipts[q.name])
+	settle := queuetable.Settle{Action: queuetable.Ack, Late: true, Receipts: []queuetable.Receipt{receipt}}
+
+	settled := expect[queuetable.Settled](t, s, queuetable.KindSettle, record.Encode(&settle), "")
+	require.Equal(t, q.ackLate(receipt), len(settled.Rejected) == 0)
 }
 
 func (s *simulation) purge(t *rapid.T) {

@@ -1,8 +1,6 @@
 package queuetable
 
 import (
-	"cmp"
-
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -11,9 +9,9 @@ import (
 	"nekoq/services/state"
 )
 
-// A receipt of NekoQ's own API is a fencing token: it settles only the latest delivery. JetStream's
-// acknowledgements name the message instead, and its clients rely on that: they prefetch more than they
-// can handle within ack_wait, and so always acknowledge an earlier delivery.
+// A receipt of NekoQ's own API is a fencing token: it settles only the latest delivery, apart from the exception in
+// late.go. JetStream's acknowledgements name the message instead, and its clients rely on that: they prefetch more
+// than they can handle within ack_wait, and so always acknowledge an earlier delivery.
 
 // PullMember is the name under which JetStream clients hold messages.
 const PullMember = "nats"
@@ -40,13 +38,12 @@ func applyAcknowledge(tx *state.Tx, cmd *command.Command, p Acknowledge) ([]byte
 	return nil, nil
 }
 
-// accepts reports whether a receipt's token may settle a message. FirstToken keeps out the receipts from
-// before a seek or a redrive.
+// accepts reports whether a receipt's token may settle a message.
 func (s *settleOp) accepts(hold *Hold, token uint64) bool {
 	switch action := s.p.Action; {
 	case hold.Token == token && !hold.Requeued:
 		return true
-	case !s.jetStream || hold.Attempts == 0 || token < cmp.Or(hold.FirstToken, hold.Token) || token > hold.Token:
+	case !s.jetStream || !hold.hasIssued(token):
 		return false
 	case action == Ack, action == Reject:
 		return true
@@ -58,30 +55,31 @@ func (s *settleOp) accepts(hold *Hold, token uint64) bool {
 	return s.p.Action == Retry
 }
 
-// settleExhausted settles a message that has used up its deliveries while one of them was being handled.
-// An acknowledgement deletes its dead letter.
+// settleExhausted settles a message that has used up its deliveries or its TTL while one of them was being handled.
 func (s *settleOp) settleExhausted(r Receipt) error {
-	key := deadKey(r.Group, r.ID)
-	letter, present, err := statetable.Read[DeadLetter](s.tx, Dead, key)
-	if err != nil || !present || letter.LastToken == 0 || r.Token < letter.FirstToken || r.Token > letter.LastToken {
-		return err
+	letter, present, err := statetable.Read[DeadLetter](s.tx, Dead, deadKey(r.Group, r.ID))
+	if err == nil && present && letter.hasIssued(r.Token) {
+		s.settleDeadLetter(r, &letter)
 	}
+	return err
+}
 
+// settleDeadLetter applies an acknowledgement, which deletes the dead letter, or a rejection, which keeps it.
+func (s *settleOp) settleDeadLetter(r Receipt, letter *DeadLetter) {
 	s.stream.finish()
 	s.stream = nil
 	applyRetention(s.tx, &Entry{Topic: letter.Topic, Body: letter.Body, ID: r.ID}, topology.RetainWorkQueue)
 	if s.p.Action != Ack {
-		return nil
+		return
 	}
 
 	count := s.count(r.Group)
 	s.tx.Spend(int(unindexDead(s.tx, r.Group, count, r.ID, letter.Time)))
-	s.tx.DeleteFound(Dead, key)
+	s.tx.DeleteFound(Dead, deadKey(r.Group, r.ID))
 	letter.release(s.tx, r.ID)
 	count.Dead--
 	count.RetriedBytes -= letter.RetriedBytes
 	count.Acked++
-	return nil
 }
 
 // undoDelivery is Return without traces that a JetStream client could see: a message that was never sent

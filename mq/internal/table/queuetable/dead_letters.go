@@ -24,7 +24,7 @@ type DeadLetter struct {
 	Sent     uint64 // Unix milliseconds of the publish
 	Body     uint64 // as in Entry; the body has the ID of the dead letter
 
-	// The tokens of the message's first and last delivery, if it has used up its deliveries (acknowledge.go).
+	// The tokens of the message's first and last delivery, if a handler may still acknowledge it (late.go).
 	FirstToken, LastToken uint64
 
 	Cause string   // the reason in x-death, if forwarding is retried
@@ -36,6 +36,8 @@ type DeadLetter struct {
 	Expendable bool
 	// Revision is the store revision at which it became a dead letter, or 0 before cluster version 7.
 	Revision uint64
+
+	Stack string // as in Hold
 }
 
 // Fields defines the stored encoding.
@@ -64,6 +66,12 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	}
 	record.Tagged(c, 120, clusterversion.KeptDeadLetters, &d.Expendable, (*record.Codec).Bool)
 	record.Tagged(c, 121, clusterversion.RedriveOnce, &d.Revision, (*record.Codec).Uint)
+	record.Tagged(c, 504, clusterversion.HandlerStacks, &d.Stack, (*record.Codec).String)
+}
+
+// countedBytes returns what a dead letter counts toward limits and budgets, given the size of its message.
+func (d *DeadLetter) countedBytes(messageBytes uint64) uint64 {
+	return messageBytes + uint64(len(d.Stack))
 }
 
 // put writes the row of a new dead letter.
@@ -128,7 +136,8 @@ func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, erro
 // a message with the reason "expired".
 type death struct {
 	reason     string
-	expendable bool // see DeadLetter
+	expendable bool   // see DeadLetter
+	stack      string // of the exception that has rejected the message, if any
 }
 
 var (
@@ -143,6 +152,14 @@ func (d death) newLetter(tx *state.Tx, wall uint64) DeadLetter {
 		Time:       wall,
 		Expendable: d.expendable && tx.AtLeastVersion(clusterversion.KeptDeadLetters),
 	}
+}
+
+// awaitsHandlers reports whether a handler that is still working may acknowledge the dead letter.
+func (d death) awaitsHandlers(tx *state.Tx, cause string) bool {
+	if d.expendable {
+		return tx.AtLeastVersion(clusterversion.CompletedWork)
+	}
+	return cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.LateAcknowledgements)
 }
 
 // deadLetterMessage removes a message from its group and stores it as a dead letter, unless the queue
@@ -167,6 +184,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		letter := why.newLetter(tx, wall)
 		letter.Attempts = hold.Attempts
 		letter.History = hold.History
+		letter.Stack = cmp.Or(why.stack, hold.Stack)
 		letter.Priority = at.priority()
 		letter.Topic = entry.Topic
 		letter.Sent = entry.Time
@@ -174,7 +192,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
 			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: why.reason})
 		}
-		if cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
+		if why.awaitsHandlers(tx, cause) {
 			letter.FirstToken = cmp.Or(hold.FirstToken, hold.Token)
 			letter.LastToken = hold.Token
 		}
@@ -221,7 +239,8 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 		count.Dead++
 	}
 
-	letter.countIfRetried(tx, count, entry.Bytes)
+	size := letter.countedBytes(entry.Bytes)
+	letter.countIfRetried(tx, count, size)
 	letter.put(tx, group, id)
 	if replaces && tx.AtLeastVersion(clusterversion.BalancedCounters) {
 		count.drop(tx, DropReplayed)
@@ -229,7 +248,7 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	if letter.Cause != "" {
 		letter.scheduleRetry(tx, group, id, stored.WallOf(tx))
 	} else if tx.AtLeastVersion(clusterversion.DeadLetterIndex) {
-		indexDead(tx, group, count, id, letter, entry.Bytes)
+		indexDead(tx, group, count, id, letter, size)
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	hold, err := dropMessage(e.tx, count, v.key, &entry, DropQueueFull)
 	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
 		hold.Acked = true
-		hold.History = nil
+		hold.forgetFailures()
 		e.tx.Put(Held, v.key, record.Encode(&hold))
 		e.tx.Put(Due, DueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckWindow, dueAckedHold, v.key), nil)
 	}

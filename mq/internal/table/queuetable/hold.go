@@ -28,7 +28,8 @@ type Hold struct {
 	// Lease is the listener's lease with which the hold ends, instead of at a deadline (leased_holds.go).
 	Lease uint64
 
-	// FirstToken is the Token of the first delivery, once there has been another one (acknowledge.go).
+	// FirstToken is the Token of the first delivery, once there has been another one, or the revision of a later
+	// seek. Receipts with a lower token never count late (late.go).
 	FirstToken uint64
 
 	// These keep a message from being blamed for another one (suspects.go).
@@ -43,6 +44,7 @@ type Hold struct {
 	TakeID uint64
 
 	RequeuedAt uint64 // when Requeued was set, in Unix milliseconds; 0 before cluster version 6
+	Stack      string // the frames of the latest exception in a handler
 }
 
 // Attempt records a failed delivery.
@@ -100,6 +102,7 @@ func (h *Hold) Fields(c *record.Codec) {
 		c.Uint(&h.TakeID)
 	}
 	record.Tagged(c, 30, clusterversion.MessageStates, &h.RequeuedAt, (*record.Codec).Uint)
+	record.Tagged(c, 503, clusterversion.HandlerStacks, &h.Stack, (*record.Codec).String)
 }
 
 // reasonTimedOut is the reason of a delivery whose hold has expired.
@@ -109,4 +112,10 @@ const reasonTimedOut = "not acknowledged in time"
 func (h *Hold) recordFailure(reason string) {
 	h.History = append(slices.Clone(h.History), Attempt{Time: h.Since, Member: h.Member, Reason: reason})
 	h.History = h.History[max(0, len(h.History)-MaxHistory):]
+}
+
+// forgetFailures shrinks a hold that outlasts its message.
+func (h *Hold) forgetFailures() {
+	h.History = nil
+	h.Stack = ""
 }

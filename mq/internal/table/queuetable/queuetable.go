@@ -134,6 +134,7 @@ const (
 	MaxPublish        = 1_000 // messages of one publish
 	MaxTake           = 1_000 // messages of one take
 	MaxSettle         = 1_000 // messages of one acknowledgement
+	MaxStackBytes     = 1024  // of the frames that a message keeps
 	MaxHistory        = 16    // failed deliveries recorded per message
 	MaxTargets        = 4_000 // groups that one publish may reach, over all of its messages
 	MaxRowsPerCommand = 1_000 // batch size of commands that can continue later

@@ -93,7 +93,10 @@ func (m *PastMessage) Fields(c *record.Codec) {
 	c.String(&m.Reason)
 	record.List(c, &m.History, record.Struct[Attempt])
 	c.Bytes(&m.Message)
+	record.Tagged(c, 505, clusterversion.HandlerStacks, &m.Stack, (*record.Codec).String)
 }
+
+func (m *PastMessage) size() uint64 { return m.countedBytes(uint64(len(m.Message))) }
 
 // ScanPast calls fn for each message in one list of a group, until fn returns false.
 func ScanPast(r state.Reader, group uint64, list string, fn func(PastMessage) bool) error {
@@ -387,7 +390,7 @@ type restorer struct {
 
 // put stores a message of a list, unless that would exceed a limit of the queue or of its virtual host.
 func (r *restorer) put(list string, past *PastMessage) (fits bool) {
-	if r.count.checkHostRoom(r.tx, r.to.group, uint64(len(past.Message))) != nil {
+	if r.count.checkHostRoom(r.tx, r.to.group, past.size()) != nil {
 		return false
 	}
 	if list == ListDead {
@@ -465,7 +468,7 @@ func (r *restorer) putDead(past *PastMessage) (fits bool) {
 		return true
 	}
 
-	size := uint64(len(past.Message))
+	size := past.size()
 	past.Expendable = r.tx.AtLeastVersion(clusterversion.KeptDeadLetters) && past.seemsExpendable()
 	rules := deadRulesOf(r.tx, r.to.queue, r.to.group)
 
@@ -488,7 +491,7 @@ func (r *restorer) putDead(past *PastMessage) (fits bool) {
 // the retention of dead letters apply to it.
 func (r *restorer) putRetried(past *PastMessage, reason string, now uint64) {
 	past.Cause = causeOfDeath(reason, &Hold{})
-	past.countIfRetried(r.tx, &r.count, uint64(len(past.Message)))
+	past.countIfRetried(r.tx, &r.count, past.size())
 	past.scheduleRetry(r.tx, r.to.group, past.ID, now)
 	past.put(r.tx, r.to.group, past.ID)
 	r.count.Dead++

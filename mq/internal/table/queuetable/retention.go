@@ -214,6 +214,7 @@ func applySeek(tx *state.Tx, cmd *command.Command, p Seek) ([]byte, error) {
 	if err := s.run(); err != nil {
 		return nil, err
 	}
+	s.fenceEarlierReceipts()
 	s.count.write(tx, group.Number)
 	if queue.Evicts() && tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		evictor := eviction{tx: tx, now: s.wall}
@@ -241,6 +242,8 @@ type seekOp struct {
 	wall   uint64
 	count  Count
 	result SeekResult
+
+	heldKeys [][]byte // of the messages that the group still has, and has delivered before
 }
 
 func (s *seekOp) run() (err error) {
@@ -282,8 +285,11 @@ func (s *seekOp) replay(id stored.ID, ref Ref) error {
 	if !s.to.consumer.Accepts(s.p.Topic, &m) {
 		return nil
 	}
-	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present ||
-		!topology.Of(s.tx).RoutesTo(s.p.Topic, &m, s.p.Queue) {
+	if _, present := s.tx.Get(Messages, at.key(s.to.group)); present {
+		s.noteStillQueued(at.key(s.to.group))
+		return nil
+	}
+	if !topology.Of(s.tx).RoutesTo(s.p.Topic, &m, s.p.Queue) {
 		return nil
 	}
 

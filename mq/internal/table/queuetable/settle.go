@@ -54,6 +54,12 @@ type Settle struct {
 	Delay    uint64 // milliseconds: the delay of Retry, or the new timeout of Extend (0 selects the queue's)
 	Reason   string
 	Receipts []Receipt
+	Stack    string // for Retry and Reject: the frames of the handler's exception
+
+	// Late says that the handlers of an Ack have completed, so that earlier receipts count too (late.go).
+	Late bool
+	// Unstarted has the receipts of later deliveries that the consumer holds back from its handlers.
+	Unstarted []Receipt
 }
 
 // Fields defines the stored encoding.
@@ -62,7 +68,14 @@ func (s *Settle) Fields(c *record.Codec) {
 	record.Uint(c, &s.Action)
 	c.Uint(&s.Delay)
 	c.String(&s.Reason)
-	record.List(c, &s.Receipts, record.Struct[Receipt])
+	receiptList(c, &s.Receipts)
+	record.Tagged(c, 500, clusterversion.HandlerStacks, &s.Stack, (*record.Codec).String)
+	record.Tagged(c, 501, clusterversion.CompletedWork, &s.Late, (*record.Codec).Bool)
+	record.Tagged(c, 502, clusterversion.CompletedWork, &s.Unstarted, receiptList)
+}
+
+func receiptList(c *record.Codec, receipts *[]Receipt) {
+	record.List(c, receipts, record.Struct[Receipt])
 }
 
 // Settled is the result of KindSettle. It lists the receipts that were rejected.
@@ -230,15 +243,16 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
 	key := s.arena.entryKey(at)
 	hold, err := s.readHold(key)
+	if err != nil {
+		return 0, false, err
+	}
 	if hold == nil {
-		endsMessage := s.p.Action == Ack || s.p.Action == Reject
-		if err == nil && s.jetStream && endsMessage {
-			err = s.settleExhausted(r)
-		}
-		return Gone, false, err
+		return s.settleWithoutHold(r, key)
 	}
 	if !s.accepts(hold, r.Token) {
-		return Passed, false, nil
+		if counts, err := s.acceptsLate(r, key, hold); !counts {
+			return Passed, false, err
+		}
 	}
 	if hold.Acked {
 		if s.p.Action == Release {
@@ -275,6 +289,19 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 		}
 	}
 	return 0, true, nil
+}
+
+// settleWithoutHold is settle for a message that is gone, is a dead letter, or has come back as a new one.
+func (s *settleOp) settleWithoutHold(r Receipt, key []byte) (reason RejectReason, accepted bool, err error) {
+	if s.p.Late {
+		return s.ackLateWithoutHold(r, key)
+	}
+
+	endsMessage := s.p.Action == Ack || s.p.Action == Reject
+	if s.jetStream && endsMessage {
+		err = s.settleExhausted(r)
+	}
+	return Gone, false, err
 }
 
 func (s *settleOp) requeueUnused(at location, key []byte, hold *Hold, entry *Entry) {
@@ -343,7 +370,7 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	// with its connection, so nobody could repeat it.
 	if topic != nil && topic.Level == topology.ExactlyOnce && hold.Lease == 0 {
 		hold.Acked = true
-		hold.History = nil
+		hold.forgetFailures()
 		s.tx.Put(Held, key, record.Encode(hold))
 		s.tx.Put(Due, DueKey(s.wall+PreparedFor, dueAckedHold, key), nil)
 	}
@@ -351,7 +378,7 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 }
 
 func (s *settleOp) reject(at location, entry *Entry) error {
-	err := s.deadLetter(at, entry, death{reason: cmp.Or(s.p.Reason, "rejected")})
+	err := s.deadLetter(at, entry, death{reason: cmp.Or(s.p.Reason, "rejected"), stack: s.p.Stack})
 	applyRetention(s.tx, entry, topology.RetainWorkQueue)
 	return err
 }
@@ -391,6 +418,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 	if !hold.Requeued {
 		hold.recordFailure(reason)
 	}
+	hold.Stack = cmp.Or(s.p.Stack, hold.Stack)
 	hold.Final = s.blame(at, hold)
 	if hold.Final {
 		s.tx.Put(Held, key, record.Encode(hold)) // its history goes into the dead letter

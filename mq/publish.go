@@ -79,6 +79,10 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.Publi
 func (s *Service) submitPublish(
 	ctx context.Context, kind command.Kind, req *api.PublishRequest, originals []*stored.Original,
 ) (*api.Published, error) {
+	req, err := withoutElapsedDelay(req, s.clock.Now())
+	if err != nil {
+		return nil, err
+	}
 	trace := tracecontext.FromContext(ctx)
 	req = req.WithTrace(trace.Parent, trace.State)
 	payload, err := s.encodePublish(req, originals, s.limiter.allowance(ctx, req.Topic))
@@ -125,6 +129,25 @@ func (s *Service) submitPublish(
 		s.forwardCloudEvents(ctx, req, resp)
 	}
 	return resp, err
+}
+
+// withoutElapsedDelay turns a publish with a negative delay or a past time into an ordinary one. A program that
+// computes them cannot know on which side of the present they will arrive.
+func withoutElapsedDelay(req *api.PublishRequest, now time.Time) (*api.PublishRequest, error) {
+	hasTime := !req.At.IsZero()
+	if hasTime && req.Delay != 0 {
+		return nil, errs.New(errs.InvalidArgument, "delay, at: specify only one of them").With(errs.Detail{Field: "at"})
+	}
+
+	isPast := hasTime && !req.At.After(now)
+	if !isPast && req.Delay >= 0 {
+		return req, nil
+	}
+
+	immediate := *req
+	immediate.Delay = 0
+	immediate.At = time.Time{}
+	return &immediate, nil
 }
 
 // forwardCloudEvents passes published CloudEvents on to MQTT clients, which cannot receive from queues.
@@ -179,12 +202,6 @@ func (s *Service) isForSubscribers(ctx context.Context, req *api.PublishRequest,
 func (s *Service) encodePublish(req *api.PublishRequest, originals []*stored.Original, allowance int) ([]byte, error) {
 	if len(req.Messages) == 0 || len(req.Messages) > queuetable.MaxPublish {
 		return nil, errs.Invalid("messages", len(req.Messages), "1 to "+itoa(queuetable.MaxPublish)+" messages")
-	}
-	if req.Delay < 0 {
-		return nil, errs.Invalid("delay", req.Delay, "0s or more")
-	}
-	if req.Delay > 0 && !req.At.IsZero() {
-		return nil, errs.New(errs.InvalidArgument, "delay, at: specify only one of them").With(errs.Detail{Field: "at"})
 	}
 
 	p := queuetable.Publish{

@@ -61,7 +61,8 @@ export function Content({message: m, body}) {
 			<dt class="mono">${name}</dt><dd class="mono">${[].concat(value).join(', ')}</dd>`)}</dl></section>`}
 		${m.properties && html`<section><h2>${t`AMQP properties`}</h2><${Fields} of=${m.properties} /></section>`}
 		${m.past?.length > 0 && html`<section><h2>${t`Failed deliveries`}</h2><ol class="past">${m.past.map((a) => html`
-			<li class="row"><${When} at=${a.time} /><${Badge}>${a.member || t`an unnamed consumer`}<//><span class="soft">${a.reason}</span></li>`)}</ol></section>`}`;
+			<li class="row"><${When} at=${a.time} /><${Badge}>${a.member || t`an unnamed consumer`}<//><span class="soft">${a.reason}</span></li>`)}</ol></section>`}
+		${m.stack && html`<section><h2>${t`Stack trace of the latest exception`}</h2><pre class="diff">${m.stack}</pre></section>`}`;
 }
 
 export const Drawer = ({message, close}) => html`<${Dialog} label=${message.id} close=${close}>

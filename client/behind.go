@@ -64,7 +64,7 @@ func (s *nodeSearch) avoidBehind(ctx context.Context, ep *endpoint, f *failures,
 		return ep, nil
 	}
 
-	if other := s.find(ctx, conn, f, s.waitUntil(deadline)); other != nil {
+	if other := findCurrent(ctx, conn, s.pool.candidates(f), s.waitUntil(deadline)); other != nil {
 		return other, nil
 	}
 	return ep, nil
@@ -91,10 +91,9 @@ func (s *nodeSearch) waitUntil(deadline time.Time) time.Time {
 	return now.Add(min(s.began.Add(searchWait).Sub(now), deadline.Sub(now)/2))
 }
 
-// find returns an untried endpoint that is current and in the same cluster as behind, or nil. It dials those
+// findCurrent returns a candidate that is current and in the same cluster as behind, or nil. It dials those
 // without a connection, and waits for them until the given time.
-func (s *nodeSearch) find(ctx context.Context, behind *wire.Conn, f *failures, until time.Time) *endpoint {
-	candidates := s.pool.candidates(f)
+func findCurrent(ctx context.Context, behind *wire.Conn, candidates []*endpoint, until time.Time) *endpoint {
 	isCurrent := func(ep *endpoint) bool {
 		conn := ep.openConn()
 		return conn != nil && !conn.Behind() && mayShareCluster(conn, behind)
@@ -177,7 +176,7 @@ func (s *nodeSearch) moveWatches() {
 		}
 
 		for conn, watches := range stranded {
-			if s.find(c.ctx, conn, &failures{}, time.Now().Add(searchWait)) == nil {
+			if findCurrent(c.ctx, conn, s.pool.candidates(&failures{}), time.Now().Add(searchWait)) == nil {
 				s.noteUse(watches[0].endpoint.Load())
 				continue
 			}

@@ -174,16 +174,38 @@ func (ep *endpoint) moveTo(ip netip.Addr) {
 	ep.isObsolete.Store(false)
 }
 
-// connectToName connects to ep, if it belongs to a name. While that takes long, it also dials the name's other
-// untried addresses, one after another. It returns the endpoint whose dial ends first, with its error.
-//
-// If it waited for each dial in turn, two dead addresses would use up a short timeout, and a network that drops
-// IPv6 would delay every start.
+// connectToName connects to ep, or to a better address of its name, and returns the endpoint that it chose. It does
+// nothing if ep has a connection or no name.
 func (ep *endpoint) connectToName(ctx context.Context, f *failures, deadline time.Time) (*endpoint, error) {
 	if ep.name == nil || ep.slots[0].conn.Load() != nil {
 		return ep, nil
 	}
 
+	chosen, err := ep.dialStaggered(ctx, f, deadline)
+	if err != nil {
+		return chosen, err
+	}
+
+	// A node that is cut off would keep a write waiting for a leader until its time is almost up.
+	if conn := chosen.openConn(); isBehind(conn) {
+		candidates := slices.DeleteFunc(ep.p.candidates(f), func(other *endpoint) bool { return other.name != ep.name })
+		if current := findCurrent(ctx, conn, candidates, ep.p.search.waitUntil(deadline)); current != nil {
+			chosen = current
+		}
+	}
+
+	if chosen != ep {
+		ep.p.prefer(chosen)
+	}
+	return chosen, nil
+}
+
+// dialStaggered dials ep. While that takes long, it also dials the other untried addresses of its name, one after
+// another. It returns the endpoint whose dial ends first, with its error.
+//
+// If it waited for each dial in turn, two dead addresses would use up a short timeout, and a network that drops
+// IPv6 would delay every start.
+func (ep *endpoint) dialStaggered(ctx context.Context, f *failures, deadline time.Time) (*endpoint, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the waits, but not the dials
 
@@ -210,9 +232,6 @@ func (ep *endpoint) connectToName(ctx context.Context, f *failures, deadline tim
 	for {
 		select {
 		case first := <-ended:
-			if first.err == nil && first.ep != ep {
-				ep.p.prefer(first.ep)
-			}
 			return first.ep, first.err
 		case <-ctx.Done():
 			return ep, errs.From(ctx.Err())

@@ -149,6 +149,21 @@ func TestNameReachesItsLiveNode(t *testing.T) {
 	}
 }
 
+func TestWriteAvoidsAnAddressThatIsCutOff(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		name := newFakeName(t)
+		cutOff, first := name.node("cut off")
+		cutOff.srv = wire.NewServer(cutOff.mux(), wire.ServerOptions{Behind: func() bool { return true }})
+		live, second := name.node("live")
+		name.point(first, first, deadMachine, second)
+
+		_, err := name.connect(Config{FailFast: true}).write(t.Context(), mWrite, nil)
+		require.NoError(t, err)
+		require.Zero(t, cutOff.served.Load())
+		require.EqualValues(t, 1, live.served.Load())
+	})
+}
+
 // freezableConn loses all that it sends once it is frozen.
 type freezableConn struct {
 	net.Conn

@@ -104,6 +104,10 @@ class Proxy(ThreadingHTTPServer):
         """For each entry, the response to one request whose path contains it is lost."""
         self.canned: list[bytes] = []
         """Raw responses for the next requests, which are not forwarded."""
+        self.canned_for: dict[str, bytes] = {}
+        """Like `canned`, for the next request whose path contains the key."""
+        self.delay_until: dict[str, Callable[[], object]] = {}
+        """The next response to a request whose path contains the key waits for the condition."""
         self.down = False
         self.running = threading.Event()
         """While it is clear, the proxy is frozen."""
@@ -142,6 +146,9 @@ class _Forwarder(BaseHTTPRequestHandler):
         if proxy.canned:
             self.wfile.write(proxy.canned.pop(0))
             return
+        if part := next((part for part in proxy.canned_for if part in self.path), None):
+            self.wfile.write(proxy.canned_for.pop(part))
+            return
         if proxy.down:
             return
 
@@ -149,6 +156,8 @@ class _Forwarder(BaseHTTPRequestHandler):
             upstream.request(self.command, self.path, body, headers)
             response = upstream.getresponse()
             content = response.read()
+        if part := next((part for part in proxy.delay_until if part in self.path), None):
+            eventually(proxy.delay_until.pop(part))
         if lost := next((part for part in proxy.lose if part in self.path), None):
             proxy.lose.remove(lost)
             return

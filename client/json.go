@@ -30,6 +30,9 @@ func NewMessageJSON(key string, v any) (NewMessage, error) {
 	}
 
 	body, err := compactJSON(v)
+	if err == nil {
+		err = checkNothingLost(v, body)
+	}
 	if err != nil {
 		return NewMessage{}, errs.New(errs.InvalidArgument, "the body has no JSON form: %v; pass bytes to NewMessageOf", err).Wrap(err)
 	}
@@ -131,10 +134,6 @@ func compactJSON(v any) ([]byte, error) {
 	encoder := json.NewEncoder(&encoded)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(v); err != nil {
-		return nil, err
-	}
-
-	if err := checkNothingLost(v, encoded.Bytes()); err != nil {
 		return nil, err
 	}
 	return bytes.TrimSuffix(encoded.Bytes(), []byte("\n")), nil

@@ -107,7 +107,7 @@ func TestLossNamesItsPathAndTheWayOut(t *testing.T) {
 	} {
 		_, err := NewMessageJSON("", body)
 		assert.ErrorContains(t, err, want)
-		assert.ErrorContains(t, new(JobRun).ResultJSON(body), want)
+		assert.NoError(t, (&JobRun{session: new(workSession)}).ResultJSON(body), "the work of the run is done")
 	}
 }
 

@@ -281,6 +281,7 @@ def test_redelivery_waits_for_a_handler_that_goes_on(
             eventually(lambda: stage.proxy.requests("/take")[1:])
             hold_interpreter_lock()
             finish.wait(PATIENCE)
+            print("finished", message)  # which does not count as a look at `lost`
 
     stage.fill("slow")
     with nekoq.Client(stage.proxy.url) as client:

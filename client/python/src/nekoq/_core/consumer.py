@@ -164,14 +164,15 @@ class Consumer(Background):
         each = int(_PREFETCH_SECONDS / self._handler_seconds) if self._handler_seconds else 1
         return max(self._concurrency, min(each * self._concurrency, _MAX_AUTO_PREFETCH))
 
-    def _room(self) -> int:
+    def _room(self, window: int) -> int:
         unhandled = len(self._held) - len(self._outcomes) - len(self._redeliveries)
-        return min(self._window() - unhandled, MAX_BATCH - len(self._held))
+        return min(window - unhandled, MAX_BATCH - len(self._held))
 
     def _wants_more(self) -> bool:
-        room = self._room()
+        window = self._window()
+        room = self._room(window)
         has_idle_worker = len(self._running) + len(self._ready) < self._concurrency
-        return room > 0 and (has_idle_worker or 2 * room >= self._window())
+        return room > 0 and (has_idle_worker or 2 * room >= window)
 
     async def _take_backlog(self) -> None:
         with self._state:
@@ -189,7 +190,7 @@ class Consumer(Background):
 
     async def _take(self, wait: str | None, timeout: float | None = None) -> None:
         with self._state:
-            limit = max(self._room(), 1)
+            limit = max(self._room(self._window()), 1)
         requested_at = time.monotonic()
         taken = await self._receiver.take(limit, wait, timeout)
         items = taken.get("messages") or ()
@@ -205,7 +206,6 @@ class Consumer(Background):
             self._release()
 
             if items:
-                self._check_at = min(self._check_at, time.monotonic() + _STALL_SECONDS)
                 self._watchdog.wake_by(math.inf)  # it looks for stalls from now on
 
     def _hold(self, message: Message, deadline: AckDeadline) -> None:
@@ -224,7 +224,9 @@ class Consumer(Background):
                 self._outcomes[message] = RETURN
             else:
                 self._enqueue(message, now)
-                self._check_at = min(self._check_at, now + _STALL_SECONDS)
+
+        if self._unstarted:
+            self._check_at = min(self._check_at, now + _STALL_SECONDS)
 
     def _enqueue(self, message: Message, now: float) -> None:
         self._unstarted[message] = now
@@ -270,7 +272,8 @@ class Consumer(Background):
 
     async def _work(self, scope: Scope) -> None:
         while True:
-            await self._state.until(lambda: self._ready or self._stopping)
+            if not self._ready:
+                await self._state.until(lambda: self._ready or self._stopping)
             with self._state:
                 if self._stopping:
                     return

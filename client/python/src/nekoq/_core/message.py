@@ -50,12 +50,12 @@ class _LostFlag:
 
     def __get__(self, message: Message | None, owner: type | None = None) -> bool:
         if message is None:
-            return False  # the default of the field
+            return False
         message._loss_noticed = message._is_lost
         return message._is_lost
 
     def __set__(self, message: Message, is_lost: bool) -> None:
-        message._is_lost = is_lost
+        message._is_lost = is_lost is True  # the default of the field is this object
 
 
 @dataclass(eq=False)
@@ -69,7 +69,8 @@ class Message:
     order: str = ""
     """In a topic with `order_by`, messages with the same value are handled one at a time."""
     receipt: str = field(default="", repr=False)
-    lost: _LostFlag = _LostFlag()
+    # Without repr=False, a handler that logs its message would count as having seen the loss.
+    lost: _LostFlag = field(default=_LostFlag(), repr=False)
     """Becomes True before another consumer may get the message. The handler should then return.
 
     With asyncio, the handler is also cancelled. A handler that has learned of the loss may have

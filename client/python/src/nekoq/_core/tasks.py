@@ -218,7 +218,9 @@ class Tasks:
         # Before Python 3.12, asyncio.wait_for can swallow a cancellation.
         loop = asyncio.get_running_loop()
         connecting = loop.create_task(
-            loop.create_connection(_Stream, ip, port, ssl=tls, server_hostname=host if tls else None)
+            loop.create_connection(
+                _Stream, ip, port, ssl=tls, server_hostname=host if tls else None
+            )
         )
         try:
             await asyncio.wait([connecting], timeout=deadline - time.monotonic())

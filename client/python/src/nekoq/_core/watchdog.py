@@ -50,8 +50,10 @@ class Watchdog:
 
     def wake_by(self, at: float) -> None:
         """Have `check` called no later than this. Call it inside the monitor."""
-        now = time.monotonic()
-        self._due = min(self._due, max(at, now), now + _TICK_SECONDS)  # a past time is no stall
+        if at < self._due or self._due == math.inf:
+            now = time.monotonic()
+            at = max(at, now)  # or the time that has already passed would count as a stall
+            self._due = min(self._due, at, now + _TICK_SECONDS)
 
     def explain_stall(self, since: float, tolerance: float) -> str | None:
         """Return the cause and its cure if stalls have taken more than `tolerance` seconds."""

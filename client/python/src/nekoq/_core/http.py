@@ -54,22 +54,21 @@ class Connection:
         self.reusable, self._deadline, self._watchdog = False, deadline, watchdog
         # A server that rejects a large request responds before it has read all of it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
-            await self._send(request)
+            if watchdog and len(request) > _SEND_BYTES:
+                await self._send_in_parts(request, watchdog)
+            else:
+                await self._stream.send(request, deadline)
 
         try:
             return await self._read_response()
         except ValueError as error:
             raise ConnectionError("the response is not valid HTTP") from error
 
-    async def _send(self, request: bytes) -> None:
-        if not self._watchdog or len(request) <= _SEND_BYTES:
-            await self._stream.send(request, self._deadline)
-            return
-
+    async def _send_in_parts(self, request: bytes, watchdog: Watchdog) -> None:
         # A frozen node stops reading. A send cannot be resumed after a check, so each part gets
         # the time of an interval and a check.
         for start in range(0, len(request), _SEND_BYTES):
-            limit = min(self._deadline, time.monotonic() + 2 * self._watchdog.interval)
+            limit = min(self._deadline, time.monotonic() + 2 * watchdog.interval)
             await self._stream.send(request[start : start + _SEND_BYTES], limit)
 
     async def _receive(self) -> bytes:

@@ -61,14 +61,16 @@ class NodeGroup:
         self._lookup_began = -math.inf
         self._lookup_error: Exception | None = None
 
+    @property
+    def needs_resolving(self) -> bool:
+        """Whether the next request opens a connection to a name, and must call `resolve` first."""
+        return self.is_name and not (self.nodes and self.nodes[0].idle)
+
     async def resolve(self, deadline: float) -> None:
         """Make sure that there is a node, and bring the addresses up to date for a new connection.
 
         A slow or failing resolver holds up only a group that has no address yet.
         """
-        if self.nodes and (self.nodes[0].idle or not self.is_name):
-            return
-
         if not self.nodes or time.monotonic() >= self._lookup_began + _FRESH_SECONDS:
             await self.refresh()
 

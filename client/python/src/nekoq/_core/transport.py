@@ -244,7 +244,8 @@ class Transport:
 
         If the group has other nodes, a frozen one costs only `patience` seconds.
         """
-        await group.resolve(deadline)
+        if group.needs_resolving:
+            await group.resolve(deadline)
 
         untried = len(group.nodes)
         while True:
@@ -330,8 +331,9 @@ class Transport:
         for step in range(1, len(self._groups) + 1):
             index = (start + step) % len(self._groups)
             group = self._groups[index]
-            with contextlib.suppress(Error):
-                await group.resolve(limit())
+            if group.needs_resolving:
+                with contextlib.suppress(Error):
+                    await group.resolve(limit())
 
             for node in group.nodes:
                 if node is not behind and await self._is_ready(node, limit()):

@@ -17,7 +17,7 @@ export class NoResponseError extends UnavailableError {}
 export class NotConnectedError extends UnavailableError {}
 
 /** Ends an exchange with a frozen node early, but lets a slow one go on. */
-export interface Watchdog {
+export interface LivenessCheck {
   /** The time for which the request asks the server to wait. */
   wait: number;
   /** The time of further silence before each check, and the time for that check. */
@@ -31,7 +31,7 @@ export interface ExchangeOptions {
   unref?: boolean;
   /** The limit for opening a TCP connection. */
   connectTimeout?: number;
-  watchdog?: Watchdog;
+  liveness?: LivenessCheck;
 }
 
 const TLS_FAILURE = /CERT|UNABLE_TO_|UNKNOWN_CA|INVALID_CA|INVALID_PURPOSE|WRONG_VERSION|EPROTO/;
@@ -72,7 +72,7 @@ export class Node {
   }
 
   /** Rejects with a NekoQError, also when the signal aborts. */
-  exchange(request: HttpRequest, timeout: number, { signal, unref, connectTimeout, watchdog }: ExchangeOptions): Promise<HttpResponse> {
+  exchange(request: HttpRequest, timeout: number, { signal, unref, connectTimeout, liveness }: ExchangeOptions): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const { hostname, port } = this.#address;
       const { method, path, headers } = request;
@@ -90,7 +90,7 @@ export class Node {
       };
       const abort = () => fail(new Error("aborted"));
       const abortIfConnecting = () => outgoing.socket?.connecting && fail(new Error(`no connection within ${connectTimeout} ms`));
-      const stopTimeout = startTimeout(timeout, watchdog, (elapsed) => fail(new Error(`no response within ${Math.round(elapsed)} ms`)));
+      const stopTimeout = startTimeout(timeout, liveness, (elapsed) => fail(new Error(`no response within ${Math.round(elapsed)} ms`)));
       const connectTimer = connectTimeout && !outgoing.reusedSocket ? startTimer(connectTimeout, abortIfConnecting).unref() : undefined;
       signal?.addEventListener("abort", abort);
       if (unref) outgoing.on("socket", (socket) => socket.unref());
@@ -148,19 +148,19 @@ function fixedLookup(address: string): LookupFunction {
 }
 
 /**
- * Calls `expire` after the timeout, or once the watchdog finds the node frozen. Returns a function that cancels this.
+ * Calls `expire` after the timeout, or once the liveness check finds the node frozen. Returns a function that cancels this.
  *
  * The timers do not keep the process alive: the socket does that, and such timers are cheaper.
  */
-function startTimeout(timeout: number, watchdog: Watchdog | undefined, expire: (elapsed: number) => void): () => void {
+function startTimeout(timeout: number, liveness: LivenessCheck | undefined, expire: (elapsed: number) => void): () => void {
   const began = performance.now();
   let timer: NodeJS.Timeout;
   let cancelled = false;
 
   const schedule = (wait: number) => {
     const left = timeout - (performance.now() - began);
-    if (watchdog && wait + 2 * watchdog.interval < left) {
-      timer = startTimer(wait + watchdog.interval, () => void watchdog.isFrozen().then(afterCheck)).unref();
+    if (liveness && wait + 2 * liveness.interval < left) {
+      timer = startTimer(wait + liveness.interval, () => void liveness.isFrozen().then(afterCheck)).unref();
     } else {
       timer = startTimer(left, () => expire(timeout)).unref();
     }
@@ -171,7 +171,7 @@ function startTimeout(timeout: number, watchdog: Watchdog | undefined, expire: (
     else schedule(0);
   };
 
-  schedule(watchdog?.wait ?? 0);
+  schedule(liveness?.wait ?? 0);
   return () => {
     cancelled = true;
     clearTimeout(timer);

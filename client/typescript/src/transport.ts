@@ -6,7 +6,7 @@ import { setMaxListeners } from "node:events";
 import { decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
 import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, TLSError, UnavailableError } from "./errors.js";
 import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
-import { type ExchangeOptions, type Node, NoResponseError, NotConnectedError, type Watchdog } from "./http.js";
+import { type ExchangeOptions, type Node, NoResponseError, NotConnectedError, type LivenessCheck } from "./http.js";
 import { NodeGroup } from "./nodes.js";
 import type { Abortable, Input } from "./options.js";
 import { headerValue, type Settings } from "./settings.js";
@@ -170,9 +170,9 @@ export class Transport {
     for (let untried = group.nodes.length - 1; ; untried--) {
       const node = group.nodes[0] as Node;
       const connectTimeout = untried > 0 ? NEXT_ADDRESS_MS : undefined;
-      const watchdog = group.isName ? this.#watchdog(group, node, request.wait, patience / 2) : undefined;
+      const liveness = group.isName ? this.#livenessCheck(group, node, request.wait, patience / 2) : undefined;
       try {
-        return checkResponse(request, await this.#attempt(node, request, deadline, { signal, unref, connectTimeout, watchdog }));
+        return checkResponse(request, await this.#attempt(node, request, deadline, { signal, unref, connectTimeout, liveness }));
       } catch (error) {
         this.#throwIfAborted(signal);
         const isFailure = isWorthRetrying(error) && error.status !== 429;
@@ -189,7 +189,7 @@ export class Transport {
    * The addresses of a name may all lead to one server or load balancer. Giving up on each in turn would fail a request
    * that is merely slow, so a silent node may take its time while it is ready.
    */
-  #watchdog(group: NodeGroup, node: Node, wait: number, interval: number): Watchdog {
+  #livenessCheck(group: NodeGroup, node: Node, wait: number, interval: number): LivenessCheck {
     const isFrozen = async () => {
       group.refresh();
       return group.hasOtherThan(node) && !(await this.#isReady(node, interval, true));

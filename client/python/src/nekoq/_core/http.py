@@ -23,7 +23,7 @@ class Response(NamedTuple):
     body: bytes
 
 
-class Watchdog(NamedTuple):
+class LivenessCheck(NamedTuple):
     """Ends an exchange with a frozen node early, but lets a slow one go on."""
 
     wait: float
@@ -43,19 +43,19 @@ class Connection:
         self._max_body_bytes = max_body_bytes
         self._buffer = bytearray()
         self._deadline = 0.0
-        self._watchdog: Watchdog | None = None
+        self._liveness: LivenessCheck | None = None
 
     def close(self) -> None:
         self._stream.close()
 
     async def exchange(
-        self, request: bytes, deadline: float, watchdog: Watchdog | None
+        self, request: bytes, deadline: float, liveness: LivenessCheck | None
     ) -> Response:
-        self.reusable, self._deadline, self._watchdog = False, deadline, watchdog
+        self.reusable, self._deadline, self._liveness = False, deadline, liveness
         # A server that rejects a large request responds before it has read all of it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
-            if watchdog and len(request) > _SEND_BYTES:
-                await self._send_in_parts(request, watchdog)
+            if liveness and len(request) > _SEND_BYTES:
+                await self._send_in_parts(request, liveness)
             else:
                 await self._stream.send(request, deadline)
 
@@ -64,18 +64,18 @@ class Connection:
         except ValueError as error:
             raise ConnectionError("the response is not valid HTTP") from error
 
-    async def _send_in_parts(self, request: bytes, watchdog: Watchdog) -> None:
+    async def _send_in_parts(self, request: bytes, liveness: LivenessCheck) -> None:
         # A frozen node stops reading. A send cannot be resumed after a check, so each part gets
         # the time of an interval and a check.
         for start in range(0, len(request), _SEND_BYTES):
-            limit = min(self._deadline, time.monotonic() + 2 * watchdog.interval)
+            limit = min(self._deadline, time.monotonic() + 2 * liveness.interval)
             await self._stream.send(request[start : start + _SEND_BYTES], limit)
 
     async def _receive(self) -> bytes:
-        if not self._watchdog:
+        if not self._liveness:
             return await self._stream.receive(self._deadline)
 
-        wait, interval, is_frozen = self._watchdog
+        wait, interval, is_frozen = self._liveness
         check_at = time.monotonic() + wait + interval
         while check_at + interval < self._deadline:
             try:

@@ -24,7 +24,7 @@ from ..errors import (
 )
 from . import tracing
 from .encoding import Request, decode_body, decode_error, encode_request, parse_time, to_base64
-from .http import Connection, Response, Watchdog
+from .http import Connection, LivenessCheck, Response
 from .nodes import Node, NodeGroup
 from .runtime import Monitor, Runtime, Semaphore, sleep
 from .settings import Settings, header_value
@@ -380,13 +380,13 @@ class Transport:
         except IndexError:
             connection = await self._connect(node, deadline, patience)
 
-        watchdog = None
+        liveness = None
         if node.group.is_name:
             is_frozen = functools.partial(self._is_frozen, node)
-            watchdog = Watchdog(request.wait, patience / 2, is_frozen)
+            liveness = LivenessCheck(request.wait, patience / 2, is_frozen)
 
         try:
-            return await connection.exchange(head.encode() + request.body, deadline, watchdog)
+            return await connection.exchange(head.encode() + request.body, deadline, liveness)
         except OSError as error:
             node.close_idle()  # they are probably broken too
             raise _connection_error(_NoResponseError, node, error) from error

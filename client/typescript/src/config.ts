@@ -7,6 +7,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { parseJSON } from "./encoding.js";
 import { describe, ForbiddenError, isTransient, NotFoundError } from "./errors.js";
 import type { Effective, WaitingDraft } from "./generated.js";
+import { Handler } from "./handler.js";
 import { checkOptions } from "./options.js";
 import { race } from "./time.js";
 import { type Abortable, type Input, LONG_POLL, type RequestOptions, type Transport } from "./transport.js";
@@ -152,6 +153,7 @@ export class Config {
   /** Keeps a group's configuration up to date, and calls `onChange` with each later version. */
   async listen(group: string, onChange?: OnChange, options: ListenOptions = {}): Promise<ConfigListener> {
     const { cacheFile, allowEmpty, signal } = checkOptions(options, ["area", "labels", "allowEmpty", "cacheFile", "signal"]);
+    const handler = onChange === undefined || onChange === null ? undefined : new Handler("onChange", onChange);
     const { settings } = this.#transport;
     const query = this.#query(group, options);
     const cache = cacheFile ? new Cache(cacheFile, query, settings.warn) : undefined;
@@ -165,7 +167,7 @@ export class Config {
       if (!current || !isTransient(error)) throw error;
       settings.warn(`using the configuration in ${cacheFile} after ${error.message}`);
     }
-    return new ConfigListener(this.#supervisor, query, current, onChange, cache).start(signal);
+    return new ConfigListener(this.#supervisor, query, current, handler, cache).start(signal);
   }
 
   #query(group: string, { area, labels = {} }: ConfigOptions): Query {
@@ -185,12 +187,12 @@ export class Config {
 /** Holds the newest version of a group, and keeps it while no node responds. */
 export class ConfigListener extends Background {
   readonly #query: Query;
-  readonly #onChange: OnChange | undefined;
+  readonly #onChange: Handler<ConfigValues> | undefined;
   readonly #cache: Cache | undefined;
   #current: ConfigValues;
 
   /** @internal */
-  constructor(supervisor: Supervisor, query: Query, current: ConfigValues, onChange?: OnChange, cache?: Cache) {
+  constructor(supervisor: Supervisor, query: Query, current: ConfigValues, onChange?: Handler<ConfigValues>, cache?: Cache) {
     super(supervisor, `listener of "${query.group}"`);
     this.#query = query;
     this.#current = current;
@@ -217,7 +219,7 @@ export class ConfigListener extends Background {
 
   async #notify(): Promise<void> {
     try {
-      await this.#onChange?.(this.#current);
+      await this.#onChange?.call(this.#current);
     } catch (error) {
       this.warn(`onChange failed: ${describe(error)}`);
     }

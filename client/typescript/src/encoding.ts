@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from "node:http";
 
 import { classOf, type Code, NekoQError, UnavailableError } from "./errors.js";
 import { type OperationName, OPERATIONS } from "./generated.js";
+import { activeTraceHeaders } from "./opentelemetry.js";
 import { parseDuration } from "./time.js";
 
 /** Text, which is stored as UTF-8, or bytes. */
@@ -30,6 +31,12 @@ export interface EncodedRequest extends HttpRequest {
 }
 
 const HTML_OPERATIONS: OperationName[] = ["docs", "docs-file", "portal", "mq-next"];
+
+/**
+ * The server copies the trace of these requests to each message and run that has none of its own. In the body, the trace
+ * would make a repetition with the same idempotency key a different request.
+ */
+const TRACED_OPERATIONS = new Set<OperationName>(["mq-call", "mq-enqueue", "mq-prepare", "mq-publish", "mq-send", "scheduling-run", "system-txn"]);
 
 /** The fields of requests that hold an application's text. The SDK's own reports, such as logs, must not fail for theirs. */
 const TEXT_FIELDS = ["messages", "steps", "content", "params"];
@@ -131,6 +138,8 @@ export function encodeRequest(operation: OperationName, input: object): EncodedR
   if (query.length > 0) path += `?${query.join("&")}`;
 
   const headers: Record<string, string> = { "User-Agent": "nekoq-typescript" };
+  if (TRACED_OPERATIONS.has(operation)) Object.assign(headers, activeTraceHeaders());
+
   let body: Data | undefined;
   if (info.body) {
     headers["Content-Type"] = info.body === "json" ? "application/json" : "application/octet-stream";

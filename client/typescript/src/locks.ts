@@ -3,6 +3,7 @@
 import { Background, type Supervisor } from "./background.js";
 import { ClosedError, hasCode, LockLostError, NekoQError } from "./errors.js";
 import type { Lease } from "./generated.js";
+import { checkHandler, runHandler } from "./handler.js";
 import { asContext, checkOptions, onlySignal } from "./options.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, sleep, startTimer } from "./time.js";
 import type { Abortable } from "./transport.js";
@@ -61,9 +62,10 @@ export class Lock {
 
   /** Calls a function while holding the lock. Rejects with a LockLostError if the lock was lost meanwhile. */
   async run<T>(work: (held: HeldLock) => T | Promise<T>, options?: Abortable): Promise<T> {
+    checkHandler("the work", work);
     const held = await this.acquire(options);
     try {
-      const result = await work(held);
+      const result = await runHandler(work, held);
       if (held.lost) throw held.signal.reason;
       return result;
     } finally {

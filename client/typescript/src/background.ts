@@ -1,8 +1,16 @@
 // The life cycle of everything that runs until it is closed.
 
-import { ClosedError, describe, isTransient, NekoQError } from "./errors.js";
+import { ClosedError, describe, interruptionOf, isTransient, NekoQError } from "./errors.js";
+import { StallMeter } from "./stalls.js";
 import { Backoff, Monitor, sleep } from "./time.js";
 import type { Transport } from "./transport.js";
+
+/** How long a consumer or worker waits for a handler that it has cancelled, before it passes the work on. */
+export const STOP_TIME = 1000;
+/** How much sooner this process may notice the end of a child process than the signal that both have received. */
+const SIGNAL_LAG = 250;
+/** The shortest timeout of a loop's request. */
+const STALL_OF_REQUEST = 1000;
 
 export interface Stoppable {
   /** Aborting it is like calling `stop`. */
@@ -35,6 +43,8 @@ export abstract class Background implements AsyncDisposable {
   protected readonly transport: Transport;
   protected readonly state = new Monitor();
   protected readonly stopping: AbortSignal;
+  /** @internal It measures only while the loop serves. */
+  protected readonly stalls = new StallMeter();
 
   readonly #supervisor: Supervisor;
   readonly #name: string;
@@ -75,6 +85,7 @@ export abstract class Background implements AsyncDisposable {
   start(signal?: AbortSignal): this {
     if (this.#supervisor.closing) throw new ClosedError();
     this.#supervisor.loops.add(this);
+    if (this.serves) this.stalls.start();
     this.#ended = this.#main(signal);
     return this;
   }
@@ -98,17 +109,33 @@ export abstract class Background implements AsyncDisposable {
     this.stop();
   }
 
+  /**
+   * Whether the shutdown is why a handler has failed. The AbortSignal that stops this loop may have aborted the handler
+   * too, and a service manager or Ctrl-C signals the handler's child processes along with this one.
+   */
+  protected async isCausedByShutdown(error: unknown): Promise<boolean> {
+    const interruption = interruptionOf(error);
+    if (interruption === "signal") await this.state.until(() => this.stopping.aborted, SIGNAL_LAG);
+    return interruption !== undefined && this.stopping.aborted;
+  }
+
   /** Repeats a step until it succeeds: after transient errors or, with `always`, after all errors of requests. */
   protected async persist<T>(step: () => Promise<T>, { always = false, signal = this.stopping, unref = false } = {}): Promise<T> {
     const backoff = new Backoff();
     let logged = "";
     for (;;) {
+      const started = performance.now();
       try {
         return await step();
       } catch (error) {
         if (!(error instanceof NekoQError) || error instanceof ClosedError || !(always || isTransient(error))) throw error;
-        if (logged !== error.code) this.warn(`retrying after ${error.message}`);
-        logged = error.code;
+
+        // A request also times out if this process was too busy to read the response, which is not the server's fault.
+        const hasStalled = this.stalls.since(started) > STALL_OF_REQUEST && error.status === 0;
+        if (!hasStalled && logged !== error.code) {
+          this.warn(`retrying after ${error.message}`);
+          logged = error.code;
+        }
         await sleep(backoff.next(error.retryAfter), [signal], unref);
       }
     }
@@ -124,6 +151,7 @@ export abstract class Background implements AsyncDisposable {
     stop();
     await this.cleanUp?.().catch((error: unknown) => this.warn(`did not shut down cleanly: ${describe(error)}`));
 
+    this.stalls.stop();
     this.#supervisor.loops.delete(this);
     if (this.serves) this.#supervisor.failure ??= this.#error;
     this.#supervisor.state.notify();

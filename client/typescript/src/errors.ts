@@ -112,6 +112,17 @@ export function isTransient(error: unknown): error is NekoQError {
   return error instanceof NekoQError && error.transient;
 }
 
+/** Tells whether an AbortSignal has caused an error, or a signal that asked a child process to stop. It never throws. */
+export function interruptionOf(error: unknown): "abort" | "signal" | undefined {
+  try {
+    if (!(error instanceof Error)) return undefined;
+    if (error.name === "AbortError") return "abort";
+    return "signal" in error && (error.signal === "SIGTERM" || error.signal === "SIGINT") ? "signal" : undefined;
+  } catch {
+    return undefined; // a getter or a proxy has thrown
+  }
+}
+
 /** Returns the text of whatever was thrown. It never throws itself. */
 export function describe(error: unknown, { stack = false } = {}): string {
   try {

@@ -7,7 +7,7 @@ import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStor
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, formatDurations, milliseconds, sleep, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
-import { type Handler, Worker } from "./worker.js";
+import { type Run, Worker } from "./worker.js";
 
 const MAX_SET_ATTEMPTS = 10;
 const RUN_POLL_WAIT = 20_000;
@@ -131,11 +131,13 @@ export class Jobs {
   /**
    * Calls the handler with each run of the queues, in the background. Its result is the run's output,
    * up to 32 KiB and as JSON unless it is a string. An error fails the run.
+   *
+   * A handler that is still running 6 s after its run has timed out, was killed or has passed on is abandoned. It then runs
+   * beside later ones, even beside another attempt of the same run.
    */
-  async work(queues: string | readonly string[], handler: Handler, options: WorkOptions = {}): Promise<Worker> {
+  async work(queues: string | readonly string[], handler: (run: Run) => unknown, options: WorkOptions = {}): Promise<Worker> {
     checkOptions(options, ["area", "concurrency", "labels", "weight", "grace", "signal"]);
     const { area, concurrency = 1, labels, weight, grace = "10s", signal } = options;
-    if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     checkRange("concurrency", concurrency, 1, Number.MAX_SAFE_INTEGER);
 
     const { name } = this.#supervisor.transport.settings;

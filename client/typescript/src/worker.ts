@@ -2,15 +2,17 @@
 
 import { randomUUID } from "node:crypto";
 
-import { Background, type Supervisor } from "./background.js";
+import { Background, STOP_TIME, type Supervisor } from "./background.js";
 import { clip } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, Polled } from "./generated.js";
+import { Handler } from "./handler.js";
 import { formatJSON } from "./json.js";
 import { asContext } from "./options.js";
 import { checkRange } from "./settings.js";
+import { describeStall } from "./stalls.js";
 import { Alarm, formatDuration, parseDuration } from "./time.js";
-import type { Input, RequestOptions } from "./transport.js";
+import type { Input, Output, RequestOptions } from "./transport.js";
 
 // One character more than a run keeps, or the server could not mark a result as truncated.
 const MAX_RESULT_BYTES = (32 << 10) + 4;
@@ -22,6 +24,7 @@ const MAX_POLL_WAIT = 10_000;
 // by which a server may postpone a renewal.
 const SAFE_LEASE = 3 / 4;
 const TIMEOUT_CHECK_LEAD = 1000; // a poll ends this long before a timeout, which may have changed
+const DEFAULT_KILL_GRACE = "10s"; // older servers do not tell theirs
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
 /** One attempt of a job. */
@@ -43,8 +46,6 @@ export interface Run {
   readonly progress: (percent: number) => void;
 }
 
-export type Handler = (run: Run) => unknown;
-
 /** The worker's record of a run. */
 interface Execution {
   readonly ref: { run: string; token: number };
@@ -57,6 +58,10 @@ interface Execution {
   watchesSignal: boolean;
   timeoutAt: number;
   readonly timeoutAlarm: Alarm;
+  /** When the worker gives up on a handler that ignores the end of its run. */
+  abandonAt: number;
+  readonly abandonAlarm: Alarm;
+  isAbandoned: boolean;
   droppedChars: number;
 }
 
@@ -84,6 +89,14 @@ function finalOutcome({ killed, stoppedAs, watchesSignal }: Execution, outcome: 
   return stoppedAs ?? outcome;
 }
 
+/**
+ * Returns 6 s for the default settings: the 5 s that handlers are promised, and a margin. The worker must report before
+ * kill_grace has passed, because the server then ends the run by force, and may go on counting its slot as busy.
+ */
+function stopTimeOf({ lease, kill_grace: killGrace = DEFAULT_KILL_GRACE }: Output<"scheduling-worker-register">): number {
+  return Math.min(parseDuration(lease) / 6 + STOP_TIME, (parseDuration(killGrace) * 3) / 5);
+}
+
 /** Whether a run is certain to meet its start_within. It may be as old as its poll. */
 function isInTime({ start_within: left }: Assignment, asked: number): boolean {
   return !left || performance.now() - asked < parseDuration(left);
@@ -94,21 +107,29 @@ export class Worker extends Background {
   /** @internal */
   override readonly serves = true;
   readonly #profile: Input<"scheduling-worker-register">;
-  readonly #handler: Handler;
+  readonly #handler: Handler<Run>;
   readonly #grace: number;
   readonly #stopReporting = new AbortController();
 
   #id = "";
   #lease = 0;
+  /** How long the handler of a run that has ended keeps its slot. Until then, the job's `concurrency` and limits protect its work. */
+  #stopTime = 0;
+  /** When the last poll was sent that has renewed the lease. */
+  #renewedAt = 0;
   /** Until when runs may continue without another poll. */
   #deadline = 0;
   readonly #deadlineAlarm = new Alarm(() => this.#enforceLease());
   /** Whether the servers accept "timeouts", "timed_out" and "lost". */
   #serversKnowDeadlines = false;
+  /** Whether the servers accept "trace_context". */
+  #serversKnowTraces = false;
+  /** Whether the shutdown's first poll has ended, which asks the servers to assign no more runs. */
+  #isDraining = false;
 
   readonly #running = new Set<Execution>();
-  /** The IDs of the runs that have a handler, even an abandoned one. */
-  readonly #handling = new Set<string>();
+  /** By run ID: the attempt whose handler has neither returned nor been abandoned, even under an earlier lease. */
+  readonly #handling = new Map<string, Execution>();
   /** The token of each run's lost attempt; see `#finish`. */
   readonly #unreported = new Map<string, number>();
   /** In order, so that a log precedes its result. */
@@ -116,20 +137,22 @@ export class Worker extends Background {
   readonly #progress = new Map<Execution, number>();
   #pendingChars = 0;
 
-  constructor(supervisor: Supervisor, profile: Input<"scheduling-worker-register">, handler: Handler, grace: number) {
+  constructor(supervisor: Supervisor, profile: Input<"scheduling-worker-register">, handler: (run: Run) => unknown, grace: number) {
     super(supervisor, `worker of "${profile.queues.join(", ")}"`);
     this.#profile = profile;
-    this.#handler = handler;
+    this.#handler = new Handler("the handler", handler);
     this.#grace = grace;
   }
 
   /** @internal */
   async register(signal?: AbortSignal): Promise<void> {
     const sent = performance.now();
-    const { worker, lease, deadlines = false } = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
-    this.#id = worker;
-    this.#lease = parseDuration(lease);
-    this.#serversKnowDeadlines = deadlines;
+    const registered = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
+    this.#id = registered.worker;
+    this.#lease = parseDuration(registered.lease);
+    this.#stopTime = stopTimeOf(registered);
+    this.#serversKnowDeadlines = registered.deadlines ?? false;
+    this.#serversKnowTraces = registered.trace_context ?? false;
     this.#unreported.clear();
     this.#extendLease(sent);
   }
@@ -142,21 +165,31 @@ export class Worker extends Background {
       } catch (error) {
         if (!hasCode(error, "lease_not_found")) throw error;
       }
-      this.warn("the lease has expired; registering again");
-      this.#abandonRunning();
+      this.warn(`the lease has expired; registering again${this.#explainStall()}`);
+      this.#dropRunning();
       await this.persist(() => this.register(this.stopping));
     }
   }
 
   protected override async cleanUp(): Promise<void> {
-    // Keep the lease, but accept no more runs, until the handlers or the grace period end.
-    const deadline = performance.now() + this.#grace;
+    // An alarm ends the grace period, because a poll can take much longer while no node responds.
+    const graceEnd = performance.now() + this.#grace;
+    const graceAlarm = new Alarm(() => this.#interruptRunning());
+    graceAlarm.set(graceEnd);
+
+    // Keep the lease, but accept no more runs, until the handlers have ended or have had their time to stop.
+    const deadline = graceEnd + STOP_TIME;
     do {
       await this.#poll(true).catch(() => undefined);
+      this.#isDraining = true;
+      this.state.notify();
+
       const pause = Math.min(deadline - performance.now(), this.#lease / 3, 1000);
       await this.state.until(() => this.#running.size === 0, pause);
     } while (this.#running.size > 0 && performance.now() < deadline);
-    this.#abandonRunning();
+
+    graceAlarm.clear();
+    this.#dropRunning();
     this.#deadlineAlarm.clear();
 
     await this.state.until(() => this.#reports.length === 0, this.transport.settings.timeout);
@@ -165,19 +198,37 @@ export class Worker extends Background {
     await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout() });
   }
 
+  /** Lets handlers stop before their runs go to another worker. */
+  #interruptRunning(): void {
+    for (const execution of this.#running) {
+      if (execution.cancel.signal.aborted) continue;
+      this.warn(`the handler of run ${execution.ref.run} outlasted the grace period`);
+      stop(execution, "lost");
+    }
+  }
+
   /** Moves the deadline of the runs after a successful request, which was sent at the given time. */
   #extendLease(sent: number): void {
+    this.#renewedAt = sent;
     this.#deadline = sent + this.#lease * SAFE_LEASE;
     this.#deadlineAlarm.set(this.#deadline);
   }
 
   /**
    * Cancels the runs by this process's clock: a worker that is cut off gets no cancellation.
-   * They stay this worker's until their handlers return, because its lease may still be alive.
+   * They stay this worker's until their handlers return, because its lease may still be alive, and completed work then counts.
    */
   #enforceLease(): void {
-    if (this.#running.size > 0) this.warn("cannot renew the lease; cancelling the runs");
+    const runs = [...this.#running].map(({ ref }) => ref.run).join(", ");
+    if (runs) this.warn(`cannot renew the lease; cancelling the runs ${runs}${this.#explainStall()}`);
     for (const execution of this.#running) stop(execution, "lost");
+  }
+
+  /** Returns an addition to a log line if this process, and not its connection, is why the lease was not renewed. */
+  #explainStall(): string {
+    const stall = this.stalls.since(this.#renewedAt);
+    if (stall < this.#lease / 4) return "";
+    return `: ${describeStall(stall)}; move blocking work to a worker thread, or raise scheduling.worker_lease`;
   }
 
   /** Only a response confirms a renewal, so a poll is shorter when runs depend on it. */
@@ -199,10 +250,11 @@ export class Worker extends Background {
     return this.transport.call("scheduling-worker-poll", { worker: this.#id, ...input }, { timeout: this.#timeout(), ...options });
   }
 
-  #abandonRunning(): void {
-    const abandoned = [...this.#running];
+  /** Cancels the runs of a lease that has ended. They get no result, so the job's on_lost applies. */
+  #dropRunning(): void {
+    const dropped = [...this.#running];
     this.#running.clear();
-    for (const { cancel } of abandoned) cancel.abort();
+    for (const execution of dropped) this.#end(execution);
   }
 
   async #poll(leaving: boolean): Promise<void> {
@@ -211,7 +263,13 @@ export class Worker extends Background {
     const finished = this.#reports.filter(({ outcome }) => outcome).map(({ execution }) => execution);
     const listed = [...this.#running, ...finished].filter(({ killed }) => !killed);
     const wait = formatDuration("wait", leaving ? 0 : this.#pollWait());
-    const input = { running: listed.map(({ ref }) => ref), wait, leaving, timeouts: this.#serversKnowDeadlines || undefined };
+    const input = {
+      running: listed.map(({ ref }) => ref),
+      wait,
+      leaving,
+      timeouts: this.#serversKnowDeadlines || undefined,
+      trace_context: this.#serversKnowTraces || undefined,
+    };
 
     const sent = performance.now();
     const polled = await this.#request(input, { key: false, signal: leaving ? undefined : this.stopping });
@@ -219,7 +277,7 @@ export class Worker extends Background {
 
     for (const execution of listed.filter(({ ref }) => polled.cancel?.includes(ref.run))) {
       execution.killed = true;
-      execution.cancel.abort();
+      this.#end(execution);
     }
 
     for (const { run, token, timeout } of polled.timeouts ?? []) {
@@ -227,45 +285,57 @@ export class Worker extends Background {
       if (execution && this.#running.has(execution)) setTimeLeft(execution, timeout);
     }
 
-    // A later poll has the runs again, if they are still this worker's.
-    if (performance.now() >= this.#deadline) return;
     for (const assignment of polled.runs ?? []) {
+      // Checked for each run, as a handler may block the event loop. A later poll has the runs again, if they are still this worker's.
+      if (performance.now() >= this.#deadline) return;
       if (!isInTime(assignment, sent)) continue; // the next poll has the run again, unless it is too late
       if (this.#unreported.get(assignment.run) !== assignment.token) void this.#execute(assignment);
     }
   }
 
   async #execute(assignment: Assignment): Promise<void> {
-    const { run: id, token, timeout } = assignment;
+    const execution = this.#begin(assignment);
+    const { outcome, output } = await this.#handle(execution, assignment);
+    execution.timeoutAlarm.clear();
+
+    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, outcome), output);
+    this.state.notify();
+  }
+
+  #begin({ run, token, timeout }: Assignment): Execution {
     const execution: Execution = {
-      ref: { run: id, token },
+      ref: { run, token },
       cancel: new AbortController(),
       killed: false,
       watchesSignal: false,
       timeoutAt: Infinity,
-      timeoutAlarm: new Alarm(() => stop(execution, "timed_out")),
+      timeoutAlarm: new Alarm(() => this.#timeOut(execution)),
+      abandonAt: Infinity,
+      abandonAlarm: new Alarm(() => this.#abandon(execution)),
+      isAbandoned: false,
       droppedChars: 0,
     };
     this.#running.add(execution);
+
     // An older server could not tell this worker of a raised timeout.
     if (timeout && this.#serversKnowDeadlines) setTimeLeft(execution, timeout);
+    return execution;
+  }
 
-    let outcome: Report["outcome"] = "succeeded";
-    let output: string;
+  async #handle(execution: Execution, assignment: Assignment): Promise<{ outcome: Report["outcome"]; output: string }> {
+    const { run: id } = assignment;
     try {
       const result = await this.#callHandler(execution, assignment);
-      output = this.#outputOf(id, result ?? "");
+      return { outcome: "succeeded", output: this.#outputOf(id, result ?? "") };
     } catch (error) {
-      outcome = "failed";
-      output = describe(error);
-      if (!execution.cancel.signal.aborted) this.warn(`the handler of run ${id} failed: ${output}`);
-      this.#log(execution, describe(error, { stack: true }));
-    }
-    execution.timeoutAlarm.clear();
+      // A deployment must not fail the run, which would then not be repeated.
+      if (await this.isCausedByShutdown(error)) stop(execution, "lost");
 
-    // A run that this worker has abandoned has no result: the job's on_lost applies.
-    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, outcome), output);
-    this.state.notify();
+      const details = describe(error, { stack: true });
+      if (!execution.cancel.signal.aborted) this.warn(`the handler of run ${id} failed: ${details}`);
+      this.#log(execution, details);
+      return { outcome: "failed", output: describe(error) };
+    }
   }
 
   /** First waits for the handler of the run's earlier attempt, which may ignore its cancellation. */
@@ -278,12 +348,42 @@ export class Worker extends Background {
       signal.throwIfAborted();
     }
 
-    this.#handling.add(id);
+    this.#handling.set(id, execution);
     try {
-      return await this.#handler(this.#contextOf(execution, assignment));
+      return await this.#handler.call(this.#contextOf(execution, assignment), () => assignment);
     } finally {
-      this.#handling.delete(id);
+      execution.abandonAlarm.clear();
+      if (!execution.isAbandoned) this.#handling.delete(id); // otherwise the entry may be a later attempt's
     }
+  }
+
+  #timeOut(execution: Execution): void {
+    if (!execution.cancel.signal.aborted) this.warn(`run ${execution.ref.run} has timed out; cancelling its handler`);
+    stop(execution, "timed_out");
+    this.#end(execution);
+  }
+
+  /** Cancels a run for good, and limits the time that its handler has to stop. */
+  #end(execution: Execution): void {
+    execution.cancel.abort();
+    if (this.#handling.get(execution.ref.run) !== execution) return;
+
+    execution.abandonAt = Math.min(execution.abandonAt, performance.now() + this.#stopTime);
+    execution.abandonAlarm.set(execution.abandonAt);
+  }
+
+  /** Frees the slot of a handler that does not stop, and lets the run's next attempt start. */
+  #abandon(execution: Execution): void {
+    const { run: id } = execution.ref;
+    const problem = `the handler has not stopped ${(this.#stopTime / 1000).toFixed(1)}s after its cancellation`;
+    this.warn(`abandoning run ${id}: ${problem}, and runs beside others; stop it when run.signal aborts`);
+    this.#log(execution, `nekoq: ${problem}, and was abandoned`);
+
+    execution.isAbandoned = true;
+    execution.timeoutAlarm.clear();
+    this.#handling.delete(id);
+    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, "failed"), problem);
+    this.state.notify();
   }
 
   #contextOf(execution: Execution, assignment: Assignment): Run {
@@ -359,6 +459,8 @@ export class Worker extends Background {
       await this.state.until(() => signal.aborted || this.#reports.length > 0 || this.#progress.size > 0);
       // Let log lines gather, but send a result at once.
       await this.state.until(() => signal.aborted || Boolean(this.#reports.at(-1)?.outcome), 100);
+      // A result frees a slot, which the servers would fill again, perhaps with the run that the shutdown has just stopped.
+      await this.state.until(() => !this.stopping.aborted || this.#isDraining);
       if (signal.aborted) return;
 
       let chars = 0;

@@ -15,3 +15,4 @@ import "./store.mjs";
 import "./testing.mjs";
 import "./transactions.mjs";
 import "./transport.mjs";
+import "./workers.mjs";

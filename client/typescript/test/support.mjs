@@ -1,6 +1,7 @@
 // Tools that the tests share.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -64,6 +65,16 @@ export async function eventually(check) {
   }
 }
 
+/** Blocks the event loop until a check succeeds. It runs in another process, so it can use only a client and the given value. */
+export function blockUntil(check, value, url = server.url) {
+  const script = `
+    import { setTimeout } from "node:timers/promises";
+    import { Client } from "nekoq";
+    const client = new Client({ endpoints: "${url}" });
+    while (!(await (${check})(client, ${JSON.stringify(value)}))) await setTimeout(50);`;
+  execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd: import.meta.dirname, timeout: PATIENCE });
+}
+
 export async function aborted(signal) {
   if (!signal.aborted) await once(signal, "abort");
 }
@@ -86,6 +97,11 @@ class FaultProxy extends http.Server {
   /** Functions that respond to the next requests in place of the server. */
   canned = [];
   down = false;
+  /** Fields of a body that are rejected, as an older node does. */
+  unknownFields = [];
+  /** Functions of the path that delay a request and its response. */
+  beforeForward = () => {};
+  holdBack = () => {};
 
   constructor(target) {
     super({ keepAliveTimeout: 3 * PATIENCE });
@@ -103,15 +119,22 @@ class FaultProxy extends http.Server {
   async #forward(target, request, response) {
     const { url: path, method, headers } = request;
     const body = await buffer(request);
-    this.seen.push({ path, headers, body: body.toString(), port: request.socket.remotePort, time: performance.now() });
+    const record = { path, headers, body: body.toString(), port: request.socket.remotePort, time: performance.now() };
+    this.seen.push(record);
+    response.on("finish", () => (record.isAnswered = true));
     if (this.canned.length > 0) return this.canned.shift()(response);
     if (this.down) return response.destroy();
+
+    const unknown = this.unknownFields.find((field) => body.includes(`"${field}":`));
+    if (unknown) return response.writeHead(400).end(JSON.stringify({ code: "unknown_field", detail: unknown }));
+    this.beforeForward(path);
 
     const outgoing = http.request(target, { path, method, headers, agent: false }).end(body);
     outgoing.on("error", () => response.destroy());
     response.on("close", () => outgoing.destroy());
     const [incoming] = await once(outgoing, "response");
     const content = await buffer(incoming);
+    await this.holdBack(path);
 
     const lost = this.lose.findIndex((part) => path.includes(part));
     if (lost < 0) return response.writeHead(incoming.statusCode, incoming.headers).end(content);

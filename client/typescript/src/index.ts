@@ -48,7 +48,7 @@ export { Reject, Retry } from "./outcome.js";
 export { type GroupOptions, type MessageState, type PeekOptions, QueuedMessage } from "./queued-message.js";
 export type { ClientOptions } from "./settings.js";
 export * as step from "./step.js";
-export { type Duration, parseDuration } from "./time.js";
+export { type DueOptions, type Duration, parseDuration, type Time } from "./time.js";
 export type { Abortable } from "./transport.js";
 export * as txn from "./txn.js";
 export { version } from "./version.js";

@@ -6,15 +6,16 @@ import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
 import { Message } from "./message.js";
+import { withTraceparent } from "./opentelemetry.js";
 import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
 import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-message.js";
-import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
+import { type DueOptions, type Duration, formatDue, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
 
 const DEFAULT_DEDUPE_WINDOW = 120_000;
 const UNROUTED_WARNING_INTERVAL = 60_000;
 const MAX_UNROUTED_TOPICS = 1024;
-const PUBLISH_OPTIONS = ["delay", "traceparent", "unrouted", "signal"] as const;
+const PUBLISH_OPTIONS = ["delay", "at", "traceparent", "unrouted", "signal"] as const;
 export const MESSAGE_OPTIONS = ["key", "headers", "id", "priority", "ttl"] as const;
 
 export type TopicOptions = AnyCase<Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision">> & Abortable;
@@ -23,7 +24,7 @@ export type TopicChanges = Changes<Omit<TopicOptions, "signal">> & Abortable;
 export type QueueChanges = Changes<Omit<QueueOptions, "signal">> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
-export type EnqueueOptions = Omit<MessageOptions, "key"> & Pick<PublishOptions, "delay" | "traceparent" | "signal">;
+export type EnqueueOptions = Omit<MessageOptions, "key"> & Pick<PublishOptions, "delay" | "at" | "traceparent" | "signal">;
 
 export interface MessageOptions {
   /** The routing key. */
@@ -40,9 +41,8 @@ export interface NewMessage extends MessageOptions {
   body: unknown;
 }
 
-export interface PublishOptions extends Abortable {
-  delay?: Duration;
-  /** A W3C trace context, which consumers receive as a header. */
+export interface PublishOptions extends Abortable, DueOptions {
+  /** A W3C trace context, which consumers receive as a header. Default: that of OpenTelemetry's active span. */
   traceparent?: string;
   /** What to do if a message reaches no queue. Default: "warn", at most once a minute for each topic. */
   unrouted?: "warn" | "error" | "ignore";
@@ -65,7 +65,7 @@ export function encodeMessage(body: unknown, { key, headers, id, priority, ttl }
   return {
     ...encodeBody(body),
     key,
-    headers: traceparent ? { traceparent, ...headers } : headers,
+    headers: withTraceparent(headers, traceparent),
     id: id || randomUUID(),
     priority,
     ttl: formatDuration("ttl", ttl),
@@ -176,11 +176,11 @@ export class MQ {
 
   /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
   async enqueue(queue: string, body: unknown, options: EnqueueOptions = {}): Promise<string> {
-    const { id, delay, signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, [...MESSAGE_OPTIONS, "delay", "traceparent", "signal"]);
+    const { id, signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, [...MESSAGE_OPTIONS, "delay", "at", "traceparent", "signal"]);
 
     // Older servers reject an ID, so there is no random one. The idempotency key makes a retry safe.
     const message = { ...encodeMessage(body, options, traceparent), id };
-    const request = { queue, messages: [message], delay: formatDuration("delay", delay) };
+    const request = { queue, messages: [message], ...formatDue(options) };
     const { ids } = await this.#supervisor.transport.call("mq-enqueue", request, { signal });
     return ids[0] ?? "";
   }
@@ -258,13 +258,14 @@ export class MQ {
     this.#supervisor.transport.settings.warn(detail);
   }
 
-  async #send(topic: string, messages: api.NewMessage[], { delay, signal, unrouted = "warn" }: PublishOptions): Promise<api.Published> {
+  async #send(topic: string, messages: api.NewMessage[], options: PublishOptions): Promise<api.Published> {
+    const { signal, unrouted = "warn" } = options;
     if (!["warn", "error", "ignore"].includes(unrouted)) throw new TypeError(`unrouted is "${unrouted}"; use "warn", "error" or "ignore"`);
 
     // The IDs make a retry safe, and cost the server much less than an idempotency key.
     const { transport } = this.#supervisor;
     const key = transport.settings.timeout < DEFAULT_DEDUPE_WINDOW ? false : undefined;
-    const published = await transport.call("mq-publish", { topic, messages, delay: formatDuration("delay", delay) }, { key, signal });
+    const published = await transport.call("mq-publish", { topic, messages, ...formatDue(options) }, { key, signal });
     this.checkRouted({ topic, messages }, published, unrouted);
     return published;
   }

@@ -1,5 +1,7 @@
 // Durations, pauses and waiting for conditions. All numbers are milliseconds.
 
+import { inspect, types } from "node:util";
+
 type Part<Unit extends string> = `${number}${Unit}` | "";
 
 /** Milliseconds, or a text with units, such as "30s", "1h30m" or "7d". A day is 24 hours. */
@@ -37,6 +39,50 @@ export function formatDuration(name: string, value: Duration): string;
 export function formatDuration(name: string, value: Duration | undefined): string | undefined;
 export function formatDuration(name: string, value: Duration | undefined): string | undefined {
   return value === undefined ? undefined : `${Math.ceil(milliseconds(name, value))}ms`;
+}
+
+/** A Date, a Temporal.Instant or a Temporal.ZonedDateTime. */
+export type Time = Date | { readonly epochMilliseconds: number };
+
+/** When a message is delivered. Pass one of the two. */
+export interface DueOptions {
+  /** Deliver after this time. A negative delay means now. */
+  delay?: Duration;
+  /** Deliver at this time. A past time means now. */
+  at?: Time;
+}
+
+/** Returns the milliseconds until a message is due, which are 0 if that time has passed. */
+export function timeUntilDue({ delay, at }: DueOptions): number | undefined {
+  if (at !== undefined && delay !== undefined) throw new TypeError("both at and delay are set; pass only one of them");
+  if (at === undefined && delay === undefined) return undefined;
+
+  const ms = at === undefined ? signedDelay(delay) : epochMilliseconds(at) - Date.now();
+  if (ms > MAX_DELAY) throw new RangeError(`${at ? "the time until at" : "delay"} is ${ms} ms; it must be at most 100 years`);
+  return Math.max(ms, 0);
+}
+
+/** Returns `delay` or `at` as the API takes them. A time stays a time, so that a repeated request is the same one. */
+export function formatDue(options: DueOptions): { delay?: string; at?: string } {
+  const delay = timeUntilDue(options);
+  if (options.at === undefined) return { delay: formatDuration("delay", delay) };
+
+  // RFC 3339 has no form for the earliest dates of JavaScript.
+  return { at: new Date(Math.max(epochMilliseconds(options.at), 0)).toISOString() };
+}
+
+function signedDelay(delay: unknown): number {
+  const ms = typeof delay === "string" ? parseDuration(delay) : delay;
+  if (typeof ms !== "number") throw new TypeError(`delay is ${inspect(delay)}; use milliseconds or a text such as "30s", or pass a time as at`);
+  if (!Number.isFinite(ms)) throw new RangeError(`delay is ${ms}; it must be finite`);
+  return ms;
+}
+
+function epochMilliseconds(at: Time): number {
+  const ms = types.isDate(at) ? at.getTime() : at?.epochMilliseconds;
+  if (typeof ms !== "number") throw new TypeError(`at is ${inspect(at)}; use a Date, a Temporal.Instant or a Temporal.ZonedDateTime`);
+  if (Number.isNaN(ms)) throw new RangeError("at is an invalid Date; check the value that it was made from");
+  return ms;
 }
 
 /** The members that hold durations in the settings of topics, queues and jobs. */

@@ -12,15 +12,24 @@ export class AckDeadline {
   readonly extension: number;
   /** Whether the receipt is no longer valid. */
   refused = false;
+  /** When the request was sent from which the deadline counts. */
+  requestedAt: number;
   #at: number;
 
   constructor(requestedAt: number, ackWait: number) {
     this.extension = Math.max(ackWait, MIN_EXTENSION);
+    this.requestedAt = requestedAt;
     this.#at = requestedAt + ackWait;
   }
 
   extendFrom(requestedAt: number): void {
+    this.requestedAt = requestedAt;
     this.#at = requestedAt + this.extension;
+  }
+
+  /** Whether the server may have taken the message back. */
+  get isOver(): boolean {
+    return this.refused || performance.now() >= this.#at;
   }
 
   get extendAt(): number {

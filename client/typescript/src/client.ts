@@ -6,6 +6,7 @@ import { IDs } from "./ids.js";
 import { Jobs } from "./jobs.js";
 import { KV } from "./kv.js";
 import { Lock, type LockOptions } from "./locks.js";
+import { noteSettledByApplication } from "./message.js";
 import { MQ, type Publication } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { type ClientOptions, loadSettings } from "./settings.js";
@@ -17,6 +18,14 @@ export interface CallOptions extends Abortable {
   /** Default: a random one for each write. */
   idempotencyKey?: string;
   timeout?: Duration;
+}
+
+/** Returns the receipts that a request settles, itself or in a step. The server judges a request that is malformed. */
+function settledReceipts(operation: OperationName, input: object): string[] {
+  if (operation !== "mq-settle" && operation !== "system-txn") return [];
+
+  const requests = operation === "mq-settle" ? [input] : [(input as Input<"system-txn">).steps].flat().map((step) => step?.with);
+  return requests.flatMap((request) => (request as Partial<Input<"mq-settle">> | undefined)?.receipts ?? []);
 }
 
 /** A client of one cluster. Create one for each process; it connects on first use. */
@@ -70,7 +79,9 @@ export class Client implements AsyncDisposable {
     options: CallOptions = {},
   ): Promise<Output<Name>> {
     const { idempotencyKey: key, timeout, signal } = checkOptions(options, ["idempotencyKey", "timeout", "signal"]);
-    return this.#supervisor.transport.call(operation, toInput(operation, request ?? {}), { key, timeout, signal, pollPool: "polls" });
+    const input = toInput(operation, request ?? {});
+    for (const receipt of settledReceipts(operation, input)) noteSettledByApplication(receipt);
+    return this.#supervisor.transport.call(operation, input, { key, timeout, signal, pollPool: "polls" });
   }
 
   /**

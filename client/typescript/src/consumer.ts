@@ -2,12 +2,17 @@
 
 import { setImmediate } from "node:timers/promises";
 
-import { Background, type Stoppable, type Supervisor } from "./background.js";
+import { Background, STOP_TIME, type Stoppable, type Supervisor } from "./background.js";
+import { Deliveries } from "./deliveries.js";
 import { describe, hasCode } from "./errors.js";
+import { Handler } from "./handler.js";
 import { Message } from "./message.js";
-import { ACK, isAbortError, LOST, LOST_BUT_RUNNING, type Outcome, requestedOutcome, retry, RETURN } from "./outcome.js";
+import { traceOfHeaders } from "./opentelemetry.js";
+import { ACK, LOST, LOST_BUT_RUNNING, type Outcome, requestedOutcome, retry, RETURN } from "./outcome.js";
 import { Receiver } from "./receiver.js";
 import { checkRange } from "./settings.js";
+import { formatStack } from "./stack.js";
+import { describeStall } from "./stalls.js";
 import { Alarm, type Duration, formatDuration, milliseconds, startTimer } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
 
@@ -16,9 +21,6 @@ const MAX_AUTO_PREFETCH = 256;
 const PREFETCH_TIME = 250;
 const STALL_TIME = 1000;
 const MAX_BUSY_TIME = 20;
-const NOT_EXTENDED = "its deadline was not extended in time; check the connection, or raise ackWait";
-/** How long a consumer waits for a handler that it has interrupted. */
-const STOP_TIME = 1000;
 
 export interface ConsumeOptions extends Stoppable {
   group?: string;
@@ -37,24 +39,13 @@ export interface ConsumeOptions extends Stoppable {
   timeout?: Duration;
 }
 
-function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
-  const groups = new Map<Key, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group) group.push(item);
-    else groups.set(key, [item]);
-  }
-  return groups;
-}
-
 /** Handles messages until it is closed. Then it returns those that it has not started. */
 export class Consumer extends Background {
   /** @internal */
   override readonly serves = true;
   readonly #source: Input<"mq-take">;
   readonly #receiver: Receiver;
-  readonly #handler: (message: Message) => unknown;
+  readonly #handler: Handler<Message>;
   readonly #concurrency: number;
   readonly #prefetch: number | undefined;
   readonly #grace: number;
@@ -71,25 +62,36 @@ export class Consumer extends Background {
   #extendAt = Infinity;
   #watchAt = Infinity;
   #watchdog: NodeJS.Timeout | undefined;
+  /** When the log last gave the cause of a missed deadline. */
+  #explainedAt = -Infinity;
+  /** Whether a take may still bring messages. */
+  #taking = false;
+  /** Ends once the server has the messages of the take that the shutdown aborted. */
+  #lastTakeReturned: Promise<void> | undefined;
 
-  /** Every message that is not yet settled. Each is also in one of the four collections below. */
+  /** Every message that is not yet settled. Each is also in one of the five collections below. */
   readonly #held = new Set<Message>();
   /** By order: those that wait for an earlier message. */
   readonly #lanes = new Map<string, Message[]>();
+  /** Those that would be ready, but wait for an earlier delivery of the same message. */
+  readonly #parked = new Set<Message>();
   readonly #ready: Message[] = [];
   readonly #running = new Set<Message>();
   readonly #outcomes = new Map<Message, Outcome>();
 
+  readonly #deliveries = new Deliveries();
+  /** Those that were acknowledged late during the current take, which may bring them again, and whether that was accepted. */
+  readonly #ackedLate = new Map<Message, boolean>();
+
   constructor(supervisor: Supervisor, queue: string, handler: (message: Message) => unknown, options: ConsumeOptions) {
     super(supervisor, `consumer of "${queue}"`);
     const { group, concurrency = 1, prefetch, ackWait, grace = "10s", timeout } = options;
-    if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     checkRange("concurrency", concurrency, 1, MAX_BATCH);
     if (prefetch !== undefined) checkRange("prefetch", prefetch, concurrency, MAX_BATCH);
 
     this.#source = { queue, group, ack_wait: formatDuration("ackWait", ackWait), member: this.transport.settings.name };
     this.#receiver = new Receiver(this.transport, this.#source);
-    this.#handler = handler;
+    this.#handler = new Handler("the handler", handler);
     this.#concurrency = concurrency;
     this.#prefetch = prefetch;
     this.#grace = milliseconds("grace", grace);
@@ -117,12 +119,14 @@ export class Consumer extends Background {
   protected override async cleanUp(): Promise<void> {
     for (const message of this.#ready.splice(0)) this.#finish(message, RETURN);
 
-    await Promise.all([this.#receiver.returnUnanswered(), this.state.until(() => this.#running.size === 0, this.#grace)]);
+    this.#lastTakeReturned = this.#receiver.returnUnanswered();
+    await Promise.all([this.#lastTakeReturned, this.state.until(() => this.#running.size === 0, this.#grace)]);
     clearTimeout(this.#watchdog);
     await this.#interruptRunning();
 
     await this.state.until(() => this.#outcomes.size === 0 || !this.#reporting, this.transport.settings.timeout);
     if (this.#outcomes.size > 0) this.warn(`${this.#outcomes.size} messages were not settled and may be delivered again`);
+    for (const message of this.#held) message.forget();
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
   }
@@ -146,7 +150,8 @@ export class Consumer extends Background {
   }
 
   #room(): number {
-    const unhandled = this.#held.size - this.#outcomes.size;
+    // A delivery can wait for a hung handler for ever, and must not keep the other workers idle.
+    const unhandled = this.#held.size - this.#outcomes.size - this.#deliveries.waiting;
     return Math.min(this.#window() - unhandled, MAX_BATCH - this.#held.size);
   }
 
@@ -158,21 +163,40 @@ export class Consumer extends Background {
 
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
     const requestedAt = performance.now();
-    const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
-
-    const now = performance.now();
-    for (const item of messages) {
-      const message = new Message(item, requestedAt);
-      this.#held.add(message);
-      this.#extendAt = Math.min(this.#extendAt, message.deadline.extendAt);
-      this.#stallCheckAt = Math.min(this.#stallCheckAt, now + STALL_TIME);
-
-      const lane = this.#lanes.get(message.order);
-      message.follows = lane !== undefined;
-      (lane ?? this.#ready).push(message);
-      if (message.order && !lane) this.#lanes.set(message.order, []);
+    this.#taking = true;
+    try {
+      const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
+      for (const item of messages) this.#accept(new Message(item, requestedAt));
+    } finally {
+      this.#taking = false;
+      this.#forgetLateAcks();
+      this.state.notify();
     }
-    this.state.notify();
+  }
+
+  #accept(message: Message): void {
+    this.#held.add(message);
+    this.#extendAt = Math.min(this.#extendAt, message.deadline.extendAt);
+    this.#stallCheckAt = Math.min(this.#stallCheckAt, message.receivedAt + STALL_TIME);
+
+    // Only the server knows whether this delivery was overtaken by a late acknowledgement, or is new work after a seek.
+    const earlier = this.#deliveries.add(message);
+    if (earlier && this.#ackedLate.delete(earlier)) {
+      this.#held.add(earlier);
+      this.#outcomes.set(earlier, ACK);
+    }
+
+    const lane = this.#lanes.get(message.order);
+    message.follows = lane !== undefined;
+    if (lane) lane.push(message);
+    else this.#makeReady(message);
+    if (message.order && !lane) this.#lanes.set(message.order, []);
+  }
+
+  #makeReady(message: Message): void {
+    if (this.#deliveries.mustWait(message)) this.#parked.add(message);
+    else if (this.stopping.aborted) this.#finish(message, RETURN);
+    else this.#ready.push(message);
   }
 
   #dispatch(): void {
@@ -200,7 +224,7 @@ export class Consumer extends Background {
 
   async #awaitExtension(message: Message): Promise<void> {
     const decided = await this.state.until(() => message.hasTimeToStart || message.isLost || this.stopping.aborted, message.deadline.extension);
-    if (!decided) this.warn(`returning message ${message.id} unhandled: ${NOT_EXTENDED}`);
+    if (!decided) this.warn(`returning message ${message.id} unhandled: ${this.#explainDelay(message)}`);
   }
 
   /** Has a running message lost before its deadline, whatever the requests are waiting for. */
@@ -215,9 +239,18 @@ export class Consumer extends Background {
     this.#watchAt = Infinity;
     for (const message of this.#running) {
       if (!message.watched) continue;
-      if (message.isLost) this.warn(`message ${message.id} is lost: ${NOT_EXTENDED}`);
+      if (message.isLost) this.warn(`message ${message.id} is lost: ${this.#explainDelay(message)}`);
       else this.#watch(message);
     }
+  }
+
+  /** Returns the likely reason why a deadline was not extended in time, and the way out. */
+  #explainDelay({ deadline }: Message): string {
+    this.#explainedAt = performance.now();
+
+    const stall = this.stalls.since(deadline.requestedAt);
+    if (stall < deadline.extension / 4) return "its deadline was not extended in time; check the connection, or raise ackWait";
+    return `${describeStall(stall)}; move blocking work to a worker thread, or raise ackWait`;
   }
 
   /** Applies the time limit, if there is one. The worker must go on even if the handler never ends. */
@@ -246,18 +279,18 @@ export class Consumer extends Background {
   async #handle(message: Message): Promise<Outcome> {
     message.watched = message.stored;
     if (message.watched) this.#watch(message);
+    message.allowLateAck();
 
     const started = (this.#lastStart = performance.now());
     try {
-      await this.#handler(message);
+      await this.#handler.call(message, () => traceOfHeaders(message.headers));
       return message.hasStoppedHandler ? LOST : ACK;
     } catch (error) {
-      // The signal that stops the consumer may have aborted the handler too.
-      if (message.isLost || (this.stopping.aborted && isAbortError(error))) return LOST;
+      if (message.wasCancelled || (await this.isCausedByShutdown(error))) return LOST;
 
       const requested = requestedOutcome(error);
       if (!requested) this.warn(`the handler of message ${message.id} failed: ${describe(error, { stack: true })}`);
-      return requested ?? retry(describe(error));
+      return { ...(requested ?? retry(describe(error))), stack: formatStack(error) };
     } finally {
       const elapsed = performance.now() - started;
       this.#handlerTime = ((this.#handlerTime || elapsed) * 3 + elapsed) / 4;
@@ -265,28 +298,59 @@ export class Consumer extends Background {
     }
   }
 
-  /** Records an outcome. A message that may come again takes its successors with it. */
   #finish(message: Message, outcome: Outcome): void {
     const { isLost } = message;
     message.watched = false;
     this.#running.delete(message);
     this.#outcomes.set(message, outcome);
 
-    const lane = this.#lanes.get(message.order) ?? [];
     const isFinal = outcome === ACK || outcome.action === "reject";
-    const successor = isFinal && !isLost && !this.stopping.aborted && lane.shift();
-    if (successor) {
-      this.#ready.push(successor);
-    } else {
-      for (const waiting of lane) this.#outcomes.set(waiting, RETURN);
-      this.#lanes.delete(message.order);
-    }
+    this.#advanceLane(message.order, isFinal && !isLost);
     this.state.notify();
+  }
+
+  /** Lets the next message of an order go ahead. A message that may come again takes its successors with it. */
+  #advanceLane(order: string, isFinal: boolean): void {
+    const lane = this.#lanes.get(order);
+    if (!lane) return;
+    if (!isFinal || this.stopping.aborted) this.#returnLane(order, lane);
+
+    const successor = this.#lanes.get(order)?.shift();
+    if (successor) this.#makeReady(successor);
+    else this.#lanes.delete(order);
+  }
+
+  /**
+   * Returns the messages that wait in a lane. A later delivery stays, because another consumer would repeat its work. It can
+   * no longer be handled here, though, as it might overtake one that was returned.
+   */
+  #returnLane(order: string, lane: Message[]): void {
+    const kept: Message[] = [];
+    for (const message of lane) {
+      const mustWait = this.#deliveries.mustWait(message);
+      if (mustWait) message.lose();
+
+      if (mustWait || !message.stored) kept.push(message);
+      else this.#outcomes.set(message, RETURN);
+    }
+    this.#lanes.set(order, kept);
+  }
+
+  /** Removes a delivery that is settled or void. The next one of the same message may then be handled. */
+  #forget(message: Message): void {
+    message.forget();
+    this.#held.delete(message);
+    this.#outcomes.delete(message);
+
+    const next = this.#deliveries.delete(message);
+    if (next) this.#stallCheckAt = Math.min(this.#stallCheckAt, performance.now() + STALL_TIME);
+    if (next && this.#parked.delete(next)) this.#makeReady(next);
   }
 
   /** Gives all unstarted messages back once they have waited too long, so that other consumers can take them. */
   #returnStalled(): void {
-    const stays = (message: Message) => this.#running.has(message) || this.#outcomes.has(message) || !message.stored;
+    const stays = (message: Message) =>
+      this.#running.has(message) || this.#outcomes.has(message) || !message.stored || this.#deliveries.mustWait(message);
     const waiting = [...this.#held].filter((message) => !stays(message));
 
     // An explicit prefetch lets messages wait for as long as handlers keep starting.
@@ -295,12 +359,13 @@ export class Consumer extends Background {
     this.#stallCheckAt = Infinity;
     this.#stalled = true;
 
-    for (const [order, lane] of this.#lanes) this.#lanes.set(order, lane.filter(stays));
+    for (const [order, lane] of this.#lanes) {
+      if (!lane.every(stays)) this.#returnLane(order, lane);
+    }
     for (const message of this.#ready.splice(0)) {
       if (stays(message)) this.#ready.push(message);
       else this.#finish(message, RETURN);
     }
-    for (const message of waiting) this.#outcomes.set(message, RETURN);
   }
 
   /** Sends outcomes and extensions in turn, so that no extension overrides a retry's delay. */
@@ -327,7 +392,7 @@ export class Consumer extends Background {
   }
 
   async #extend(): Promise<void> {
-    for (const [extension, messages] of groupBy(this.#extendable(), (message) => message.deadline.extension)) {
+    for (const [extension, messages] of Map.groupBy(this.#extendable(), (message) => message.deadline.extension)) {
       const requestedAt = performance.now();
       const refused = await this.#settle({ action: "extend", delay: formatDuration("delay", extension) }, messages);
 
@@ -347,24 +412,101 @@ export class Consumer extends Background {
   }
 
   async #sendOutcomes(): Promise<void> {
-    for (const [outcome, entries] of groupBy(this.#outcomes, ([, outcome]) => outcome)) {
+    for (const [outcome, entries] of Map.groupBy(this.#outcomes, ([, outcome]) => outcome)) {
       const messages = entries.map(([message]) => message);
       if (performance.now() >= this.#extendAt) await this.#extend();
-      const refused = await this.#settle(outcome, messages);
-      for (const message of messages) {
-        this.#held.delete(message);
-        this.#outcomes.delete(message);
+
+      if (outcome === ACK) {
+        await this.#acknowledge(messages);
+      } else {
+        await this.#settle(outcome, messages);
+        for (const message of messages) this.#forget(message);
       }
       this.state.notify();
-
-      // The other refusal, not_found, is the response to a repeated acknowledgement.
-      const stale = [...refused.values()].filter((code) => code === "stale_token").length;
-      if (outcome === ACK && stale > 0) this.warn(`${stale} handled messages were also redelivered`);
     }
   }
 
+  /** Decides only now which acknowledgements are late: another handler may have blocked the event loop since they finished. */
+  async #acknowledge(messages: Message[]): Promise<void> {
+    const { late = [], plain = [] } = Object.groupBy(messages, (message) => (message.needsLateAck ? "late" : "plain"));
+    const refused = await this.#settle(ACK, plain);
+
+    let redelivered = 0;
+    for (const message of plain) {
+      // The other refusal, not_found, is the response to a repeated acknowledgement, or means that it became a dead letter.
+      const code = refused.get(message.receipt);
+      if (code && message.needsLateAck) {
+        late.push(message);
+      } else {
+        if (code === "stale_token") redelivered++;
+        this.#forget(message);
+      }
+    }
+    if (redelivered > 0) this.warn(`${redelivered} handled messages were also redelivered`);
+
+    if (late.length > 0) await this.#acknowledgeLate(late);
+  }
+
+  async #acknowledgeLate(messages: Message[]): Promise<void> {
+    this.#logLateAcks(messages);
+    await this.#lastTakeReturned; // until then, the server takes its messages to be running
+
+    const unstarted = new Set(messages.flatMap((message) => this.#deliveries.after(message)));
+    const receipts = [...unstarted].map(({ receipt }) => receipt);
+    const refused = await this.#settle({ ...ACK, late: true, unstarted: receipts.length > 0 ? receipts : undefined }, messages);
+
+    for (const message of messages) {
+      const later = this.#deliveries.after(message);
+      if (!later.every((delivery) => unstarted.has(delivery))) continue; // one arrived meanwhile, so ask again
+
+      const isAccepted = refused.get(message.receipt) !== "stale_token";
+      if (isAccepted) for (const delivery of later) this.#discard(delivery);
+
+      // After a refusal, a later delivery that is here already is the next one to handle.
+      if (this.#taking && (isAccepted || later.length === 0)) {
+        this.#held.delete(message);
+        this.#outcomes.delete(message);
+        this.#ackedLate.set(message, isAccepted);
+      } else {
+        this.#endLateAck(message, isAccepted);
+      }
+    }
+  }
+
+  /** Logs each message once, however often its acknowledgement is sent, and the cause of each delay once. */
+  #logLateAcks(messages: Message[]): void {
+    const unlogged = messages.filter(({ isLoggedAsLate }) => !isLoggedAsLate);
+    for (const message of unlogged) message.isLoggedAsLate = true;
+
+    const [first] = unlogged;
+    if (!first) return;
+    const others = unlogged.length > 1 ? ` and ${unlogged.length - 1} more` : "";
+    const cause = first.deadline.requestedAt > this.#explainedAt ? `: ${this.#explainDelay(first)}` : "";
+    this.warn(`acknowledging message ${first.id}${others} late${cause}`);
+  }
+
+  /** Drops a later delivery of a message that has been acknowledged. The server needs no report. */
+  #discard(message: Message): void {
+    const lane = this.#lanes.get(message.order) ?? [];
+    const wasParked = this.#parked.delete(message);
+    if (lane.includes(message)) lane.splice(lane.indexOf(message), 1);
+
+    this.#forget(message);
+    if (wasParked) this.#advanceLane(message.order, !message.isLost);
+  }
+
+  #forgetLateAcks(): void {
+    for (const [message, isAccepted] of this.#ackedLate) this.#endLateAck(message, isAccepted);
+    this.#ackedLate.clear();
+  }
+
+  #endLateAck(message: Message, isAccepted: boolean): void {
+    if (!isAccepted) this.warn(`the late acknowledgement of message ${message.id} does not count, so its work may be repeated`);
+    this.#forget(message);
+  }
+
   /** Returns the error code of each receipt that the server refused. */
-  async #settle(outcome: Outcome, messages: Message[]): Promise<Map<string, string>> {
+  async #settle(outcome: Omit<Input<"mq-settle">, "queue" | "receipts">, messages: Message[]): Promise<Map<string, string>> {
     if (!messages[0]) return new Map();
     const receipts = messages.map((message) => message.receipt);
 
@@ -375,6 +517,10 @@ export class Consumer extends Background {
       const { refused } = await this.transport.call("mq-settle", { queue: this.#source.queue, receipts, ...outcome }, options);
       return new Map(refused?.map(({ receipt, code }) => [receipt, code]));
     } catch (error) {
+      // During a rolling upgrade, an older node rejects these fields.
+      const { late, unstarted, stack, ...plain } = outcome;
+      if (hasCode(error, "unknown_field") && (late || unstarted || stack)) return this.#settle(plain, messages);
+
       if (!hasCode(error, "stale_token", "not_found")) throw error;
       return new Map(receipts.map((receipt) => [receipt, error.code]));
     }

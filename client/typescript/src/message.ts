@@ -6,6 +6,17 @@ import type { MqMessage } from "./generated.js";
 import { asContext } from "./options.js";
 import { MAX_DELAY, parseDuration } from "./time.js";
 
+/** By receipt: the messages of this process that may be acknowledged late. A handler can settle one through any client. */
+const lateCandidates = new Map<string, Message>();
+
+/**
+ * Rules out a late acknowledgement. If the application's own request fails, such as a transaction with a stale receipt,
+ * the work of the message has not been done, even if the handler then returns normally.
+ */
+export function noteSettledByApplication(receipt: string): void {
+  lateCandidates.delete(receipt);
+}
+
 export class Message {
   readonly id: string;
   readonly body: Buffer;
@@ -27,6 +38,8 @@ export class Message {
   readonly receivedAt = performance.now();
   /** @internal When the time limit of its running handler ends. */
   timesOutAt = Infinity;
+  /** @internal */
+  isLoggedAsLate = false;
   #lost: AbortController | undefined;
   #mayKnowOfLoss = false;
 
@@ -60,15 +73,25 @@ export class Message {
     return isLost;
   }
 
+  /** @internal Whether the signal has aborted. A deadline that passed while a handler blocked the event loop has not done that. */
+  get wasCancelled(): boolean {
+    return this.#lost?.signal.aborted ?? false;
+  }
+
   /** @internal Whether a handler that has returned may have left its work unfinished. */
   get hasStoppedHandler(): boolean {
-    return this.#mayKnowOfLoss && this.isLost;
+    return this.#mayKnowOfLoss && this.wasCancelled;
+  }
+
+  /** @internal Whether the acknowledgement of a handler that has completed must be sent as late. */
+  get needsLateAck(): boolean {
+    return this.deadline.isOver && lateCandidates.get(this.receipt) === this;
   }
 
   /** @internal Like `lost`, for the consumer itself. */
   get isLost(): boolean {
     if (this.watched && performance.now() >= this.deadline.abortAt) this.lose(); // a busy handler keeps timers from firing
-    return this.#lost?.signal.aborted ?? false;
+    return this.wasCancelled;
   }
 
   /** Aborts when the message is lost, which includes the end of the handler's time limit or of the grace period. */
@@ -85,6 +108,16 @@ export class Message {
   /** @internal */
   get hasTimeToStart(): boolean {
     return !this.stored || performance.now() < this.deadline.startBy;
+  }
+
+  /** @internal Call it before the handler starts, and `forget` once the message is settled. */
+  allowLateAck(): void {
+    if (this.stored) lateCandidates.set(this.receipt, this);
+  }
+
+  /** @internal */
+  forget(): void {
+    lateCandidates.delete(this.receipt);
   }
 
   /** @internal */

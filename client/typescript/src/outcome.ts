@@ -2,22 +2,21 @@
 
 import { clip } from "./encoding.js";
 import { checkOptions } from "./options.js";
-import { type Duration, formatDuration, MAX_DELAY, milliseconds } from "./time.js";
+import { type DueOptions, formatDuration, timeUntilDue } from "./time.js";
 import type { Input } from "./transport.js";
 
 const MAX_REASON_BYTES = 256;
 
-/** Throw it in a handler to have the message delivered again after `delay`. */
+/** Throw it in a handler to have the message delivered again after `delay` or at `at`. Default: after the queue's back-off. */
 export class Retry extends Error {
   override readonly name = "Retry";
+  /** In milliseconds, also if `at` was given. */
   readonly delay: number | undefined;
 
-  constructor(reason = "", options: { delay?: Duration } = {}) {
+  constructor(reason = "", options: DueOptions = {}) {
     super(reason);
-    const { delay } = checkOptions(options, ["delay"]);
-    this.delay = delay === undefined ? undefined : milliseconds("delay", delay);
     // Checked in the handler, because a delay that the server rejects would stop the consumer.
-    if ((this.delay ?? 0) > MAX_DELAY) throw new RangeError(`delay is ${this.delay} ms; it must be at most 100 years`);
+    this.delay = timeUntilDue(checkOptions(options, ["delay", "at"]));
   }
 }
 
@@ -26,7 +25,7 @@ export class Reject extends Error {
   override readonly name = "Reject";
 }
 
-export type Outcome = Pick<Input<"mq-settle">, "action" | "delay" | "reason">;
+export type Outcome = Pick<Input<"mq-settle">, "action" | "delay" | "reason" | "stack">;
 
 export const ACK: Outcome = { action: "ack" };
 export const RETURN: Outcome = { action: "return" };
@@ -42,14 +41,6 @@ export function requestedOutcome(error: unknown): Outcome | undefined {
     return error instanceof Retry ? retry(error.message, error.delay) : undefined;
   } catch {
     return undefined; // a getter or a proxy has thrown
-  }
-}
-
-export function isAbortError(error: unknown): boolean {
-  try {
-    return error instanceof Error && error.name === "AbortError";
-  } catch {
-    return false; // a getter or a proxy has thrown
   }
 }
 

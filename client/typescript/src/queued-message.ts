@@ -27,6 +27,8 @@ export class QueuedMessage extends Message {
   readonly since: Date;
   /** Why the latest failed delivery has failed. */
   readonly lastError: string | undefined;
+  /** The innermost frames of the latest exception of a handler, one on each line. */
+  readonly stack: string | undefined;
   /** The ID of the message that a blocked one waits for. */
   readonly blockedBy: string | undefined;
   /** The name of the consumer that has a running message. */
@@ -40,6 +42,7 @@ export class QueuedMessage extends Message {
     this.state = item.state ?? "ready";
     this.since = new Date(item.since ?? NaN);
     this.lastError = item.last_error;
+    this.stack = item.stack;
     this.blockedBy = item.blocked_by;
     this.consumer = item.state === "running" ? item.holder?.member : undefined;
     this.due = item.due === undefined ? undefined : new Date(item.due);

@@ -3,10 +3,10 @@
 import type { ConfigSetOptions } from "./config.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
-import type { Message } from "./message.js";
+import { type Message, noteSettledByApplication } from "./message.js";
 import { encodeMessage, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
-import { formatDuration } from "./time.js";
+import { formatDue } from "./time.js";
 import type { Input, Output } from "./transport.js";
 
 declare const answer: unique symbol;
@@ -30,26 +30,28 @@ export function kv(transaction: Pick<Transaction, "when" | "then" | "holding">):
 export function publish(
   topic: string,
   body: unknown,
-  options: MessageOptions & Pick<PublishOptions, "delay" | "traceparent"> = {},
+  options: MessageOptions & Pick<PublishOptions, "delay" | "at" | "traceparent"> = {},
 ): Step<api.Published> {
   if ("unrouted" in options) throw new TypeError("a step has no option unrouted; read unrouted in its answer");
-  checkOptions(options, [...MESSAGE_OPTIONS, "delay", "traceparent"]);
+  checkOptions(options, [...MESSAGE_OPTIONS, "delay", "at", "traceparent"]);
 
   // A random ID would make a repetition with the same idempotency key a different request.
   const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
-  return { do: "mq.publish", with: { topic, messages: [message], delay: formatDuration("delay", options.delay) } };
+  return { do: "mq.publish", with: { topic, messages: [message], ...formatDue(options) } };
 }
 
 /** Stores a message straight in a queue. */
 export function enqueue(queue: string, body: unknown, options: Omit<EnqueueOptions, "signal"> = {}): Step<api.Published> {
-  checkOptions(options, ["headers", "id", "priority", "ttl", "delay", "traceparent"]);
+  checkOptions(options, ["headers", "id", "priority", "ttl", "delay", "at", "traceparent"]);
 
   const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
-  return { do: "mq.enqueue", with: { queue, messages: [message], delay: formatDuration("delay", options.delay) } };
+  return { do: "mq.enqueue", with: { queue, messages: [message], ...formatDue(options) } };
 }
 
 /** Acknowledges messages. If one has passed to another consumer, the transaction is aborted. */
 export function ack(queue: string, ...messages: Message[]): Step<Output<"mq-settle">> {
+  // The handler may return before the transaction is sent.
+  for (const message of messages) noteSettledByApplication(message.receipt);
   return { do: "mq.settle", with: { queue, action: "ack", receipts: messages.map(({ receipt }) => receipt) } };
 }
 

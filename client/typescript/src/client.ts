@@ -80,7 +80,7 @@ export class Client implements AsyncDisposable {
   ): Promise<Output<Name>> {
     const { idempotencyKey: key, timeout, signal } = checkOptions(options, ["idempotencyKey", "timeout", "signal"]);
     const input = toInput(operation, request ?? {});
-    for (const receipt of settledReceipts(operation, input)) noteSettledByApplication(receipt);
+    noteSettledByApplication(new Set(settledReceipts(operation, input)));
     return this.#supervisor.transport.call(operation, input, { key, timeout, signal, pollPool: "polls" });
   }
 

@@ -6,7 +6,7 @@ import { Background, STOP_TIME, type Stoppable, type Supervisor } from "./backgr
 import { Deliveries } from "./deliveries.js";
 import { describe, hasCode } from "./errors.js";
 import { Handler } from "./handler.js";
-import { Message } from "./message.js";
+import { heldByConsumers, Message } from "./message.js";
 import { traceOfHeaders } from "./opentelemetry.js";
 import { ACK, LOST, LOST_BUT_RUNNING, type Outcome, requestedOutcome, retry, RETURN } from "./outcome.js";
 import { Receiver } from "./receiver.js";
@@ -106,6 +106,7 @@ export class Consumer extends Background {
   }
 
   protected async run(): Promise<void> {
+    heldByConsumers.add(this.#held);
     void this.#report();
     await setImmediate(); // handlers may refer to the result of consume
 
@@ -126,7 +127,7 @@ export class Consumer extends Background {
 
     await this.state.until(() => this.#outcomes.size === 0 || !this.#reporting, this.transport.settings.timeout);
     if (this.#outcomes.size > 0) this.warn(`${this.#outcomes.size} messages were not settled and may be delivered again`);
-    for (const message of this.#held) message.forget();
+    heldByConsumers.delete(this.#held);
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
   }
@@ -245,12 +246,18 @@ export class Consumer extends Background {
   }
 
   /** Returns the likely reason why a deadline was not extended in time, and the way out. */
-  #explainDelay({ deadline }: Message): string {
+  #explainDelay(message: Message): string {
+    const stall = this.#stallOf(message, message.deadline.requestedAt);
     this.#explainedAt = performance.now();
 
-    const stall = this.stalls.since(deadline.requestedAt);
-    if (stall < deadline.extension / 4) return "its deadline was not extended in time; check the connection, or raise ackWait";
+    if (stall === 0) return "its deadline was not extended in time; check the connection, or raise ackWait";
     return `${describeStall(stall)}; move blocking work to a worker thread, or raise ackWait`;
+  }
+
+  /** Returns for how long this process has stalled since a time, or 0 if that was too short to matter to a message. */
+  #stallOf({ deadline }: Message, since: number): number {
+    const stall = this.stalls.since(since);
+    return stall < deadline.extension / 4 ? 0 : stall;
   }
 
   /** Applies the time limit, if there is one. The worker must go on even if the handler never ends. */
@@ -279,7 +286,6 @@ export class Consumer extends Background {
   async #handle(message: Message): Promise<Outcome> {
     message.watched = message.stored;
     if (message.watched) this.#watch(message);
-    message.allowLateAck();
 
     const started = (this.#lastStart = performance.now());
     try {
@@ -338,7 +344,6 @@ export class Consumer extends Background {
 
   /** Removes a delivery that is settled or void. The next one of the same message may then be handled. */
   #forget(message: Message): void {
-    message.forget();
     this.#held.delete(message);
     this.#outcomes.delete(message);
 
@@ -481,7 +486,8 @@ export class Consumer extends Background {
     const [first] = unlogged;
     if (!first) return;
     const others = unlogged.length > 1 ? ` and ${unlogged.length - 1} more` : "";
-    const cause = first.deadline.requestedAt > this.#explainedAt ? `: ${this.#explainDelay(first)}` : "";
+    const isNewDelay = first.deadline.requestedAt > this.#explainedAt || this.#stallOf(first, this.#explainedAt) > 0;
+    const cause = isNewDelay ? `: ${this.#explainDelay(first)}` : "";
     this.warn(`acknowledging message ${first.id}${others} late${cause}`);
   }
 

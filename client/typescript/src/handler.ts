@@ -1,6 +1,6 @@
 // How the SDK calls the application's handlers and callbacks.
 
-import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
+import { AsyncResource } from "node:async_hooks";
 import { types } from "node:util";
 
 import { type Trace, withTrace } from "./opentelemetry.js";
@@ -8,7 +8,7 @@ import { type Trace, withTrace } from "./opentelemetry.js";
 /** A handler of messages, runs or configuration changes. */
 export class Handler<Input> {
   readonly #handle: (input: Input) => unknown;
-  readonly #inOriginalContext = AsyncLocalStorage.snapshot();
+  readonly #origin = new AsyncResource("NekoQHandler");
 
   /** Throws a TypeError if calling `handle` would not run its body. */
   constructor(name: string, handle: (input: Input) => unknown) {
@@ -24,7 +24,7 @@ export class Handler<Input> {
     const run = () => withTrace(readTrace, () => runHandler(this.#handle, input));
 
     // With --no-async-context-frame, enterWith changes the current resource, so calls must not share one.
-    return this.#inOriginalContext(() => new AsyncResource("NekoQHandler").runInAsyncScope(run));
+    return this.#origin.runInAsyncScope(() => new AsyncResource("NekoQHandlerCall").runInAsyncScope(run));
   }
 }
 

@@ -6,15 +6,23 @@ import type { MqMessage } from "./generated.js";
 import { asContext } from "./options.js";
 import { MAX_DELAY, parseDuration } from "./time.js";
 
-/** By receipt: the messages of this process that may be acknowledged late. A handler can settle one through any client. */
-const lateCandidates = new Map<string, Message>();
+/** The messages that each consumer of this process holds. A handler can settle its message through any client. */
+export const heldByConsumers = new Set<ReadonlySet<Message>>();
 
-/**
- * Rules out a late acknowledgement. If the application's own request fails, such as a transaction with a stale receipt,
- * the work of the message has not been done, even if the handler then returns normally.
- */
-export function noteSettledByApplication(receipt: string): void {
-  lateCandidates.delete(receipt);
+/** Sets `isSettledByApplication` for a request that has only the receipts of its messages. */
+export function noteSettledByApplication(receipts: ReadonlySet<string>): void {
+  if (receipts.size === 0) return;
+  for (const held of heldByConsumers) {
+    for (const message of held) message.isSettledByApplication ||= receipts.has(message.receipt);
+  }
+}
+
+/** Most messages have the same ack wait as the one before, and parsing it is a large part of their cost. */
+let lastAckWait = { text: "", ms: MAX_DELAY };
+
+function parseAckWait(text = ""): number {
+  if (text !== lastAckWait.text) lastAckWait = { text, ms: text ? parseDuration(text) : MAX_DELAY };
+  return lastAckWait.ms;
 }
 
 export class Message {
@@ -40,6 +48,11 @@ export class Message {
   timesOutAt = Infinity;
   /** @internal */
   isLoggedAsLate = false;
+  /**
+   * @internal It rules out a late acknowledgement. If the application's own request fails, such as a transaction with a
+   * stale receipt, the work has not been done, even if the handler then returns normally.
+   */
+  isSettledByApplication = false;
   #lost: AbortController | undefined;
   #mayKnowOfLoss = false;
 
@@ -53,7 +66,7 @@ export class Message {
     this.attempt = item.attempt ?? 1;
     this.order = item.order ?? "";
     this.receipt = item.receipt ?? "";
-    this.deadline = new AckDeadline(requestedAt, item.ack_wait ? parseDuration(item.ack_wait) : MAX_DELAY);
+    this.deadline = new AckDeadline(requestedAt, parseAckWait(item.ack_wait));
   }
 
   get text(): string {
@@ -85,7 +98,7 @@ export class Message {
 
   /** @internal Whether the acknowledgement of a handler that has completed must be sent as late. */
   get needsLateAck(): boolean {
-    return this.deadline.isOver && lateCandidates.get(this.receipt) === this;
+    return this.deadline.isOver && this.stored && !this.isSettledByApplication;
   }
 
   /** @internal Like `lost`, for the consumer itself. */
@@ -108,16 +121,6 @@ export class Message {
   /** @internal */
   get hasTimeToStart(): boolean {
     return !this.stored || performance.now() < this.deadline.startBy;
-  }
-
-  /** @internal Call it before the handler starts, and `forget` once the message is settled. */
-  allowLateAck(): void {
-    if (this.stored) lateCandidates.set(this.receipt, this);
-  }
-
-  /** @internal */
-  forget(): void {
-    lateCandidates.delete(this.receipt);
   }
 
   /** @internal */

@@ -3,7 +3,7 @@
 import type { ConfigSetOptions } from "./config.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
-import { type Message, noteSettledByApplication } from "./message.js";
+import type { Message } from "./message.js";
 import { encodeMessage, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { formatDue } from "./time.js";
@@ -51,7 +51,7 @@ export function enqueue(queue: string, body: unknown, options: Omit<EnqueueOptio
 /** Acknowledges messages. If one has passed to another consumer, the transaction is aborted. */
 export function ack(queue: string, ...messages: Message[]): Step<Output<"mq-settle">> {
   // The handler may return before the transaction is sent.
-  for (const message of messages) noteSettledByApplication(message.receipt);
+  for (const message of messages) message.isSettledByApplication = true;
   return { do: "mq.settle", with: { queue, action: "ack", receipts: messages.map(({ receipt }) => receipt) } };
 }
 

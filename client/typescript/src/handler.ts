@@ -5,6 +5,9 @@ import { types } from "node:util";
 
 import { type Trace, withTrace } from "./opentelemetry.js";
 
+/** The SDK does not iterate it, because what it yields may be effects that only its own framework can execute. */
+export const RETURNED_GENERATOR = "the handler returned a generator, whose body has not run; iterate it, or use a plain or async function";
+
 /** A handler of messages, runs or configuration changes. */
 export class Handler<Input> {
   readonly #handle: (input: Input) => unknown;
@@ -41,20 +44,18 @@ export function checkHandler(name: string, handle: unknown): void {
   }
 }
 
-/**
- * Calls a handler, and rejects if it has only returned a generator. Iterating that would not do its work either: what it
- * yields may be effects that only its own framework can execute.
- */
-export async function runHandler<Input, Result>(handle: (input: Input) => Result, input: Input): Promise<Awaited<Result>> {
+/** Calls a handler, and rejects if it has only returned something that would do the work. */
+export async function runHandler<Input>(handle: (input: Input) => unknown, input: Input): Promise<unknown> {
   const result = await handle(input);
-  if (isGenerator(result)) {
-    throw new TypeError("the handler returned a generator, whose body has not run; iterate it, or use a plain or async function");
+  if (typeof result === "function") {
+    throw new TypeError("the handler returned a function, whose body has not run; call it, or pass it as the handler");
   }
+  if (isGenerator(result)) throw new TypeError(RETURNED_GENERATOR);
   return result;
 }
 
 /** It goes by the methods, because the generators that a compiler emits for older targets are plain objects. */
-function isGenerator(value: unknown): boolean {
+export function isGenerator(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return false;
   if (!(Symbol.iterator in value) && !(Symbol.asyncIterator in value)) return false;
 

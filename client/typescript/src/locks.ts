@@ -3,7 +3,7 @@
 import { Background, type Supervisor } from "./background.js";
 import { ClosedError, hasCode, LockLostError, NekoQError } from "./errors.js";
 import type { Lease } from "./generated.js";
-import { checkHandler, runHandler } from "./handler.js";
+import { checkHandler, isGenerator, RETURNED_GENERATOR } from "./handler.js";
 import { asContext, checkOptions, onlySignal } from "./options.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, sleep, startTimer } from "./time.js";
 import type { Abortable } from "./transport.js";
@@ -65,7 +65,8 @@ export class Lock {
     checkHandler("the work", work);
     const held = await this.acquire(options);
     try {
-      const result = await runHandler(work, held);
+      const result = await work(held);
+      if (isGenerator(result)) throw new TypeError(RETURNED_GENERATOR);
       if (held.lost) throw held.signal.reason;
       return result;
     } finally {

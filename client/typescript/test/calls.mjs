@@ -97,6 +97,12 @@ for (const [kind, handle] of Object.entries({
   });
 }
 
+it("fails a message if a factory of handlers was passed in place of its result", async ({ client, name }) => {
+  await (await LOOPS.consumer(client, name, () => () => {}))();
+  const [dead] = await eventually(async () => (await queueCounts(client, name)).dead && client.mq.peek(name));
+  assert.match(dead.lastError, /returned a function/);
+});
+
 it("rejects a generator that would do its work outside the lock", async ({ client, name }) => {
   await assert.rejects(client.lock(name).run(generate), /is a generator function/);
   await assert.rejects(client.lock(name).run(() => generate()), /returned a generator/);

@@ -189,6 +189,9 @@ func (s *Service) awaitRuns(
 		if err := s.failUndeliverable(ctx, out); err != nil {
 			return nil, nil, err
 		}
+		if err := s.reclaimSlots(ctx, id, out.unusedSlots); err != nil {
+			return nil, nil, err
+		}
 		// Unlike the stream, a poll shows that the worker has not begun these runs.
 		if _, err := s.results.submit(ctx, out.missed); err != nil {
 			return nil, nil, err
@@ -238,6 +241,9 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		s.explainTimeout(ctx, &end)
 		s.keepLongResult(ctx, &end, req.Done[i].Output)
 		if err := s.verifyKilled(ctx, &end); err != nil {
+			return err
+		}
+		if err := s.doubtTimeout(ctx, &end); err != nil {
 			return err
 		}
 		ends = append(ends, end)

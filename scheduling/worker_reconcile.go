@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -18,30 +19,49 @@ type workerRuns struct {
 	complete bool              // it executes no other runs
 }
 
-// compare returns the runs that the worker must start and cancel to agree with a view.
-func (w workerRuns) compare(v *state.View) (start []table.OpenRun, cancel []string, _ error) {
-	if h := table.GetHolder(v, w.id); h == nil || h.Gone {
-		return nil, nil, errUnknownWorker(w.workerID)
+// workerChanges is what it takes for a worker and the state to agree.
+type workerChanges struct {
+	start  []table.OpenRun
+	cancel []string
+	// unusedSlots count as busy, but the worker no longer executes the attempts that were ended by force in them.
+	unusedSlots uint64
+}
+
+// compare returns the differences between the worker and a view.
+func (w workerRuns) compare(v *state.View) (changes workerChanges, _ error) {
+	h := table.GetHolder(v, w.id)
+	if h == nil || h.Gone {
+		return changes, errUnknownWorker(w.workerID)
 	}
 
 	unassigned := maps.Clone(w.running)
+	usedSlots := uint64(0)
 	err := table.EachHeld(v, w.id, func(k table.RunKey, run *table.Run) bool {
 		name := formatRunID(k, run.Shards > 0)
 		token, known := unassigned[name]
 		delete(unassigned, name)
+		usedSlots++
+
 		switch {
+		case known && token != run.Token:
+			changes.cancel = append(changes.cancel, name)
+			usedSlots++ // by the earlier attempt
 		case run.Cancelled > 0:
 			if known || !w.complete {
-				cancel = append(cancel, name)
+				changes.cancel = append(changes.cancel, name)
 			}
-		case known && token != run.Token:
-			cancel = append(cancel, name)
 		case !known:
-			start = append(start, table.OpenRun{Key: k, Run: *run})
+			changes.start = append(changes.start, table.OpenRun{Key: k, Run: *run})
 		}
 		return true
 	})
-	return start, slices.AppendSeq(cancel, maps.Keys(unassigned)), err
+	changes.cancel = slices.AppendSeq(changes.cancel, maps.Keys(unassigned))
+
+	usedSlots += uint64(len(unassigned))
+	if w.complete && h.Busy > usedSlots && v.ClusterVersion() >= clusterversion.ReclaimedSlots {
+		changes.unusedSlots = h.Busy - usedSlots
+	}
+	return changes, err
 }
 
 // reconcileWorker adds to resp the runs that a worker must start or cancel. isCurrent means that this node has caught
@@ -55,27 +75,37 @@ func (s *Service) reconcileWorker(ctx context.Context, worker workerRuns, isCurr
 	if err != nil {
 		return err
 	}
-	start, cancel, err := worker.compare(view)
+	changes, err := worker.compare(view)
 
-	if err == nil && !isCurrent && len(start)+len(cancel) > 0 {
+	if err == nil && !isCurrent && len(changes.start)+len(changes.cancel) > 0 {
 		view.Release()
 		if view, err = s.view(ctx, false /* stale */); err != nil {
 			return err
 		}
-		start, cancel, err = worker.compare(view)
+		changes, err = worker.compare(view)
 	}
 	defer view.Release()
 	if err != nil {
 		return err
 	}
 
-	resp.Cancel = append(resp.Cancel, cancel...)
-	for i := range start {
-		if err := s.addAssignment(view, start[i].Key, &start[i].Run, resp); err != nil {
+	resp.Cancel = append(resp.Cancel, changes.cancel...)
+	resp.unusedSlots = changes.unusedSlots
+	for i := range changes.start {
+		if err := s.addAssignment(view, changes.start[i].Key, &changes.start[i].Run, resp); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// reclaimSlots lets a worker have runs again in slots that it no longer uses. A worker that was too slow to confirm a
+// cancellation would otherwise lack that slot for as long as it is registered.
+func (s *Service) reclaimSlots(ctx context.Context, worker, slots uint64) error {
+	if slots == 0 {
+		return nil
+	}
+	return submit(ctx, s.replica, table.KindReclaim, &table.Reclaim{Holder: worker, Slots: slots})
 }
 
 // catchUp waits until a replica has applied everything that was committed before the call.

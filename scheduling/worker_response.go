@@ -20,6 +20,8 @@ type workerResponse struct {
 	deferred []table.RunKey        // runs that did not fit
 	failed   []table.AttemptResult // runs whose input cannot be rendered, or whose owner may not run them
 	missed   []table.AttemptResult // runs that the worker may no longer begin
+
+	unusedSlots uint64 // see workerChanges
 }
 
 // addAssignment renders a run and adds it to resp.Runs, or else to resp.deferred, resp.missed or resp.failed.

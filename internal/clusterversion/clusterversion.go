@@ -205,6 +205,7 @@ const (
 	FollowUpRuns    = 7 // a dependent job that is busy runs once more when it ends
 	LateOneTimeRun  = 7 // a job whose time has just passed runs, and an older time is recorded as missed
 	LimitsInUse     = 7 // a job names only a concurrency limit that exists, and one that is in use cannot be deleted
+	ReclaimedSlots  = 7 // a worker that has not confirmed a cancellation in time gets its slot back
 	RequestedRuns   = 7 // a requested run that cannot be queued fails
 
 	// Hosts.

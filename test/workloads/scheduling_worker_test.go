@@ -122,7 +122,15 @@ func pollOfWorker(w *jobSite) {
 	})
 	require.Equal(w.t, api.Killed, ended.State)
 	require.Contains(w.t, ended.Reason, "did not answer")
-	require.Equal(w.t, "stale_token", mw.poll(0, nil, doneWith(first)).Refused[0].Code)
+
+	// Its slot is free once the worker no longer lists it.
+	running = append(running, api.RunningRun{Run: second.Run, Token: second.Token})
+	for range 3 {
+		require.Empty(w.t, mw.poll(0, running).Runs)
+		time.Sleep(200 * time.Millisecond)
+	}
+	require.Equal(w.t, "stale_token", mw.poll(0, running[1:], doneWith(first)).Refused[0].Code)
+	require.Len(w.t, mw.poll(time.Second, running[1:]).Runs, 1)
 }
 
 func goWorkers(w *jobSite) {

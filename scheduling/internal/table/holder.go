@@ -256,6 +256,30 @@ func applyRetire(tx *state.Tx, p Retire) ([]byte, error) {
 	return nil, nil
 }
 
+// Reclaim is the payload of KindReclaim, which frees slots that attempts have kept after they were ended by force.
+// Their worker no longer executes them. The slots of the runs that are assigned to it stay occupied.
+type Reclaim struct{ Holder, Slots uint64 }
+
+// Fields defines the stored encoding.
+func (r *Reclaim) Fields(c *record.Codec) {
+	c.Uint(&r.Holder)
+	c.Uint(&r.Slots)
+}
+
+func applyReclaim(tx *state.Tx, p Reclaim) ([]byte, error) {
+	h := holderIndexOf(tx).get(p.Holder)
+	if h == nil || h.Busy == 0 {
+		return nil, nil
+	}
+
+	assigned := uint64(len(runsHeldBy(tx, p.Holder, int(h.Busy))))
+	rt := newRunTx(tx)
+	rt.busyDelta[p.Holder] = -int64(min(p.Slots, h.Busy-assigned))
+	rt.wakeLeader = true
+	rt.flush()
+	return nil, nil
+}
+
 // runsHeldBy returns up to limit runs that are assigned to a holder.
 func runsHeldBy(r state.Reader, holder uint64, limit int) (keys []RunKey) {
 	r.Scan(Held, key64(holder), key64(holder+1), func(k, _ []byte) bool {

@@ -197,7 +197,7 @@ func (rt *runTx) loadLimit(name string) *Limit {
 }
 
 // release removes a run from its lane, or from its holder and limits. An unresponsive holder has not
-// confirmed that it stopped the run, so its slot stays occupied.
+// confirmed that it stopped the run, so its slot stays occupied until KindReclaim.
 func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 	switch run.State {
 	case Ready:

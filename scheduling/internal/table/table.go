@@ -91,6 +91,7 @@ const (
 	KindEmailed        command.Kind = 0x401a // deletes the Email of a RunKey
 	KindRewind         command.Kind = 0x401b // follows the clock back; no payload
 	KindExpire         command.Kind = 0x401c // ends waiting runs that have missed their start
+	KindReclaim        command.Kind = 0x4021 // frees the slots of attempts that were ended by force
 )
 
 // The topics of events.
@@ -191,6 +192,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindEmailed, "jobs_emailed", clusterversion.AlertDelivery, statetable.Decoded(applyEmailed))
 	reg.Handle(KindRewind, "jobs_rewind", clusterversion.ClockSteps, applyRewind)
 	reg.Handle(KindExpire, "jobs_expire", clusterversion.StartDeadlines, statetable.Decoded(applyExpire))
+	reg.Handle(KindReclaim, "jobs_reclaim", clusterversion.ReclaimedSlots, statetable.Decoded(applyReclaim))
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[End](reg, KindEnd)
 	state.Payload[Set](reg, KindSet)
@@ -201,12 +203,12 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
-	reg.Essential(KindPause, KindEnd, KindCancel, KindLose, KindRetire, KindSent, KindEmailed, KindRewind, KindExpire)
+	reg.Essential(KindPause, KindEnd, KindCancel, KindLose, KindRetire, KindSent, KindEmailed, KindRewind, KindExpire, KindReclaim)
 	reg.Essential(KindDeleteCalendar, KindDeleteLimit, KindDeleteAlarm)
 	state.EssentialIf(reg, KindSet, func(_ *state.View, s *Set) bool { return len(s.Jobs) == 0 })
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing, KindExpire)
 	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
-	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
+	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire, KindReclaim)
 
 	registerLimitUses(reg)
 	registerLateResults(reg)

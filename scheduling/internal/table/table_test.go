@@ -142,6 +142,7 @@ func TestFormats(t *testing.T) {
 			{Area: "default", Name: "i", Definition: []byte("{}"), Rules: rulesOf(func(r *Rules) { r.Limits = []string{"db"} })},
 		}})},
 		{Kind: KindDeleteLimit, Payload: record.Encode(&Named{"db"}), Refused: true},
+		{Kind: KindReclaim, Payload: record.Encode(&Reclaim{Holder: 1<<62 | 6<<10, Slots: 1})},
 	})
 }
 

@@ -14,6 +14,7 @@ package proctree
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
@@ -106,7 +107,14 @@ func start(cmd *exec.Cmd, t *Tree, grace time.Duration) (*Tree, error) {
 	if cmd.Cancel != nil {
 		cmd.Cancel = func() error {
 			<-started
+
+			// A program can end before its context without having been reaped, above all while this process is
+			// suspended. Wait must then return its own result, and not the context's error.
+			hadExited := t.leaderIsZombie() || errors.Is(cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
 			t.terminate(grace)
+			if hadExited {
+				return os.ErrProcessDone
+			}
 			return nil
 		}
 	}

@@ -31,6 +31,11 @@ func (id Identity) Leader() (status syscall.WaitStatus, exists bool) {
 	return p.status, err == nil && id.Boot == bootID() && p.startTicks == id.StartTicks
 }
 
+func (t *Tree) leaderIsZombie() bool {
+	p, err := readProcess(t.id.PID)
+	return err == nil && p.ended
+}
+
 func (t *Tree) start(cmd *exec.Cmd) error {
 	setSession(cmd)
 	if cgroup := createCgroup(cgroupOf(t.id.Tag)); cgroup != nil {

@@ -179,3 +179,15 @@ func TestNestedTreeBelongsToTheOuterOne(t *testing.T) {
 	require.Len(t, Find(Identity{Tag: outer}).members(), 2)
 	require.Len(t, p.members(), 2)
 }
+
+// A suspended parent may see the end of the context before that of the program.
+func TestProgramThatHasExitedIsNotCanceled(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "true")
+	tree, err := Start(cmd, rand.Text())
+	require.NoError(t, err)
+	defer tree.Release()
+	require.NoError(t, unix.Waitid(unix.P_PID, cmd.Process.Pid, &unix.Siginfo{}, unix.WEXITED|unix.WNOWAIT, nil))
+
+	require.ErrorIs(t, cmd.Cancel(), os.ErrProcessDone)
+	require.NoError(t, cmd.Wait())
+}

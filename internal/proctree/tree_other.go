@@ -19,6 +19,9 @@ func KillOrphans() {}
 
 func record(string) (remove func()) { return nil }
 
+// leaderIsZombie reports false, because only Linux lists the processes.
+func (t *Tree) leaderIsZombie() bool { return false }
+
 func (t *Tree) start(cmd *exec.Cmd) error {
 	setSession(cmd)
 	err := cmd.Start()

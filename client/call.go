@@ -19,6 +19,8 @@ import (
 //
 //	area, err := client.Call(ctx, c, &areas.Get, &areas.GetRequest{Name: "eu"})
 func Call[Q, A any](ctx context.Context, c *Client, call *operation.Call[Q, A], req *Q) (*A, error) {
+	noteOwnSettlements(req)
+
 	resp := new(A)
 	if err := c.invoke(ctx, call.Name, call.Method, call.Effect, req, resp); err != nil {
 		return nil, err

@@ -2,9 +2,8 @@ package client
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"sync"
+	"fmt"
 	"time"
 
 	"nekoq/internal/wake"
@@ -45,7 +44,7 @@ func (r *JobRun) setTimeout(left operation.Duration) {
 		return // an older server could not tell this worker of a raised timeout
 	}
 
-	r.timers = append(r.timers, time.AfterFunc(time.Duration(left), func() { r.cancel(errRunTimedOut) }))
+	r.timers = append(r.timers, time.AfterFunc(time.Duration(left), func() { r.end(errRunTimedOut) }))
 	if check := time.Duration(left) - timeoutCheckLead; check > 0 {
 		r.timers = append(r.timers, time.AfterFunc(check, func() { wake.Notify(r.session.reportNow) }))
 	}
@@ -59,22 +58,6 @@ func (r *JobRun) clearTimeout() {
 	r.timers = nil
 }
 
-// outcomeOfError returns what to report for a handler that has returned an error, or "" for nothing. cause is why its
-// context was canceled, if it was. deadlines is whether the servers accept the outcome lost.
-func outcomeOfError(cause error, deadlines bool) string {
-	switch {
-	case cause == nil:
-		return api.Failed
-	case errors.Is(cause, errRunEnded):
-		return api.Killed
-	case errors.Is(cause, errRunTimedOut):
-		return api.TimedOut
-	case errors.Is(cause, errLeaseEnding) && deadlines:
-		return api.Lost
-	}
-	return "" // the attempt is lost when the worker leaves, or has ignored its redeliveries
-}
-
 // extendLease moves the deadline of the runs after a successful request, which was sent at the given time.
 func (s *workSession) extendLease(sent time.Time) {
 	s.mu.Lock()
@@ -83,16 +66,32 @@ func (s *workSession) extendLease(sent time.Time) {
 	s.deadlineTimer.Reset(time.Until(s.deadline))
 }
 
-// enforceLease cancels the runs if their deadline has passed. The session goes on, because the lease may be alive.
+// enforceLease cancels the runs if their deadline has passed. It abandons none, and the session goes on, because the
+// lease may be alive. A handler that completes its work then still succeeds.
 func (s *workSession) enforceLease() {
+	canceled, cause := s.cancelOverdueRuns()
+	for _, run := range canceled {
+		s.c.cfg.Logger.Warn("canceled a job handler", "run", run, "error", cause)
+	}
+}
+
+// cancelOverdueRuns returns the IDs of the runs that it has canceled, and the cause.
+func (s *workSession) cancelOverdueRuns() (canceled []string, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Now().Before(s.deadline) {
-		return
+		return nil, nil
 	}
-	for _, run := range s.runs {
-		run.cancel(errLeaseEnding)
+
+	cause = errLeaseEnding
+	if stall := stallSince(s.deadline); stall > 0 {
+		cause = fmt.Errorf("%w: %s; prevent that, or raise scheduling.worker_lease", cause, describeStall(stall))
 	}
+	for id, run := range s.runs {
+		run.cancel(cause)
+		canceled = append(canceled, id)
+	}
+	return canceled, cause
 }
 
 // isLeaseCertain reports whether the deadline of the runs is still ahead.
@@ -114,42 +113,4 @@ func (s *workSession) reportInterval(idle bool) time.Duration {
 		return s.lease / 3
 	}
 	return s.lease / 6
-}
-
-// runHandlers tracks the handlers of a worker across its sessions.
-type runHandlers struct {
-	sync.WaitGroup
-
-	mu     sync.Mutex
-	active map[string]chan struct{} // by run ID; closed when the handler has returned
-}
-
-// call calls handle once no other handler of the run is active, because one may ignore its cancellation. It returns
-// the cause of ctx if that ends while it waits.
-func (h *runHandlers) call(ctx context.Context, run string, handle func() error) error {
-	for earlier := h.acquire(run); earlier != nil; earlier = h.acquire(run) {
-		if !wake.Wait(ctx, earlier) || ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-	}
-	defer h.release(run)
-	return handle()
-}
-
-// acquire marks a run as active and returns nil, or else returns the channel of its active handler.
-func (h *runHandlers) acquire(run string) <-chan struct{} {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if earlier, ok := h.active[run]; ok {
-		return earlier
-	}
-	h.active[run] = make(chan struct{})
-	return nil
-}
-
-func (h *runHandlers) release(run string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	close(h.active[run])
-	delete(h.active, run)
 }

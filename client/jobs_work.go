@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +24,12 @@ type JobWorker struct {
 	// Do executes one run. An error or a panic fails the run, which is retried if its job says so. ctx is
 	// canceled if the run is killed or times out, and before it is reassigned because this worker is
 	// disconnected. Do must then return within [JobRun.StopTime], and with an error unless its work is complete.
+	//
+	// Once the run has been killed, has timed out or has passed on, a call that takes a second longer than that is
+	// abandoned: the worker logs the run's ID, discards the result, and gives the slot to the next run, even to another
+	// attempt of the same one.
+	//
+	// ctx has the values of Work's context, and continues the run's trace, if there is one.
 	Do func(ctx context.Context, run *JobRun) error
 	// Slots is the maximum number of concurrent runs. Default 1.
 	Slots int
@@ -34,8 +39,9 @@ type JobWorker struct {
 	Weight int
 	Labels map[string]string
 	// Grace is how long runs may continue after Work's context has ended, before their own contexts are
-	// canceled. A run that then returns an error counts as lost, so the job's on_lost applies. Default 10
-	// s.
+	// canceled. A run that then returns an error counts as lost, so the job's on_lost applies. So does one that
+	// returns context.Canceled, or the error of Work's context, during that time. A handler that ignores the
+	// cancellation is abandoned like one that has timed out, and its run is lost too. Default 10 s.
 	Grace time.Duration
 	// OnContact, if set, is called with the cause when the worker loses contact with the servers, and
 	// with nil when contact is restored. Work keeps retrying in between.
@@ -62,8 +68,9 @@ type JobRun struct {
 	api.Assignment
 
 	session *workSession
-	cancel  context.CancelCauseFunc
-	timers  []*time.Timer // see setTimeout
+	cancel  context.CancelCauseFunc // asks the handler to stop
+	end     context.CancelCauseFunc // also abandons it, if it does not
+	timers  []*time.Timer           // see setTimeout
 	percent int
 	result  string
 	log     runLog
@@ -112,13 +119,13 @@ func (r *JobRun) ResultJSON(v any) error {
 }
 
 // Work executes runs from the worker's queues until ctx ends, across lost connections and leader changes.
-// It returns nil once ctx has ended and all runs have finished. It returns an error only for a permanent
-// failure, such as an invalid name.
+// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Do and Grace.
+// It returns an error only for a permanent failure, such as an invalid name.
 func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	if w.Do == nil {
 		return errs.Invalid("Do", "nil", "a function")
 	}
-	w.Slots, w.Grace = cmp.Or(w.Slots, 1), cmp.Or(w.Grace, 10*time.Second)
+	w.Slots, w.Grace = cmp.Or(w.Slots, 1), cmp.Or(w.Grace, defaultGrace)
 	w.Name = cmp.Or(w.Name, j.c.cfg.instanceName())
 	w.OnContact = contactNotifier(ctx, w.OnContact)
 
@@ -141,6 +148,7 @@ func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 			return err
 		}
 
+		j.c.cfg.Logger.Debug("cannot register the worker; retrying", "queues", w.Queues, "error", err)
 		if j.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil && j.c.closed.Load() {
 			return errClosed
 		}
@@ -154,6 +162,8 @@ type workSession struct {
 	worker JobWorker
 	id     string
 	lease  time.Duration
+
+	application context.Context // the context of Work
 
 	traced    bool          // the cluster can send the traces of runs
 	deadlines bool          // the cluster has the features of api.Registered.Deadlines
@@ -194,7 +204,7 @@ func (j Jobs) register(ctx context.Context, w JobWorker, handlers *runHandlers) 
 	}
 
 	s := &workSession{
-		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, traced: r.TraceContext,
+		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, traced: r.TraceContext, application: ctx,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
 		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), deadlines: r.Deadlines,
 	}
@@ -206,7 +216,7 @@ func (j Jobs) register(ctx context.Context, w JobWorker, handlers *runHandlers) 
 // serve executes runs and reports on them until the lease is lost, or until ctx has ended and all runs have finished.
 func (s *workSession) serve(ctx context.Context) error {
 	// Runs outlive ctx by the grace period, and reports outlive the runs.
-	runCtx, cancelRuns := context.WithCancelCause(context.WithoutCancel(ctx))
+	runCtx, cancelRuns := context.WithCancelCause(handlerBase(ctx))
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	var streamLoop sync.WaitGroup
 	defer func() {
@@ -312,6 +322,10 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	for _, rejected := range resp.Refused {
 		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
+	if len(resp.Refused) > 0 && req.ReportOnly {
+		s.needsRecheck.Store(true) // only a full report frees the slot of a run that the server has ended by force
+		wake.Notify(s.reportNow)
+	}
 	if leaving && !isRecheck {
 		resp.Runs = nil
 	}
@@ -362,7 +376,7 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, as
 	defer s.mu.Unlock()
 	for _, id := range p.Cancel {
 		if run := s.runs[id]; run != nil {
-			run.cancel(errRunEnded)
+			run.end(errRunEnded)
 		}
 	}
 	for _, changed := range p.Timeouts {
@@ -380,7 +394,7 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, as
 			continue // a duplicate, sent before the server knew that this worker has the run
 		}
 		if old != nil {
-			old.cancel(errRunEnded)
+			old.end(errRunEnded)
 		}
 		if !isInTime(&a, asked) {
 			s.needsRecheck.Store(true)
@@ -388,48 +402,12 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, as
 			continue
 		}
 
-		ctx, cancel := context.WithCancelCause(runCtx)
-		run := &JobRun{Assignment: a, session: s, cancel: cancel}
+		ended, end := context.WithCancelCause(runCtx)
+		ctx, cancel := context.WithCancelCause(ended)
+		run := &JobRun{Assignment: a, session: s, cancel: cancel, end: end}
 		run.setTimeout(a.Timeout)
 		s.runs[a.Run] = run
 		wake.Notify(s.reportNow) // until a report lists the run, the server does not know that it has started
-		s.handlers.Go(func() { s.execute(ctx, run) })
+		s.handlers.Go(func() { s.execute(ctx, ended, run) })
 	}
-}
-
-// execute calls the worker's Do function.
-func (s *workSession) execute(ctx context.Context, run *JobRun) {
-	defer run.cancel(nil)
-	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
-
-	do := func() error { return s.worker.Do(ctx, run) }
-	s.c.runHandler(func() error { return s.handlers.call(ctx, run.Run, do) }, func(err error) { s.finish(ctx, run, err) })
-}
-
-// finish queues the result of a run for the next report.
-func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
-	run.flushLog()
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	run.clearTimeout()
-	done := api.DoneRun{Run: run.Run, Token: run.Token, Outcome: api.Succeeded, Output: run.result}
-	if err != nil {
-		done.Outcome = outcomeOfError(context.Cause(ctx), s.deadlines)
-		done.Output = strings.ToValidUTF8(err.Error(), "\uFFFD")
-	}
-	done.Output = truncate(done.Output, maxResultBytes)
-
-	if s.runs[run.Run] != run {
-		return // superseded by a newer assignment of the same run
-	}
-	delete(s.runs, run.Run)
-	if len(s.finishedTokens) > 10*api.MaxReport {
-		s.prevFinishedTokens, s.finishedTokens = s.finishedTokens, map[string]uint64{}
-	}
-	s.finishedTokens[run.Run] = run.Token
-	if done.Outcome != "" {
-		s.done = append(s.done, done)
-	}
-	wake.Notify(s.reportNow)
 }

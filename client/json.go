@@ -41,10 +41,15 @@ func NewMessageJSON(key string, v any) (NewMessage, error) {
 
 // HandleJSON returns a handler for a [Subscription] that decodes each body into a T, as [NewMessageJSON] encodes it.
 // A message whose body cannot be decoded becomes a dead letter with the reason, and handle does not see it.
+// If handle is nil, so is the result, which Subscribe rejects.
 //
 // Where T has the type any, a number becomes a float64. An integer beyond 2^53 keeps its digits instead: it becomes
 // an int64, or else a uint64 or a [json.Number].
 func HandleJSON[T any](handle func(context.Context, *Message, T) error) func(context.Context, *Message) error {
+	if handle == nil {
+		return nil
+	}
+
 	return func(ctx context.Context, m *Message) error {
 		var body T
 		if err := decodeBody(m.Bytes(), &body); err != nil {

@@ -30,7 +30,7 @@ func (m MQ) Publish(ctx context.Context, topic string, messages ...NewMessage) (
 }
 
 // Send is like Publish, but accepts options such as a delay, a delivery time or a producer group. With
-// p.Queue in place of p.Topic, it is like Enqueue.
+// p.Queue in place of p.Topic, it is like Enqueue. A negative delay or a past time means now.
 func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
 	if p.Queue != "" {
 		return m.sendToQueue(ctx, &p)
@@ -42,7 +42,7 @@ func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
 }
 
 // Enqueue atomically stores messages in a queue without a topic, like the default exchange of AMQP. The
-// messages must have no Key. The queue ignores a second message with the same ID. For a delay, use Send.
+// messages must have no Key. The queue ignores a second message with the same ID. For a delay or a time, use Send.
 func (m MQ) Enqueue(ctx context.Context, queue string, messages ...NewMessage) (Published, error) {
 	return m.sendToQueue(ctx, &Publication{Queue: queue, Messages: messages})
 }

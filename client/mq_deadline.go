@@ -33,12 +33,21 @@ func (a ackDeadline) startBy() time.Time { return a.at.Add(-a.extension / 2) }
 // cancelAt leaves the handler time to return.
 func (a ackDeadline) cancelAt() time.Time { return a.at.Add(-a.extension / 5) }
 
-// The causes with which a handler's context ends.
+// The causes with which a handler's context ends, unless this process has stalled.
 var (
 	errNotExtended = errs.New(errs.DeadlineExceeded,
 		"the message's ack deadline could not be extended in time, so another consumer may get it; check the connection, or raise ack_wait")
 	errReceiptRejected = errs.New(errs.StaleToken, "the message was redelivered to another consumer, or is already settled")
 )
+
+// whyNotExtended explains a missed ack deadline. stall is a result of stallSince.
+func whyNotExtended(stall time.Duration) error {
+	if stall == 0 {
+		return errNotExtended
+	}
+	return errs.New(errs.DeadlineExceeded,
+		"the message's ack deadline could not be extended in time, because %s; prevent that, or raise ack_wait", describeStall(stall))
+}
 
 // isStored reports whether the server has a copy of the message, which it has not of an at_most_once one.
 func (d *delivery) isStored() bool { return !strings.HasPrefix(d.m.Receipt, "direct-") }
@@ -60,7 +69,7 @@ func (c *consumer) admit(d *delivery, cancel context.CancelCauseFunc) bool {
 		return false
 	}
 
-	d.cancel = cancel
+	d.phase, d.cancel = running, cancel
 	if d.isStored() {
 		d.watchdog = time.AfterFunc(time.Until(d.deadline.cancelAt()), func() { c.expire(d) })
 	}
@@ -69,9 +78,9 @@ func (c *consumer) admit(d *delivery, cancel context.CancelCauseFunc) bool {
 
 // awaitExtensionLocked reports whether an extension has given a message time to start.
 func (c *consumer) awaitExtensionLocked(d *delivery) bool {
-	timedOut := false
+	timedOut, due := false, time.Now().Add(d.deadline.extension)
 	timeout := time.AfterFunc(d.deadline.extension, func() {
-		c.mq.c.cfg.Logger.Warn("returning a message that no handler has seen", "queue", c.sub.Queue, "id", d.m.ID, "error", errNotExtended)
+		c.mq.c.cfg.Logger.Warn("returning a message that no handler has seen", "queue", c.sub.Queue, "id", d.id, "error", whyNotExtended(stallSince(due)))
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		timedOut = true
@@ -90,8 +99,39 @@ func (c *consumer) awaitExtensionLocked(d *delivery) bool {
 
 // expire cancels a handler. The extensions go on, because the message is best left with a handler that ignores that.
 func (c *consumer) expire(d *delivery) {
-	d.cancel(errNotExtended)
-	c.mq.c.cfg.Logger.Warn("canceled a message handler", "queue", c.sub.Queue, "id", d.m.ID, "error", errNotExtended)
+	c.mu.Lock()
+	d.stall = d.stallSoFar()
+	d.expired = true
+	cause, isRunning := whyNotExtended(d.stall), d.phase == running
+	c.mu.Unlock()
+
+	if isRunning {
+		d.cancel(cause)
+		c.mq.c.cfg.Logger.Warn("canceled a message handler", "queue", c.sub.Queue, "id", d.id, "error", cause)
+	}
+}
+
+// stallSoFar returns how late the watchdog has fired, or how overdue it is: when a suspended process resumes, its
+// goroutines run in any order. The caller holds the consumer's lock.
+func (d *delivery) stallSoFar() time.Duration {
+	if d.expired {
+		return d.stall
+	}
+	return stallSince(d.deadline.cancelAt())
+}
+
+// lose records that the server has rejected a receipt, and cancels its handler. The caller holds the consumer's lock.
+func (d *delivery) lose() {
+	d.lost = true
+	if d.phase != running {
+		return
+	}
+
+	if stall := d.stallSoFar(); stall > 0 {
+		d.cancel(whyNotExtended(stall))
+		return
+	}
+	d.cancel(errReceiptRejected)
 }
 
 // extendFrom records an extension that was requested at the given time. The caller holds the consumer's lock.

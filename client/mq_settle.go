@@ -26,18 +26,17 @@ func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 			var batch []*delivery
 			first, others := outcomes[0], outcomes[:0]
 			for _, o := range outcomes {
-				if o.action == first.action && o.delay == first.delay && o.reason == first.reason && len(batch) < maxReceipts {
+				if o.isLike(first) && len(batch) < maxReceipts {
 					batch = append(batch, o.d)
 				} else {
 					others = append(others, o)
 				}
 			}
-			c.send(ctx, SettleMessages{
-				Queue:  c.sub.Queue,
-				Action: first.action,
-				Delay:  operation.Duration(first.delay),
-				Reason: first.reason,
-			}, batch)
+			if first.action == api.Ack {
+				c.acknowledge(ctx, batch)
+			} else {
+				c.report(ctx, first, batch)
+			}
 			outcomes = others
 		}
 
@@ -56,47 +55,91 @@ func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 	}
 }
 
-// send settles messages and stops tracking them. Retrying is worthwhile, because a receipt stays valid
-// until its message is delivered to another consumer.
-func (c *consumer) send(ctx context.Context, r SettleMessages, messages []*delivery) {
-	for _, d := range messages {
-		r.Receipts = append(r.Receipts, d.m.Receipt)
-	}
-	rejected, err := c.settleWithRetry(ctx, r)
-	if err != nil {
-		c.mq.c.cfg.Logger.Warn("cannot report the outcome of messages; they will be redelivered",
-			"queue", r.Queue, "messages", len(messages), "outcome", r.Action, "error", err)
-	}
-	for _, receipt := range rejected {
-		if errs.Code(receipt.Code) == errs.StaleToken && r.Action == api.Ack {
-			c.mq.c.cfg.Logger.Warn("a message handled here was also delivered to another consumer, because this client was disconnected for too long",
-				"queue", r.Queue, "receipt", receipt.Receipt)
-		}
-	}
+// isLike reports whether two outcomes can share a request.
+func (o outcome) isLike(other outcome) bool {
+	return o.action == other.action && o.delay == other.delay && o.reason == other.reason && o.stack == other.stack
+}
+
+// report sends an outcome other than an acknowledgement for messages, and stops tracking them.
+func (c *consumer) report(ctx context.Context, o outcome, messages []*delivery) {
+	c.settleWithRetry(ctx, SettleMessages{
+		Queue:    c.sub.Queue,
+		Action:   o.action,
+		Receipts: receiptsOf(messages),
+		Delay:    operation.Duration(o.delay),
+		Reason:   o.reason,
+		Stack:    o.stack,
+	})
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range messages {
-		if c.unsettled[d.m.Receipt] == d { // a returned message may be back already
-			delete(c.unsettled, d.m.Receipt)
+		c.forgetLocked(d)
+	}
+}
+
+// forgetLocked ends the tracking of a delivery, and leaves that of a later delivery of its message alone.
+func (c *consumer) forgetLocked(d *delivery) {
+	d.phase = ended
+	c.stopExtendingLocked(d)
+	if c.byID[d.id] == d {
+		delete(c.byID, d.id)
+	}
+}
+
+func (c *consumer) stopExtendingLocked(d *delivery) {
+	if d.watchdog != nil {
+		d.watchdog.Stop()
+	}
+	if c.unsettled[d.m.Receipt] == d { // a returned message may be back already
+		delete(c.unsettled, d.m.Receipt)
+	}
+}
+
+// settleWithRetry is like settle, but repeats the request, and logs it if no response comes. Retrying is worthwhile,
+// because a receipt stays valid until its message is delivered to another consumer.
+func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) (refused map[string]errs.Code, answered bool) {
+	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
+	for {
+		refused, err := c.settle(ctx, &r)
+		if err == nil {
+			return refused, true
+		}
+
+		mayPass := errs.From(err).Retryable() || isTransient(err)
+		if !mayPass || c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {
+			c.mq.c.cfg.Logger.Warn("cannot report the outcome of messages; they will be redelivered",
+				"queue", r.Queue, "messages", len(r.Receipts), "outcome", r.Action, "error", err)
+			return nil, false
 		}
 	}
 }
 
-func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) ([]RefusedReceipt, error) {
-	retry := backoff.Backoff{Min: retryMin, Max: c.mq.c.cfg.BackoffMax}
-	for {
-		rejected, err := c.mq.Settle(ctx, r)
-		if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
-			return []RefusedReceipt{{Receipt: r.Receipts[0], Code: string(code)}}, nil
-		}
-		if err == nil || (!errs.From(err).Retryable() && !isTransient(err)) {
-			return rejected, err
-		}
-		if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {
-			return nil, err
-		}
+// settle sends one request, and returns the codes of the rejected receipts. It avoids Call, which would take the
+// request for one of the application.
+func (c *consumer) settle(ctx context.Context, r *SettleMessages) (map[string]errs.Code, error) {
+	var settled api.Settled
+	err := c.mq.c.invoke(ctx, api.Settle.Name, api.Settle.Method, api.Settle.Effect, r, &settled)
+	if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
+		return map[string]errs.Code{r.Receipts[0]: code}, nil
 	}
+	if len(settled.Refused) == 0 {
+		return nil, err
+	}
+
+	refused := map[string]errs.Code{}
+	for _, rejected := range settled.Refused {
+		refused[rejected.Receipt] = errs.Code(rejected.Code)
+	}
+	return refused, err
+}
+
+func receiptsOf(deliveries []*delivery) []string {
+	receipts := make([]string, len(deliveries))
+	for i, d := range deliveries {
+		receipts[i] = d.m.Receipt
+	}
+	return receipts
 }
 
 // extendLoop extends the ack deadline of each unsettled message when a quarter of its time has passed. It
@@ -148,33 +191,21 @@ func (c *consumer) untilRenewal(now time.Time) time.Duration {
 
 // extendAll extends the deadlines of messages, and cancels the handlers of those whose receipts are rejected.
 func (c *consumer) extendAll(ctx context.Context, extension time.Duration, due []*delivery) {
-	r := SettleMessages{Queue: c.sub.Queue, Action: api.Extend, Delay: operation.Duration(extension)}
-	for _, d := range due {
-		r.Receipts = append(r.Receipts, d.m.Receipt)
-	}
 	requested := time.Now()
-	rejected, err := c.mq.Settle(ctx, r)
-	if code := errs.CodeOf(err); len(due) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
-		rejected, err = []RefusedReceipt{{Receipt: r.Receipts[0]}}, nil
-	}
+	refused, err := c.settle(ctx, &SettleMessages{Queue: c.sub.Queue, Action: api.Extend, Receipts: receiptsOf(due), Delay: operation.Duration(extension)})
 	c.mq.c.reportDenial(err)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.extended.Broadcast()
 	for _, d := range due {
-		if err == nil {
-			d.extendFrom(requested)
-		} else {
+		switch {
+		case err != nil:
 			d.renewAt = requested.Add(extension / 10)
-		}
-	}
-	for _, receipt := range rejected {
-		if d := c.unsettled[receipt.Receipt]; d != nil {
-			d.lost = true
-			if d.cancel != nil {
-				d.cancel(errReceiptRejected)
-			}
+		case refused[d.m.Receipt] != "":
+			d.lose()
+		default:
+			d.extendFrom(requested)
 		}
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/ctxwatch"
 	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
@@ -28,6 +30,14 @@ type Subscription struct {
 	// The ack deadline is extended for as long as Handle runs. If that fails, ctx is canceled a fifth of the
 	// ack wait before another consumer may get the message, and Handle should return within that time.
 	// An error after that or after Grace is no failure: the message is redelivered without the back-off.
+	//
+	// If Handle returns nil although the deadline has passed, as after a suspension of the process, its work counts
+	// and is not repeated, provided that it cannot have seen the cancellation: it has returned before that, or has
+	// neither called ctx.Done, itself or through a library, nor got an error from ctx.Err. This does not hold if it has
+	// put the message into a transaction or settled it itself. The reference of messaging has the server's conditions.
+	//
+	// A message keeps the innermost frames of its latest panic, in Message.Stack. ctx has the values of Subscribe's
+	// context, and continues the message's trace, if there is one.
 	//
 	// To receive a typed body, use HandleJSON.
 	Handle func(ctx context.Context, m *Message) error
@@ -48,7 +58,8 @@ type Subscription struct {
 	// Member is the name shown as the holder of unacknowledged messages. Default: Config.Name and the host name.
 	Member string
 	// Grace is how long handlers may continue after Subscribe's context has ended, before their own
-	// contexts are canceled. Default 10 s.
+	// contexts are canceled. A handler that is still running 5 s after that is abandoned, and its message is
+	// redelivered. Default 10 s.
 	Grace time.Duration
 }
 
@@ -67,7 +78,8 @@ var errNoCause = errors.New("the handler gave no reason")
 // becomes a dead letter.
 func Reject(cause error) error { return &actionError{cmp.Or(cause, errNoCause), api.Reject, 0} }
 
-// RetryAfter returns an error with which a handler requests redelivery after d.
+// RetryAfter returns an error with which a handler requests redelivery after d. A negative d, as from
+// time.Until for a time that has passed, means now.
 func RetryAfter(d time.Duration, cause error) error {
 	return &actionError{cmp.Or(cause, errNoCause), api.Retry, max(d, 0)}
 }
@@ -75,6 +87,7 @@ func RetryAfter(d time.Duration, cause error) error {
 const (
 	receiveWait    = 20 * time.Second // duration of one long poll
 	stallTime      = time.Second      // how long messages may wait while no handler starts
+	graceStopTime  = 5 * time.Second  // how long handlers may take to return after the grace period
 	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
 
@@ -82,8 +95,8 @@ const (
 var consumerID = sync.OnceValue(rand.Text)
 
 // Subscribe consumes the messages of a queue until ctx ends, across lost connections and leader changes.
-// It returns nil once ctx has ended and all handlers have returned. It returns an error only for a
-// permanent failure, such as a missing queue.
+// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Timeout and Grace.
+// It returns an error only for a permanent failure, such as a missing queue.
 func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	if s.Handle == nil {
 		return errs.Invalid("Handle", "nil", "a function")
@@ -97,11 +110,11 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	s.Workers = cmp.Or(s.Workers, 1)
 	s.Prefetch = max(s.Prefetch, s.Workers)
 	s.Member = cmp.Or(s.Member, m.c.cfg.instanceName())
-	s.Grace = cmp.Or(s.Grace, 10*time.Second)
+	s.Grace = cmp.Or(s.Grace, defaultGrace)
 
 	c := &consumer{
-		mq: m, sub: s, receiver: newReceiver(m, &s), shutdown: ctx.Done(),
-		unsettled: map[string]*delivery{}, blocked: map[string][]*delivery{},
+		mq: m, sub: s, receiver: newReceiver(m, &s), application: ctx,
+		unsettled: map[string]*delivery{}, byID: map[string]*delivery{}, blocked: map[string][]*delivery{},
 		capacityFreed: make(chan struct{}, 1),
 		outcomeAdded:  make(chan struct{}, 1), received: make(chan struct{}, 1),
 	}
@@ -115,8 +128,9 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 type consumer struct {
 	mq       MQ
 	sub      Subscription
-	receiver *receiver       // only receiveLoop uses it, and then run
-	shutdown <-chan struct{} // closed when the context of Subscribe ends
+	receiver *receiver // only receiveLoop uses it, and then run
+
+	application context.Context // the context of Subscribe
 
 	workAdded     sync.Cond     // wakes the workers
 	extended      sync.Cond     // wakes the workers that wait for an extension
@@ -126,7 +140,9 @@ type consumer struct {
 
 	mu           sync.Mutex
 	unsettled    map[string]*delivery   // by receipt
-	unhandled    int                    // unsettled messages that have no outcome yet
+	byID         map[string]*delivery   // by message ID, the delivery that a later one finds; see trackLocked
+	remembered   []*delivery            // those in the phase remembered
+	unhandled    int                    // deliveries in the phases queued and running
 	running      int                    // workers with a message
 	ready        []*delivery            // messages waiting for a worker
 	blocked      map[string][]*delivery // messages waiting for a predecessor, by ordering key
@@ -136,9 +152,23 @@ type consumer struct {
 	stopping     bool
 }
 
+// phase is the state of a delivery. It only ever grows, except that a remembered delivery may be acknowledged again.
+type phase uint8
+
+const (
+	waiting       phase = iota // for the result of an earlier delivery of the same message
+	queued                     // for a worker, or for a message with the same ordering key
+	running                    // its handler has started
+	acknowledging              // its handler has returned nil, and the server has not responded yet
+	remembered                 // it was acknowledged late, and a later delivery may still arrive
+	ended
+)
+
 // delivery is a message that was received and is not yet settled.
 type delivery struct {
 	m       Message
+	id      string // m.ID, which a handler could change
+	phase   phase
 	started time.Time // when a worker took it
 	follows bool      // it has waited for a message with the same ordering key
 	lost    bool      // the receipt is no longer valid
@@ -146,23 +176,35 @@ type delivery struct {
 	deadline ackDeadline
 	renewAt  time.Time               // when to extend it
 	cancel   context.CancelCauseFunc // cancels the handler; nil until it starts
-	watchdog *time.Timer             // calls expire while the handler runs
-	expired  bool                    // the handler has finished after that
+	watchdog *time.Timer             // calls expire, from the start of the handler until the message is settled
+	expired  bool                    // the watchdog has fired
+	stall    time.Duration           // how late it has fired; see stallSince
+
+	later       *delivery // the latest delivery of the same message that has had to wait for this one
+	hasTurn     bool      // in the phase waiting: it would otherwise be ready
+	completed   bool      // the acknowledgement may count late
+	selfSettled bool      // the application has used the receipt, as in a transaction
+	delayLogged bool
 }
 
 type outcome struct {
-	d      *delivery
-	action string
-	delay  time.Duration
-	reason string
+	d         *delivery
+	action    string
+	delay     time.Duration
+	reason    string
+	stack     string
+	completed bool // the handler has certainly done all its work
 }
 
 func (c *consumer) run(ctx context.Context) error {
 	// Handlers outlive ctx by the grace period, and the sending of outcomes outlives the handlers.
-	handlerCtx, stopHandling := context.WithCancel(context.WithoutCancel(ctx))
+	handlerCtx, stopHandling := context.WithCancel(handlerBase(ctx))
 	defer stopHandling()
 	sendCtx, stopSending := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSending()
+
+	activeConsumers.Store(c, nil)
+	defer activeConsumers.Delete(c)
 
 	var workers, background sync.WaitGroup
 	for range c.sub.Workers {
@@ -178,7 +220,7 @@ func (c *consumer) run(ctx context.Context) error {
 	if err == nil {
 		c.receiver.returnUnanswered(sendCtx)
 	}
-	workers.Wait()
+	c.awaitWorkers(handlerCtx, &workers)
 	grace.Stop()
 
 	close(done)
@@ -186,6 +228,25 @@ func (c *consumer) run(ctx context.Context) error {
 	background.Wait()
 	sendTimeout.Stop()
 	return err
+}
+
+// awaitWorkers waits for the workers to end. It abandons the handlers that outlast handlerCtx by graceStopTime.
+func (c *consumer) awaitWorkers(handlerCtx context.Context, workers *sync.WaitGroup) {
+	err := c.mq.c.runOrAbandon(handlerCtx.Done(), graceStopTime, func() error {
+		workers.Wait()
+		return nil
+	})
+	if err == nil {
+		return
+	}
+
+	c.mu.Lock()
+	hung := slices.DeleteFunc(slices.Collect(maps.Values(c.unsettled)), func(d *delivery) bool { return d.phase != running })
+	c.mu.Unlock()
+	for _, d := range hung {
+		c.logAbandoned(d)
+		c.finish(outcome{d: d, action: api.Retry, reason: reasonLost})
+	}
 }
 
 // receiveLoop fetches messages within the prefetch limit, until ctx ends or a permanent error occurs.
@@ -248,25 +309,35 @@ func (c *consumer) dispatch(messages []Message, requested time.Time) {
 		c.waitingSince = now
 	}
 	for i := range messages {
-		d := &delivery{m: messages[i], deadline: firstAckDeadline(requested, time.Duration(messages[i].AckWait))}
+		d := &delivery{m: messages[i], id: messages[i].ID, deadline: firstAckDeadline(requested, time.Duration(messages[i].AckWait))}
 		d.renewAt = d.deadline.extendAt()
 		c.unsettled[d.m.Receipt] = d
-		c.unhandled++
+		c.trackLocked(d)
+		if d.phase == queued {
+			c.unhandled++
+		}
 		if order := d.m.Order; order != "" {
-			if queued, busy := c.blocked[order]; busy {
+			if line, busy := c.blocked[order]; busy {
 				d.follows = true
-				c.blocked[order] = append(queued, d)
+				c.blocked[order] = append(line, d)
 				continue
 			}
 			c.blocked[order] = nil
 		}
 		c.addReadyLocked(d)
 	}
+	c.forgetRememberedLocked()
 	c.mu.Unlock()
 	wake.Notify(c.received)
 }
 
+// addReadyLocked gives a delivery its turn. One that waits for an earlier delivery of its message keeps the turn, so
+// that no other message with its ordering key overtakes it.
 func (c *consumer) addReadyLocked(d *delivery) {
+	if d.phase == waiting {
+		d.hasTurn = true
+		return
+	}
 	c.ready = append(c.ready, d)
 	c.workAdded.Signal()
 }
@@ -316,15 +387,17 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		c.finish(c.handleWithTimeout(ctx, d))
 		return
 	}
-	c.mq.c.runHandler(func() error { return c.sub.Handle(ctx, &d.m) }, func(err error) { c.finish(c.outcomeOf(ctx, d, err)) })
+
+	watched := ctxwatch.New(ctx)
+	c.mq.c.runHandler(func() error { return c.sub.Handle(watched, &d.m) }, func(err error) { c.finish(c.outcomeOf(watched, d, err)) })
 }
 
 // outcomeOf converts the result of a handler. A handler that was interrupted has not failed.
-func (c *consumer) outcomeOf(ctx context.Context, d *delivery, err error) outcome {
+func (c *consumer) outcomeOf(ctx *ctxwatch.Context, d *delivery, err error) outcome {
 	switch {
 	case err == nil:
-		return outcome{d: d, action: api.Ack}
-	case c.wasInterrupted(ctx, err):
+		return outcome{d: d, action: api.Ack, completed: !ctx.MayHaveNoticed()}
+	case ctx.Err() != nil, isShutdownError(c.application, err):
 		return outcome{d: d, action: api.Retry, reason: reasonLost}
 	default:
 		return c.failureOf(d, err)
@@ -337,24 +410,12 @@ func (c *consumer) failureOf(d *delivery, err error) outcome {
 	if e, ok := errors.AsType[*actionError](err); ok {
 		o.action, o.delay = e.action, e.delay
 	}
+	if e, ok := err.(*panicError); ok {
+		o.stack = e.stack
+	}
 	c.mq.c.cfg.Logger.Warn("the message handler failed", "queue", c.sub.Queue,
 		"id", d.m.ID, "attempt", d.m.Attempt, "becomes", o.action, "error", err)
 	return o
-}
-
-// wasInterrupted reports whether a handler has ended with err because it was told to stop. At a shutdown, that may
-// also have come from the application's own context, before the grace period has ended.
-func (c *consumer) wasInterrupted(ctx context.Context, err error) bool {
-	if ctx.Err() != nil {
-		return true
-	}
-
-	select {
-	case <-c.shutdown:
-		return errors.Is(err, context.Canceled)
-	default:
-		return false
-	}
 }
 
 func truncate(text string, limit int) string {
@@ -365,38 +426,55 @@ func truncate(text string, limit int) string {
 func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o.d.watchdog != nil && !o.d.watchdog.Stop() {
-		o.d.expired = true
+	if o.d.phase > running {
+		return // the handler was abandoned at the end of the grace period
 	}
 	c.running--
 	c.stalled = c.stalled && time.Since(o.d.started) >= stallTime
 	c.recordLocked(o)
 }
 
-// recordLocked records the outcome of a message, and unblocks the next one with the same ordering key. If the
-// message may be redelivered, its successors are returned to the queue too, which keeps them in order.
+// recordLocked records the outcome of a message, and unblocks the next one with the same ordering key.
 func (c *consumer) recordLocked(o outcome) {
+	d := o.d
 	c.addOutcomeLocked(o)
-	order := o.d.m.Order
+
+	isFinal := o.action == api.Ack || o.action == api.Reject
+	c.passTurnLocked(d, isFinal && !d.lost && !d.expired && d.later == nil)
+	if d.phase == ended {
+		c.releaseLaterLocked(d)
+	}
+}
+
+// passTurnLocked unblocks the successor of a message that has an ordering key. Unless the message is gone for good,
+// all its successors are returned to the queue instead, which keeps them in order.
+func (c *consumer) passTurnLocked(d *delivery, isGone bool) {
+	order := d.m.Order
 	if order == "" {
 		return
 	}
 
 	next := c.blocked[order]
-	ended := o.action == api.Ack || o.action == api.Reject
-	if len(next) > 0 && !c.stopping && ended && !o.d.lost && !o.d.expired {
+	if len(next) > 0 && !c.stopping && isGone {
 		c.blocked[order] = next[1:]
 		c.addReadyLocked(next[0])
 		return
 	}
 	delete(c.blocked, order)
-	for _, d := range next {
-		c.addOutcomeLocked(outcome{d: d, action: api.Return})
+	for _, successor := range next {
+		c.addOutcomeLocked(outcome{d: successor, action: api.Return})
 	}
 }
 
 func (c *consumer) addOutcomeLocked(o outcome) {
-	c.unhandled--
+	if o.d.phase != waiting {
+		c.unhandled--
+	}
+	o.d.phase, o.d.completed = ended, o.completed
+	if o.action == api.Ack {
+		o.d.phase = acknowledging
+	}
+
 	c.outcomes = append(c.outcomes, o)
 	wake.Notify(c.outcomeAdded)
 	wake.Notify(c.capacityFreed)
@@ -427,15 +505,15 @@ func (c *consumer) returnStalled(now time.Time) time.Duration {
 	}
 
 	giveBack := func(d *delivery, record func(outcome)) bool {
-		if !d.isStored() {
+		if !d.isStored() || c.waitsForHandlerLocked(d) {
 			return false
 		}
 		d.lost, c.stalled = true, true
 		record(outcome{d: d, action: api.Return})
 		return true
 	}
-	for order, waiting := range c.blocked {
-		c.blocked[order] = slices.DeleteFunc(waiting, func(d *delivery) bool { return giveBack(d, c.addOutcomeLocked) })
+	for order, line := range c.blocked {
+		c.blocked[order] = slices.DeleteFunc(line, func(d *delivery) bool { return giveBack(d, c.addOutcomeLocked) })
 	}
 	c.ready = slices.DeleteFunc(c.ready, func(d *delivery) bool { return giveBack(d, c.recordLocked) })
 	return stallTime

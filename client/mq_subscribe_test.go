@@ -8,7 +8,7 @@ import (
 )
 
 func TestStalledConsumerKeepsAtMostOnceMessages(t *testing.T) {
-	c := &consumer{unsettled: map[string]*delivery{}}
+	c := &consumer{unsettled: map[string]*delivery{}, byID: map[string]*delivery{}}
 	c.dispatch([]Message{{Receipt: "stored"}, {Receipt: "direct-1"}}, time.Now())
 	c.returnStalled(time.Now().Add(stallTime))
 

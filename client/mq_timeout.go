@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"time"
-)
 
-// handlerStopTime is how long a consumer waits for a handler that has exceeded its time limit. Without that wait,
-// even a handler that obeys its cancellation could overlap with the next delivery of its ordering key.
-const handlerStopTime = time.Second
+	"nekoq/internal/ctxwatch"
+)
 
 // handleWithTimeout runs a handler in a goroutine of its own, so that the worker can go on if it never returns.
 func (c *consumer) handleWithTimeout(ctx context.Context, d *delivery) outcome {
@@ -17,19 +15,24 @@ func (c *consumer) handleWithTimeout(ctx context.Context, d *delivery) outcome {
 	limited, cancel := context.WithDeadlineCause(ctx, deadline, exceeded)
 	defer cancel()
 
-	returned := make(chan error, 1)
-	go c.mq.c.runHandler(func() error { return c.sub.Handle(limited, &d.m) }, func(err error) { returned <- err })
+	// Another cancellation ends limited too, but the handler may still complete its work after that.
+	timedOut, stopTimer := context.WithDeadline(context.Background(), deadline)
+	defer stopTimer()
 
-	select {
-	case err := <-returned:
-		if time.Now().Before(deadline) {
-			return c.outcomeOf(ctx, d, err)
-		}
-	case <-time.After(time.Until(deadline.Add(handlerStopTime))):
-		c.mq.c.cfg.Logger.Warn("a message handler ignores its canceled context, and now runs beside later handlers",
-			"queue", c.sub.Queue, "id", d.m.ID)
+	watched := ctxwatch.New(limited)
+	err := c.mq.c.runOrAbandon(timedOut.Done(), handlerStopTime, func() error { return c.sub.Handle(watched, &d.m) })
+	if err == errAbandoned {
+		c.logAbandoned(d)
+	}
+	if time.Now().Before(deadline) {
+		return c.outcomeOf(watched, d, err)
 	}
 	return c.failureOf(d, exceeded)
+}
+
+func (c *consumer) logAbandoned(d *delivery) {
+	c.mq.c.cfg.faultLogger().Warn("abandoned a message handler that ignores its canceled context; it may run beside later handlers",
+		"queue", c.sub.Queue, "id", d.id)
 }
 
 // timeoutError is the cause with which a handler's context ends at its time limit.

@@ -12,6 +12,7 @@ import "nekoq/mq/api"
 //	Published time.Time   // the time of the publish
 //	State     string      // from Peek: ready, running, retrying, blocked, delayed or dead
 //	LastError string      // from Peek: why the latest failed delivery has failed
+//	Stack     string      // from Peek: the innermost frames of the latest panic or exception
 type Message = api.Message
 
 // NewMessage is a message to publish. Create it with [NewMessageJSON] or [NewMessageOf]. The fields that matter:
@@ -28,8 +29,8 @@ type NewMessage = api.NewMessage
 //	Topic    string             // set either Topic or Queue
 //	Queue    string             // sends the messages straight to this queue
 //	Messages []api.NewMessage   // up to 1,000
-//	Delay    operation.Duration // delivers them later
-//	At       time.Time          // delivers them at this time
+//	Delay    operation.Duration // delivers them later; a negative one means now
+//	At       time.Time          // delivers them at this time; a past one means now
 //
 // Convert a time.Duration with [nekoq/services/operation.Duration].
 type Publication = api.PublishRequest

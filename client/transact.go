@@ -42,6 +42,11 @@ func (s *StepOf[Q, A]) encode(ctx context.Context) (api.Step, error) {
 	if r, ok := request.(*mqapi.EnqueueRequest); ok && r != nil {
 		request = r.WithTrace(Traceparent(ctx))
 	}
+	if r, ok := request.(*jobsapi.RunJobRequest); ok && r != nil && r.Traceparent == "" {
+		traced := *r
+		traced.Traceparent, traced.Tracestate = Traceparent(ctx)
+		request = &traced
+	}
 	if t, ok := request.(*warehouseapi.Txn); ok && t != nil {
 		if err := validateOps(t); err != nil {
 			return api.Step{}, err
@@ -64,6 +69,11 @@ func (s *StepOf[Q, A]) decode(resp []byte) error {
 //		client.PublishStep("orders", client.NewMessageOf("order.created", order)))
 func (c *Client) Transact(ctx context.Context, steps ...Step) (revision uint64, err error) {
 	r := api.Request{Steps: make([]api.Step, len(steps))}
+	for _, s := range steps {
+		if settle, ok := s.(*StepOf[SettleMessages, mqapi.Settled]); ok {
+			noteOwnSettlements(settle.request) // Call comes too late if a step cannot be encoded
+		}
+	}
 	for i, s := range steps {
 		if r.Steps[i], err = s.encode(ctx); err != nil {
 			return 0, err
@@ -97,18 +107,23 @@ func (t *Txn) Step() *StepOf[warehouseapi.Txn, TxnResult] {
 	return NewStep(&warehouseapi.Transact, &t.req)
 }
 
-// PublishStep returns a step that publishes messages.
+// PublishStep returns a step that publishes messages. For a delay or a time, as in [MQ.Send], use
+//
+//	client.NewStep(&mqapi.Publish, &client.Publication{Topic: topic, Messages: messages, At: at})
 func PublishStep(topic string, messages ...NewMessage) *StepOf[Publication, Published] {
 	return NewStep(&mqapi.Publish, &Publication{Topic: topic, Messages: messages})
 }
 
-// EnqueueStep returns a step that publishes messages straight to a queue.
+// EnqueueStep returns a step that publishes messages straight to a queue. For a delay or a time, use
+//
+//	client.NewStep(&mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: queue, Messages: messages, At: at})
 func EnqueueStep(queue string, messages ...NewMessage) *StepOf[mqapi.EnqueueRequest, Published] {
 	return NewStep(&mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: queue, Messages: messages})
 }
 
 // AckStep returns a step that acknowledges messages of a queue. The transaction fails if one of them was
-// redelivered to another consumer, so the effects of a message are applied only once.
+// redelivered to another consumer, so the effects of a message are applied only once. A handler that has sent
+// such a step is never acknowledged late, even if the transaction has failed and the handler returns nil.
 func AckStep(queue string, messages ...Message) *StepOf[SettleMessages, mqapi.Settled] {
 	r := SettleMessages{Queue: queue, Action: mqapi.Ack, Receipts: make([]string, len(messages))}
 	for i := range messages {

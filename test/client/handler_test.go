@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"runtime"
 	"strings"
@@ -67,5 +68,75 @@ func TestWorkerSurvivesItsHandler(t *testing.T) {
 		for name := range handlerFaults {
 			require.Equal(t, api.Failed, run(name).State, name)
 		}
+	})
+}
+
+func TestHandleJSONWithoutAFunctionIsRejected(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		err := startOrderedQueue(t, "text").MQ().Subscribe(ctx, client.Subscription{Queue: "work", Handle: client.HandleJSON[string](nil)})
+		require.ErrorContains(t, err, "Handle")
+	})
+}
+
+func writeToNilMap(depth int) {
+	if depth > 0 {
+		writeToNilMap(depth - 1)
+	}
+	var secrets map[string]int
+	secrets["hunter2"] = depth
+}
+
+func TestMessageKeepsTheFramesOfItsPanic(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startOrderedQueue(t, 0, 40)
+		dead := consumeFor(t, c, time.Minute, client.Subscription{Handle: client.HandleJSON(func(_ context.Context, _ *client.Message, depth int) error {
+			writeToNilMap(depth)
+			return nil
+		})})
+		require.Len(t, dead, 2)
+
+		const place = ` \(\S+/handler_test\.go:\d+\)`
+		require.Regexp(t, `^\S+\.writeToNilMap`+place+`\n\S+\.TestMessageKeepsTheFramesOfItsPanic\S+`+place+`$`, dead[0].Stack)
+		require.Regexp(t, `^(\S+\.writeToNilMap`+place+`\n?){5,}$`, dead[1].Stack)
+		require.LessOrEqual(t, len(dead[1].Stack), 1024)
+	})
+}
+
+func TestHandlerRunsOnlyInTheTraceOfItsWork(t *testing.T) {
+	const (
+		startup = "00-11111111111111111111111111111111-1111111111111111-01"
+		request = "00-22222222222222222222222222222222-2222222222222222-01"
+	)
+	type tenant struct{}
+
+	virtual.Test(t, func(t *testing.T) {
+		j := newReportJob(t, client.JobSpec{Concurrency: api.Allow})
+		c := j.client
+		require.NoError(t, second(c.MQ().CreateQueue(t.Context(), "work", client.QueueSpec{})))
+		for _, ctx := range []context.Context{client.WithTraceparent(t.Context(), request, ""), t.Context()} {
+			require.NoError(t, second(c.Transact(ctx, client.EnqueueStep("work", client.NewMessage{}), client.RunJobStep("", "report", nil))))
+		}
+
+		var seen []string
+		record := func(ctx context.Context) error {
+			traceparent, _ := client.Traceparent(ctx)
+			seen = append(seen, fmt.Sprint(ctx.Value(tenant{}), " ", traceparent))
+			return nil
+		}
+		application := func() context.Context {
+			ctx, stop := context.WithTimeout(context.WithValue(t.Context(), tenant{}, "acme"), time.Second)
+			t.Cleanup(stop)
+			return client.WithTraceparent(ctx, startup, "")
+		}
+		require.NoError(t, c.MQ().Subscribe(application(), client.Subscription{
+			Queue: "work", Handle: func(ctx context.Context, _ *client.Message) error { return record(ctx) },
+		}))
+		require.NoError(t, c.Jobs().Work(application(), client.JobWorker{
+			Queues: []string{"work"}, Do: func(ctx context.Context, _ *client.JobRun) error { return record(ctx) },
+		}))
+
+		require.Equal(t, []string{"acme " + request, "acme ", "acme " + request, "acme "}, seen)
 	})
 }

@@ -165,23 +165,21 @@ func TestWorkerReportsItsResultIfItsLeaseHasSurvived(t *testing.T) {
 	}
 }
 
-func TestAttemptWaitsForTheWorkersEarlierHandler(t *testing.T) {
+func TestAttemptWaitsUntilTheEarlierHandlerIsAbandoned(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		finish := make(chan struct{})
 		w := startProxiedWorker(t, client.JobSpec{}, func(context.Context) error {
-			<-finish
+			<-t.Context().Done()
 			return nil
 		})
-		<-w.started
+		first := <-w.started
 		w.cutFor(time.Minute)
-		time.Sleep(time.Minute)
-		overlapping := len(w.started)
-		close(finish)
-		require.Zero(t, overlapping)
 
+		time.Sleep(first.StopTime())
+		require.Empty(t, w.started)
+
+		time.Sleep(time.Minute)
+		require.Len(t, w.started, 1)
 		require.EqualValues(t, 2, (<-w.started).Attempt)
-		time.Sleep(time.Second)
-		require.Equal(t, api.Succeeded, w.state())
 	})
 }
 

@@ -124,3 +124,34 @@ func TestTimeoutCountsFromTheStartOfTheHandler(t *testing.T) {
 		require.Equal(t, []uint64{1, 1, 1}, attempts)
 	})
 }
+
+func TestPastTimeMeansNow(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, one := startOrderedQueue(t), make([]client.NewMessage, 1)
+		past, negative := time.Now().Add(-time.Hour), operation.Duration(-time.Hour)
+		for _, p := range []client.Publication{
+			{Topic: "orders", At: past},
+			{Topic: "orders", Delay: negative},
+			{Queue: "work", At: past},
+			{Queue: "work", At: time.Date(1600, 1, 1, 0, 0, 0, 0, time.UTC)},
+			{Queue: "work", Delay: negative},
+			{Queue: "work", At: time.Now().Add(time.Hour)},
+		} {
+			p.Messages = one
+			require.NoError(t, second(c.MQ().Send(t.Context(), p)))
+		}
+		require.NoError(t, second(c.Transact(t.Context(),
+			client.NewStep(&api.Publish, &client.Publication{Topic: "orders", Messages: one, At: past}),
+			client.NewStep(&api.Enqueue, &api.EnqueueRequest{Queue: "work", Messages: one, Delay: negative}))))
+
+		retried := 0
+		consumeFor(t, c, 5*time.Second, client.Subscription{Handle: func(_ context.Context, m *client.Message) error {
+			if m.Attempt == 1 {
+				return client.RetryAfter(time.Until(past), nil)
+			}
+			retried++
+			return nil
+		}})
+		require.Equal(t, 7, retried, "all but the one for the future")
+	})
+}

@@ -28,6 +28,10 @@ func TestOnlyAFailureAtShutdownWaitsForTheBackOff(t *testing.T) {
 			<-application.Done()
 			return application.Err()
 		}},
+		"handler hangs": {returnsSoon: true, handle: func(context.Context, context.Context) error {
+			time.Sleep(time.Minute)
+			return nil
+		}},
 		"handler fails": {handle: func(application, _ context.Context) error {
 			<-application.Done()
 			return errors.New("no such customer")

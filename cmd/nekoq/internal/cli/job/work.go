@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"os/exec"
 	"os/signal"
 	"strconv"
@@ -18,7 +19,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
-	"nekoq/services/tracecontext"
 )
 
 func (a *app) jobWorkers() *cobra.Command {
@@ -56,6 +56,9 @@ receives the job's input on standard input. Its output becomes the run's log, an
 decides the outcome. It is terminated if the run is killed or times out, and before the run can pass
 to another worker because this one reaches no server.
 
+When the worker is stopped, commands have --grace to finish. One that fails from then on may have got
+the same signal, as under systemd, so its attempt is lost, and by default repeated.
+
 Its environment has NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_FENCING_TOKEN,
 NEKOQ_SHARD, NEKOQ_SHARDS, and NEKOQ_PARAM_NAME for each parameter.
 A run that was started within a trace also has TRACEPARENT and TRACESTATE.`,
@@ -72,15 +75,23 @@ A run that was started within a trace also has TRACEPARENT and TRACESTATE.`,
 		if len(args) == 1 {
 			return errs.New(errs.InvalidArgument, "missing command: nekoq job work %s -- COMMAND", args[0])
 		}
-		if _, err := exec.LookPath(args[1]); err != nil { // otherwise a typo would fail every run
-			return errs.New(errs.InvalidArgument, "cannot run %s: %v", args[1], err).Wrap(err)
+		if w.Slots < 1 || w.Slots > 10_000 {
+			return errs.Invalid("--concurrency", w.Slots, "1 to 10000")
 		}
-		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
+		if w.Grace < 0 {
+			return errs.Invalid("--grace", w.Grace, "0s or more")
+		}
+		if err := child.CheckProgram(args[1]); err != nil {
+			return err
+		}
+		w.Grace = max(w.Grace, time.Nanosecond) // the SDK takes 0 for its default
+
+		shutdown, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
 
 		w.Queues, w.OnContact = []string{args[0]}, a.reportConnection
-		w.Do = func(ctx context.Context, run *client.JobRun) error { return a.executeRun(ctx, run, args[1:]) }
-		return a.WithRetryingClient(func(c *client.Client) error { return c.Jobs().Work(ctx, w) })
+		w.Do = func(ctx context.Context, run *client.JobRun) error { return a.executeRun(ctx, shutdown, run, args[1:]) }
+		return a.WithRetryingClient(func(c *client.Client) error { return c.Jobs().Work(shutdown, w) })
 	}
 	return cmd
 }
@@ -94,15 +105,14 @@ func (a *app) reportConnection(err error) {
 }
 
 // executeRun executes command for one run. The run's input is its standard input, and its output goes to
-// the run's log.
-func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []string) error {
+// the run's log. shutdown ends when the worker is asked to stop.
+func (a *app) executeRun(ctx, shutdown context.Context, run *client.JobRun, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = strings.NewReader(run.Input), run, run
-	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_RUN="+run.Run,
+	c.Env = append(child.HandlerEnviron(ctx, a.Environ), "NEKOQ_RUN="+run.Run,
 		"NEKOQ_JOB="+joinJob(run.Area, run.Job), "NEKOQ_DUE="+output.Time(run.Due),
 		"NEKOQ_ATTEMPT="+strconv.FormatUint(run.Attempt, 10), "NEKOQ_FENCING_TOKEN="+strconv.FormatUint(run.Token, 10),
 		"NEKOQ_SHARD="+strconv.Itoa(run.Shard), "NEKOQ_SHARDS="+strconv.Itoa(run.Shards))
-	c.Env = append(c.Env, tracecontext.Parse(run.Traceparent, run.Tracestate).Environ()...)
 	params, err := paramsEnviron(run.Params)
 	if err != nil {
 		return err
@@ -111,8 +121,18 @@ func (a *app) executeRun(ctx context.Context, run *client.JobRun, command []stri
 	c.WaitDelay = run.StopTime()
 
 	err = child.Run(c)
-	if err != nil {
-		a.Notef("run %s of %s: %v", run.Run, run.Job, err)
+	if err == nil {
+		return nil
 	}
+
+	// A command that has obeyed SIGTERM by exiting with 0 gets here too. One that traps the signal of a shutdown can
+	// exit with any code, and a run that has failed is not repeated.
+	switch {
+	case ctx.Err() != nil:
+		err = fmt.Errorf("%w (%v)", context.Cause(ctx), err)
+	case child.IsStopping(shutdown, err):
+		err = fmt.Errorf("%w (%v)", child.ErrInterrupted, err)
+	}
+	a.Notef("run %s of %s: %v", run.Run, run.Job, err)
 	return err
 }

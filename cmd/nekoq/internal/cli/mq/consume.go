@@ -21,6 +21,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/ctxwatch"
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	mqapi "nekoq/mq/api"
@@ -46,11 +47,13 @@ is printed or its command succeeds; otherwise it is redelivered after the queue'
 wait. The ack deadline is extended while the command runs. If that fails, the command gets SIGTERM
 and then SIGKILL, both before another consumer may get the message. When the consumer is stopped,
 commands have 10s to finish. The message of an interrupted command is redelivered at once.
+A command that has succeeded counts even if the consumer was suspended or cut off meanwhile.
 Exit code ` + strconv.Itoa(rejectExitCode) + ` rejects the message, making it a dead letter. A command that exceeds
 --handler-timeout has failed: it gets SIGTERM, and SIGKILL 5s later.
 
 The command receives the content on standard input, and NEKOQ_MESSAGE_ID, NEKOQ_MESSAGE_KEY,
-NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
+NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment. A message that was published
+within a trace also has TRACEPARENT and TRACESTATE.`,
 		Example: "  nekoq mq sub mail\n  nekoq mq sub mail --concurrency 4 -- ./send-mail.sh\n  nekoq mq sub mail --group audit -o json >> audit.ndjson",
 	}
 	f := cmd.Flags()
@@ -75,9 +78,9 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 		if timeout > 0 && len(args) == 1 {
 			return errs.New(errs.InvalidArgument, "--handler-timeout requires a command after --")
 		}
-		if len(args) > 1 { // otherwise a typo would make every message a dead letter
-			if _, err := exec.LookPath(args[1]); err != nil {
-				return errs.New(errs.InvalidArgument, "cannot run %s: %v", args[1], err).Wrap(err)
+		if len(args) > 1 {
+			if err := child.CheckProgram(args[1]); err != nil {
+				return err
 			}
 		}
 
@@ -87,6 +90,8 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 		defer release()
 		receiving, stopReceiving := context.WithCancel(shutdown)
 		defer stopReceiving()
+		printing, failPrinting := context.WithCancelCause(context.Background())
+		defer failPrinting(nil)
 
 		var received atomic.Int64 // handlers run concurrently
 		sub.Queue = args[0]
@@ -95,8 +100,19 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 				stopReceiving()
 			}
 			if len(args) == 1 {
-				return a.printMessage(m, *raw)
+				err := a.printUnlessStopped(graceEnded, m, *raw)
+				if err == nil || err == child.ErrInterrupted {
+					return err
+				}
+
+				// With a full disk, all further messages would fail too, and end as dead letters.
+				failPrinting(fmt.Errorf("cannot print message %s, which stays in the queue: %w", m.ID, err))
+				stopReceiving()
+				return child.ErrInterrupted
 			}
+
+			// runHandler fails if the command was signalled, so its success may be acknowledged late.
+			held = ctxwatch.Unwatched(held)
 			ctx, cancel := withHandlerTimeout(held, timeout)
 			defer cancel()
 			defer context.AfterFunc(graceEnded, cancel)()
@@ -107,7 +123,10 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 			})()
 			return a.runHandler(ctx, held, shutdown, m, args[1:])
 		}
-		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(receiving, sub) })
+		if err := a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(receiving, sub) }); err != nil {
+			return err
+		}
+		return context.Cause(printing)
 	}
 	return cmd
 }
@@ -135,6 +154,20 @@ func endAfter(ctx context.Context, delay time.Duration) (context.Context, contex
 	return later, cancel
 }
 
+// printUnlessStopped prints a message. It gives up when ctx ends, because a write blocks for as long as nobody reads
+// the pipe.
+func (a *app) printUnlessStopped(ctx context.Context, m *client.Message, raw bool) error {
+	printed := make(chan error, 1)
+	go func() { printed <- a.printMessage(m, raw) }()
+
+	select {
+	case err := <-printed:
+		return err
+	case <-ctx.Done():
+		return child.ErrInterrupted
+	}
+}
+
 func (a *app) printMessage(m *client.Message, raw bool) error {
 	if a.Output == "json" && !raw {
 		m.Content = mqapi.ContentOf(m.Bytes())
@@ -156,7 +189,7 @@ func (a *app) runHandler(ctx, held, shutdown context.Context, m *client.Message,
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(m.Bytes()), a.Stdout, a.Stderr
 	key := strings.ReplaceAll(m.Key, "\x00", "%00") // an environment cannot hold NUL
-	c.Env = append(append([]string{}, a.Environ...), "NEKOQ_MESSAGE_ID="+m.ID, "NEKOQ_MESSAGE_KEY="+key, "NEKOQ_MESSAGE_TOPIC="+m.Topic,
+	c.Env = append(child.HandlerEnviron(ctx, a.Environ), "NEKOQ_MESSAGE_ID="+m.ID, "NEKOQ_MESSAGE_KEY="+key, "NEKOQ_MESSAGE_TOPIC="+m.Topic,
 		"NEKOQ_MESSAGE_ATTEMPT="+strconv.FormatUint(m.Attempt, 10))
 	c.WaitDelay = 5 * time.Second
 
@@ -175,31 +208,14 @@ func (a *app) runHandler(ctx, held, shutdown context.Context, m *client.Message,
 		err = context.Cause(held)
 	case errors.Is(context.Cause(ctx), errHandlerTimeout):
 		err = context.Cause(ctx)
-	case ctx.Err() != nil, wasStoppedWithConsumer(shutdown, err):
-		err = errInterrupted
+	case ctx.Err() != nil, child.EndedBySignal(err) && child.IsStopping(shutdown, err):
+		err = child.ErrInterrupted
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)
 	if status, ok := errors.AsType[exit.Status](err); ok && status == rejectExitCode {
 		return client.Reject(err)
 	}
 	return err
-}
-
-// errInterrupted makes the SDK report a message as lost, so that it returns without the back-off.
-var errInterrupted = fmt.Errorf("the consumer was stopped: %w", context.Canceled)
-
-// wasStoppedWithConsumer reports whether a command was ended by the signal that stops the consumer. systemd sends
-// that signal to all processes of a service, and the command may end before the consumer has noticed it.
-func wasStoppedWithConsumer(shutdown context.Context, err error) bool {
-	const signalDelay = 100 * time.Millisecond
-
-	status, _ := errors.AsType[exit.Status](err)
-	switch syscall.Signal(status - 128) {
-	case syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL:
-		return !sleep.For(shutdown, signalDelay)
-	default:
-		return false
-	}
 }
 
 func (a *app) mqPull() *cobra.Command {

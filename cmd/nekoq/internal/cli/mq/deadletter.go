@@ -26,7 +26,11 @@ func (a *app) mqDeadLetters() *cobra.Command {
 
 func (a *app) deadLetterList() *cobra.Command {
 	var req mqapi.DeadRequest
-	cmd := &cobra.Command{Use: "list QUEUE", Short: "List or search dead letters", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use: "list QUEUE", Short: "List or search dead letters", Args: cobra.ExactArgs(1),
+		Long: `List or search dead letters. If a handler has raised an exception or panicked, the list has the file
+and line of the latest one, and "nekoq mq peek QUEUE ID" shows its frames.`,
+	}
 	group := addGroupFlag(cmd)
 	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages (0 is unlimited)")
 	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the reason, key, headers or content; NAME=VALUE finds a header")
@@ -37,7 +41,7 @@ func (a *app) deadLetterList() *cobra.Command {
 
 		list := &mqapi.MessageList{Messages: messages, NextPageToken: next}
 		return a.printMessages(err, list, "REASON", func(m *client.Message) any {
-			return fmt.Sprintf("%s (%s)", m.Death.Reason, output.Count(m.Attempt, "delivery"))
+			return fmt.Sprintf("%s (%s)", withOrigin(m.Death.Reason, m.Stack), output.Count(m.Attempt, "delivery"))
 		})
 	})
 	return cmd

@@ -30,7 +30,8 @@ func (a *app) mqPeek() *cobra.Command {
   dead      it is a dead letter
 
 Delayed messages and dead letters are listed only with --state. With an ID, the command shows that
-message in any state, with its failed deliveries.`,
+message in any state, with its failed deliveries, and the frames of its latest exception or panic,
+innermost first. The list has only the file and line of the innermost frame.`,
 		Example: `  nekoq mq peek mail
   nekoq mq peek mail --state retrying
   nekoq mq peek mail --state all --search order-17
@@ -98,7 +99,7 @@ func showMessageStates(t *output.Table, list *mqapi.MessageList) {
 	for i := range list.Messages {
 		m := withState(list.Messages[i])
 		t.Row(m.ID, m.State, roughly(time.Since(m.Since)), m.Topic, m.Key,
-			output.Printable(m.Bytes(), output.MaxValueWidth), describeMessageState(&m), m.LastError)
+			output.Printable(m.Bytes(), output.MaxValueWidth), describeMessageState(&m), withOrigin(m.LastError, m.Stack))
 	}
 	if list.NextPageToken != "" {
 		t.Text("...\n")
@@ -110,6 +111,9 @@ func showMessage(t *output.Table, m *client.Message) {
 	t.Row("state", fmt.Sprintf("%s for %s, since %s", m.State, roughly(time.Since(m.Since)), output.UTC(m.Since)))
 	t.OptionalRow("detail", describeMessageState(m))
 	t.OptionalRow("last error", m.LastError)
+	for frame := range strings.Lines(m.Stack) {
+		t.Row("at", strings.TrimSuffix(frame, "\n"))
+	}
 	t.Row("published", output.UTC(m.Published))
 	t.OptionalRow("topic", m.Topic)
 	t.OptionalRow("key", m.Key)
@@ -121,6 +125,18 @@ func showMessage(t *output.Table, m *client.Message) {
 		t.Row("failed delivery", fmt.Sprintf("%s to %s: %s", output.UTC(past.Time), output.OrDash(past.Member), past.Reason))
 	}
 	t.Row("content", output.Printable(m.Bytes(), 0))
+}
+
+// withOrigin adds to an error the file name and line of the innermost frame, as in "timeout (at mail.py:17)". Whole
+// frames would make a list unreadable.
+func withOrigin(reason, stack string) string {
+	innermost, _, _ := strings.Cut(stack, "\n")
+	if innermost == "" {
+		return reason
+	}
+
+	place := innermost[strings.LastIndexAny(innermost, `/\(`)+1:]
+	return strings.TrimSpace(fmt.Sprintf("%s (at %s)", reason, output.Printable([]byte(strings.TrimSuffix(place, ")")), output.MaxValueWidth)))
 }
 
 // withState fills in the state for a server that is too old to report it.

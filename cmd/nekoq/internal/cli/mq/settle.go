@@ -47,7 +47,7 @@ from "nekoq mq pull", return the received messages to the queue.`,
 		Example: "  nekoq mq retry mail 1234-0",
 	}
 	group := addGroupFlag(cmd)
-	syntax.DurationFlag(cmd.Flags(), &req.Delay, "delay", "with receipts: delay before redelivery (default: none)")
+	syntax.DurationFlag(cmd.Flags(), &req.Delay, "delay", "with receipts: delay before redelivery; a negative one means now (default: none)")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "with receipts: reason to record in the message's history")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -56,6 +56,7 @@ from "nekoq mq pull", return the received messages to the queue.`,
 		case err != nil:
 			return err
 		case !byID:
+			req.Delay = max(req.Delay, 0) // to the server, a negative one means the queue's back-off
 			return a.settleReceipts(ctx, c, req, args)
 		case req.Delay != 0 || req.Reason != "":
 			return errs.New(errs.InvalidArgument, "--delay and --reason apply only to receipts; a message that is given by its ID is delivered now")

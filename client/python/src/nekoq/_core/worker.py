@@ -268,8 +268,7 @@ class Worker(Background):
     def _enforce_deadlines(self, now: float) -> float | None:
         """Cancel and abandon handlers, and return when to look again."""
         self._cancel_overdue(now)
-        for run in [run for run in self._handling.values() if now >= run._abandon_at]:
-            self._abandon(run)
+        self._abandon_overdue(now)
 
         times = [min(run._deadline, self._deadline) for run in self._running if not run._stopped_as]
         times += [run._abandon_at for run in self._handling.values()]
@@ -305,17 +304,21 @@ class Worker(Background):
             return "a server has ended it"
         return "no server has responded in time; check the connection"
 
-    def _abandon(self, run: Run) -> None:
-        """Go on without a handler that does not stop."""
-        problem = f"has not stopped {duration(self._kill_grace)} after its cancellation"
-        log.warning("the handler of run %s %s, and runs beside others", run.id, problem)
-        del self._handling[run.id]
+    def _abandon_overdue(self, now: float) -> None:
+        """Go on without the handlers that do not stop."""
+        for run in [run for run in self._handling.values() if now >= run._abandon_at]:
+            log.warning(
+                "the handler of run %s has not stopped %s after its cancellation, "
+                "and runs beside others",
+                run.id,
+                duration(self._kill_grace),
+            )
+            del self._handling[run.id]
 
-        # The server ends an attempt that it has cancelled at about this time, and frees its slot. A
-        # result would confirm that the work has stopped, so even on_lost=fail would allow a retry.
-        if run in self._running and not run._killed:
-            self._finish(run, run._final_outcome("lost"), f"the handler {problem}")
-        self._running.discard(run)
+        # Such a run gets no result. That would confirm that its work has stopped, and even a job
+        # with on_lost=fail would be retried. The server ends the attempt after its own
+        # cancellation, and frees the slot because the polls no longer list it.
+        self._running -= {run for run in self._running if run._killed and now >= run._abandon_at}
 
     # Polling
 

@@ -188,7 +188,10 @@ func (c *consumer) acknowledgeLate(ctx context.Context, messages []*delivery) {
 	refused, answered := c.settleWithRetry(ctx, r)
 	for i, d := range messages {
 		code := refused[d.m.Receipt]
-		if c.endLateAcknowledgement(d, unstarted[i], answered && code != errs.StaleToken) && answered {
+		isFinal := c.endLateAcknowledgement(d, unstarted[i], answered && code != errs.StaleToken)
+
+		// An acceptance is logged at once, because a repetition of the request no longer finds the message.
+		if answered && (isFinal || code == "") {
 			c.logDelay(d, code)
 		}
 	}

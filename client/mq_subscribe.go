@@ -180,6 +180,8 @@ type delivery struct {
 	expired  bool                    // the watchdog has fired
 	stall    time.Duration           // how late it has fired; see stallSince
 
+	handlerCtx ctxwatch.Context
+
 	later       *delivery // the latest delivery of the same message that has had to wait for this one
 	hasTurn     bool      // in the phase waiting: it would otherwise be ready
 	completed   bool      // the acknowledgement may count late
@@ -388,7 +390,7 @@ func (c *consumer) handle(ctx context.Context, d *delivery) {
 		return
 	}
 
-	watched := ctxwatch.New(ctx)
+	watched := d.handlerCtx.Watch(ctx)
 	c.mq.c.runHandler(func() error { return c.sub.Handle(watched, &d.m) }, func(err error) { c.finish(c.outcomeOf(watched, d, err)) })
 }
 

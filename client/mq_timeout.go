@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	"nekoq/internal/ctxwatch"
 )
 
 // handleWithTimeout runs a handler in a goroutine of its own, so that the worker can go on if it never returns.
@@ -19,7 +17,7 @@ func (c *consumer) handleWithTimeout(ctx context.Context, d *delivery) outcome {
 	timedOut, stopTimer := context.WithDeadline(context.Background(), deadline)
 	defer stopTimer()
 
-	watched := ctxwatch.New(limited)
+	watched := d.handlerCtx.Watch(limited)
 	err := c.mq.c.runOrAbandon(timedOut.Done(), handlerStopTime, func() error { return c.sub.Handle(watched, &d.m) })
 	if err == errAbandoned {
 		c.logAbandoned(d)

@@ -15,8 +15,11 @@ type Context struct {
 	consulted atomic.Bool
 }
 
-// New returns a context that behaves like ctx.
-func New(ctx context.Context) *Context { return &Context{Context: ctx} }
+// Watch makes c behave like ctx, and returns c. It may be called once. Unlike a constructor, it allocates nothing.
+func (c *Context) Watch(ctx context.Context) *Context {
+	c.Context = ctx
+	return c
+}
 
 // Done implements context.Context. Nobody can tell whether the caller receives from the channel, so that is assumed.
 func (c *Context) Done() <-chan struct{} {
@@ -36,7 +39,7 @@ func (c *Context) Err() error {
 // MayHaveNoticed reports whether the context has ended, and its user can know that.
 func (c *Context) MayHaveNoticed() bool { return c.Context.Err() != nil && c.consulted.Load() }
 
-// Unwatched returns the context that was passed to New, or ctx if it is no *Context. It is for a function that always
+// Unwatched returns the context that was passed to Watch, or ctx if it is no *Context. It is for a function that always
 // returns an error if a cancellation has affected its work.
 func Unwatched(ctx context.Context) context.Context {
 	if watched, ok := ctx.(*Context); ok {

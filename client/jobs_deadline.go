@@ -30,7 +30,12 @@ func safeLeaseTime(lease time.Duration) time.Duration { return lease - lease/4 }
 
 // stopTime returns the time between the cancellation of a run and its earliest reassignment, less a margin.
 func stopTime(r *api.Registered) time.Duration {
-	return min(time.Duration(r.Lease)/6, cmp.Or(time.Duration(r.KillGrace), defaultKillGrace)/2)
+	return min(time.Duration(r.Lease)/6, killGrace(r)/2)
+}
+
+// killGrace returns how long the server waits for a worker to confirm a cancellation.
+func killGrace(r *api.Registered) time.Duration {
+	return cmp.Or(time.Duration(r.KillGrace), defaultKillGrace)
 }
 
 // StopTime returns how long the handler may take to return once its context is canceled. After that, another

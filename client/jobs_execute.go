@@ -15,19 +15,21 @@ func (s *workSession) execute(ctx, ended context.Context, run *JobRun) {
 	defer run.end(nil)
 	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
 
-	// The extra second lets a handler use all of its stop time, as one does that waits before it kills a process.
+	// The server ends a run by force after kill_grace. A second later, it is sure to give the slot back.
 	err := s.handlers.call(ctx, run.Run, func() error {
-		return s.c.runOrAbandon(ended.Done(), s.stopTime+handlerStopTime, func() error { return s.worker.Do(ctx, run) })
+		return s.c.runOrAbandon(ended.Done(), s.killGrace+handlerStopTime, func() error { return s.worker.Do(ctx, run) })
 	})
 
 	switch {
 	case err == nil:
 		s.finish(run, api.Succeeded, nil)
 	case err == errAbandoned:
-		cause := context.Cause(ended)
 		s.c.cfg.faultLogger().Warn("abandoned a job handler that ignores its canceled context; it may run beside later handlers",
-			"run", run.Run, "job", run.Area+"/"+run.Job, "attempt", run.Attempt, "cause", cause)
-		s.finish(run, outcomeOfError(cause, s.deadlines), err)
+			"run", run.Run, "job", run.Area+"/"+run.Job, "attempt", run.Attempt, "cause", context.Cause(ended))
+
+		// A result would confirm that the work has stopped, so even on_lost: fail would allow a retry beside it.
+		s.finish(run, unreported, err)
+		s.recheck()
 	case ctx.Err() != nil:
 		s.finish(run, outcomeOfError(context.Cause(ctx), s.deadlines), err)
 	case isShutdownError(s.application, err):

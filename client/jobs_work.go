@@ -25,9 +25,9 @@ type JobWorker struct {
 	// canceled if the run is killed or times out, and before it is reassigned because this worker is
 	// disconnected. Do must then return within [JobRun.StopTime], and with an error unless its work is complete.
 	//
-	// Once the run has been killed, has timed out or has passed on, a call that takes a second longer than that is
-	// abandoned: the worker logs the run's ID, discards the result, and gives the slot to the next run, even to another
-	// attempt of the same one.
+	// A call that is still running after the server's scheduling.kill_grace (10 s), counted from when the run was
+	// killed, timed out or passed on, is abandoned: the worker logs the run's ID, discards the result, and gives the
+	// slot to the next run, even to another attempt of the same one.
 	//
 	// ctx has the values of Work's context, and continues the run's trace, if there is one.
 	Do func(ctx context.Context, run *JobRun) error
@@ -168,6 +168,7 @@ type workSession struct {
 	traced    bool          // the cluster can send the traces of runs
 	deadlines bool          // the cluster has the features of api.Registered.Deadlines
 	stopTime  time.Duration // see JobRun.StopTime
+	killGrace time.Duration // see JobWorker.Do
 
 	deadlineTimer *time.Timer // calls enforceLease
 
@@ -206,7 +207,7 @@ func (j Jobs) register(ctx context.Context, w JobWorker, handlers *runHandlers) 
 	s := &workSession{
 		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, traced: r.TraceContext, application: ctx,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
-		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), deadlines: r.Deadlines,
+		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), killGrace: killGrace(r), deadlines: r.Deadlines,
 	}
 	s.deadlineTimer = time.AfterFunc(s.lease, s.enforceLease)
 	s.extendLease(sent)
@@ -323,8 +324,7 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 		s.c.cfg.Logger.Warn("the result of a run was rejected", "run", rejected.Run, "code", rejected.Code, "error", rejected.Message)
 	}
 	if len(resp.Refused) > 0 && req.ReportOnly {
-		s.needsRecheck.Store(true) // only a full report frees the slot of a run that the server has ended by force
-		wake.Notify(s.reportNow)
+		s.recheck() // only a full report frees the slot of a run that the server has ended by force
 	}
 	if leaving && !isRecheck {
 		resp.Runs = nil
@@ -340,6 +340,12 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 		wake.Notify(s.reportNow)
 	}
 	return len(s.runs)+unsent == 0, nil
+}
+
+// recheck has a full report sent at once, which reconciles all runs with the server.
+func (s *workSession) recheck() {
+	s.needsRecheck.Store(true)
+	wake.Notify(s.reportNow)
 }
 
 // fillReport adds the output, the results and the running runs to a report.
@@ -397,8 +403,7 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, as
 			old.end(errRunEnded)
 		}
 		if !isInTime(&a, asked) {
-			s.needsRecheck.Store(true)
-			wake.Notify(s.reportNow)
+			s.recheck()
 			continue
 		}
 

@@ -57,35 +57,6 @@ func (s *Service) explainTimeout(ctx context.Context, end *table.AttemptResult) 
 	})
 }
 
-// doubtTimeout treats a timeout that a worker reports after its handler's stop time like one that it has not
-// confirmed. The worker may have abandoned the handler, and with on_lost: fail no retry may start beside that.
-func (s *Service) doubtTimeout(ctx context.Context, end *table.AttemptResult) error {
-	if end.Outcome != table.TimedOut && end.Outcome != table.Killed {
-		return nil
-	}
-
-	// The SDKs allow a handler the first of these times, and abandon it no sooner than a second later.
-	cfg := s.cfg.Load()
-	stopTime := min(cfg.WorkerLease/6, cfg.KillGrace/2) + time.Second/2
-
-	return s.withView(ctx, func(v *state.View) error {
-		run, isOpen, err := table.ReadRun(v, end.Key)
-		if !isOpen || (end.Outcome == table.Killed && run.CancelOutcome != table.TimedOut) {
-			return err
-		}
-
-		head, _, err := table.ReadHead(v, end.Key.Job)
-		if err != nil {
-			return err
-		}
-		isOverdue := millis(s.clock.Now().Add(-stopTime)) > run.Started+head.Rules.Timeout
-		if isOverdue && timeoutOutcome(head.Rules.FailLost, head.Rules.Retries > 0) == table.Lost {
-			end.Outcome, end.Reason = table.Lost, "timed out, and the worker did not stop it in time"
-		}
-		return nil
-	})
-}
-
 // mayBeUnaware reports whether the holder of a cancelled attempt could be cut off and still working, while a newer
 // run waits to replace it. The attempt then needs the holder's confirmation, or the time of a whole lease.
 func (sc *scheduler) mayBeUnaware(v *state.View, k table.RunKey, run *table.Run, now uint64) bool {

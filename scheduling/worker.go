@@ -243,9 +243,6 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		if err := s.verifyKilled(ctx, &end); err != nil {
 			return err
 		}
-		if err := s.doubtTimeout(ctx, &end); err != nil {
-			return err
-		}
 		ends = append(ends, end)
 	}
 	ends = append(ends, s.findConfirmations(ctx, req.Running)...)

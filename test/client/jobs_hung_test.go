@@ -90,8 +90,8 @@ func TestWorkerAbandonsAHungHandler(t *testing.T) {
 				require.NoError(t, second(client.Call(t.Context(), j.client, &api.KillRun, &api.KillRequest{Run: hung})))
 			}
 
-			require.Equal(t, api.Running, j.after(5*time.Second, hung).State, "the handler has its stop time")
-			require.Equal(t, state, j.after(2*time.Second, hung).State)
+			require.Equal(t, api.Running, j.after(9*time.Second, hung).State, "the handler has scheduling.kill_grace")
+			require.Equal(t, state, j.after(3*time.Second, hung).State)
 			require.Regexp(t, "abandoned a job handler .* run="+hung, j.log.String())
 			require.Equal(t, api.Succeeded, j.after(time.Second, j.start(nil)).State)
 		})
@@ -110,7 +110,7 @@ func TestRetryDoesNotWaitForAnAbandonedHandler(t *testing.T) {
 }
 
 func TestAtMostOnceJobIsRetriedOnlyAfterItsHandlerHasStopped(t *testing.T) {
-	for want, stopsAfter := range map[string]time.Duration{api.Succeeded: 5 * time.Second, api.Lost: time.Minute} {
+	for want, stopsAfter := range map[string]time.Duration{api.Succeeded: 9 * time.Second, api.Lost: time.Minute} {
 		virtual.Run(t, want, func(t *testing.T) {
 			j := newReportJob(t, client.JobSpec{Timeout: operation.Duration(2 * time.Second), Retry: api.Retry{Most: 1}, OnLost: "fail"})
 			runUntilCleanup(t, j.client.Jobs().Work, client.JobWorker{Queues: []string{"work"}, Do: func(ctx context.Context, run *client.JobRun) error {

@@ -132,7 +132,7 @@ export class Jobs {
    * Calls the handler with each run of the queues, in the background. Its result is the run's output,
    * up to 32 KiB and as JSON unless it is a string. An error fails the run.
    *
-   * A handler that is still running 6 s after its run has timed out, was killed or has passed on is abandoned. It then runs
+   * A handler that is still running `scheduling.kill_grace` (10 s) after its run has timed out, was killed or has passed on is abandoned. It then runs
    * beside later ones, even beside another attempt of the same run.
    */
   async work(queues: string | readonly string[], handler: (run: Run) => unknown, options: WorkOptions = {}): Promise<Worker> {

@@ -12,7 +12,7 @@ import { asContext } from "./options.js";
 import { checkRange } from "./settings.js";
 import { describeStall } from "./stalls.js";
 import { Alarm, formatDuration, parseDuration } from "./time.js";
-import type { Input, Output, RequestOptions } from "./transport.js";
+import type { Input, RequestOptions } from "./transport.js";
 
 // One character more than a run keeps, or the server could not mark a result as truncated.
 const MAX_RESULT_BYTES = (32 << 10) + 4;
@@ -89,14 +89,6 @@ function finalOutcome({ killed, stoppedAs, watchesSignal }: Execution, outcome: 
   return stoppedAs ?? outcome;
 }
 
-/**
- * Returns 6 s for the default settings: the 5 s that handlers are promised, and a margin. The worker must report before
- * kill_grace has passed, because the server then ends the run by force, and may go on counting its slot as busy.
- */
-function stopTimeOf({ lease, kill_grace: killGrace = DEFAULT_KILL_GRACE }: Output<"scheduling-worker-register">): number {
-  return Math.min(parseDuration(lease) / 6 + STOP_TIME, (parseDuration(killGrace) * 3) / 5);
-}
-
 /** Whether a run is certain to meet its start_within. It may be as old as its poll. */
 function isInTime({ start_within: left }: Assignment, asked: number): boolean {
   return !left || performance.now() - asked < parseDuration(left);
@@ -114,7 +106,7 @@ export class Worker extends Background {
   #id = "";
   #lease = 0;
   /** How long the handler of a run that has ended keeps its slot. Until then, the job's `concurrency` and limits protect its work. */
-  #stopTime = 0;
+  #killGrace = 0;
   /** When the last poll was sent that has renewed the lease. */
   #renewedAt = 0;
   /** Until when runs may continue without another poll. */
@@ -150,7 +142,7 @@ export class Worker extends Background {
     const registered = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
     this.#id = registered.worker;
     this.#lease = parseDuration(registered.lease);
-    this.#stopTime = stopTimeOf(registered);
+    this.#killGrace = parseDuration(registered.kill_grace ?? DEFAULT_KILL_GRACE);
     this.#serversKnowDeadlines = registered.deadlines ?? false;
     this.#serversKnowTraces = registered.trace_context ?? false;
     this.#unreported.clear();
@@ -368,21 +360,24 @@ export class Worker extends Background {
     execution.cancel.abort();
     if (this.#handling.get(execution.ref.run) !== execution) return;
 
-    execution.abandonAt = Math.min(execution.abandonAt, performance.now() + this.#stopTime);
+    execution.abandonAt = Math.min(execution.abandonAt, performance.now() + this.#killGrace);
     execution.abandonAlarm.set(execution.abandonAt);
   }
 
   /** Frees the slot of a handler that does not stop, and lets the run's next attempt start. */
   #abandon(execution: Execution): void {
     const { run: id } = execution.ref;
-    const problem = `the handler has not stopped ${(this.#stopTime / 1000).toFixed(1)}s after its cancellation`;
+    const problem = `the handler has not stopped ${this.#killGrace / 1000}s after its cancellation`;
     this.warn(`abandoning run ${id}: ${problem}, and runs beside others; stop it when run.signal aborts`);
-    this.#log(execution, `nekoq: ${problem}, and was abandoned`);
 
     execution.isAbandoned = true;
     execution.timeoutAlarm.clear();
     this.#handling.delete(id);
-    if (this.#running.delete(execution)) this.#finish(execution, finalOutcome(execution, "failed"), problem);
+
+    // The server ends an attempt that it has cancelled at about this time, and frees its slot. A result would confirm
+    // that the work has stopped, so even on_lost: fail would allow a retry beside it.
+    const wasRunning = this.#running.delete(execution);
+    if (wasRunning && !execution.killed) this.#finish(execution, finalOutcome(execution, "failed"), problem);
     this.state.notify();
   }
 

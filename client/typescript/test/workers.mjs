@@ -13,7 +13,7 @@ const hang = () => new Promise(() => {});
 const assertLogged = (warnings, pattern) => assert.match(warnings.join("\n"), new RegExp(pattern));
 
 async function startImpatientServer(defer) {
-  const server = await LocalSwitch.start({ settings: { "scheduling.worker_lease": "3s" } });
+  const server = await LocalSwitch.start({ settings: { "scheduling.worker_lease": "3s", "scheduling.kill_grace": "2s" } });
   defer(() => server.close());
   return server;
 }
@@ -30,7 +30,16 @@ it("abandons a handler that hangs after its timeout, and starts the next attempt
 
   const { state, attempt } = await client.jobs.waitRun(run);
   assert.deepEqual([state, attempt], ["succeeded", 2]);
-  assertLogged(warnings, `abandoning run ${run}: the handler has not stopped 1.5s after its cancellation`);
+  assertLogged(warnings, `abandoning run ${run}: the handler has not stopped 2s after its cancellation`);
+});
+
+it("starts no retry beside an abandoned handler if the job has on_lost: fail", async ({ connect, defer, name }) => {
+  const client = connect((await startImpatientServer(defer)).url);
+  await client.jobs.work(name, ({ attempt }) => attempt === 1 && hang());
+  const run = await startRun(client, name, { timeout: "2s", retry: { most: 1, wait: "1s" }, on_lost: "fail" });
+
+  const { state, attempt } = await client.jobs.waitRun(run);
+  assert.deepEqual([state, attempt], ["lost", 1]);
 });
 
 it("abandons a handler that hangs after its run was killed", async ({ connect, defer, name, warnings }) => {

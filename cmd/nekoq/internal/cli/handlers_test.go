@@ -39,7 +39,7 @@ func (s *terminal) outcomeOf(id string) string {
 func TestCommandStoppedWithItsWorkerIsLost(t *testing.T) {
 	s := newTerminal(t)
 	for ending, want := range map[string]string{
-		"kill -TERM $$": jobsapi.Lost, "exit 130": jobsapi.Lost, "exit 1": jobsapi.Lost, "exit 0": jobsapi.Succeeded,
+		"kill -TERM $$": jobsapi.Lost, "exit 130": jobsapi.Lost, "exit 1": jobsapi.Failed, "exit 0": jobsapi.Succeeded,
 	} {
 		run := s.startReport(t.Context())
 		started := filepath.Join(t.TempDir(), "started")

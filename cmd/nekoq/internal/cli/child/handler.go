@@ -40,19 +40,19 @@ func HandlerEnviron(ctx context.Context, environ []string) []string {
 // as lost, and not as failed.
 var ErrInterrupted = fmt.Errorf("interrupted by a shutdown: %w", context.Canceled)
 
-// EndedBySignal reports whether err, a result of Run, has the exit code of a signal that stops a service.
-func EndedBySignal(err error) bool {
-	status, _ := errors.AsType[exit.Status](err)
-	return slices.Contains([]syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL}, syscall.Signal(status-128))
-}
+// stopSignals are the signals with which a service is stopped.
+var stopSignals = []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGKILL}
 
-// IsStopping reports whether this process is being stopped, after a command has failed with err. systemd signals all
-// processes of a service, and the command may end before shutdown does, so IsStopping waits for that. The wait is
-// short for an ordinary exit code, which nearly always is the command's own failure.
-func IsStopping(shutdown context.Context, err error) bool {
-	signalDelay := 100 * time.Millisecond
-	if EndedBySignal(err) {
-		signalDelay = time.Second
+// WasStoppedWithParent reports whether err, a result of Run, comes from the signal that also stops this process.
+// systemd signals all processes of a service, and the command may end before shutdown does, so it waits for that.
+//
+// Any other exit code is the command's own failure, also during a shutdown.
+func WasStoppedWithParent(shutdown context.Context, err error) bool {
+	const signalDelay = time.Second
+
+	status, _ := errors.AsType[exit.Status](err)
+	if !slices.Contains(stopSignals, syscall.Signal(status-128)) {
+		return false
 	}
 	return !sleep.For(shutdown, signalDelay)
 }

@@ -19,12 +19,12 @@ func TestCommandMayGetTheSignalFirst(t *testing.T) {
 			want   bool
 		}{
 			{143, 500 * time.Millisecond, true},
-			{1, 50 * time.Millisecond, true},
+			{130, 0, true},
 			{143, time.Minute, false},
-			{1, 500 * time.Millisecond, false},
+			{1, 0, false},
 		} {
 			shutdown, stop := context.WithTimeout(t.Context(), test.lead)
-			require.Equal(t, test.want, IsStopping(shutdown, test.status), "exit code %d, %v before the shutdown", test.status, test.lead)
+			require.Equal(t, test.want, WasStoppedWithParent(shutdown, test.status), "exit code %d, %v before the shutdown", test.status, test.lead)
 			stop()
 		}
 	})

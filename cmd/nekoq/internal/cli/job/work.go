@@ -56,8 +56,8 @@ receives the job's input on standard input. Its output becomes the run's log, an
 decides the outcome. It is terminated if the run is killed or times out, and before the run can pass
 to another worker because this one reaches no server.
 
-When the worker is stopped, commands have --grace to finish. One that fails from then on may have got
-the same signal, as under systemd, so its attempt is lost, and by default repeated.
+When the worker is stopped, commands have --grace to finish. If the same signal ends a command, as
+under systemd, its attempt is lost, and by default repeated.
 
 Its environment has NEKOQ_RUN, NEKOQ_JOB, NEKOQ_DUE, NEKOQ_ATTEMPT, NEKOQ_FENCING_TOKEN,
 NEKOQ_SHARD, NEKOQ_SHARDS, and NEKOQ_PARAM_NAME for each parameter.
@@ -125,12 +125,11 @@ func (a *app) executeRun(ctx, shutdown context.Context, run *client.JobRun, comm
 		return nil
 	}
 
-	// A command that has obeyed SIGTERM by exiting with 0 gets here too. One that traps the signal of a shutdown can
-	// exit with any code, and a run that has failed is not repeated.
+	// A command that has obeyed SIGTERM by exiting with 0 gets here too.
 	switch {
 	case ctx.Err() != nil:
 		err = fmt.Errorf("%w (%v)", context.Cause(ctx), err)
-	case child.IsStopping(shutdown, err):
+	case child.WasStoppedWithParent(shutdown, err):
 		err = fmt.Errorf("%w (%v)", child.ErrInterrupted, err)
 	}
 	a.Notef("run %s of %s: %v", run.Run, run.Job, err)

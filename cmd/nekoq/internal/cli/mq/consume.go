@@ -208,7 +208,7 @@ func (a *app) runHandler(ctx, held, shutdown context.Context, m *client.Message,
 		err = context.Cause(held)
 	case errors.Is(context.Cause(ctx), errHandlerTimeout):
 		err = context.Cause(ctx)
-	case ctx.Err() != nil, child.EndedBySignal(err) && child.IsStopping(shutdown, err):
+	case ctx.Err() != nil, child.WasStoppedWithParent(shutdown, err):
 		err = child.ErrInterrupted
 	}
 	a.Notef("message %s, delivery %d: %v", m.ID, m.Attempt, err)

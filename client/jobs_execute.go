@@ -10,7 +10,7 @@ import (
 	"nekoq/scheduling/api"
 )
 
-// execute calls the worker's Do function with ctx, and queues the result. ended is the context of JobRun.end.
+// execute calls the worker's Do function with ctx, and queues the result. ended is canceled by JobRun.end.
 func (s *workSession) execute(ctx, ended context.Context, run *JobRun) {
 	defer run.end(nil)
 	ctx = WithTraceparent(ctx, run.Traceparent, run.Tracestate)
@@ -38,6 +38,12 @@ func (s *workSession) execute(ctx, ended context.Context, run *JobRun) {
 		s.c.cfg.Logger.Warn("the job handler failed", "run", run.Run, "job", run.Area+"/"+run.Job, "attempt", run.Attempt, "error", err)
 		s.finish(run, api.Failed, err)
 	}
+}
+
+// end cancels a run that is over for good, and so abandons its handler unless that stops.
+func (r *JobRun) end(cause error) {
+	r.cancel(cause)
+	r.markEnded(cause)
 }
 
 // unreported is the outcome of an attempt that is lost when the worker leaves, or has ignored its redeliveries.

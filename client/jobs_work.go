@@ -40,8 +40,8 @@ type JobWorker struct {
 	Labels map[string]string
 	// Grace is how long runs may continue after Work's context has ended, before their own contexts are
 	// canceled. A run that then returns an error counts as lost, so the job's on_lost applies. So does one that
-	// returns context.Canceled, or the error of Work's context, during that time. A handler that ignores the
-	// cancellation is abandoned like one that has timed out, and its run is lost too. Default 10 s.
+	// returns context.Canceled, or the error of Work's context, during that time. Work still waits for a handler that
+	// goes on, until its run times out. Default 10 s.
 	Grace time.Duration
 	// OnContact, if set, is called with the cause when the worker loses contact with the servers, and
 	// with nil when contact is restored. Work keeps retrying in between.
@@ -67,13 +67,13 @@ func contactNotifier(ctx context.Context, onContact func(lost error)) func(error
 type JobRun struct {
 	api.Assignment
 
-	session *workSession
-	cancel  context.CancelCauseFunc // asks the handler to stop
-	end     context.CancelCauseFunc // also abandons it, if it does not
-	timers  []*time.Timer           // see setTimeout
-	percent int
-	result  string
-	log     runLog
+	session   *workSession
+	cancel    context.CancelCauseFunc // asks the handler to stop
+	markEnded context.CancelCauseFunc // see end
+	timers    []*time.Timer           // see setTimeout
+	percent   int
+	result    string
+	log       runLog
 }
 
 // maxResultBytes limits one result, and all results in a report. A report that is too large would end the worker.
@@ -119,7 +119,7 @@ func (r *JobRun) ResultJSON(v any) error {
 }
 
 // Work executes runs from the worker's queues until ctx ends, across lost connections and leader changes.
-// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Do and Grace.
+// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Do.
 // It returns an error only for a permanent failure, such as an invalid name.
 func (j Jobs) Work(ctx context.Context, w JobWorker) error {
 	if w.Do == nil {
@@ -164,6 +164,7 @@ type workSession struct {
 	lease  time.Duration
 
 	application context.Context // the context of Work
+	ended       context.Context // ends when serve returns, and with it the worker's claim on its runs
 
 	traced    bool          // the cluster can send the traces of runs
 	deadlines bool          // the cluster has the features of api.Registered.Deadlines
@@ -219,10 +220,13 @@ func (s *workSession) serve(ctx context.Context) error {
 	// Runs outlive ctx by the grace period, and reports outlive the runs.
 	runCtx, cancelRuns := context.WithCancelCause(handlerBase(ctx))
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
+	ended, endRuns := context.WithCancelCause(context.Background())
+	s.ended = ended
 	var streamLoop sync.WaitGroup
 	defer func() {
 		s.deadlineTimer.Stop()
 		cancelRuns(errRunEnded)
+		endRuns(errRunEnded)
 		stopReporting()
 		streamLoop.Wait()
 	}()
@@ -407,9 +411,9 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled, as
 			continue
 		}
 
-		ended, end := context.WithCancelCause(runCtx)
-		ctx, cancel := context.WithCancelCause(ended)
-		run := &JobRun{Assignment: a, session: s, cancel: cancel, end: end}
+		ctx, cancel := context.WithCancelCause(runCtx)
+		ended, markEnded := context.WithCancelCause(s.ended)
+		run := &JobRun{Assignment: a, session: s, cancel: cancel, markEnded: markEnded}
 		run.setTimeout(a.Timeout)
 		s.runs[a.Run] = run
 		wake.Notify(s.reportNow) // until a report lists the run, the server does not know that it has started

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -58,8 +57,7 @@ type Subscription struct {
 	// Member is the name shown as the holder of unacknowledged messages. Default: Config.Name and the host name.
 	Member string
 	// Grace is how long handlers may continue after Subscribe's context has ended, before their own
-	// contexts are canceled. A handler that is still running 5 s after that is abandoned, and its message is
-	// redelivered. Default 10 s.
+	// contexts are canceled. Subscribe still waits for a handler that goes on. Default 10 s.
 	Grace time.Duration
 }
 
@@ -87,7 +85,6 @@ func RetryAfter(d time.Duration, cause error) error {
 const (
 	receiveWait    = 20 * time.Second // duration of one long poll
 	stallTime      = time.Second      // how long messages may wait while no handler starts
-	graceStopTime  = 5 * time.Second  // how long handlers may take to return after the grace period
 	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
 
@@ -95,7 +92,7 @@ const (
 var consumerID = sync.OnceValue(rand.Text)
 
 // Subscribe consumes the messages of a queue until ctx ends, across lost connections and leader changes.
-// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Timeout and Grace.
+// It returns nil once ctx has ended and all handlers have returned or were abandoned; see Timeout.
 // It returns an error only for a permanent failure, such as a missing queue.
 func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 	if s.Handle == nil {
@@ -222,7 +219,7 @@ func (c *consumer) run(ctx context.Context) error {
 	if err == nil {
 		c.receiver.returnUnanswered(sendCtx)
 	}
-	c.awaitWorkers(handlerCtx, &workers)
+	workers.Wait()
 	grace.Stop()
 
 	close(done)
@@ -230,25 +227,6 @@ func (c *consumer) run(ctx context.Context) error {
 	background.Wait()
 	sendTimeout.Stop()
 	return err
-}
-
-// awaitWorkers waits for the workers to end. It abandons the handlers that outlast handlerCtx by graceStopTime.
-func (c *consumer) awaitWorkers(handlerCtx context.Context, workers *sync.WaitGroup) {
-	err := c.mq.c.runOrAbandon(handlerCtx.Done(), graceStopTime, func() error {
-		workers.Wait()
-		return nil
-	})
-	if err == nil {
-		return
-	}
-
-	c.mu.Lock()
-	hung := slices.DeleteFunc(slices.Collect(maps.Values(c.unsettled)), func(d *delivery) bool { return d.phase != running })
-	c.mu.Unlock()
-	for _, d := range hung {
-		c.logAbandoned(d)
-		c.finish(outcome{d: d, action: api.Retry, reason: reasonLost})
-	}
 }
 
 // receiveLoop fetches messages within the prefetch limit, until ctx ends or a permanent error occurs.
@@ -428,9 +406,6 @@ func truncate(text string, limit int) string {
 func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o.d.phase > running {
-		return // the handler was abandoned at the end of the grace period
-	}
 	c.running--
 	c.stalled = c.stalled && time.Since(o.d.started) >= stallTime
 	c.recordLocked(o)

@@ -151,7 +151,7 @@ func TestOnlyAFailureAtShutdownFailsARun(t *testing.T) {
 			<-handler.Done()
 			return errors.New("the report is incomplete")
 		}},
-		"handler hangs": {want: api.Lost, do: func(test, _, _ context.Context) error {
+		"handler hangs": {want: api.TimedOut, do: func(test, _, _ context.Context) error {
 			<-test.Done()
 			return nil
 		}},
@@ -160,12 +160,12 @@ func TestOnlyAFailureAtShutdownFailsARun(t *testing.T) {
 		"handler fails":       {want: api.Failed, do: func(_, _, _ context.Context) error { return errors.New("no such customer") }},
 		"handler completes": {want: api.Succeeded, do: func(_, _, handler context.Context) error {
 			<-handler.Done()
-			time.Sleep(5 * time.Second)
+			time.Sleep(time.Minute)
 			return nil
 		}},
 	} {
 		virtual.Run(t, name, func(t *testing.T) {
-			j := newReportJob(t, client.JobSpec{OnLost: "fail"})
+			j := newReportJob(t, client.JobSpec{OnLost: "fail", Timeout: operation.Duration(5 * time.Minute)})
 			run := j.start(nil)
 
 			application, stop := context.WithCancelCause(t.Context())

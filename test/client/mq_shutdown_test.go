@@ -28,7 +28,7 @@ func TestOnlyAFailureAtShutdownWaitsForTheBackOff(t *testing.T) {
 			<-application.Done()
 			return application.Err()
 		}},
-		"handler hangs": {returnsSoon: true, handle: func(context.Context, context.Context) error {
+		"handler completes after the grace period": {handle: func(context.Context, context.Context) error {
 			time.Sleep(time.Minute)
 			return nil
 		}},

@@ -97,7 +97,7 @@ func (s *Service) settleCommand(ctx context.Context, req *api.SettleRequest, rec
 	if req.Delay >= 0 {
 		settle.Delay = record.Millis(time.Duration(req.Delay))
 	}
-	if settle.Receipts, err = parseReceipts(receipts); err != nil {
+	if settle.Receipts, err = parseReceipts("receipts", receipts); err != nil {
 		return nil, err
 	}
 	if req.Stack == "" && !req.Late {
@@ -114,16 +114,16 @@ func (s *Service) settleCommand(ctx context.Context, req *api.SettleRequest, rec
 	}
 	if version >= clusterversion.CompletedWork {
 		settle.Late = req.Late
-		settle.Unstarted, err = parseReceipts(storedReceipts(req.Unstarted))
+		settle.Unstarted, err = parseReceipts("unstarted", storedReceipts(req.Unstarted))
 	}
 	return settle, err
 }
 
-func parseReceipts(texts []string) (_ []queuetable.Receipt, err error) {
+func parseReceipts(field string, texts []string) (_ []queuetable.Receipt, err error) {
 	receipts := make([]queuetable.Receipt, len(texts))
 	for i, text := range texts {
 		if receipts[i], err = parseReceipt(text); err != nil {
-			return nil, err
+			return nil, errs.Invalid(field, text, "the receipt of a received message")
 		}
 	}
 	return receipts, nil

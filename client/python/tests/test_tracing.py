@@ -118,6 +118,7 @@ def test_headers(
         ({"ce-traceparent": EXPLICIT, "ce-tracestate": "a%3Db"}, (*EXPLICIT_IDS, "a=b")),
         ({"traceparent": f"01{EXPLICIT[2:]}-more"}, (*EXPLICIT_IDS, "")),
         ({"traceparent": EXPLICIT, "tracestate": "no pair"}, (*EXPLICIT_IDS, "")),
+        ({"traceparent": EXPLICIT, "tracestate": f"a=b,{' ' * 600}c=d"}, (*EXPLICIT_IDS, "a=b")),
         ({"traceparent": f"{EXPLICIT}-more"}, NO_TRACE),
         ({"traceparent": EXPLICIT.replace(TRACE_ID, "0" * 32)}, NO_TRACE),
         ({"traceparent": "nonsense"}, NO_TRACE),

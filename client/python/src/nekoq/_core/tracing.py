@@ -24,6 +24,8 @@ _TRACED_OPERATIONS = {
     "system-txn",
 }
 
+_MAX_TRACESTATE_CHARS = 512
+
 # Versions after 00 may add fields.
 _TRACEPARENT = re.compile(
     r"(?!ff)(?P<version>[0-9a-f]{2})-(?!0{32})(?P<trace>[0-9a-f]{32})"
@@ -43,6 +45,10 @@ def parse_trace(parent: str, state: str) -> Trace | None:
     match = _TRACEPARENT.fullmatch(parent)
     if not match or (match["more"] and match["version"] == "00"):
         return None
+
+    # The library's parser takes seconds for a long one. Like the server, drop the last entries.
+    if len(state) > _MAX_TRACESTATE_CHARS:
+        state = state[: _MAX_TRACESTATE_CHARS + 1].rpartition(",")[0]
     return Trace(int(match["trace"], 16), int(match["span"], 16), int(match["flags"], 16), state)
 
 

@@ -36,7 +36,7 @@ const HTML_OPERATIONS: OperationName[] = ["docs", "docs-file", "portal", "mq-nex
  * The server copies the trace of these requests to each message and run that has none of its own. In the body, the trace
  * would make a repetition with the same idempotency key a different request.
  */
-const TRACED_OPERATIONS = new Set<OperationName>(["mq-call", "mq-enqueue", "mq-prepare", "mq-publish", "mq-send", "scheduling-run", "system-txn"]);
+const TRACED_OPERATIONS = new Set<OperationName>(["mq-ask", "mq-call", "mq-enqueue", "mq-prepare", "mq-publish", "mq-send", "scheduling-run", "system-txn"]);
 
 /** The fields of requests that hold an application's text. The SDK's own reports, such as logs, must not fail for theirs. */
 const TEXT_FIELDS = ["messages", "steps", "content", "params"];

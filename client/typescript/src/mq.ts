@@ -7,7 +7,7 @@ import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
 import { Message } from "./message.js";
 import { withTraceparent } from "./opentelemetry.js";
-import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
+import { type AnyCase, type Changes, checkOptions, checkPlainMap, onlySignal, toInput, withStored } from "./options.js";
 import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-message.js";
 import { type DueOptions, type Duration, formatDue, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
@@ -62,6 +62,7 @@ function encodeBody(body: unknown): Pick<api.NewMessage, "text" | "data"> {
 }
 
 export function encodeMessage(body: unknown, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
+  checkPlainMap("headers", headers);
   return {
     ...encodeBody(body),
     key,

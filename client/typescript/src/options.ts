@@ -45,6 +45,12 @@ export function checkOptions<T extends object>(options: T, names: readonly (keyo
   return options;
 }
 
+/** Rejects a Map or a Headers object. JSON.stringify would write it as {}, and so drop its entries. */
+export function checkPlainMap(name: string, value: unknown): void {
+  const isCollection = typeof value === "object" && value !== null && Symbol.iterator in value;
+  if (isCollection && "get" in value) throw new TypeError(`${name} must be a plain object; use Object.fromEntries(${name})`);
+}
+
 export const onlySignal = (options: Abortable = {}): Abortable => checkOptions(options, ["signal"]);
 
 /** Gives the fields of an input the REST API's names, and rejects unknown ones. The keys of maps stay as they are. */
@@ -78,6 +84,7 @@ function rename(type: string, value: unknown, onUnknown?: (field: string, type: 
     if (member === undefined) continue;
     const snakeCase = given.replace(/[A-Z]+/g, (letters) => `_${letters.toLowerCase()}`);
     const name = Object.hasOwn(fields, snakeCase) ? snakeCase : given;
+    checkPlainMap(name, member);
     if (renamed.has(name)) throw new TypeError(`${type} has "${name}" in two spellings; pass one`);
     if (!Object.hasOwn(fields, name)) onUnknown?.(name, type, Object.keys(fields));
     renamed.set(name, rename(Object.hasOwn(fields, name) ? (fields[name] ?? "") : "", member, onUnknown));

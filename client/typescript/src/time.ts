@@ -10,7 +10,7 @@ export type Duration = number | Exclude<`${Part<"d">}${Part<"h">}${Part<"m">}${P
 const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/g;
 const MAX_TIMER = 2 ** 31 - 1;
-/** The longest delay of a message that the server accepts. */
+/** The longest delay of a message, well within what the server can store. */
 export const MAX_DELAY = 100 * 365 * 864e5;
 
 /** Parses a duration of the API, such as "2m0s". There, a text without a unit is seconds. */

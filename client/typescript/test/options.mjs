@@ -78,3 +78,9 @@ it("fields may be in camelCase, and the keys of maps stay as they are", async ({
   await assert.rejects(remove(job.revision + 1), { code: "revision_mismatch" });
   await remove(job.revision);
 });
+
+it("rejects a Map or a Headers object, whose entries JSON would drop", async ({ client, name }) => {
+  const entries = [["tenant", "north"]];
+  await assert.rejects(client.mq.enqueue(name, "x", { headers: new Headers(entries) }), /headers must be a plain object/);
+  await assert.rejects(client.jobs.run(name, { params: new Map(entries) }), /params must be a plain object/);
+});

@@ -599,7 +599,7 @@ func endingFromReport(d *api.DoneRun) (table.AttemptResult, error) {
 	case api.TimedOut:
 		end.Outcome, end.Reason = table.TimedOut, "timed out"
 	case api.Lost:
-		end.Outcome, end.Reason = table.Lost, "the worker could not renew its lease, and stopped the run"
+		end.Outcome, end.Reason = table.Lost, "the worker stopped the run, because it was shutting down or could not renew its lease"
 	default:
 		return end, errs.Invalid("outcome", d.Outcome, "succeeded, failed, killed, timed_out or lost")
 	}

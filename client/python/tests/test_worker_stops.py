@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import queue
+import signal
 import subprocess
 import threading
 import time
@@ -196,6 +197,23 @@ def test_child_process_that_is_stopped_with_the_worker(
     with nekoq_client.jobs.work(name, handle) as worker:
         run = nekoq_client.jobs.run(name)["run"]
         assert nekoq_client.jobs.wait_run(run, timeout=PATIENCE)["state"] == state
+
+
+def test_stopping_worker_does_not_get_the_run_that_it_has_lost(
+    nekoq_client: nekoq.Client, name: str
+) -> None:
+    attempts = []
+
+    def handle(run: nekoq.Run) -> None:
+        attempts.append(run.attempt)
+        worker.stop()
+        raise subprocess.CalledProcessError(-signal.SIGTERM, "export")
+
+    set_job(nekoq_client, name)
+    with nekoq_client.jobs.work(name, handle) as worker:
+        nekoq_client.jobs.run(name)
+        worker.wait()
+    assert attempts == [1]
 
 
 def test_child_process_that_is_stopped_with_the_consumer(

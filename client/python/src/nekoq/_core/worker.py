@@ -168,6 +168,8 @@ class Worker(Background):
         self._servers_know_deadlines = False  # they accept "timeouts", "timed_out" and "lost"
         self._servers_know_traces = False
 
+        self._is_draining = False  # the shutdown's first poll has ended
+
         self._running: set[Run] = set()
         self._handling: dict[str, Run] = {}  # in a handler, even from an expired lease; by ID
         self._unreported: set[tuple[str, int]] = set()  # lost attempts; see _finish
@@ -229,6 +231,9 @@ class Worker(Background):
         while True:
             with contextlib.suppress(Error):
                 await self._poll(0, leaving=True)
+            with self._state:
+                self._is_draining = True
+
             remaining = deadline - time.monotonic()
             pause = min(remaining, self._lease / 3, 1)
             if await self._state.until(lambda: not self._running, pause) or remaining <= pause:
@@ -454,6 +459,9 @@ class Worker(Background):
     async def _report(self) -> None:
         while True:
             await self._state.until(lambda: self._reports or self._progress)
+            # A result frees a slot. Until the servers know of a shutdown, they would fill it again,
+            # perhaps with the run that the shutdown has just stopped.
+            await self._state.until(lambda: not self._stopping or self._is_draining)
             with self._state:
                 batch = self._next_batch()
                 progress, self._progress = self._progress, {}

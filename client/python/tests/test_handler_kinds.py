@@ -1,6 +1,7 @@
 """A message is acknowledged, and a run succeeds, only if the body of its handler has run."""
 
 import asyncio
+import contextlib
 import functools
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -95,6 +96,7 @@ HANDLERS: dict[str, tuple[Any, str | None, str | None]] = {
     "awaitable": (Awaitable, NOT_AWAITED, BODY_HAS_RUN),
     "returns a generator": (lambda one: generator(one), "the generator", "the generator"),
     "returns an async one": (lambda one: async_generator(one), "the generator", "the generator"),
+    "context manager": (contextlib.contextmanager(generator), "nothing enters", "nothing enters"),
     "returns a function": (lambda _: function, "missing parentheses", "missing parentheses"),
 }
 

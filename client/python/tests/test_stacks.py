@@ -53,7 +53,7 @@ def test_body_that_cannot_be_decoded(nekoq_client: nekoq.Client, name: str) -> N
     nekoq_client.mq.enqueue(name, "[]")
     with nekoq_client.mq.consume(name, lambda message: message.json(int)):
         (message,) = eventually(lambda: nekoq_client.mq.peek(name, state="dead"))
-    assert f"<lambda> ({__file__}:" in str(message.stack)
+    assert str(message.stack).startswith(f"<lambda> ({__file__}:")
 
 
 def test_a_timeout_has_none(nekoq_client: nekoq.Client, name: str) -> None:

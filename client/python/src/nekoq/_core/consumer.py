@@ -544,7 +544,7 @@ class Consumer(Background):
 
     def _forget(self, messages: list[Message], refused: dict[str, str]) -> None:
         """Drop messages whose outcomes a server has accepted or refused."""
-        repeated = 0
+        repeated = []
         for message in messages:
             outcome = self._outcomes.pop(message)
             del self._held[message]
@@ -552,8 +552,14 @@ class Consumer(Background):
             self._redeliveries.settled(message, acked_late=outcome is LATE_ACK)
             # The other refusal, not_found, is the response to a repeated acknowledgement.
             if outcome.action == "ack" and refused.get(message.receipt) == "stale_token":
-                repeated += 1
+                repeated.append(message.id)
 
         self._release()
         if repeated:
-            log.warning("%s: %d handled messages were also redelivered", self._name, repeated)
+            log.warning(
+                "%s: the acknowledgement of %d messages, such as %s, came too late to count, "
+                "so their work may be repeated",
+                self._name,
+                len(repeated),
+                repeated[0],
+            )

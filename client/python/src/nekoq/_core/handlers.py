@@ -10,6 +10,7 @@ import functools
 import inspect
 import signal
 import subprocess
+from contextlib import AsyncContextDecorator, ContextDecorator
 from types import AsyncGeneratorType, FunctionType, GeneratorType, MethodType
 
 from .runtime import Runtime
@@ -51,6 +52,11 @@ def check_result(result: object) -> object:
         raise TypeError(
             f"the handler returned the generator {result.__name__}, which nothing iterates over; "
             "remove the yield, or return a list"
+        )
+    if isinstance(result, ContextDecorator | AsyncContextDecorator):
+        raise TypeError(
+            "the handler returned a context manager, which nothing enters; "
+            "remove its @contextmanager, or use it in a with statement"
         )
     if isinstance(result, FunctionType | MethodType | functools.partial):
         raise TypeError(

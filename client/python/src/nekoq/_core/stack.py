@@ -27,7 +27,7 @@ def format_stack(error: BaseException) -> str | None:
 
 
 def _frames(error: BaseException) -> list[tuple[str, str, int]]:
-    """Return the frames from the handler inwards."""
+    """Return the frames from the handler inwards, without those of the SDK."""
     try:
         # An error that only wraps the handler's own, such as SystemExit, has none of its frames.
         return _own_frames(error) or _own_frames(error.__cause__ or error)
@@ -39,7 +39,7 @@ def _own_frames(error: BaseException) -> list[tuple[str, str, int]]:
     frames: list[tuple[str, str, int]] = []
     for frame, number in traceback.walk_tb(error.__traceback__):
         code = frame.f_code
-        if frames or not code.co_filename.startswith(_SDK_DIRECTORY):
+        if not code.co_filename.startswith(_SDK_DIRECTORY):
             frames.append((code.co_name, code.co_filename, number or 0))
     return frames
 

@@ -40,7 +40,7 @@ from .json_types import (
     shape_of,
 )
 from .json_unions import Reading, choose
-from .json_values import plain_form
+from .json_values import is_written_as
 
 
 def parse_json(text: bytes, into: Any) -> Any:
@@ -157,11 +157,11 @@ class _Decoder:
         if not self._is_in_union:
             return
         is_naive = isinstance(result, datetime) and result.tzinfo is None
-        if is_naive or not _is_form_of(result, value):
+        if is_naive or not is_written_as(result, value):
             self.reading.conversions += 1
 
     def _constant(self, value: Any, shape: Constants) -> Any:
-        matches = [constant for constant in shape.values if _is_form_of(constant, value)]
+        matches = [constant for constant in shape.values if is_written_as(constant, value)]
         if not matches:
             raise _mismatch(value, shape.name)
         return self._only(value, matches)
@@ -170,7 +170,7 @@ class _Decoder:
         # The value of a member can be of any type, such as a tuple, which JSON does not keep.
         if not shape.has_plain_values:
             members = dict.fromkeys(shape.kind.__members__.values())
-            if matches := [member for member in members if _is_form_of(member, value)]:
+            if matches := [member for member in members if is_written_as(member, value)]:
                 return self._only(value, matches)
 
         try:
@@ -428,14 +428,8 @@ def _all_fields(value: object) -> frozenset[tuple[int, object]]:
     return frozenset(Step(value, key).identity for key in keys)
 
 
-def _is_form_of(result: object, value: object) -> bool:
-    """Return whether the encoder writes `result` as `value`. In Python, True equals 1."""
-    form = plain_form(result)
-    return bool(form == value) and isinstance(form, bool) == isinstance(value, bool)
-
-
 def _has_field(instance: object, name: str, value: object) -> bool:
-    return hasattr(instance, name) and _is_form_of(getattr(instance, name), value)
+    return hasattr(instance, name) and is_written_as(getattr(instance, name), value)
 
 
 def _parse_scalar(key: str) -> object:

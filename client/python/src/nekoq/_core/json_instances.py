@@ -1,33 +1,12 @@
-"""Creates dataclass instances that have the values that were sent, and compares decoded values."""
+"""Creates dataclass instances that have the values that were sent."""
 
 from __future__ import annotations
 
-from enum import Enum
 from typing import Any
 
 from .json_models import put
 from .json_types import DataclassRecord
-
-
-def is_equal(one: object, other: object) -> bool:
-    try:
-        return one is other or bool(one == other)
-    except Exception:  # a signalling NaN, or the application's own __eq__
-        return False
-
-
-def is_same(one: Any, other: Any) -> bool:
-    """Like `==`, but the NamedTuples or the enum members of two classes always differ."""
-    if one is other:
-        return True
-    if isinstance(one, list | tuple):
-        is_alike = type(one) is type(other) and len(one) == len(other)
-        return is_alike and all(map(is_same, one, other))
-    if isinstance(one, dict) and isinstance(other, dict):
-        return one.keys() == other.keys() and all(is_same(one[key], other[key]) for key in one)
-    if isinstance(one, Enum) and isinstance(other, Enum):
-        return False
-    return is_equal(one, other)
+from .json_values import is_same
 
 
 def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:

@@ -9,7 +9,6 @@ from contextlib import suppress
 from typing import Any
 
 from .json_decoding import decode_plain
-from .json_instances import is_equal
 from .json_models import is_model, is_untyped_version
 from .json_paths import PartError, Step
 from .json_types import (
@@ -25,7 +24,7 @@ from .json_types import (
     options_of,
     shape_of,
 )
-from .json_values import Flattener, is_record, plain_form
+from .json_values import Flattener, is_record, is_same, is_written_as, plain_form
 
 _ARRAYS = (list, tuple, Set, deque)
 
@@ -89,7 +88,7 @@ def _compare(sent: Any, received: Any, options: list[Shape]) -> None:
     `options` are what the annotation allows. A value that is none of them, such as a tuple in a
     field of type `list`, is meant to arrive as the declared type. So is a tuple in a `Sequence`.
     """
-    if is_equal(sent, received):
+    if is_same(sent, received):
         return
 
     options = options_of(one.content if isinstance(one, EmbeddedJSON) else one for one in options)
@@ -103,7 +102,7 @@ def _compare(sent: Any, received: Any, options: list[Shape]) -> None:
         _compare_mappings(sent, received, declared or options)
     elif isinstance(sent, _ARRAYS) and isinstance(received, _ARRAYS):
         _compare_arrays(sent, received, declared or options)
-    elif declared and not _is_same_scalar(sent, received, declared):
+    elif declared and not _is_harmless_change(sent, received, declared):
         raise PartError(_CHANGED)
 
 
@@ -122,7 +121,7 @@ def _other_type(sent: object, received: object) -> PartError:
     )
 
 
-def _is_same_scalar(sent: object, received: object, declared: list[Shape]) -> bool:
+def _is_harmless_change(sent: object, received: object, declared: list[Shape]) -> bool:
     is_untyped = all(option.kind is object for option in declared)
     is_converted = type(sent) is not type(received) and type(sent) not in (str, int, float)
     if is_untyped and is_converted and sent is not None and received is not None:
@@ -131,7 +130,7 @@ def _is_same_scalar(sent: object, received: object, declared: list[Shape]) -> bo
     # Times differ in Python if one is naive or in a repeated hour, even at the same instant.
     form = plain_form(sent)
     if form is not None:
-        return bool(form == plain_form(received))
+        return is_written_as(received, form)
 
     # A model can have its own serializer for a class that `==` cannot judge, such as an array.
     return type(sent) is type(received) and not _is_comparable(sent)

@@ -8,9 +8,8 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
-from .json_instances import is_same
 from .json_paths import PartError, Step
-from .json_values import is_record
+from .json_values import is_record, is_same
 
 
 @dataclass

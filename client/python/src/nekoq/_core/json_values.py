@@ -38,6 +38,30 @@ def plain_form(value: object) -> Any:
     return Flattener(lambda _: None).flatten(value)
 
 
+def is_same(one: Any, other: Any) -> bool:
+    """Like `==`, but the NamedTuples or the enum members of two classes always differ."""
+    if one is other:
+        return True
+    if isinstance(one, list | tuple):
+        is_alike = type(one) is type(other) and len(one) == len(other)
+        return is_alike and all(map(is_same, one, other))
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(is_same(one[key], other[key]) for key in one)
+    if isinstance(one, Enum) and isinstance(other, Enum):
+        return False
+
+    try:
+        return bool(one == other)
+    except Exception:  # a signalling NaN, or the application's own __eq__
+        return False
+
+
+def is_written_as(value: object, plain: object) -> bool:
+    """Return whether `plain` is the plain form of a value. In Python, True equals 1."""
+    form = plain_form(value)
+    return bool(form == plain) and isinstance(form, bool) == isinstance(plain, bool)
+
+
 class Flattener:
     """Flattens one value. A part without a JSON form is an error, unless it has a substitute."""
 

@@ -34,6 +34,7 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 
 from nekoq._core.job_output import encode_output
+from nekoq._core.json_model_input import ModelInput
 
 T = TypeVar("T")
 DIGITS = "0.1234567890123456789010"
@@ -241,6 +242,40 @@ def test_decimal_keeps_the_digits_of_a_number() -> None:
     assert invoice.parcels == {"a": Parcel(Decimal(DIGITS))}
     assert invoice.rate == invoice.note == float(DIGITS)
     assert invoice.rounded == Decimal("0.12")
+
+
+@pytest.mark.parametrize("number", ["0.1", "1.50", "2.0", "1.5e-07", "7", '"1.50"', DIGITS])
+def test_decimal_keeps_its_scale(number: str) -> None:
+    received = written(f'{{"item_count":{number}}}').json(model(Decimal, strict=True))
+    assert received.item_count.as_tuple() == Decimal(number.strip('"')).as_tuple()
+
+
+def test_decimals_that_are_strings_need_no_preparation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(ModelInput, "_prepare")
+    assert_arrives(model(tuple[Decimal, float])(item_count=(DIGITS, 0.1)))
+
+
+class Versioned(BaseModel):
+    @classmethod
+    def model_validate(cls, obj: Any, **options: Any) -> Any:
+        if "euros" in obj:
+            obj["cents"] = round(obj.pop("euros") * 100)
+        return super().model_validate(obj, **options)
+
+
+class Payment(Versioned):
+    cents: int = 0
+
+
+def test_override_of_model_validate_is_called() -> None:
+    assert written('{"euros":5.50}').json(Payment) == Payment(cents=550)
+    assert written('[{"euros":5}]').json(list[Payment | Ship]) == [Payment(cents=500)]
+    assert_arrives(Payment(cents=7))
+
+
+def test_override_does_not_change_the_body_for_the_next_option() -> None:
+    cash = create_model("Cash", euros=(int, ...))
+    assert written('{"euros":5}').json(Payment | cash) == cash(euros=5)
 
 
 def test_unions_of_models() -> None:

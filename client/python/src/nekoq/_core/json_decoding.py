@@ -5,15 +5,16 @@ from __future__ import annotations
 import json
 import reprlib
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
-from functools import cached_property
 from typing import Any
 
-from .json_instances import create_dataclass, set_field
+from .json_instances import copy_containers, create_dataclass, set_field
 from .json_model_input import ModelInput, suspects_of
+from .json_models import overrides_model_validate
+from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
 from .json_types import (
     FROM_ARRAY,
@@ -64,7 +65,7 @@ def decode_plain(
     body: Any, shape: Shape, text: bytes | None = None, *, is_checked: bool = False
 ) -> Any:
     """Decode parsed JSON. Its `text` has the digits that did not fit into floats."""
-    decoder = _Decoder(body, text, is_checked)
+    decoder = _Decoder(Numbers(body, text), is_checked)
     value = decoder.decode(body, shape)
 
     if decoder.reading.tie:
@@ -75,11 +76,10 @@ def decode_plain(
 class _Decoder:
     """Decodes one body."""
 
-    def __init__(self, body: Any, text: bytes | None, is_checked: bool) -> None:
+    def __init__(self, numbers: Numbers, is_checked: bool) -> None:
         self.reading = Reading()
         """How well the body has fitted so far, or in a union, how well the current option has."""
-        self._body = body
-        self._text = text
+        self._numbers = numbers
         self._is_in_union = False
         self._is_checked = is_checked  # whether the producer knew the current type, see `choose`
         self._choices: dict[tuple[int, Shape, bool], Reading | PartError] = {}
@@ -128,7 +128,7 @@ class _Decoder:
     def _from_text(self, value: Any, shape: Text) -> Any:
         text = value
         if shape.kind is Decimal and type(value) in (int, float):
-            text = self._digits(value)
+            text = self._numbers.text_of(value)
         if type(text) is not str:
             raise _mismatch(value, shape.name)
 
@@ -139,19 +139,6 @@ class _Decoder:
 
         self._count_conversion(value, result)
         return result
-
-    def _digits(self, number: float) -> str:
-        """Return a number as its producer wrote it."""
-        if type(number) is int:
-            return str(number)
-        return self._float_texts.get(id(number)) or repr(number)
-
-    @cached_property
-    def _float_texts(self) -> dict[int, str]:
-        """The text of each float, by its identity. Only a body with a Decimal pays for this."""
-        if self._text is None:
-            return {}
-        return dict(_pair_floats(self._body, json.loads(self._text, parse_float=str)))
 
     def _count_conversion(self, value: Any, result: object) -> None:
         if not self._is_in_union:
@@ -363,12 +350,16 @@ class _Decoder:
         return keys
 
     def _model(self, value: Any, record: ModelRecord) -> Any:
-        model_input = ModelInput(self._digits, counts_unused=self._is_in_union)
-        text = model_input.text(value, record)
+        model_input = ModelInput(self._numbers, counts_unused=self._is_in_union)
+        prepared = model_input.prepare(value, record)
         self.reading.unused += model_input.unused
 
         try:
-            return _call(value, lambda: record.cls.model_validate_json(text))
+            # `model_validate_json` would skip the override, which is all the validation that a
+            # table of SQLModel has. It gets a copy, because a union's next option reads the value.
+            if overrides_model_validate(record.cls):
+                return _call(value, lambda: record.cls.model_validate(copy_containers(value)))
+            return _call(value, lambda: record.cls.model_validate_json(json.dumps(prepared)))
         except PartError as error:
             if self._is_in_union:
                 error.suspects = suspects_of(error, value)
@@ -440,15 +431,3 @@ def _parse_scalar(key: str) -> object:
     with suppress(ValueError):
         return int(key)
     return float(key)
-
-
-def _pair_floats(value: Any, exact: Any) -> Iterator[tuple[int, str]]:
-    """Yield the identity of each float, and the text that a second parse has in its place."""
-    if type(value) is float and type(exact) is str:
-        yield id(value), exact
-    elif type(value) is dict:
-        for key, item in value.items():
-            yield from _pair_floats(item, exact[key])
-    elif type(value) is list:
-        for item, exact_item in zip(value, exact, strict=True):
-            yield from _pair_floats(item, exact_item)

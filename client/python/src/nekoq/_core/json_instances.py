@@ -35,7 +35,7 @@ def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
 
     for name, value in changes.items():
         if not is_same(value, getattr(second, name)):
-            set_field(instance, name, _copy(arguments[name]))
+            set_field(instance, name, copy_containers(arguments[name]))
     return instance
 
 
@@ -47,15 +47,15 @@ def _construct(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
     """Call the constructor with copies, because it may change a list in place."""
     keywords: dict[str, Any] = {}
     for name, value in arguments.items():
-        put(keywords, record.aliases.get(name, (name,)), _copy(value))
+        put(keywords, record.aliases.get(name, (name,)), copy_containers(value))
     return record.cls(**keywords)
 
 
-def _copy(value: Any) -> Any:
+def copy_containers(value: Any) -> Any:
     """Copy the built-in containers, but not the objects in them."""
     kind = type(value)
     if kind is dict:
-        return {key: _copy(item) for key, item in value.items()}
+        return {key: copy_containers(item) for key, item in value.items()}
     if kind in (list, tuple, set):
-        return kind(map(_copy, value))
+        return kind(map(copy_containers, value))
     return value

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
 from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache
@@ -16,6 +15,7 @@ from .json_models import (
     read_locations,
     takes_other_keys,
 )
+from .json_numbers import Numbers
 from .json_paths import PartError, Step
 from .json_types import (
     UNTYPED,
@@ -39,16 +39,18 @@ class ModelInput:
     Only Pydantic knows which option of a union it will choose, so all are followed at once.
     """
 
-    def __init__(self, digits: Callable[[float], str], counts_unused: bool) -> None:
+    def __init__(self, numbers: Numbers, counts_unused: bool) -> None:
         self.unused: list[Step] = []
         """The fields that no option reads."""
-        self._digits = digits
+        self._numbers = numbers
         self._counts_unused = counts_unused
 
-    def text(self, value: Any, model: ModelRecord) -> str:
-        if self._counts_unused or _may_misread(model):
-            value = self._prepare(value, [model])
-        return json.dumps(value)
+    def prepare(self, value: Any, model: ModelRecord) -> Any:
+        # The pass takes several times as long as the validation, and most bodies do not need it.
+        needs_digits = _has_decimals(model) and self._numbers.has_lost_digits
+        if needs_digits or self._counts_unused or _misreads_own_output(model):
+            return self._prepare(value, [model])
+        return value
 
     def _prepare(self, value: Any, options: list[Shape]) -> Any:
         options = _without_roots(options)
@@ -60,9 +62,8 @@ class ModelInput:
         if type(value) is float:
             # Pydantic reads a number as a float first, which drops a Decimal's further digits.
             kinds = {option.kind for option in options}
-            return (
-                self._digits(value) if Decimal in kinds and not kinds & {float, object} else value
-            )
+            is_decimal = Decimal in kinds and not kinds & {float, object}
+            return self._numbers.text_of(value) if is_decimal else value
         if options == [UNTYPED]:
             return value
         if type(value) is list:
@@ -118,21 +119,27 @@ def _shapes_by_key(record: Record) -> dict[str, list[Shape]]:
 
 
 @lru_cache(maxsize=1024)
-def _may_misread(model: ModelRecord) -> bool:
-    """Return whether a model has anything to prepare. Most have not, and skip that pass."""
+def _has_decimals(model: ModelRecord) -> bool:
+    return any(shape.kind is Decimal for shape in _shapes_within(model))
+
+
+@lru_cache(maxsize=1024)
+def _misreads_own_output(model: ModelRecord) -> bool:
+    return any(
+        isinstance(shape, EmbeddedJSON) or (isinstance(shape, Record) and computed_keys(shape.cls))
+        for shape in _shapes_within(model)
+    )
+
+
+def _shapes_within(model: ModelRecord) -> set[Shape]:
     seen: set[Shape] = set()
     pending: list[Shape] = [model]
     while pending:
         shape = pending.pop()
-        if shape.kind is Decimal or isinstance(shape, EmbeddedJSON):
-            return True
-        if isinstance(shape, Record) and computed_keys(shape.cls):
-            return True
-
         if shape not in seen:
             seen.add(shape)
             pending += _parts(shape)
-    return False
+    return seen
 
 
 def _parts(shape: Shape) -> list[Shape]:

@@ -6,8 +6,11 @@ import dataclasses
 import math
 from collections import deque
 from collections.abc import Mapping, Set
+from datetime import date, datetime
+from decimal import Decimal
 from functools import lru_cache
 from typing import Any
+from uuid import UUID
 
 from .json_paths import PartError, Step, not_finite_error, secret_error
 
@@ -15,7 +18,7 @@ Location = tuple[Any, ...]
 """The keys and indexes that lead to a field in a model's JSON. Only an AliasPath has several."""
 
 _MASK = "**********"
-_ALWAYS_READABLE = frozenset({str, int, bool, type(None)})
+_ALWAYS_READABLE = frozenset({str, int, bool, type(None), date, datetime, Decimal, UUID})
 
 
 def is_model(cls: object) -> bool:
@@ -34,6 +37,12 @@ def is_json_marker(hint: object) -> bool:
 
 def is_root_model(cls: type) -> bool:
     return getattr(cls, "__pydantic_root_model__", False)
+
+
+@lru_cache(maxsize=1024)
+def overrides_model_validate(cls: type) -> bool:
+    owners = [base for base in cls.__mro__ if "model_validate" in vars(base)]
+    return len(owners) > 1
 
 
 def is_untyped_version(cls: Any, other: Any) -> bool:

@@ -145,6 +145,62 @@ def test_constructor_normalizes_the_body_of_another_producer() -> None:
     assert sent({"cents": 0, "currency": "usd", "discount": 0}).json(Price).currency == "USD"
 
 
+@pytest.mark.parametrize("default", [field(), field(default=0), field(default=100)])
+def test_field_that_the_constructor_overwrites_gets_the_sent_value(default: Any) -> None:
+    now = 100
+
+    @dataclass
+    class Event:
+        name: str
+        second: int = default
+        day: Any = field(default=None, kw_only=True)
+
+        def __post_init__(self) -> None:
+            self.name = self.name.lower()
+            self.second = now
+            self.day = date(2030, 1, 2)
+
+    event = Event("a", 0)
+    message = sent(event)
+
+    now = 200
+    assert message.json(Event) == event
+    assert sent(event).text == message.text
+    assert sent({"name": "A", "second": 100}).json(Event) == event
+
+
+def int_or_zero(value: Any) -> int:
+    try:
+        return int(value)
+    except Exception:
+        return 0
+
+
+@pytest.mark.parametrize(
+    ("normalize", "value"),
+    [
+        (lambda value: [] if value is None else value, None),
+        (lambda value: value or 100, 0),
+        (lambda value: max(value or 0, 1), -5),
+        (lambda value: value if value in ("info", "error") else "info", "loud"),
+        (lambda value: value if value in {"info", "error"} else "info", "loud"),
+        (lambda value: value if isinstance(value, int) else 0, "many"),
+        (lambda value: value if type(value) is list else [value], "a"),
+        (lambda value: f"{value}", 7),
+        (int_or_zero, "many"),
+    ],
+)
+def test_normalization_is_kept(normalize: Any, value: object) -> None:
+    @dataclass
+    class Setting:
+        value: Any = None
+
+        def __post_init__(self) -> None:
+            self.value = normalize(self.value)
+
+    assert sent({"value": value}).json(Setting).value == normalize(value)
+
+
 def test_value_that_the_constructor_would_change_is_rejected() -> None:
     price = Price(5)
     price.currency = "usd"

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NoReturn
 
 from .json_models import put
 from .json_types import DataclassRecord
-from .json_values import is_same
+from .json_values import is_same, is_written_as, plain_form
 
 
 def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
     """Call the constructor, and undo the changes that the producer's constructor already made.
 
-    A `__post_init__` that multiplies a price by 100 would otherwise do it twice. One that
-    normalizes, such as by `lower()`, must still apply to the bodies of other producers. A second
-    call tells them apart: a normalization leaves its own result as it is.
+    A `__post_init__` would otherwise multiply a price by 100 twice, or replace the producer's
+    timestamp with the consumer's. One that normalizes, such as by `lower()`, must still apply to
+    the bodies of other producers. A normalization reads its field, and leaves its own result as
+    it is.
     """
     if not record.has_own_constructor:
         return record.cls(**arguments)
@@ -23,20 +24,59 @@ def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
     changes = {
         name: getattr(instance, name)
         for name in record.attributes
-        if name in arguments and not is_same(arguments[name], getattr(instance, name))
+        if name in arguments and _is_changed(arguments[name], getattr(instance, name))
     }
     if not changes:
         return instance
 
+    repeated = _changed_again(record, arguments, changes)
+    for name in changes:
+        if name in repeated or _is_overwritten(record, arguments, name):
+            set_field(instance, name, copy_containers(arguments[name]))
+    return instance
+
+
+def _is_changed(argument: object, value: object) -> bool:
+    """Another type for the same JSON, such as a date in a field of type `Any`, is no change."""
+    return not is_same(argument, value) and not is_written_as(value, plain_form(argument))
+
+
+def _changed_again(
+    record: DataclassRecord, arguments: dict[str, Any], changes: dict[str, Any]
+) -> list[str]:
+    """Return the fields in which the constructor changes its own result."""
     try:
         second = _construct(record, arguments | changes)
     except Exception:
-        return instance  # it converts its arguments to another type
+        return []  # it converts its arguments to another type
+    return [name for name, value in changes.items() if not is_same(value, getattr(second, name))]
 
-    for name, value in changes.items():
-        if not is_same(value, getattr(second, name)):
-            set_field(instance, name, copy_containers(arguments[name]))
-    return instance
+
+def _is_overwritten(record: DataclassRecord, arguments: dict[str, Any], name: str) -> bool:
+    """Return whether the constructor sets a field without reading its argument.
+
+    Comparing results cannot tell: `date.today()` and `max(count, 1)` both give one result for many
+    arguments.
+    """
+    try:
+        instance = _construct(record, arguments | {name: _Unreadable()})
+        repr(getattr(instance, name))  # fails if the argument is still in the field
+    except (_WasRead, Exception):
+        return False
+    return True
+
+
+class _WasRead(BaseException):
+    """It is no `Exception`, so that a constructor's fallback for invalid values cannot hide it."""
+
+
+class _Unreadable:
+    """An argument that fails at any use. The operators that are left out raise a TypeError."""
+
+    def _fail(self, *_: object) -> NoReturn:
+        raise _WasRead
+
+    __getattribute__ = __eq__ = __hash__ = __bool__ = __int__ = __float__ = __repr__ = _fail
 
 
 def set_field(instance: object, name: str, value: object) -> None:

@@ -75,6 +75,10 @@ class Color(Enum):
     RED = "red"
 
 
+class Status(str, Enum):
+    OPEN = "open"
+
+
 class Level(IntEnum):
     LOW = 1
 
@@ -184,9 +188,13 @@ def test_invalid_refund_is_not_taken_for_a_shipment() -> None:
 @pytest.mark.parametrize(
     ("hint", "kept", "rejected"),
     [
-        (str | datetime, NOON, NOON.isoformat()),
-        (str | UUID, UUID(int=7), str(UUID(int=7))),
-        (str | Color, Color.RED, "red"),
+        (str | datetime, NOON.isoformat(), NOON),
+        (str | datetime, "noon", NOON.replace(tzinfo=None)),
+        (str | date, "2030-01-02", NOON.date()),
+        (UUID | str, str(UUID(int=7)), UUID(int=7)),
+        (list[UUID] | list[str], [str(UUID(int=7))], [UUID(int=7)]),
+        (dict[UUID | str, int], {str(UUID(int=7)): 1}, {UUID(int=7): 1}),
+        (Color | str, "red", Color.RED),
         (str | Decimal, "1", Decimal(1)),
         (bytes | str, "YWJj", b"abc"),
         (Path | str, "a", Path("a")),
@@ -200,8 +208,16 @@ def test_invalid_refund_is_not_taken_for_a_shipment() -> None:
 def test_producer_resolves_a_tie_in_a_field(hint: object, kept: object, rejected: object) -> None:
     cls = holder(hint)
     assert_arrives(cls(kept))
-    with pytest.raises(ValueError, match=r"body\[0\]\.item\S* is of type \w+, but would arrive as"):
+    complaint = r"but would arrive as (\w+); convert the value to \1, or drop \1 from the union"
+    with pytest.raises(ValueError, match=rf"body\[0\]\.item\S* is of type \w+, {complaint}"):
         sent([cls(rejected)])
+
+
+@pytest.mark.parametrize("hint", [Status | str, Status | str | Path])
+def test_member_that_equals_its_text_is_sent(hint: object) -> None:
+    cls = holder(hint)
+    for value in (Status.OPEN, "open"):
+        assert sent(cls(value)).json(cls) == cls(value)
 
 
 def test_producer_cannot_resolve_a_tie_in_a_type_argument() -> None:

@@ -94,7 +94,8 @@ def _compare(sent: Any, received: Any, options: list[Shape]) -> None:
     options = options_of(one.content if isinstance(one, EmbeddedJSON) else one for one in options)
     declared = [option for option in options if isinstance(sent, option.kind)]
     if declared and not any(isinstance(received, option.kind) for option in declared):
-        raise _other_type(sent, received)
+        is_option = any(isinstance(received, option.kind) for option in options)
+        raise _other_option(sent, received) if is_option else _other_type(sent, received)
 
     if is_record(sent):
         _compare_records(sent, received, declared)
@@ -111,6 +112,14 @@ def _compare_item(step: Step, sent: Any, received: Any, options: list[Shape]) ->
         _compare(sent, received, options)
     except PartError as error:
         raise error.within(step) from None
+
+
+def _other_option(sent: object, received: object) -> PartError:
+    name, other = type(sent).__name__, type(received).__name__
+    return PartError(
+        f"is of type {name}, but would arrive as {other}; "
+        f"convert the value to {other}, or drop {other} from the union"
+    )
 
 
 def _other_type(sent: object, received: object) -> PartError:

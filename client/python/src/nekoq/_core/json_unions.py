@@ -73,13 +73,16 @@ def choose(
 
 
 def _rank(value: object, part: object) -> int:
-    """Return the lowest rank for the type that the producer most likely meant.
+    """Return the lowest rank for the reading that wins a tie.
 
-    A string in the form of a UUID is rarely chance. One that is also base64 or a path often is.
+    A string wins over a UUID or a date. The producer then rejects every UUID in that field, which
+    its first test shows. Otherwise, it would reject only the strings that happen to look like one.
     """
-    if is_record(value) or isinstance(value, Enum | UUID | date | time):
+    if is_record(value):
         return 0
-    return 1 if type(value) is type(part) else 2
+    if type(value) is type(part):
+        return 1 if is_same(value, part) else 2  # `list[str]` wins over `list[UUID]`
+    return 3 if isinstance(value, Enum | UUID | date | time) else 4
 
 
 def _reject_fallback(winner: Reading, errors: list[PartError]) -> None:

@@ -2,9 +2,8 @@ from collections import deque
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
-from threading import Lock
 from typing import Annotated, Any, Generic, Literal, TypeVar
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import pydantic
 import pytest
@@ -28,10 +27,14 @@ from pydantic import (
     SecretBytes,
     SecretStr,
     ValidationError,
+    WrapSerializer,
     computed_field,
     create_model,
+    field_serializer,
+    model_serializer,
 )
 from pydantic.alias_generators import to_camel
+from typing_extensions import TypeAliasType
 
 from nekoq._core.job_output import encode_output
 from nekoq._core.json_model_input import ModelInput
@@ -175,7 +178,8 @@ def test_strict_model(hint: object, value: object) -> None:
 @pytest.mark.parametrize(
     ("cls", "value", "complaint"),
     [
-        (model(int, Field(1, exclude=True)), 7, "would arrive with another value"),
+        (model(int, Field(1, exclude=True)), 7, "has exclude=True"),
+        (model(str | None, Field(None, exclude=True)), "a", "has exclude=True"),
         (model(Annotated[int, AfterValidator(lambda n: n * 2)]), 7, "with another value"),
         (model(bytes, ser_json_bytes="base64"), b"abc", "with another value"),
         (model(Json), '"12"', "with another value"),
@@ -215,17 +219,87 @@ def test_class_without_equality_is_left_to_its_serializer() -> None:
     assert sent(cls(item_count=[1])).json(cls).item_count.items == [1]
 
 
-def test_private_attribute_with_data_is_rejected() -> None:
+def test_private_attributes_are_not_sent() -> None:
     class Session(BaseModel):
-        _lock: object = PrivateAttr(default_factory=Lock)
+        _id: UUID = PrivateAttr(default_factory=uuid4)
         _visits: int = 0
 
     session = Session()
+    session._visits = 1
     assert sent(session).text == "{}"
 
-    session._visits = 1
-    with pytest.raises(ValueError, match=r"body\._visits is private"):
-        sent(session)
+
+Rounded = Annotated[float, PlainSerializer(lambda number: round(number, 2))]
+Doubled = Annotated[int, AfterValidator(lambda number: number * 2)]
+INSTANT = datetime(2030, 1, 2, 3, 4, 5, 678901, timezone.utc)
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "received"),
+    [
+        (Rounded, 0.123, 0.12),
+        (dict[str, list[Rounded | None]], {"a": [0.123]}, {"a": [0.12]}),
+        (set[Rounded], {0.123, 0.124}, {0.12}),
+        (TypeAliasType("Amount", Rounded), 0.123, 0.12),
+        (RootModel[Rounded], 0.123, RootModel[Rounded](0.12)),
+        (Annotated[str, WrapSerializer(lambda text, _: "*" + text[-2:])], "1234", "*34"),
+    ],
+)
+def test_loss_by_an_annotated_serializer(hint: Any, value: object, received: object) -> None:
+    cls = model(hint)
+    assert sent(cls(item_count=value)).json(cls).item_count == received
+
+
+@pytest.mark.filterwarnings("ignore:`json_encoders` is deprecated")
+def test_loss_by_a_serializer_of_the_class() -> None:
+    class ByField(BaseModel):
+        at: datetime
+
+        @field_serializer("at")
+        def write(self, at: datetime) -> int:
+            return int(at.timestamp())
+
+    class ByModel(BaseModel):
+        at: datetime
+
+        @model_serializer
+        def write(self) -> dict[str, str]:
+            return {"at": self.at.isoformat(timespec="seconds")}
+
+    class ByConfig(BaseModel):
+        model_config = ConfigDict(json_encoders={datetime: lambda at: int(at.timestamp())})
+        at: datetime | None
+
+    classes: list[Any] = [ByField, ByModel, ByConfig]
+    for cls in classes:
+        assert sent(cls(at=INSTANT)).json(cls).at == INSTANT.replace(microsecond=0)
+
+
+def test_serializer_excuses_only_its_own_loss() -> None:
+    class Sparse(BaseModel):
+        count: Doubled = 0
+        event: Ship | None = None
+        hidden: int = Field(0, exclude=True)
+
+        @model_serializer(mode="wrap")
+        def write(self, handler: Any) -> dict[str, Any]:
+            return {key: value for key, value in handler(self).items() if value is not None}
+
+    with pytest.raises(ValueError, match=r"body\.count would arrive with another value"):
+        sent(Sparse(count=1, hidden=0))
+    with pytest.raises(ValueError, match=r"body\.event is of type Refund"):
+        sent(Sparse(event=Refund(order=1, amount=2), hidden=0))
+    with pytest.raises(ValueError, match=r"body\.hidden has exclude=True"):
+        sent(Sparse(hidden=1))
+
+
+def test_validator_may_reorder_a_list() -> None:
+    cls = model(Annotated[list[int], AfterValidator(lambda items: list(set(items)))])
+    value = cls(item_count=[7, 15])  # they collide in a set, so each validation swaps them
+    assert sent(value).json(cls).item_count == value.item_count[::-1]
+
+    with pytest.raises(ValueError, match=r"body\.item_count\[0\] would arrive with another value"):
+        sent(model(list[Doubled])(item_count=[1, 2]))
 
 
 def test_decimal_keeps_the_digits_of_a_number() -> None:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Set
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any
+from typing import Any, get_args
 from uuid import UUID
 
 from .json_paths import PartError, Step, not_finite_error, secret_error
@@ -127,6 +127,51 @@ def converted_fields(cls: type) -> set[str]:
         if validator.info.mode != "after":
             names.update(validator.info.fields)
     return set(model_fields(cls)) if "*" in names else names
+
+
+@lru_cache(maxsize=1024)
+def _serialized_fields(cls: type) -> set[str]:
+    """Return the fields that a serializer of the application writes, in whole or in part."""
+    fields = model_fields(cls)
+    encoded = tuple(_config(cls).get("json_encoders") or ())
+    names = {
+        name for name, one in fields.items() if _has_serializer(one.rebuild_annotation(), encoded)
+    }
+
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    if not decorators:
+        return names
+    for serializer in decorators.field_serializers.values():
+        names.update(serializer.info.fields)
+    return set(fields) if decorators.model_serializers or "*" in names else names
+
+
+def _has_serializer(hint: Any, encoded: tuple[Any, ...], aliases: tuple[Any, ...] = ()) -> bool:
+    """`encoded` are the classes in `json_encoders`, and `aliases` those that led to this hint."""
+    if type(hint).__name__ in ("PlainSerializer", "WrapSerializer"):
+        return True
+    if any(base in encoded for base in getattr(hint, "__mro__", ())):
+        return True
+
+    parts = get_args(hint)
+    if hasattr(hint, "__value__") and hint not in aliases:  # an alias can contain itself
+        parts, aliases = (*parts, hint.__value__), (*aliases, hint)
+    return any(_has_serializer(part, encoded, aliases) for part in parts)
+
+
+def is_rewritten(record: Any, name: str, plain: object) -> bool:
+    """Return whether a serializer of the application writes a field as other JSON than `plain`."""
+    cls: type = type(record)
+    if name not in _serialized_fields(cls):
+        return False
+
+    dumped = record.__pydantic_serializer__.to_python(record, mode="json", by_alias=False)
+    return not isinstance(dumped, dict) or name not in dumped or dumped[name] != plain
+
+
+def is_excluded(cls: type, name: str) -> bool:
+    field = model_fields(cls).get(name)
+    return bool(field and field.exclude)
 
 
 def put(target: dict[str, Any], location: Location, value: object) -> None:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import dataclasses
 from collections import deque
 from collections.abc import Iterator, Mapping, Set
-from contextlib import suppress
 from typing import Any
 
 from .json_decoding import decode_plain
-from .json_models import is_model, is_untyped_version
+from .json_models import is_excluded, is_model, is_rewritten, is_untyped_version
 from .json_paths import PartError, Step
 from .json_types import (
     UNTYPED,
@@ -31,8 +30,16 @@ _ARRAYS = (list, tuple, Set, deque)
 # The values are left out, because they may be confidential.
 _CHANGED = (
     "would arrive with another value, because its class does not read back what it writes; "
-    "check its validators, serializers, exclusions and __post_init__, or send a dict"
+    "check its validators, configuration and __post_init__, or send a dict"
 )
+_EXCLUDED = (
+    "has exclude=True, so it would arrive with its default; "
+    'remove the exclusion, or send model_dump(mode="json") if the loss is intended'
+)
+
+
+class _ClassError(PartError):
+    """A record would arrive as one of another class, which no serializer excuses."""
 
 
 def check_round_trips(body: object, records: list[tuple[object, Any]]) -> None:
@@ -124,7 +131,8 @@ def _other_option(sent: object, received: object) -> PartError:
 
 def _other_type(sent: object, received: object) -> PartError:
     name, other = type(sent).__name__, type(received).__name__
-    return PartError(
+    kind = _ClassError if is_record(sent) and is_record(received) else PartError
+    return kind(
         f"is of type {name}, but would arrive as {other}; "
         f"declare the field as {name}, convert the value to {other}, or send a dict"
     )
@@ -160,17 +168,17 @@ def _compare_records(sent: Any, received: Any, declared: list[Shape]) -> None:
     shapes = declared or [shape_of(type(sent))]
     sent_fields, received_fields = _fields(sent), _fields(received)
     for name in sent_fields | received_fields:
-        step = Step(sent, name, is_field=True)
-        options = item_shapes(shapes, name) or [UNTYPED]
-        _compare_item(step, sent_fields.get(name), received_fields.get(name), options)
+        value, options = sent_fields.get(name), item_shapes(shapes, name) or [UNTYPED]
+        try:
+            _compare(value, received_fields.get(name), options)
+        except PartError as error:
+            step = Step(sent, name, is_field=True)
+            if is_excluded(type(sent), name):
+                raise PartError(_EXCLUDED, (step,)) from None
 
-    # Private attributes are never sent. One without a JSON form, such as a lock, holds no data.
-    received_private = getattr(received, "__pydantic_private__", None) or {}
-    for name, value in (getattr(sent, "__pydantic_private__", None) or {}).items():
-        with suppress(RecursionError):  # it refers to its owner
-            if plain_form(value) != plain_form(received_private.get(name)):
-                problem = "is private, and would be lost; make it a field, or send a dict"
-                raise PartError(problem, (Step(sent, name, is_field=True),))
+            # A serializer that rounds or masks a value asks for that loss.
+            if isinstance(error, _ClassError) or not is_rewritten(sent, name, plain_form(value)):
+                raise error.within(step) from None
 
 
 def _compare_mappings(
@@ -196,10 +204,30 @@ def _compare_arrays(sent: Any, received: Any, options: list[Shape]) -> None:
     if len(sent) != len(received):
         raise PartError(_CHANGED)
     if isinstance(received, Set):
-        sent, received = sorted(sent, key=_sort_key), sorted(received, key=_sort_key)
+        sent, received = _sorted(sent), _sorted(received)
 
+    try:
+        _compare_in_order(sent, received, options)
+    except PartError:
+        if not _is_reordered(sent, received):
+            raise
+        _compare_in_order(_sorted(sent), _sorted(received), options)
+
+
+def _compare_in_order(sent: Any, received: Any, options: list[Shape]) -> None:
     for index, (item, received_item) in enumerate(zip(sent, received, strict=True)):
         _compare_item(Step(sent, index), item, received_item, item_shapes(options, index))
+
+
+def _is_reordered(sent: Any, received: Any) -> bool:
+    """A validator such as `list(set(tags))` gives its own result another order at random."""
+    keys, received_keys = list(map(_sort_key, sent)), list(map(_sort_key, received))
+    is_moved = isinstance(received, list) and keys != received_keys
+    return is_moved and sorted(keys) == sorted(received_keys)
+
+
+def _sorted(items: Any) -> list[Any]:
+    return sorted(items, key=_sort_key)
 
 
 def _sort_key(value: object) -> str:

@@ -2,6 +2,7 @@ from collections import deque
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Annotated, Any, Generic, Literal, TypeVar
 from uuid import UUID, uuid4
 
@@ -360,6 +361,23 @@ def test_unions_of_models() -> None:
         sent(Ship(order=1)).json(Ship | create_model("Cancel", order=(int, ...)))
     with pytest.raises(ValidationError, match="amount"):
         sent({"order": 1, "amount": "all"}).json(Ship | Refund)
+
+
+@pytest.mark.parametrize("value", [UUID(int=7), INSTANT, Decimal(7), Path("a"), timedelta(1)])
+def test_string_wins_a_tie_in_a_field(value: object) -> None:
+    kind: Any = type(value)
+    text = pydantic.TypeAdapter(kind).dump_python(value, mode="json")
+
+    for cls in (model(kind | str), model(str | kind)):
+        assert_arrives(cls(item_count=text))
+        with pytest.raises(
+            ValueError, match="convert the value to str, or drop str from the union"
+        ):
+            sent(cls(item_count=value))
+
+
+def test_strict_model_with_a_string_in_a_union() -> None:
+    assert_arrives(model(tuple[UUID, UUID | str], strict=True)(item_count=(UUID(int=7), "a")))
 
 
 def test_tag_rules_out_a_model() -> None:

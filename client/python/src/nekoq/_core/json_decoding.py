@@ -11,9 +11,8 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from .json_instances import copy_containers, create_dataclass, set_field
-from .json_model_input import ModelInput, suspects_of
-from .json_models import overrides_model_validate
+from .json_instances import create_dataclass, set_field
+from .json_model_input import ModelInput, suspects_of, validate
 from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
 from .json_types import (
@@ -355,11 +354,7 @@ class _Decoder:
         self.reading.unused += model_input.unused
 
         try:
-            # `model_validate_json` would skip the override, which is all the validation that a
-            # table of SQLModel has. It gets a copy, because a union's next option reads the value.
-            if overrides_model_validate(record.cls):
-                return _call(value, lambda: record.cls.model_validate(copy_containers(value)))
-            return _call(value, lambda: record.cls.model_validate_json(json.dumps(prepared)))
+            return _call(value, lambda: validate(record, value, prepared))
         except PartError as error:
             if self._is_in_union:
                 error.suspects = suspects_of(error, value)

@@ -1,4 +1,4 @@
-"""Prepares parsed JSON for the validation of a Pydantic model."""
+"""Prepares parsed JSON for a Pydantic model, and validates it."""
 
 from __future__ import annotations
 
@@ -8,10 +8,12 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
+from .json_instances import copy_containers
 from .json_models import (
     computed_keys,
     converted_fields,
     is_root_model,
+    overrides_model_validate,
     read_locations,
     takes_other_keys,
 )
@@ -22,12 +24,15 @@ from .json_types import (
     Array,
     Dictionary,
     EmbeddedJSON,
+    Enumeration,
     FixedTuple,
     ModelRecord,
     Nested,
     OneOf,
     Record,
     Shape,
+    Text,
+    Unsupported,
     item_shapes,
     options_of,
 )
@@ -94,6 +99,20 @@ class ModelInput:
         return prepared
 
 
+def validate(model: ModelRecord, value: Any, prepared: Any) -> Any:
+    """Create a model. Its code gets copies, because a union's next option reads the value too."""
+    # `model_validate_json` would skip the override, without which SQLModel validates no table.
+    if overrides_model_validate(model.cls):
+        return model.cls.model_validate(copy_containers(value))
+
+    # In JSON, Pydantic would read "007" in a field of type `str | Decimal` as the number 7.
+    if _has_string_union(model):
+        with suppress(ValueError):  # a strict model accepts a time or a UUID only from JSON
+            return model.cls.model_validate(copy_containers(prepared))
+
+    return model.cls.model_validate_json(json.dumps(prepared))
+
+
 def _without_roots(options: list[Shape]) -> list[Shape]:
     """Replace each RootModel by its content, which is all that its JSON has."""
     contents = []
@@ -131,6 +150,17 @@ def _misreads_own_output(model: ModelRecord) -> bool:
     )
 
 
+@lru_cache(maxsize=1024)
+def _has_string_union(model: ModelRecord) -> bool:
+    """Return whether a union has `str`, and another type that may be read from a string."""
+    for shape in _shapes_within(model):
+        options = options_of([shape])
+        has_string = any(one.kind is str for one in options)
+        if has_string and any(isinstance(one, Text | Enumeration | Unsupported) for one in options):
+            return True
+    return False
+
+
 def _shapes_within(model: ModelRecord) -> set[Shape]:
     seen: set[Shape] = set()
     pending: list[Shape] = [model]
@@ -144,8 +174,10 @@ def _shapes_within(model: ModelRecord) -> set[Shape]:
 
 def _parts(shape: Shape) -> list[Shape]:
     match shape:
-        case Array() | Dictionary():
+        case Array():
             return [shape.item]
+        case Dictionary():
+            return [shape.key, shape.item]
         case FixedTuple():
             return shape.items
         case OneOf():

@@ -6,6 +6,7 @@ import { Background, STOP_TIME, type Stoppable, type Supervisor } from "./backgr
 import { Deliveries } from "./deliveries.js";
 import { describe, hasCode } from "./errors.js";
 import { Handler } from "./handler.js";
+import { LateAcks } from "./late-acks.js";
 import { heldByConsumers, Message } from "./message.js";
 import { traceOfHeaders } from "./opentelemetry.js";
 import { ACK, LOST, LOST_BUT_RUNNING, type Outcome, requestedOutcome, retry, RETURN } from "./outcome.js";
@@ -64,8 +65,6 @@ export class Consumer extends Background {
   #watchdog: NodeJS.Timeout | undefined;
   /** When the log last gave the cause of a missed deadline. */
   #explainedAt = -Infinity;
-  /** Whether a take may still bring messages. */
-  #taking = false;
   /** Ends once the server has the messages of the take that the shutdown aborted. */
   #lastTakeReturned: Promise<void> | undefined;
 
@@ -80,8 +79,7 @@ export class Consumer extends Background {
   readonly #outcomes = new Map<Message, Outcome>();
 
   readonly #deliveries = new Deliveries();
-  /** Those that were acknowledged late during the current take, which may bring them again, and whether that was accepted. */
-  readonly #ackedLate = new Map<Message, boolean>();
+  readonly #lateAcks = new LateAcks();
 
   constructor(supervisor: Supervisor, queue: string, handler: (message: Message) => unknown, options: ConsumeOptions) {
     super(supervisor, `consumer of "${queue}"`);
@@ -164,28 +162,16 @@ export class Consumer extends Background {
 
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
     const requestedAt = performance.now();
-    this.#taking = true;
-    try {
-      const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
-      for (const item of messages) this.#accept(new Message(item, requestedAt));
-    } finally {
-      this.#taking = false;
-      this.#forgetLateAcks();
-      this.state.notify();
-    }
+    const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
+    for (const item of messages) this.#accept(new Message(item, requestedAt));
+    this.state.notify();
   }
 
   #accept(message: Message): void {
     this.#held.add(message);
+    this.#deliveries.add(message);
     this.#extendAt = Math.min(this.#extendAt, message.deadline.extendAt);
     this.#stallCheckAt = Math.min(this.#stallCheckAt, message.receivedAt + STALL_TIME);
-
-    // Only the server knows whether this delivery was overtaken by a late acknowledgement, or is new work after a seek.
-    const earlier = this.#deliveries.add(message);
-    if (earlier && this.#ackedLate.delete(earlier)) {
-      this.#held.add(earlier);
-      this.#outcomes.set(earlier, ACK);
-    }
 
     const lane = this.#lanes.get(message.order);
     message.follows = lane !== undefined;
@@ -195,9 +181,25 @@ export class Consumer extends Background {
   }
 
   #makeReady(message: Message): void {
+    this.#repeatLateAck(message);
+
     if (this.#deliveries.mustWait(message)) this.#parked.add(message);
     else if (this.stopping.aborted) this.#finish(message, RETURN);
     else this.#ready.push(message);
+  }
+
+  /**
+   * Makes a delivery wait for another late acknowledgement if its message was completed here before. Only the server knows
+   * whether it is a repetition, or new work after a seek or a redrive.
+   */
+  #repeatLateAck(message: Message): void {
+    if (message.deadline.refused || this.#deliveries.mustWait(message)) return;
+
+    const completed = this.#lateAcks.recall(message);
+    if (!completed) return;
+    this.#held.add(completed);
+    this.#deliveries.addEarlier(completed);
+    this.#outcomes.set(completed, ACK);
   }
 
   #dispatch(): void {
@@ -464,17 +466,17 @@ export class Consumer extends Background {
       const later = this.#deliveries.after(message);
       if (!later.every((delivery) => unstarted.has(delivery))) continue; // one arrived meanwhile, so ask again
 
-      const isAccepted = refused.get(message.receipt) !== "stale_token";
-      if (isAccepted) for (const delivery of later) this.#discard(delivery);
+      const code = refused.get(message.receipt);
+      this.#logLateAckResult(message, code);
 
-      // After a refusal, a later delivery that is here already is the next one to handle.
-      if (this.#taking && (isAccepted || later.length === 0)) {
-        this.#held.delete(message);
-        this.#outcomes.delete(message);
-        this.#ackedLate.set(message, isAccepted);
-      } else {
-        this.#endLateAck(message, isAccepted);
-      }
+      const wasRefused = code === "stale_token";
+      if (!wasRefused) for (const delivery of later) this.#discard(delivery);
+
+      // A refusal is final if no other consumer can be running the message, because its latest delivery is here.
+      const latest = later.at(-1);
+      if (wasRefused && latest && !latest.deadline.isOver) this.#lateAcks.delete(message.id);
+      else this.#lateAcks.set(message.id, { receipt: message.receipt, wasRefused });
+      this.#forget(message);
     }
   }
 
@@ -491,6 +493,16 @@ export class Consumer extends Background {
     this.warn(`acknowledging message ${first.id}${others} late${cause}`);
   }
 
+  /** Logs a first refusal, and corrects that line if a repetition is accepted. */
+  #logLateAckResult({ id, receipt }: Message, code: string | undefined): void {
+    const previous = this.#lateAcks.get(id);
+    if (previous?.receipt === receipt) {
+      if (previous.wasRefused && !code) this.warn(`the late acknowledgement of message ${id} counts after all`);
+    } else if (code === "stale_token") {
+      this.warn(`the late acknowledgement of message ${id} does not count, so its work may be repeated`);
+    }
+  }
+
   /** Drops a later delivery of a message that has been acknowledged. The server needs no report. */
   #discard(message: Message): void {
     const lane = this.#lanes.get(message.order) ?? [];
@@ -499,16 +511,6 @@ export class Consumer extends Background {
 
     this.#forget(message);
     if (wasParked) this.#advanceLane(message.order, !message.isLost);
-  }
-
-  #forgetLateAcks(): void {
-    for (const [message, isAccepted] of this.#ackedLate) this.#endLateAck(message, isAccepted);
-    this.#ackedLate.clear();
-  }
-
-  #endLateAck(message: Message, isAccepted: boolean): void {
-    if (!isAccepted) this.warn(`the late acknowledgement of message ${message.id} does not count, so its work may be repeated`);
-    this.#forget(message);
   }
 
   /** Returns the error code of each receipt that the server refused. */

@@ -12,19 +12,22 @@ export class Deliveries {
     return this.#waiting;
   }
 
-  /** Returns the first delivery of the same message, if the new one has to wait for it. */
-  add(message: Message): Message | undefined {
-    if (!message.stored) return undefined; // it has no ID, and comes only once
+  add(message: Message): void {
+    if (!message.stored) return; // it has no ID, and comes only once
 
     const deliveries = this.#byId.get(message.id);
-    if (!deliveries) {
+    if (deliveries) {
+      deliveries.push(message);
+      this.#waiting++;
+    } else {
       this.#byId.set(message.id, [message]);
-      return undefined;
     }
+  }
 
-    deliveries.push(message);
+  /** Makes the deliveries of a message wait for an earlier one. There must be at least one. */
+  addEarlier(earlier: Message): void {
+    this.#byId.get(earlier.id)?.unshift(earlier);
     this.#waiting++;
-    return deliveries[0];
   }
 
   /** Returns the next delivery of the same message, if that no longer has to wait. */

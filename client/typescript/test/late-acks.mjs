@@ -5,6 +5,7 @@ import { setImmediate } from "node:timers/promises";
 
 import { step } from "nekoq";
 
+import { LateAcks } from "../dist/late-acks.js";
 import { aborted, blockUntil, eventually, it, makeQueue, queueCounts } from "./support.mjs";
 
 const QUICK = { ack_wait: "1s" };
@@ -28,9 +29,10 @@ async function outlastUntilRedelivered(client, queue, message) {
   while ((await client.mq.peek(queue, { id: message.id }))[0]?.attempt === message.attempt);
 }
 
-/** Blocks the event loop until another consumer has received a message. */
+/** Blocks the event loop until another consumer has received a message, and returns its receipt. */
 function loseToOther(queue) {
-  blockUntil(async (other, queue) => (await other.call("mq-take", { queue, wait: "20s", ack_wait: "10m" })).messages.length, queue);
+  const take = async (other, queue) => (await other.call("mq-take", { queue, wait: "20s", ack_wait: "10m" })).messages[0]?.receipt;
+  return blockUntil(take, queue);
 }
 
 /** Each blocks the event loop by calling `block`. `pause` lasts until the consumer has asked for more messages. */
@@ -174,6 +176,59 @@ it("asks the server about a delivery that arrives after the late acknowledgement
 
   assert.equal(calls, 1);
   assert.deepEqual(lateAcks(proxy).map(({ unstarted }) => unstarted?.length), [undefined, 1]);
+});
+
+/** Completes an ordered message while another consumer runs it, and then handles one with another key. */
+async function completeBesideOther({ client, proxied, proxy, name, warnings }) {
+  await makeQueue(client, name, QUICK, { order_by: "key" });
+  await client.mq.publish(name, "slow", { key: "a" });
+
+  const handled = [];
+  let other;
+  const handle = (message) => {
+    if (handled.push(message.text) === 1) other = loseToOther(name);
+  };
+  await proxied.mq.consume(name, handle);
+  await eventually(() => lateAcks(proxy).length > 0);
+
+  await client.mq.publish(name, "other", { key: "b" });
+  await acked(client, name, 1);
+  await eventually(() => warnings.some((text) => text.includes("does not count")));
+  return { handled, other };
+}
+
+const giveUp = (client, queue, receipt) => client.call("mq-settle", { queue, action: "return", receipts: [receipt] });
+
+it("does not repeat a completed message that comes back from another consumer", async (context) => {
+  const { client, name, warnings } = context;
+  const { handled, other } = await completeBesideOther(context);
+  await giveUp(client, name, other);
+
+  await acked(client, name, 2);
+  assert.deepEqual(handled, ["slow", "other"]);
+  await eventually(() => warnings.at(-1).endsWith("counts after all"));
+});
+
+it("remembers a completed message whose next delivery has passed to another consumer too", async (context) => {
+  const { client, proxy, name } = context;
+  const { handled, other } = await completeBesideOther(context);
+
+  let third;
+  proxy.beforeForward = (path) => {
+    if (path.includes("/receipts/ack")) third ??= loseToOther(name);
+  };
+  await giveUp(client, name, other);
+  await eventually(() => proxy.requests("/receipts/return").length > 0);
+  await giveUp(client, name, third);
+
+  await acked(client, name, 2);
+  assert.deepEqual(handled, ["slow", "other"]);
+});
+
+it("remembers only the latest 1,000 late acknowledgements", () => {
+  const acks = new LateAcks();
+  for (let id = 0; id <= 1000; id++) acks.set(`${id}`, { receipt: `receipt ${id}`, wasRefused: false });
+  assert.deepEqual(["0", "1", "1000"].map((id) => acks.get(id)?.receipt), [undefined, "receipt 1", "receipt 1000"]);
 });
 
 it("sends a refused acknowledgement again if its deadline has passed meanwhile", async ({ client, proxied, proxy, name }) => {

@@ -65,14 +65,16 @@ export async function eventually(check) {
   }
 }
 
-/** Blocks the event loop until a check succeeds. It runs in another process, so it can use only a client and the given value. */
+/** Blocks the event loop until a check succeeds, and returns its result. It runs in another process, with only a client and the given value. */
 export function blockUntil(check, value, url = server.url) {
   const script = `
     import { setTimeout } from "node:timers/promises";
     import { Client } from "nekoq";
     const client = new Client({ endpoints: "${url}" });
-    while (!(await (${check})(client, ${JSON.stringify(value)}))) await setTimeout(50);`;
-  execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd: import.meta.dirname, timeout: PATIENCE });
+    let result;
+    while (!(result = await (${check})(client, ${JSON.stringify(value)}))) await setTimeout(50);
+    console.log(JSON.stringify(result));`;
+  return JSON.parse(execFileSync(process.execPath, ["--input-type=module", "--eval", script], { cwd: import.meta.dirname, timeout: PATIENCE }));
 }
 
 export async function aborted(signal) {

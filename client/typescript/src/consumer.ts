@@ -63,8 +63,6 @@ export class Consumer extends Background {
   #extendAt = Infinity;
   #watchAt = Infinity;
   #watchdog: NodeJS.Timeout | undefined;
-  /** When the log last gave the cause of a missed deadline. */
-  #explainedAt = -Infinity;
   /** Ends once the server has the messages of the take that the shutdown aborted. */
   #lastTakeReturned: Promise<void> | undefined;
 
@@ -242,24 +240,21 @@ export class Consumer extends Background {
     this.#watchAt = Infinity;
     for (const message of this.#running) {
       if (!message.watched) continue;
-      if (message.isLost) this.warn(`message ${message.id} is lost: ${this.#explainDelay(message)}`);
-      else this.#watch(message);
+      if (message.isLost) {
+        // It may yet complete, and be acknowledged.
+        this.warn(`message ${message.id} is late, so its handler is asked to stop: ${this.#explainDelay(message)}`);
+        message.isLoggedAsLate = true;
+      } else {
+        this.#watch(message);
+      }
     }
   }
 
   /** Returns the likely reason why a deadline was not extended in time, and the way out. */
-  #explainDelay(message: Message): string {
-    const stall = this.#stallOf(message, message.deadline.requestedAt);
-    this.#explainedAt = performance.now();
-
-    if (stall === 0) return "its deadline was not extended in time; check the connection, or raise ackWait";
+  #explainDelay({ deadline }: Message): string {
+    const stall = this.stalls.since(deadline.requestedAt);
+    if (stall < deadline.extension / 4) return "its deadline was not extended in time; check the connection, or raise ackWait";
     return `${describeStall(stall)}; move blocking work to a worker thread, or raise ackWait`;
-  }
-
-  /** Returns for how long this process has stalled since a time, or 0 if that was too short to matter to a message. */
-  #stallOf({ deadline }: Message, since: number): number {
-    const stall = this.stalls.since(since);
-    return stall < deadline.extension / 4 ? 0 : stall;
   }
 
   /** Applies the time limit, if there is one. The worker must go on even if the handler never ends. */
@@ -480,7 +475,7 @@ export class Consumer extends Background {
     }
   }
 
-  /** Logs each message once, however often its acknowledgement is sent, and the cause of each delay once. */
+  /** Logs the delay of each message once, however often its acknowledgement is sent. */
   #logLateAcks(messages: Message[]): void {
     const unlogged = messages.filter(({ isLoggedAsLate }) => !isLoggedAsLate);
     for (const message of unlogged) message.isLoggedAsLate = true;
@@ -488,9 +483,7 @@ export class Consumer extends Background {
     const [first] = unlogged;
     if (!first) return;
     const others = unlogged.length > 1 ? ` and ${unlogged.length - 1} more` : "";
-    const isNewDelay = first.deadline.requestedAt > this.#explainedAt || this.#stallOf(first, this.#explainedAt) > 0;
-    const cause = isNewDelay ? `: ${this.#explainDelay(first)}` : "";
-    this.warn(`acknowledging message ${first.id}${others} late${cause}`);
+    this.warn(`acknowledging message ${first.id}${others} late: ${this.#explainDelay(first)}`);
   }
 
   /** Logs a first refusal, and corrects that line if a repetition is accepted. */

@@ -69,8 +69,8 @@ for (const [when, handle] of Object.entries(HANDLERS)) {
       await consumer.close();
 
       assert.equal(calls, 1);
-      assert.equal(warnings.filter((text) => /event loop was blocked.*worker thread, or raise ackWait/.test(text)).length, 1);
-      assert.doesNotMatch(warnings.join("\n"), /connection|redelivered|repeated|retrying/);
+      assert.equal(warnings.length, 1, warnings.join("\n"));
+      assert.match(warnings[0], / late\b.*: the event loop was blocked.*worker thread, or raise ackWait/);
     });
   }
 }
@@ -337,7 +337,7 @@ it("blames the connection if the event loop was free", async ({ client, proxied,
   });
 
   await acked(client, name, 1);
-  assert.match(warnings.join("\n"), /is lost: .*check the connection/);
+  assert.match(warnings.join("\n"), /is late.*check the connection/);
   assert.doesNotMatch(warnings.join("\n"), /event loop/);
 });
 

@@ -128,7 +128,7 @@ for (const [looks, action] of [[true, "retry"], [false, "ack"]]) {
     const handle = async (message) => {
       if (message.attempt > 1) return aborted(message.signal);
       proxy.down = true;
-      await eventually(() => warnings.some((text) => text.includes("is lost")));
+      await eventually(() => warnings.some((text) => text.includes("is late")));
       proxy.down = false;
       if (looks) assert.ok(message.lost);
     };

@@ -8,7 +8,7 @@ import type { Transport } from "./transport.js";
 /** How long a consumer or worker waits for a handler that it has cancelled, before it passes the work on. */
 export const STOP_TIME = 1000;
 /** How much sooner this process may notice the end of a child process than the signal that both have received. */
-const SIGNAL_LAG = 250;
+const SIGNAL_LAG = 1000;
 /** The shortest timeout of a loop's request. */
 const STALL_OF_REQUEST = 1000;
 

@@ -112,15 +112,37 @@ export function isTransient(error: unknown): error is NekoQError {
   return error instanceof NekoQError && error.transient;
 }
 
-/** Tells whether an AbortSignal has caused an error, or a signal that asked a child process to stop. It never throws. */
+const MAX_CAUSES = 32;
+const STOP_SIGNALS: unknown[] = ["SIGTERM", "SIGINT"];
+/** A shell or a JVM that one of these signals has stopped exits with 128 plus its number. */
+const STOP_EXIT_CODES: unknown[] = [143, 130];
+
+/** Tells whether an AbortSignal is among an error's causes, or a signal that asked a child process to stop. It never throws. */
 export function interruptionOf(error: unknown): "abort" | "signal" | undefined {
   try {
-    if (!(error instanceof Error)) return undefined;
-    if (error.name === "AbortError") return "abort";
-    return "signal" in error && (error.signal === "SIGTERM" || error.signal === "SIGINT") ? "signal" : undefined;
+    const chain = chainOfCauses(error);
+    if (chain.some(isOfStoppedChild)) return "signal";
+    return chain.some(({ name }) => name === "AbortError") ? "abort" : undefined;
   } catch {
     return undefined; // a getter or a proxy has thrown
   }
+}
+
+/** Returns an error and its causes. The limit ends a cycle. */
+function chainOfCauses(error: unknown): Record<string, unknown>[] {
+  const chain: Record<string, unknown>[] = [];
+  while (typeof error === "object" && error !== null && chain.length < MAX_CAUSES) {
+    const link = error as Record<string, unknown>;
+    chain.push(link);
+    error = link.cause;
+  }
+  return chain;
+}
+
+function isOfStoppedChild(error: Record<string, unknown>): boolean {
+  // Libraries such as execa set exitCode. Node sets code or status, which are exit codes only beside a signal field.
+  const exitCode = error.exitCode ?? ("signal" in error ? (error.status ?? error.code) : undefined);
+  return STOP_SIGNALS.includes(error.signal) || STOP_EXIT_CODES.includes(exitCode);
 }
 
 /** Returns the text of whatever was thrown. It never throws itself. */

@@ -115,6 +115,23 @@ for (const [cause, handle] of Object.entries({
     setImmediate().then(() => shutdown.abort());
     execFileSync(...TERMINATED);
   },
+  "makes its child process exit with 143": (shutdown) => {
+    shutdown.abort();
+    return promisify(execFile)("sh", ["-c", "exit 143"]);
+  },
+  "makes its child process exit with 130 first": (shutdown) => {
+    setImmediate().then(() => shutdown.abort());
+    execFileSync("sh", ["-c", "exit 130"]);
+  },
+  "is the cause of its error's cause": async (shutdown) => {
+    shutdown.abort();
+    const cause = await promisify(execFile)(...TERMINATED).catch((error) => error);
+    throw new Error("export failed", { cause: new Error("conversion failed", { cause }) });
+  },
+  "aborts a step, whose error it wraps": (shutdown) => {
+    shutdown.abort();
+    throw new Error("export failed", { cause: shutdown.signal.reason });
+  },
 })) {
   it(`repeats the run of a handler if the shutdown ${cause}`, async ({ client, name }) => {
     const shutdown = new AbortController();
@@ -123,6 +140,27 @@ for (const [cause, handle] of Object.entries({
 
     await worker.wait();
     assert.equal((await client.jobs.getRun(run)).state, "waiting");
+  });
+}
+
+for (const [what, fail] of Object.entries({
+  "child process exits with 1": () => execFileSync("sh", ["-c", "exit 1"]),
+  "error has the code 143, but no child process": () => Promise.reject(Object.assign(new Error("declined"), { code: 143 })),
+  "error is its own cause": () => {
+    const error = new Error("declined");
+    error.cause = error;
+    throw error;
+  },
+})) {
+  it(`fails a run during a shutdown if its ${what}`, async ({ client, name }) => {
+    const worker = await client.jobs.work(name, () => {
+      worker.stop();
+      return fail();
+    });
+    const run = await startRun(client, name);
+
+    await worker.wait();
+    assert.equal((await client.jobs.getRun(run)).state, "failed");
   });
 }
 

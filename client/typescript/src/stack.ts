@@ -31,16 +31,25 @@ export function formatStack(error: unknown): string | undefined {
 function* framesOf({ stack, message }: Error): Generator<Frame> {
   if (typeof stack !== "string") return;
 
-  // A message can have lines that look like frames, such as the output of a child process.
-  const messageAt = message ? stack.indexOf(message) : -1;
-  const beginsWithMessage = messageAt >= 0 && !stack.slice(0, messageAt).includes("\n");
-  const text = beginsWithMessage ? stack.slice(messageAt + message.length) : stack;
-
-  for (const line of text.split("\n")) {
+  for (const line of linesOfFrames(stack, String(message ?? ""))) {
     const frame = parseFrame(line);
     if (frame?.name === runHandler.name) return;
     if (frame && frame.file !== TASK_QUEUE) yield frame;
   }
+}
+
+/** Leaves the message out. It can have lines that look like frames, such as the output of a child process. */
+function linesOfFrames(stack: string, message: string): string[] {
+  const header = `${message}\n`;
+  const messageAt = message ? stack.indexOf(header) : -1;
+  const beginsWithMessage = messageAt >= 0 && !stack.slice(0, messageAt).includes("\n");
+  const lines = (beginsWithMessage ? stack.slice(messageAt + header.length) : stack).split("\n");
+  if (beginsWithMessage && FRAME_START.test(lines[0] ?? "")) return lines;
+
+  // The stack may have an earlier message. Only the last run of frames is safe, without those that the message still has.
+  const isFrame = (line: string) => FRAME_START.test(line) && !message.includes(line);
+  const untilLastFrame = lines.slice(0, lines.findLastIndex(isFrame) + 1);
+  return untilLastFrame.slice(untilLastFrame.findLastIndex((line) => !isFrame(line)) + 1);
 }
 
 /** Parses "at NAME (FILE:LINE:COLUMN)" and "at FILE:LINE:COLUMN". Built-in functions have no file, and are left out. */

@@ -31,6 +31,22 @@ for (const Class of [Error, Retry, Reject]) {
   });
 }
 
+for (const [how, [message, change]] of Object.entries({
+  "gets a prefix": ["declined\n    at secret (card.js:4242:1)", (text) => `order 7: ${text}`],
+  "gets a suffix": ["declined\n    at secret (card.js:4242:1)", (text) => `${text} (order 7)`],
+  "is replaced": ["declined\n    at secret (card.js:4242:1)\n", () => "failed"],
+})) {
+  it(`keeps nothing of a message that ${how} after the stack was read`, async ({ client, name }) => {
+    const handle = () => {
+      const error = new Error(message);
+      assert.match(error.stack, /secret/);
+      error.message = change(message);
+      throw error;
+    };
+    assert.equal(await stackOf(client, name, handle), "handle (here)");
+  });
+}
+
 it("keeps the frames of async functions", async ({ client, name }) => {
   const load = compile("(async function load(wait) {\n await wait;\n throw new Error();\n})", "/my app (old)/load.js");
   const handle = async () => {

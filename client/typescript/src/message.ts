@@ -36,23 +36,26 @@ export class Message {
   readonly order: string;
   /** @internal */
   readonly receipt: string;
+
+  // The consumer's bookkeeping uses accessors, which console.log and JSON.stringify leave out.
+
   /** @internal */
-  readonly deadline: AckDeadline;
+  accessor deadline: AckDeadline;
   /** @internal Whether it has waited for a message with the same `order`. */
-  follows = false;
+  accessor follows = false;
   /** @internal Whether a handler relies on its deadline. */
-  watched = false;
+  accessor watched = false;
   /** @internal */
-  readonly receivedAt = performance.now();
+  accessor receivedAt = performance.now();
   /** @internal When the time limit of its running handler ends. */
-  timesOutAt = Infinity;
+  accessor timesOutAt = Infinity;
   /** @internal */
-  isLoggedAsLate = false;
+  accessor isLoggedAsLate = false;
   /**
    * @internal It rules out a late acknowledgement. If the application's own request fails, such as a transaction with a
    * stale receipt, the work has not been done, even if the handler then returns normally.
    */
-  isSettledByApplication = false;
+  accessor isSettledByApplication = false;
   #lost: AbortController | undefined;
   #mayKnowOfLoss = false;
 

@@ -87,6 +87,18 @@ it("fails only the message whose delay is too long", async ({ client, name, warn
   assert.equal(warnings.filter((text) => text.includes("at most 100 years")).length, 1);
 });
 
+it("shows none of the consumer's bookkeeping in a message", async ({ client, name }) => {
+  await makeQueue(client, name);
+  await client.mq.publish(name, "x");
+  const [queued] = await client.mq.peek(name);
+  const { promise, resolve } = Promise.withResolvers();
+  await client.mq.consume(name, resolve);
+
+  const fields = ["id", "body", "topic", "key", "headers", "attempt", "order", "receipt"];
+  assert.deepEqual(Reflect.ownKeys(await promise), fields);
+  assert.deepEqual(Reflect.ownKeys(queued), [...fields, "state", "since", "lastError", "stack", "blockedBy", "consumer", "due"]);
+});
+
 it("extends a message until it is lost", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name, { ack_wait: "300ms", max_deliveries: 1000 });
   await client.mq.publish(name, "slow");

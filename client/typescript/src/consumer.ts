@@ -467,9 +467,9 @@ export class Consumer extends Background {
       const wasRefused = code === "stale_token";
       if (!wasRefused) for (const delivery of later) this.#discard(delivery);
 
-      // A refusal is final if no other consumer can be running the message, because its latest delivery is here.
+      // The response is final if the latest delivery is here. Otherwise one may be on its way, or with another consumer.
       const latest = later.at(-1);
-      if (wasRefused && latest && !latest.deadline.isOver) this.#lateAcks.delete(message.id);
+      if (latest && !latest.deadline.isOver) this.#lateAcks.delete(message.id);
       else this.#lateAcks.set(message.id, { receipt: message.receipt, wasRefused });
       this.#forget(message);
     }

@@ -486,13 +486,15 @@ export class Consumer extends Background {
     this.warn(`acknowledging message ${first.id}${others} late: ${this.#explainDelay(first)}`);
   }
 
-  /** Logs a first refusal, and corrects that line if a repetition is accepted. */
+  /** Logs a refusal once, and corrects that line if a repetition is accepted. */
   #logLateAckResult({ id, receipt }: Message, code: string | undefined): void {
     const previous = this.#lateAcks.get(id);
     if (previous?.receipt === receipt) {
       if (previous.wasRefused && !code) this.warn(`the late acknowledgement of message ${id} counts after all`);
     } else if (code === "stale_token") {
       this.warn(`the late acknowledgement of message ${id} does not count, so its work may be repeated`);
+    } else if (code) {
+      this.warn(`the late acknowledgement of message ${id} changed nothing, because it was already acknowledged or removed`);
     }
   }
 

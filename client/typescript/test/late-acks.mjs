@@ -225,6 +225,15 @@ it("remembers a completed message whose next delivery has passed to another cons
   assert.deepEqual(handled, ["slow", "other"]);
 });
 
+it("logs that another consumer has acknowledged the message first", async ({ client, name, warnings }) => {
+  await makeQueue(client, name, QUICK);
+  await client.mq.publish(name, "");
+
+  const ack = (other, request) => other.call("mq-settle", { action: "ack", ...request });
+  await client.mq.consume(name, () => blockUntil(ack, { queue: name, receipts: [loseToOther(name)] }));
+  await eventually(() => warnings.some((text) => text.includes("changed nothing, because it was already acknowledged")));
+});
+
 it("remembers only the latest 1,000 late acknowledgements", () => {
   const acks = new LateAcks();
   for (let id = 0; id <= 1000; id++) acks.set(`${id}`, { receipt: `receipt ${id}`, wasRefused: false });

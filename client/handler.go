@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"runtime/debug"
+	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -20,6 +22,9 @@ const defaultGrace = 10 * time.Second
 // handlerStopTime is how long a handler may overrun its time before it is abandoned. Without that wait, even a
 // handler that obeys its cancellation could overlap with the next one.
 const handlerStopTime = time.Second
+
+// signalDelay is how much earlier than this process a child may react to the signal that stops them both.
+const signalDelay = time.Second
 
 var (
 	errHandlerExited = errors.New("the handler called runtime.Goexit")
@@ -79,11 +84,31 @@ func (c *Client) runOrAbandon(stop <-chan struct{}, stopTime time.Duration, hand
 
 // isShutdownError reports whether a handler's error comes from the end of application, the context of Subscribe or
 // Work. A handler that uses that context besides its own is interrupted before the grace period has ended.
+//
+// So is one with a child process, because systemd signals all processes of a service. In that case, isShutdownError
+// waits up to signalDelay for the shutdown to begin.
 func isShutdownError(application context.Context, err error) bool {
+	if isStoppedChild(err) {
+		return !sleep.For(application, signalDelay)
+	}
 	if application.Err() == nil {
 		return false
 	}
 	return errors.Is(err, context.Canceled) || errors.Is(err, application.Err()) || errors.Is(err, context.Cause(application))
+}
+
+// isStoppedChild reports whether err says that SIGTERM or SIGINT has ended a child process.
+func isStoppedChild(err error) bool {
+	child, ok := errors.AsType[*exec.ExitError](err)
+	if !ok || child.ProcessState == nil {
+		return false
+	}
+
+	signal := syscall.Signal(child.ExitCode() - 128) // as a shell or a JVM reports it
+	if status, ok := child.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		signal = status.Signal()
+	}
+	return signal == syscall.SIGTERM || signal == syscall.SIGINT
 }
 
 // stallSince returns how late a timer is that was due at the given time, or 0 if that is within the usual. A late

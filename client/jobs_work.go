@@ -40,8 +40,9 @@ type JobWorker struct {
 	Labels map[string]string
 	// Grace is how long runs may continue after Work's context has ended, before their own contexts are
 	// canceled. A run that then returns an error counts as lost, so the job's on_lost applies. So does one that
-	// returns context.Canceled, or the error of Work's context, during that time. Work still waits for a handler that
-	// goes on, until its run times out. Default 10 s.
+	// returns context.Canceled, or the error of Work's context, during that time, or the [os/exec.ExitError] of a child
+	// process that SIGTERM or SIGINT has ended, even up to a second earlier. Work still waits for a handler that goes on,
+	// until its run times out. Default 10 s.
 	Grace time.Duration
 	// OnContact, if set, is called with the cause when the worker loses contact with the servers, and
 	// with nil when contact is restored. Work keeps retrying in between.

@@ -69,6 +69,9 @@ func (c *consumer) admit(d *delivery, cancel context.CancelCauseFunc) bool {
 		return false
 	}
 
+	// The server has refused any late acknowledgement although this delivery was the latest, and so it always will.
+	c.lateAcks.remove(d.id)
+
 	d.phase, d.cancel = running, cancel
 	if d.isStored() {
 		d.watchdog = time.AfterFunc(time.Until(d.deadline.cancelAt()), func() { c.expire(d) })

@@ -21,7 +21,9 @@ import (
 //	the late acknowledgement is stale_token   likewise
 //	it is accepted, or the message is gone    the later delivery is void
 //
-// The later delivery can also arrive after that response, so the earlier one is remembered until the next take ends.
+// A later delivery can also arrive after that response. If it started, two consumers could repeat an ordered message
+// for ever, because the handler of each has the other's acknowledgement refused. So the consumer remembers the receipt,
+// and repeats the acknowledgement when the message arrives. Only the server knows whether it is new work, as after a seek.
 
 // trackLocked gives a new delivery its first phase.
 func (c *consumer) trackLocked(d *delivery) {
@@ -31,13 +33,17 @@ func (c *consumer) trackLocked(d *delivery) {
 	}
 
 	earlier := c.byID[d.id]
+	if earlier != nil && earlier.phase == queued {
+		earlier.lost = true // so that it does not start too
+		c.extended.Broadcast()
+	}
 	if earlier == nil || earlier.phase == queued || earlier.phase == ended {
-		if earlier != nil {
-			earlier.lost = true // so that it does not start too
-			c.extended.Broadcast()
+		ack, isRemembered := c.lateAcks.byID[d.id]
+		if !isRemembered {
+			c.byID[d.id] = d
+			return
 		}
-		c.byID[d.id] = d
-		return
+		earlier = c.repeatAcknowledgementLocked(d.id, ack.receipt)
 	}
 
 	if superseded := earlier.later; superseded != nil {
@@ -45,9 +51,6 @@ func (c *consumer) trackLocked(d *delivery) {
 		c.releaseLocked(superseded)
 	}
 	d.phase, earlier.later = waiting, d
-	if earlier.phase == remembered {
-		c.acknowledgeAgainLocked(earlier) // only the server knows whether d is new work, as after a seek
-	}
 }
 
 // waitsForHandlerLocked reports whether the handler of an earlier delivery of d's message is running. If d were
@@ -100,16 +103,6 @@ func (c *consumer) discardLaterLocked(earlier *delivery) {
 	}
 	order := later.m.Order
 	c.blocked[order] = slices.DeleteFunc(c.blocked[order], func(d *delivery) bool { return d == later })
-}
-
-// forgetRememberedLocked follows a take. No later one can return a message whose acknowledgement has been accepted.
-func (c *consumer) forgetRememberedLocked() {
-	for _, d := range c.remembered {
-		if d.phase == remembered {
-			c.forgetLocked(d)
-		}
-	}
-	c.remembered = nil
 }
 
 // isLate reports whether a delivery's work counts, although its receipt may no longer be valid. The caller holds the
@@ -188,64 +181,79 @@ func (c *consumer) acknowledgeLate(ctx context.Context, messages []*delivery) {
 	refused, answered := c.settleWithRetry(ctx, r)
 	for i, d := range messages {
 		code := refused[d.m.Receipt]
-		isFinal := c.endLateAcknowledgement(d, unstarted[i], answered && code != errs.StaleToken)
-
-		// An acceptance is logged at once, because a repetition of the request no longer finds the message.
-		if answered && (isFinal || code == "") {
+		c.endLateAcknowledgement(d, unstarted[i], answered && code != errs.StaleToken)
+		if answered {
 			c.logDelay(d, code)
 		}
 	}
 }
 
-// endLateAcknowledgement applies the response for one message, and reports whether it was final. unstarted is the
-// later delivery that the request has named, and isGone is whether the server no longer has the message.
-func (c *consumer) endLateAcknowledgement(d, unstarted *delivery, isGone bool) (isFinal bool) {
+// endLateAcknowledgement applies the response for one message. unstarted is the later delivery that the request has
+// named, and isGone is whether the server no longer has the message.
+func (c *consumer) endLateAcknowledgement(d, unstarted *delivery, isGone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d.later != unstarted {
-		c.acknowledgeAgainLocked(d) // the server may have taken the new delivery for a running one
-		return false
-	}
 
-	d.phase, d.lost = remembered, true
-	c.remembered = append(c.remembered, d)
-	c.stopExtendingLocked(d)
-	if isGone {
-		c.discardLaterLocked(d)
-	} else {
+	c.forgetLocked(d)
+	c.lateAcks.add(d.id, lateAck{receipt: d.m.Receipt, isRefused: !isGone})
+
+	switch {
+	case d.later != unstarted: // it has arrived since, so the server may have taken it for a running one
+		c.repeatAcknowledgementLocked(d.id, d.m.Receipt).later = d.later
+	case !isGone:
 		c.releaseLaterLocked(d)
+	default:
+		c.discardLaterLocked(d)
+		if d.isRepetition {
+			c.lateAcks.remove(d.id) // a queue that is created again may get the same message, but never knows this receipt
+		}
 	}
-	return true
 }
 
-func (c *consumer) acknowledgeAgainLocked(d *delivery) {
-	d.phase = acknowledging
+// repeatAcknowledgementLocked queues a late acknowledgement, and returns a delivery that stands for the completed one.
+func (c *consumer) repeatAcknowledgementLocked(id, receipt string) *delivery {
+	d := &delivery{m: Message{Receipt: receipt}, id: id, phase: acknowledging, lost: true, completed: true, isRepetition: true}
+	c.byID[id] = d
 	c.outcomes = append(c.outcomes, outcome{d: d, action: api.Ack})
 	wake.Notify(c.outcomeAdded)
+	return d
 }
 
-// logDelay logs once that a handler has finished too late. code is why the server has rejected its receipt, if it has.
-func (c *consumer) logDelay(d *delivery, code errs.Code) {
-	c.mu.Lock()
-	wasLogged, isOverdue, stall := d.delayLogged, !time.Now().Before(d.deadline.at), d.stallSoFar()
-	d.delayLogged = true
-	c.mu.Unlock()
+// repeatRefusedLocked follows the return of the last take's messages at a shutdown. Until then the server has taken
+// them for running, and they will never arrive here to have their acknowledgements repeated.
+func (c *consumer) repeatRefusedLocked() {
+	for id, ack := range c.lateAcks.byID {
+		if ack.isRefused && c.byID[id] == nil {
+			c.repeatAcknowledgementLocked(id, ack.receipt)
+		}
+	}
+}
 
-	cause := whyNotExtended(stall)
-	switch {
-	case wasLogged:
+// logDelay logs that a handler has finished too late. code is why the server has rejected its receipt, if it has.
+func (c *consumer) logDelay(d *delivery, code errs.Code) {
+	log := c.mq.c.cfg.faultLogger().With("queue", c.sub.Queue, "id", d.id)
+	if d.isRepetition {
+		if code == "" {
+			log.Warn("the late acknowledgement of a message was accepted after all")
+		}
 		return
-	case !isOverdue && code == errs.NotFound:
-		return // nothing was late: the message has expired, or was purged
-	case !isOverdue:
+	}
+
+	c.mu.Lock()
+	isOverdue, cause := !time.Now().Before(d.deadline.at), whyNotExtended(d.stallSoFar())
+	c.mu.Unlock()
+	if !isOverdue {
 		cause = errReceiptRejected
 	}
 
-	text := "acknowledged a message after its ack deadline"
-	if code != "" {
-		text = "the acknowledgement of a message came too late, so its work may be repeated"
+	switch {
+	case code == "":
+		log.Warn("acknowledged a message after its ack deadline", "cause", cause)
+	case code == errs.StaleToken:
+		log.Warn("the acknowledgement of a message came too late, so its work may be repeated", "cause", cause)
+	case isOverdue: // otherwise nothing was late: the message has expired, or was purged
+		log.Warn("a message was gone before its late acknowledgement, so its work may have been repeated", "cause", cause)
 	}
-	c.mq.c.cfg.faultLogger().Warn(text, "queue", c.sub.Queue, "id", d.id, "cause", cause)
 }
 
 // activeConsumers has each running *consumer of this process as a key. A handler may use its receipt with any client

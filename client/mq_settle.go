@@ -18,10 +18,7 @@ const maxReceipts = 1000
 // done is closed and all outcomes are sent.
 func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 	for {
-		c.mu.Lock()
-		outcomes := c.outcomes
-		c.outcomes = nil
-		c.mu.Unlock()
+		outcomes := c.takeOutcomes()
 		for len(outcomes) > 0 {
 			var batch []*delivery
 			first, others := outcomes[0], outcomes[:0]
@@ -53,6 +50,21 @@ func (c *consumer) settleLoop(ctx context.Context, done <-chan struct{}) {
 			}
 		}
 	}
+}
+
+// takeOutcomes removes and returns the outcomes that wait to be sent. No late acknowledgement is in flight now, so
+// repeatRefusedLocked misses none.
+func (c *consumer) takeOutcomes() []outcome {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.takeReturned {
+		c.takeReturned = false
+		c.repeatRefusedLocked()
+	}
+
+	outcomes := c.outcomes
+	c.outcomes = nil
+	return outcomes
 }
 
 // isLike reports whether two outcomes can share a request.

@@ -28,7 +28,8 @@ type Subscription struct {
 	//
 	// The ack deadline is extended for as long as Handle runs. If that fails, ctx is canceled a fifth of the
 	// ack wait before another consumer may get the message, and Handle should return within that time.
-	// An error after that or after Grace is no failure: the message is redelivered without the back-off.
+	// An error after that or after Grace is no failure: the message is redelivered without the back-off. Nor is the
+	// [os/exec.ExitError] of a child process that SIGTERM or SIGINT has ended, if Subscribe's context ends within a second.
 	//
 	// If Handle returns nil although the deadline has passed, as after a suspension of the process, its work counts
 	// and is not repeated, provided that it cannot have seen the cancellation: it has returned before that, or has
@@ -138,7 +139,7 @@ type consumer struct {
 	mu           sync.Mutex
 	unsettled    map[string]*delivery   // by receipt
 	byID         map[string]*delivery   // by message ID, the delivery that a later one finds; see trackLocked
-	remembered   []*delivery            // those in the phase remembered
+	lateAcks     lateAcks               // to repeat them when their messages arrive again
 	unhandled    int                    // deliveries in the phases queued and running
 	running      int                    // workers with a message
 	ready        []*delivery            // messages waiting for a worker
@@ -147,9 +148,10 @@ type consumer struct {
 	waitingSince time.Time // when a handler last started, or messages began to wait
 	stalled      bool      // messages were returned, and no handler has finished quickly since
 	stopping     bool
+	takeReturned bool // the messages of the last take were returned, and settleLoop has yet to see that
 }
 
-// phase is the state of a delivery. It only ever grows, except that a remembered delivery may be acknowledged again.
+// phase is the state of a delivery. It only ever grows.
 type phase uint8
 
 const (
@@ -157,7 +159,6 @@ const (
 	queued                     // for a worker, or for a message with the same ordering key
 	running                    // its handler has started
 	acknowledging              // its handler has returned nil, and the server has not responded yet
-	remembered                 // it was acknowledged late, and a later delivery may still arrive
 	ended
 )
 
@@ -179,11 +180,11 @@ type delivery struct {
 
 	handlerCtx ctxwatch.Context
 
-	later       *delivery // the latest delivery of the same message that has had to wait for this one
-	hasTurn     bool      // in the phase waiting: it would otherwise be ready
-	completed   bool      // the acknowledgement may count late
-	selfSettled bool      // the application has used the receipt, as in a transaction
-	delayLogged bool
+	later        *delivery // the latest delivery of the same message that has had to wait for this one
+	hasTurn      bool      // in the phase waiting: it would otherwise be ready
+	completed    bool      // the acknowledgement may count late
+	selfSettled  bool      // the application has used the receipt, as in a transaction
+	isRepetition bool      // it has no message, and only repeats a late acknowledgement
 }
 
 type outcome struct {
@@ -217,7 +218,7 @@ func (c *consumer) run(ctx context.Context) error {
 	c.returnQueued()
 	grace := time.AfterFunc(c.sub.Grace, stopHandling)
 	if err == nil {
-		c.receiver.returnUnanswered(sendCtx)
+		c.returnLastTake(sendCtx)
 	}
 	workers.Wait()
 	grace.Stop()
@@ -306,7 +307,6 @@ func (c *consumer) dispatch(messages []Message, requested time.Time) {
 		}
 		c.addReadyLocked(d)
 	}
-	c.forgetRememberedLocked()
 	c.mu.Unlock()
 	wake.Notify(c.received)
 }
@@ -467,6 +467,16 @@ func (c *consumer) returnQueued() {
 	c.ready, c.stopping = nil, true
 	c.workAdded.Broadcast()
 	c.extended.Broadcast()
+}
+
+// returnLastTake returns the messages of a canceled take to the queue; see repeatRefusedLocked.
+func (c *consumer) returnLastTake(ctx context.Context) {
+	c.receiver.returnUnanswered(ctx)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.takeReturned = true
+	wake.Notify(c.outcomeAdded)
 }
 
 // returnStalled gives the waiting messages back to the queue if no handler has started for stallTime, so that

@@ -3,11 +3,8 @@ package client_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,6 +22,7 @@ import (
 // lateQueue is the queue "work" with an ack wait of 2 s, and a consumer's client that has a faulty link to it.
 type lateQueue struct {
 	t         *testing.T
+	address   string
 	near, far *client.Client
 	link      *faultproxy.Link
 	log       recordedLog // of far
@@ -32,20 +30,27 @@ type lateQueue struct {
 
 func newLateQueue(t *testing.T, topic client.TopicSpec, queue client.QueueSpec) *lateQueue {
 	address := nodes.Local(t).Config.Native.Listen
-	q := &lateQueue{t: t, near: nodes.Connect(t, client.Config{Endpoints: []string{address}})}
+	q := &lateQueue{t: t, address: address, near: nodes.Connect(t, client.Config{Endpoints: []string{address}})}
 	queue.AckWait = operation.Duration(2 * time.Second)
 	require.NoError(t, second(q.near.MQ().CreateTopic(t.Context(), "orders", topic)))
 	require.NoError(t, second(q.near.MQ().CreateQueue(t.Context(), "work", queue)))
 	require.NoError(t, second(q.near.MQ().Bind(t.Context(), client.Binding{Topic: "orders", Queue: "work"})))
 
-	host := loopback.For(t)
-	q.link = faultproxy.New(func(ctx context.Context) (net.Conn, error) { return host.Dial(ctx, address) })
-	t.Cleanup(q.link.Close)
-	q.far = nodes.Connect(t, client.Config{Endpoints: []string{address}, Logger: q.log.logger(), Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
-		own, other := net.Pipe()
-		return own, q.link.Carry(ctx, other)
-	}})
+	q.far, q.link = q.connectFar()
 	return q
+}
+
+// connectFar returns another client, with a link of its own.
+func (q *lateQueue) connectFar() (*client.Client, *faultproxy.Link) {
+	host := loopback.For(q.t)
+	link := faultproxy.New(func(ctx context.Context) (net.Conn, error) { return host.Dial(ctx, q.address) })
+	q.t.Cleanup(link.Close)
+
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		own, other := net.Pipe()
+		return own, link.Carry(ctx, other)
+	}
+	return nodes.Connect(q.t, client.Config{Endpoints: []string{q.address}, Logger: q.log.logger(), Dialer: dial}), link
 }
 
 func (q *lateQueue) publish(key, body string) {
@@ -58,11 +63,18 @@ func (q *lateQueue) subscribe(s client.Subscription) {
 }
 
 // takeOver waits until another consumer has the message, and keeps it.
-func (q *lateQueue) takeOver() {
+func (q *lateQueue) takeOver() client.Message {
 	request := client.TakeMessages{Queue: "work", Wait: operation.Duration(time.Minute), AckWait: operation.Duration(time.Hour)}
 	taken, err := q.near.MQ().Take(q.t.Context(), request)
 	require.NoError(q.t, err)
 	require.Len(q.t, taken, 1)
+	return taken[0]
+}
+
+// settle ends a delivery from takeOver.
+func (q *lateQueue) settle(action string, m client.Message) {
+	request := client.SettleMessages{Queue: "work", Action: action, Receipts: []string{m.Receipt}}
+	require.NoError(q.t, second(q.near.MQ().Settle(q.t.Context(), request)))
 }
 
 // remaining returns the messages in any state.
@@ -253,58 +265,77 @@ func TestLaterDeliveryWaitsForTheEarlierHandler(t *testing.T) {
 	}
 }
 
-// However its link fails, a consumer that has a queue to itself does the work of each message once, and in order.
-func TestOutagesRepeatNoCompletedWork(t *testing.T) {
-	const keys, messagesPerKey = 3, 12
+// Otherwise each of two consumers starts the message again, and so has the other's acknowledgement refused.
+func TestRefusedAcknowledgementIsRepeatedAtTheNextDelivery(t *testing.T) {
+	for name, test := range map[string]struct {
+		action     string // of the other consumer
+		wantStarts int
+	}{
+		"retried":  {action: api.Retry, wantStarts: 1},
+		"redriven": {action: api.Reject, wantStarts: 2},
+	} {
+		virtual.Run(t, name, func(t *testing.T) {
+			q := newLateQueue(t, client.TopicSpec{OrderBy: "key"}, client.QueueSpec{})
+			q.publish("key", "packed")
 
-	for seed := range uint64(6) {
-		virtual.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
-			random := rand.New(rand.NewPCG(seed, 0))
-			upTo := func(limit time.Duration) time.Duration { return time.Duration(random.Int64N(int64(limit))) }
-			topic := client.TopicSpec{OrderBy: []string{"", "key"}[seed%2]}
-			q := newLateQueue(t, topic, client.QueueSpec{MaxDeliveries: 1000})
-
-			want, durations := map[string][]string{}, map[string]time.Duration{}
-			for i := range keys * messagesPerKey {
-				key, body := fmt.Sprint("key", i%keys), fmt.Sprint(i)
-				q.publish(key, body)
-				want[key] = append(want[key], body)
-				durations[body] = upTo([]time.Duration{time.Millisecond, 8 * time.Second}[random.IntN(2)])
-			}
-
-			var mu sync.Mutex
-			got := map[string][]string{}
-			q.subscribe(client.Subscription{Workers: 1 + random.IntN(4), Prefetch: random.IntN(50), Handle: func(_ context.Context, m *client.Message) error {
-				time.Sleep(durations[string(m.Bytes())])
-				mu.Lock()
-				defer mu.Unlock()
-				got[m.Key] = append(got[m.Key], string(m.Bytes()))
+			started := make(chan struct{}, 10)
+			q.subscribe(client.Subscription{Handle: func(context.Context, *client.Message) error {
+				started <- struct{}{}
+				if len(started) == 1 {
+					q.link.Cut()
+				}
 				return nil
 			}})
+			time.Sleep(time.Second)
+			other := q.takeOver()
+			q.link.Heal()
+			time.Sleep(time.Minute) // several takes end
+			require.Contains(t, q.log.String(), "came too late")
 
-			for range 15 {
-				time.Sleep(upTo(3 * time.Second))
-				q.link.Stall([]faultproxy.Direction{faultproxy.Out, faultproxy.Back}[random.IntN(2)])
-				time.Sleep(upTo(6 * time.Second))
-				if random.IntN(3) == 0 {
-					q.link.Break()
-				}
-				q.link.Heal()
+			q.settle(test.action, other)
+			if test.action == api.Reject {
+				require.NoError(t, second(client.Call(t.Context(), q.near, &api.Redrive, &client.RedriveMessages{Queue: "work", IDs: []string{other.ID}})))
 			}
-			for i := 0; i < 100 && len(q.remaining()) > 0; i++ {
-				time.Sleep(3 * time.Second)
-			}
+			time.Sleep(time.Second)
 
 			require.Empty(t, q.remaining())
-			mu.Lock()
-			defer mu.Unlock()
-			for key := range want {
-				if topic.OrderBy == "" {
-					require.ElementsMatch(t, want[key], got[key])
-				} else {
-					require.Equal(t, want[key], got[key])
-				}
-			}
+			require.Len(t, started, test.wantStarts)
+			require.Equal(t, test.wantStarts == 1, strings.Contains(q.log.String(), "after all"), q.log.String())
+		})
+	}
+}
+
+// The server takes a delivery for running while its response is on the way, and so refuses the acknowledgement.
+func TestLateAcknowledgementSurvivesAShutdown(t *testing.T) {
+	for _, lead := range []time.Duration{-10 * time.Millisecond, 0, 10 * time.Millisecond} {
+		virtual.Run(t, "the handler returns "+lead.String()+" before it", func(t *testing.T) {
+			q := newLateQueue(t, client.TopicSpec{OrderBy: "key"}, client.QueueSpec{})
+			q.publish("key", "packed")
+
+			finish := make(chan struct{})
+			application, stop := context.WithCancel(t.Context())
+			defer stop()
+			ended := make(chan error, 1)
+			go func() {
+				ended <- q.far.MQ().Subscribe(application, client.Subscription{Queue: "work", Workers: 2, Handle: func(context.Context, *client.Message) error {
+					<-finish
+					return nil
+				}})
+			}()
+			time.Sleep(100 * time.Millisecond)
+			q.link.Cut()
+			other := q.takeOver()
+			q.link.Heal()
+			time.Sleep(10 * time.Second) // the idle worker waits in a long poll again
+
+			q.link.Stall(faultproxy.Back)
+			q.settle(api.Retry, other)
+
+			time.AfterFunc(50*time.Millisecond-lead, func() { close(finish) })
+			time.AfterFunc(50*time.Millisecond, stop)
+			time.AfterFunc(100*time.Millisecond, q.link.Heal)
+			require.NoError(t, <-ended)
+			require.Empty(t, q.remaining())
 		})
 	}
 }

@@ -12,7 +12,7 @@ import pytest
 from support import PATIENCE, Proxy, eventually, make_queue, queue_counts
 
 import nekoq
-from nekoq._core.redeliveries import Redeliveries
+from nekoq._core.late_acks import LateAcks
 
 ACK_WAIT = "1s"
 Handler = Callable[[nekoq.Message], Awaitable[None]]
@@ -303,40 +303,65 @@ def test_redelivery_waits_for_a_handler_that_goes_on(
     assert caplog.text.count("kept the interpreter lock") == 1
 
 
-def delivery(id: str, order: str = "") -> nekoq.Message:
-    return nekoq.Message(id, b"", order=order)
+def test_refusal_is_remembered_beyond_the_take(
+    stage: Stage, caplog: pytest.LogCaptureFixture
+) -> None:
+    elsewhere = []
+
+    async def block(message: nekoq.Message) -> None:
+        if message.text == "slow":
+            elsewhere.append(stage.take_over())
+
+    def is_done() -> bool:
+        # After the refusal, other traffic ends the take. Only then does the message come back.
+        eventually(lambda: "came too late to count" in caplog.text)
+        stage.admin.mq.publish(stage.queue, "quick", key="other")
+        eventually(lambda: len(stage.calls) == 2)
+        stage.give_back(elsewhere[0])
+        return eventually(lambda: not stage.admin.mq.peek(stage.queue))
+
+    stage.fill("slow", order_by="key")
+    stage.consume(block, until=is_done)
+    assert stage.calls == [("slow", 1), ("quick", 1)]
+    assert caplog.text.count(f"message {elsewhere[0]['id']} came too late to count") == 1
 
 
-def received(redeliveries: Redeliveries, *messages: nekoq.Message) -> list[nekoq.Message]:
-    for message in messages:
-        redeliveries.add(message)
-    return redeliveries.release()
+def test_only_the_latest_late_acks_are_remembered() -> None:
+    late_acks = LateAcks()
+    for number in range(1001):
+        late_acks.remember(nekoq.Message(str(number), b"body", receipt="r"), was_refused=False)
+
+    oldest = late_acks.find("1")
+    assert late_acks.find("0") is None
+    assert oldest and (oldest.receipt, oldest.body) == ("r", b"")
 
 
-def test_redeliveries_of_a_key_leave_together() -> None:
-    redeliveries = Redeliveries()
-    first, second = received(redeliveries, delivery("1", "k"), delivery("2", "k"))
-    again = [delivery(id, "k") for id in "123"]
-    other_key = delivery("4", "l")
-    assert received(redeliveries, *again, other_key) == [other_key]
+@pytest.mark.parametrize("stops", ["before the ack", "after its refusal"])
+def test_shutdown_while_a_take_has_the_redelivery(
+    stage: Stage, stops: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    has_closed = threading.Event()
 
-    redeliveries.settled(first, acked_late=False)
-    assert redeliveries.release() == []
-    redeliveries.settled(second, acked_late=False)
-    assert redeliveries.release() == again
+    async def main() -> None:
+        async def block(message: nekoq.Message) -> None:
+            await stage.ask_for_more()
+            stage.block_until(message, "running", attempt=2)
+            if stops == "before the ack":
+                consumer.stop()
 
+        async with nekoq.aio.Client(stage.proxy.url) as client:
+            consumer = await client.mq.consume(stage.queue, block, ack_wait=3, concurrency=2)
+            stage.proxy.delay_until["/take"] = has_closed.is_set
+            await asyncio.to_thread(eventually, stage.late_acks)
+            if stops == "after its refusal":
+                await asyncio.to_thread(eventually, lambda: "too late" in caplog.text)
 
-@pytest.mark.parametrize("takes_between", [0, 1])
-def test_late_ack_is_remembered_for_one_take(takes_between: int) -> None:
-    redeliveries = Redeliveries()
-    (first,) = received(redeliveries, delivery("1"))
-    redeliveries.settled(first, acked_late=True)
-    for _ in range(takes_between):
-        redeliveries.end_take()
+    stage.fill("a", order_by="key")
+    asyncio.run(main())
+    has_closed.set()
 
-    redeliveries.add(again := delivery("1"))
-    expected = ([], [again]) if takes_between else ([first], [])
-    assert (redeliveries.end_take(), redeliveries.release()) == expected
+    assert stage.admin.mq.peek(stage.queue) == []
+    assert len(stage.late_acks()) == (1 if stops == "before the ack" else 2)
 
 
 def test_redelivery_that_arrives_after_the_answer(stage: Stage) -> None:

@@ -295,7 +295,7 @@ def test_handler_that_has_seen_the_loss_acknowledges_nothing(
     with proxied.mq.consume(name, handle, ack_wait=1.5):
         assert started.wait(PATIENCE)
         proxy.down = True
-        eventually(lambda: "is lost" in caplog.text)
+        eventually(lambda: "is overdue" in caplog.text)
         proxy.down = False
         finish.set()
 

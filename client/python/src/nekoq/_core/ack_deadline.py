@@ -41,6 +41,11 @@ class AckDeadline:
         return (self._refused_at or time.monotonic()) >= self._at
 
     @property
+    def is_valid(self) -> bool:
+        """Whether the server has certainly not delivered the message again."""
+        return not self.refused and time.monotonic() < self._at
+
+    @property
     def extend_at(self) -> float:
         return self._at - self.extension * 3 / 4
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import math
 import time
-from collections import deque
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,9 +12,10 @@ from ..errors import Error
 from .ack_deadline import AckDeadline
 from .background import Background
 from .encoding import duration, parse_duration
+from .lanes import Lanes
+from .late_acks import LateAcks
 from .message import Message, Reject, Retry, delivered_message, in_handlers, is_stored
 from .receiver import Receiver
-from .redeliveries import Redeliveries
 from .runtime import Handler, Scope
 from .settler import ACK, LATE_ACK, LOST, LOST_BUT_RUNNING, RETURN, Outcome, Settler, outcome_of
 from .tracing import message_trace
@@ -27,6 +27,7 @@ _MAX_AUTO_PREFETCH = 256
 _PREFETCH_SECONDS = 0.25
 _STALL_SECONDS = 1.0
 _BACKLOG_TIMEOUT = 10.0
+_OVERDUE = "is overdue, and is acknowledged only if its handler completes"
 
 _parse_ack_wait = functools.lru_cache(parse_duration)  # most messages have the same
 
@@ -50,6 +51,13 @@ def _has_stopped_for_loss(message: Message, scope: Scope, outcome: Outcome) -> b
     if scope.interrupted or message._loss_noticed:
         return True
     return message._is_lost and outcome is not ACK
+
+
+def _log_refused_ack(message: Message) -> None:
+    log.warning(
+        "the acknowledgement of message %s came too late to count, so its work may be repeated",
+        message.id,
+    )
 
 
 class Consumer(Background):
@@ -82,19 +90,17 @@ class Consumer(Background):
         self._handler_seconds = 0.0  # a moving average
 
         self._held: dict[Message, AckDeadline] = {}  # not yet settled
-        self._redeliveries = Redeliveries()  # waiting for an earlier delivery to be settled
-        self._ready: deque[Message] = deque()
-        self._lanes: dict[str, deque[Message]] = {}  # waiting for an earlier message, by order
+        self._lanes = Lanes()
         self._running: set[Message] = set()
         self._outcomes: dict[Message, Outcome] = {}  # not yet confirmed by a server
         self._extend_at = math.inf
+        self._late_acks = LateAcks()
+        self._has_returned_last_take = False  # the one that the shutdown has cancelled
 
-        self._followers: set[Message] = set()  # held messages that have waited in a lane
         self._watched: dict[Message, Scope] = {}  # in a handler, with the scope of its worker
         self._limits: dict[Message, _TimeLimit] = {}  # in a handler, if there is a timeout
         self._explained_at = -math.inf  # when a missed deadline was last logged
 
-        self._unstarted: dict[Message, float] = {}  # in order, with the time when they were taken
         self._last_start = 0.0
         self._check_at = math.inf  # when to look for messages that have waited too long
         self._stalled = False  # messages were returned, and no handler has been quick since
@@ -118,26 +124,32 @@ class Consumer(Background):
             if self._backlog:
                 await self._take_backlog()
             else:
-                await self._state.until(lambda: not self._ready and self._wants_more())
+                await self._state.until(lambda: not self._lanes.ready and self._wants_more())
                 await self._persist(lambda: self._take(LONG_POLL))
 
     async def _clean_up(self) -> None:
         with self._state:
-            while self._ready:
-                self._finish(self._ready.popleft(), RETURN)
+            self._return(self._lanes.give_up_waiting(time.monotonic()))
 
         grace_ends = time.monotonic() + self._grace
         try:
             await self._receiver.return_unanswered()
+            with self._state:
+                self._has_returned_last_take = True
+
             await self._state.until(lambda: not self._running, grace_ends - time.monotonic())
             self._watchdog.cancel()
             await self._interrupt_running()
-            await self._state.until(
-                lambda: not self._outcomes or not self._helpers, self._transport.settings.timeout
-            )
+            await self._await_settlement()
+            await self._repeat_refused_acks()
         finally:
             self._watchdog.cancel()
             self._reporter.cancel()
+
+    async def _await_settlement(self) -> None:
+        await self._state.until(
+            lambda: not self._outcomes or not self._helpers, self._transport.settings.timeout
+        )
 
     async def _interrupt_running(self) -> None:
         """Let handlers stop before their messages go to another consumer."""
@@ -165,13 +177,13 @@ class Consumer(Background):
         return max(self._concurrency, min(each * self._concurrency, _MAX_AUTO_PREFETCH))
 
     def _room(self, window: int) -> int:
-        unhandled = len(self._held) - len(self._outcomes) - len(self._redeliveries)
+        unhandled = len(self._held) - len(self._outcomes) - self._lanes.count_blocked()
         return min(window - unhandled, MAX_BATCH - len(self._held))
 
     def _wants_more(self) -> bool:
         window = self._window()
         room = self._room(window)
-        has_idle_worker = len(self._running) + len(self._ready) < self._concurrency
+        has_idle_worker = len(self._running) + len(self._lanes.ready) < self._concurrency
         return room > 0 and (has_idle_worker or 2 * room >= window)
 
     async def _take_backlog(self) -> None:
@@ -195,52 +207,33 @@ class Consumer(Background):
         taken = await self._receiver.take(limit, wait, timeout)
         items = taken.get("messages") or ()
 
+        deadlines = {
+            delivered_message(item): AckDeadline(requested_at, _parse_ack_wait(item["ack_wait"]))
+            for item in items
+        }
         with self._state:
             self._backlog = len(items) == limit
-            for item in items:
-                deadline = AckDeadline(requested_at, _parse_ack_wait(item["ack_wait"]))
-                self._hold(delivered_message(item), deadline)
-            for message in self._redeliveries.end_take():
-                self._held[message] = AckDeadline(requested_at, ack_wait=0)
-                self._outcomes[message] = LATE_ACK
-            self._release()
+            if deadlines:
+                self._hold(deadlines)
 
-            if items:
-                self._watchdog.wake_by(math.inf)  # it looks for stalls from now on
-
-    def _hold(self, message: Message, deadline: AckDeadline) -> None:
-        self._held[message] = deadline
-        self._extend_at = min(self._extend_at, deadline.extend_at)
-        if not is_stored(message):
-            self._enqueue(message, time.monotonic())
-        elif replaced := self._redeliveries.add(message):
-            self._outcomes[replaced] = RETURN
-
-    def _release(self) -> None:
-        """Pass on the deliveries that do not wait for an earlier delivery of their message."""
+    def _hold(self, deadlines: dict[Message, AckDeadline]) -> None:
         now = time.monotonic()
-        for message in self._redeliveries.release():
-            if self._stopping:
-                self._outcomes[message] = RETURN
-            else:
-                self._enqueue(message, now)
+        self._held |= deadlines
+        self._return(self._lanes.add(deadlines, now))
+        for message in deadlines:
+            self._repeat_late_ack(message.id, message)
 
-        if self._unstarted:
-            self._check_at = min(self._check_at, now + _STALL_SECONDS)
+        self._extend_at = min(self._extend_at, *(one.extend_at for one in deadlines.values()))
+        self._check_at = min(self._check_at, now + _STALL_SECONDS)
+        self._watchdog.wake_by(math.inf)  # it looks for stalls from now on
 
-    def _enqueue(self, message: Message, now: float) -> None:
-        self._unstarted[message] = now
-        if message.order in self._lanes:
-            self._lanes[message.order].append(message)
-            self._followers.add(message)
-            return
-        if message.order:
-            self._lanes[message.order] = deque()
-        self._ready.append(message)
+    def _return(self, messages: list[Message]) -> None:
+        for message in messages:
+            self._outcomes[message] = RETURN
 
     def _return_if_stalled(self, now: float) -> None:
         """Let other consumers have the messages that wait behind slow handlers."""
-        since = next(iter(self._unstarted.values()), math.inf)
+        since = self._lanes.waiting_since()
         if self._prefetch:
             since = max(since, self._last_start)
         self._check_at = since + _STALL_SECONDS
@@ -248,15 +241,8 @@ class Consumer(Background):
             return
 
         # All go back together. The server withholds an ordering key while any of it is held.
-        unstarted, self._unstarted = self._unstarted, {}
+        self._return(self._lanes.give_up_waiting(now))
         self._stalled, self._check_at = True, math.inf
-        self._ready.clear()
-        self._lanes = {message.order: deque() for message in self._running if message.order}
-        for message in unstarted:
-            if is_stored(message):
-                self._outcomes[message] = RETURN
-            else:
-                self._enqueue(message, now)
 
     # Handling
 
@@ -272,32 +258,33 @@ class Consumer(Background):
 
     async def _work(self, scope: Scope) -> None:
         while True:
-            if not self._ready:
-                await self._state.until(lambda: self._ready or self._stopping)
+            if not self._lanes.ready:
+                await self._state.until(lambda: self._lanes.ready or self._stopping)
             with self._state:
                 if self._stopping:
                     return
-                if not self._ready:
+                if not self._lanes.ready:
                     continue
-                message = self._ready.popleft()
-                del self._unstarted[message]
+                message, is_follower = self._lanes.start()
                 self._running.add(message)
                 self._last_start = time.monotonic()
                 deadline = self._held[message]
 
-            if await self._admit(message, deadline, scope):
+            if await self._admit(message, deadline, scope, is_follower):
                 await self._handle(message, scope)
             if message.lost or scope.interrupted:
                 return
 
-    async def _admit(self, message: Message, deadline: AckDeadline, scope: Scope) -> bool:
+    async def _admit(
+        self, message: Message, deadline: AckDeadline, scope: Scope, is_follower: bool
+    ) -> bool:
         """Have a message watched if its handler has time to start, and return it otherwise."""
 
         def has_time() -> bool:
             return time.monotonic() < deadline.start_by or not is_stored(message)
 
         # A follower does not wait, because its predecessor may be with another consumer by then.
-        if not has_time() and message not in self._followers:
+        if not has_time() and not is_follower:
             decided = await self._state.until(
                 lambda: has_time() or message.lost or self._stopping, deadline.extension
             )
@@ -341,10 +328,10 @@ class Consumer(Background):
                     self._finish(message, outcome)
 
     async def _outcome_of_failure(self, message: Message, error: Exception) -> Outcome:
-        if isinstance(error, Retry | Reject):
-            return outcome_of(error)
         if await self._is_caused_by_shutdown(error):
             return LOST
+        if isinstance(error, Retry | Reject):
+            return outcome_of(error)
 
         log.error("the handler of message %s failed", message.id, exc_info=error)
         if error is message._decoding_error:  # another delivery would fail in the same way
@@ -354,29 +341,20 @@ class Consumer(Background):
     def _finish(self, message: Message, outcome: Outcome) -> None:
         """Record an outcome. A message that may come again takes its successors with it."""
         self._running.discard(message)
-        self._unstarted.pop(message, None)
         self._limits.pop(message, None)
         if self._watched.pop(message, None) and time.monotonic() >= self._held[message].cancel_at:
             message.lost = True  # the handler has kept the watchdog from running
         self._outcomes[message] = outcome
-        if not message.order:
-            return
 
-        lane = self._lanes[message.order]
-        has_ended = outcome.action in ("ack", "reject") and not message.lost
-        if lane and has_ended and not self._stopping:
-            self._ready.append(lane.popleft())
-        else:
-            for successor in self._lanes.pop(message.order):
-                del self._unstarted[successor]
-                self._outcomes[successor] = RETURN
+        may_come_again = message.lost or outcome.action not in ("ack", "reject")
+        self._return(self._lanes.finish(message, may_come_again=may_come_again))
 
     # Watching
 
     def _enforce_deadlines(self, now: float) -> float | None:
         """Cancel handlers before their deadlines, and return when to look again."""
         for message in [m for m in self._watched if now >= self._held[m].cancel_at]:
-            self._explain(message, self._held[message], "is lost unless its handler completes")
+            self._explain(message, self._held[message], _OVERDUE)
             self._lose(message, cancel=True)
         self._enforce_limits(now)
 
@@ -475,7 +453,7 @@ class Consumer(Background):
         deadline = self._held[message]
         deadline.refuse()
         if deadline.was_missed and message in self._watched:
-            self._explain(message, deadline, "is lost unless its handler completes")
+            self._explain(message, deadline, _OVERDUE)
 
         # After not_found, the handler itself may have acknowledged the message.
         self._lose(message, cancel=code == "stale_token")
@@ -509,7 +487,7 @@ class Consumer(Background):
             return False
 
         deadline = self._held[message]
-        is_late = deadline.was_missed or deadline.refused or self._redeliveries.waiting_for(message)
+        is_late = not deadline.is_valid or self._lanes.redelivery_of(message)
         if not is_late or not is_stored(message):
             return False
 
@@ -525,41 +503,89 @@ class Consumer(Background):
         with self._state:
             # The deadline may have passed while the request was on its way.
             late = {m for m in messages if m.receipt in refused and self._check_lateness(m)}
-            self._forget([m for m in messages if m not in late], refused)
+            settled = [message for message in messages if message not in late]
+            self._forget(settled)
+
+        # The other refusal, not_found, is the response to a repeated acknowledgement.
+        if outcome is ACK and refused:
+            for message in settled:
+                if refused.get(message.receipt) == "stale_token":
+                    _log_refused_ack(message)
+
+    def _forget(self, messages: list[Message]) -> None:
+        """Drop messages whose outcomes a server has accepted or refused."""
+        now = time.monotonic()
+        was_blocked = self._lanes.count_blocked()
+        for message in messages:
+            outcome = self._outcomes.pop(message)
+            del self._held[message]
+            redelivery = self._lanes.settle(message, now)
+            if redelivery and outcome is not LATE_ACK:
+                self._repeat_late_ack(redelivery.id, redelivery)  # which its arrival had to put off
+
+        if self._stopping:
+            self._return(self._lanes.give_up_waiting(now))
+        elif was_blocked:
+            self._check_at = min(self._check_at, now + _STALL_SECONDS)
+
+    # Acknowledging late
+
+    def _repeat_late_ack(self, id: str, redelivery: Message | None) -> None:
+        """If a message was acknowledged late, do so again before its redelivery may start."""
+        message = self._late_acks.find(id)
+        if message and self._lanes.reopen(message, redelivery):
+            self._held[message] = AckDeadline(time.monotonic(), ack_wait=0)
+            self._outcomes[message] = LATE_ACK
+
+    async def _repeat_refused_acks(self) -> None:
+        """Try once more at a shutdown, because the cancelled take may have caused a refusal.
+
+        That take can even get its messages after the first request to return them.
+        """
+        with self._state:
+            ids = [] if self._outcomes else self._late_acks.refused_ids()
+        if not ids:
+            return
+
+        await self._receiver.return_unanswered()
+        with self._state:
+            for id in ids:
+                self._repeat_late_ack(id, None)
+        await self._await_settlement()
 
     async def _send_late_acks(self, messages: list[Message]) -> None:
+        # A shutdown cancels a take, whose redeliveries cannot be named in `unstarted`. Until they
+        # are returned, the server takes them to be running.
+        await self._state.until(lambda: not self._stopping or self._has_returned_last_take)
         with self._state:
-            named = {message: self._redeliveries.waiting_for(message) for message in messages}
+            named = {message: self._lanes.redelivery_of(message) for message in messages}
+
         unstarted = [redelivery for redelivery in named.values() if redelivery]
         ack_wait = self._held[messages[0]].extension
         refused = await self._settler.settle(LATE_ACK, messages, ack_wait, unstarted)
 
         with self._state:
             # The server has not yet judged a redelivery that arrived in the meantime.
-            judged = [m for m in messages if self._redeliveries.waiting_for(m) is named[m]]
+            judged = [m for m in messages if self._lanes.redelivery_of(m) is named[m]]
             for message in judged:
-                if named[message] and refused.get(message.receipt) != "stale_token":
-                    del self._held[self._redeliveries.drop_waiting_for(message)]
-            self._forget(judged, refused)
+                if refused.get(message.receipt) == "stale_token":
+                    self._note_refused_late_ack(message, named[message])
+                else:
+                    self._note_accepted_late_ack(message, named[message])
+            self._forget(judged)
 
-    def _forget(self, messages: list[Message], refused: dict[str, str]) -> None:
-        """Drop messages whose outcomes a server has accepted or refused."""
-        repeated = []
-        for message in messages:
-            outcome = self._outcomes.pop(message)
-            del self._held[message]
-            self._followers.discard(message)
-            self._redeliveries.settled(message, acked_late=outcome is LATE_ACK)
-            # The other refusal, not_found, is the response to a repeated acknowledgement.
-            if outcome.action == "ack" and refused.get(message.receipt) == "stale_token":
-                repeated.append(message.id)
+    def _note_accepted_late_ack(self, message: Message, redelivery: Message | None) -> None:
+        self._late_acks.remember(message, was_refused=False)
+        if redelivery:
+            self._lanes.drop(redelivery)
+            del self._held[redelivery]
 
-        self._release()
-        if repeated:
-            log.warning(
-                "%s: the acknowledgement of %d messages, such as %s, came too late to count, "
-                "so their work may be repeated",
-                self._name,
-                len(repeated),
-                repeated[0],
-            )
+    def _note_refused_late_ack(self, message: Message, redelivery: Message | None) -> None:
+        if message not in self._late_acks:
+            _log_refused_ack(message)
+
+        # If the latest delivery was named, no other consumer was the reason: the refusal is final.
+        if redelivery and self._held[redelivery].is_valid:
+            self._late_acks.forget(message)
+        else:
+            self._late_acks.remember(message, was_refused=True)

@@ -36,10 +36,13 @@ class Receiver:
         request = self._source | {"max": limit, "wait": wait}
         while True:
             try:
-                return await self._send(request, timeout)
+                taken = await self._send(request, timeout)
             except Error as error:
                 if error.code != "unknown_field" or not self._omit_newer_fields(error):
                     raise
+            else:
+                self._unanswered = 0
+                return taken
 
     async def return_unanswered(self) -> None:
         """Return what a cancelled take has received. If that fails, the messages time out."""
@@ -52,9 +55,7 @@ class Receiver:
         def next_attempt() -> dict[str, Any]:
             return request | self._identify_attempt()
 
-        taken = await self._transport.call("mq-take", next_attempt, key=False, timeout=timeout)
-        self._unanswered = 0
-        return taken
+        return await self._transport.call("mq-take", next_attempt, key=False, timeout=timeout)
 
     def _identify_attempt(self) -> dict[str, Any]:
         now = time.monotonic()

@@ -1,6 +1,7 @@
 """Each call of a handler has its own copy of the context variables."""
 
 import asyncio
+import decimal
 import queue
 from contextvars import ContextVar, copy_context
 
@@ -86,6 +87,21 @@ def test_cancelled_coroutine_cleans_up_in_its_context(
     make_queue(nekoq_client, name)
     nekoq_client.mq.enqueue(name, "x")
     assert asyncio.run(main()) == "own"
+
+
+def test_decimal_context_is_not_shared(client: nekoq.Client, name: str) -> None:
+    seen = queue.Queue[int]()
+
+    def handle(_: object) -> None:
+        precision, decimal.getcontext().prec = decimal.getcontext().prec, 3
+        seen.put(precision)
+
+    make_queue(client, name)
+    with decimal.localcontext(decimal.Context(prec=10)) as own:
+        client.mq.consume(name, handle)
+        client.mq.publish_many(name, [nekoq.NewMessage(body) for body in "12"])
+        assert [seen.get(timeout=PATIENCE) for _ in "12"] == [10, 10]
+        assert own.prec == 10
 
 
 def cause_three_calls(client: nekoq.Client, name: str, value: str) -> None:

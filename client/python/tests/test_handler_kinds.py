@@ -3,9 +3,11 @@
 import asyncio
 import contextlib
 import functools
+import queue
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest import mock
 
 import pytest
 from support import PATIENCE, eventually, make_queue, start_run
@@ -150,12 +152,35 @@ def test_result_that_awaits_to_itself(
     assert asyncio_results(nekoq_server.url, nekoq_client, name, lambda _: Model()) == ("", "")
 
 
+TEST_DOUBLES: dict[str, Callable[[], Any]] = {
+    "Mock": mock.Mock,
+    "MagicMock": mock.MagicMock,
+    "spec of a function": lambda: mock.Mock(spec=function),
+    "spec of a method": lambda: mock.MagicMock(spec=WithCall().__call__),
+    "autospec of a function": lambda: mock.create_autospec(function),
+    "method of an autospec": lambda: mock.create_autospec(queue.Queue, instance=True).put,
+    "partial of a mock": lambda: functools.partial(mock.Mock(spec=function)),
+    "returns a mock of a function": lambda: mock.Mock(return_value=mock.Mock(spec=function)),
+}
+
+
+@pytest.mark.parametrize("kind", TEST_DOUBLES)
+def test_doubles_are_handlers(
+    nekoq_server: LocalSwitch, nekoq_client: nekoq.Client, name: str, kind: str
+) -> None:
+    handler = TEST_DOUBLES[kind]()
+    assert asyncio_results(nekoq_server.url, nekoq_client, name, handler) == ("", "")
+    with nekoq_client.mq.consume(name, handler), nekoq_client.jobs.work(name, handler):
+        assert results(nekoq_client, name) == ("", "")
+
+
 @pytest.mark.parametrize(
     ("handler", "error"),
     [
         (generator, "generator function"),
         (async_generator, "generator function"),
         (functools.partial(generator), "generator function"),
+        (WithGeneratorCall().__call__, "generator function"),
         (WithGeneratorCall(), "generator function"),
         (WithCall, "pass an instance"),
         ("handle", "of type str"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextvars
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING
 from .._generated import Duration
 from ..errors import ClosedError, Error
 from . import tracing
+from .context import HandlerContext
 from .encoding import to_seconds
 from .handlers import is_stopped_child
 from .runtime import Handler, Monitor, T, Work, sleep
@@ -20,7 +20,7 @@ from .transport import Backoff, Transport, log
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-_SIGNAL_LAG_SECONDS = 1.5  # `run_forever` may take a second to notice a signal
+_SIGNAL_LAG_SECONDS = 1.0  # by which a child's signal may precede the shutdown
 
 
 class Background(ABC):
@@ -35,7 +35,7 @@ class Background(ABC):
         self._transport = transport
         self._runtime = transport.runtime
         self._name = name
-        self._context = contextvars.copy_context()  # of the thread or task that starts the loop
+        self._context = HandlerContext()  # of the thread or task that starts the loop
         self._warned_of_fork = False
         self._reset_process_state()
 

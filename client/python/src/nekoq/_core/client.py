@@ -104,7 +104,9 @@ class Client:
 
         async def wait() -> None:
             # A signal that arrives just before a blocking wait begins does not interrupt it.
-            while not await transport.state.until(lambda: self._stopping or transport.failure, 1):
+            while not await transport.state.until(
+                lambda: self._stopping or transport.failure, 0.25
+            ):
                 pass
 
         try:

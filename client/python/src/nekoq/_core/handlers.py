@@ -10,8 +10,10 @@ import functools
 import inspect
 import signal
 import subprocess
+from collections.abc import Iterator
 from contextlib import AsyncContextDecorator, ContextDecorator
 from types import AsyncGeneratorType, FunctionType, GeneratorType, MethodType
+from typing import Any
 
 from .runtime import Runtime
 
@@ -26,8 +28,7 @@ def check_handler(runtime: Runtime, name: str, handler: object) -> None:
     if not callable(handler):
         raise TypeError(f"{name} is of type {type(handler).__name__}; pass a function")
 
-    while isinstance(handler, functools.partial):
-        handler = handler.func
+    handler = _unwrap(handler)
     if isinstance(handler, type):
         if any("__call__" in vars(base) for base in handler.__mro__):
             raise TypeError(
@@ -38,12 +39,24 @@ def check_handler(runtime: Runtime, name: str, handler: object) -> None:
 
     # A decorator may well run a coroutine or a generator, so what it wraps is not examined.
     for function in (handler, type(handler).__call__):
+        # Not isinstance: a mock with a spec claims to be a function, but has no real code flags.
+        if type(function) is not FunctionType:
+            continue
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(
                 f"{name} is a generator function, so it would never run; remove its yield"
             )
         if inspect.iscoroutinefunction(function) and not runtime.awaits_handlers:
             raise TypeError(f"{name} is a coroutine function, and {USE_ASYNCIO}")
+
+
+def _unwrap(handler: Any) -> Any:
+    """Return the callable behind partials and bound methods."""
+    if issubclass(type(handler), functools.partial):
+        return _unwrap(handler.func)
+    if type(handler) is MethodType:
+        return _unwrap(handler.__func__)
+    return handler
 
 
 def check_result(result: object) -> object:
@@ -53,12 +66,12 @@ def check_result(result: object) -> object:
             f"the handler returned the generator {result.__name__}, which nothing iterates over; "
             "remove the yield, or return a list"
         )
-    if isinstance(result, ContextDecorator | AsyncContextDecorator):
+    if issubclass(type(result), ContextDecorator | AsyncContextDecorator):
         raise TypeError(
             "the handler returned a context manager, which nothing enters; "
             "remove its @contextmanager, or use it in a with statement"
         )
-    if isinstance(result, FunctionType | MethodType | functools.partial):
+    if issubclass(type(result), FunctionType | MethodType | functools.partial):
         raise TypeError(
             "the handler returned a function instead of calling it; "
             "check it and its decorators for missing parentheses"
@@ -67,8 +80,18 @@ def check_result(result: object) -> object:
 
 
 def is_stopped_child(error: Exception) -> bool:
-    """Whether an error, or its cause, says that a child process was told to stop."""
+    """Whether an error, or any of its causes, says that a child process was told to stop."""
     return any(
         isinstance(one, subprocess.CalledProcessError) and one.returncode in _STOPPED_CODES
-        for one in (error, error.__cause__, error.__context__)
+        for one in _with_causes(error)
     )
+
+
+def _with_causes(error: BaseException) -> Iterator[BaseException]:
+    pending, seen = [error], set()  # a chain can have a cycle
+    while pending:
+        one = pending.pop()
+        if id(one) not in seen:
+            seen.add(id(one))
+            yield one
+            pending += [cause for cause in (one.__cause__, one.__context__) if cause is not None]

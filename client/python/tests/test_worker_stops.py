@@ -7,7 +7,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
@@ -88,6 +88,7 @@ def test_hung_handler_is_abandoned(
     second = impatient.jobs.run(name)["run"]
     assert impatient.jobs.wait_run(second, timeout=PATIENCE)["state"] == "succeeded"
     eventually(lambda: f"the handler of run {first} has not stopped" in caplog.text)
+    assert "make it return when run.cancelled is set" in caplog.text
 
 
 def test_on_lost_fail_allows_no_retry_beside_a_hung_handler(
@@ -145,6 +146,30 @@ def test_blocked_loop_is_blamed_for_a_lost_lease(
     ):
         asyncio.run(main())
     assert "blocked the event loop" in caplog.text and "connection" not in caplog.text
+
+
+def test_run_does_not_start_after_another_has_blocked_past_the_lease(name: str) -> None:
+    calls: list[tuple[str, int]] = []
+
+    async def handle(run: nekoq.Run) -> None:
+        calls.append((run.id, run.attempt))
+        if len(calls) == 1:
+            eventually(lambda: all(admin.jobs.get_run(id)["state"] != "running" for id in ids))
+
+    async def main() -> None:
+        async with nekoq.aio.Client(server.url) as client:
+            await client.jobs.work(name, handle, concurrency=2)
+            for id in ids:
+                await client.jobs.wait_run(id, timeout=PATIENCE)
+
+    with (
+        LocalSwitch({"scheduling.worker_lease": "2s"}) as server,
+        nekoq.Client(server.url) as admin,
+    ):
+        set_job(admin, name, concurrency="allow")
+        ids = [admin.jobs.run(name)["run"] for _ in range(2)]
+        asyncio.run(main())
+    assert [attempt for _, attempt in calls].count(1) == 1
 
 
 def test_coroutine_that_swallows_its_cancellation_does_not_succeed(
@@ -216,12 +241,26 @@ def test_stopping_worker_does_not_get_the_run_that_it_has_lost(
     assert attempts == [1]
 
 
+def stop_child() -> None:
+    subprocess.run("kill -TERM $$", shell=True, check=True)
+
+
+def wrap_stopped_child() -> None:
+    try:
+        stop_child()
+    except subprocess.CalledProcessError as error:
+        wrapped = OSError("cannot export")
+        wrapped.__cause__ = error
+    raise nekoq.Reject("cannot handle") from wrapped
+
+
+@pytest.mark.parametrize("work", [stop_child, wrap_stopped_child])
 def test_child_process_that_is_stopped_with_the_consumer(
-    nekoq_client: nekoq.Client, name: str
+    nekoq_client: nekoq.Client, name: str, work: Callable[[], None]
 ) -> None:
     def handle(_: nekoq.Message) -> None:
         consumer.stop()
-        subprocess.run("kill -TERM $$", shell=True, check=True)
+        work()
 
     make_queue(nekoq_client, name, back_off=["10m"])
     consumer = nekoq_client.mq.consume(name, handle)

@@ -314,7 +314,8 @@ class Worker(Background):
         for run in [run for run in self._handling.values() if now >= run._abandon_at]:
             log.warning(
                 "the handler of run %s has not stopped %s after its cancellation, "
-                "and runs beside others",
+                "and runs beside others; make it return when run.cancelled is set, "
+                "and give its blocking calls timeouts",
                 run.id,
                 duration(self._kill_grace),
             )
@@ -388,7 +389,8 @@ class Worker(Background):
         async def handle() -> None:
             nonlocal outcome, output
             await self._await_turn(run)
-            outcome, output = await self._handle(run)
+            if self._admit(run):
+                outcome, output = await self._handle(run)
 
         try:
             await run._scope.run(handle())
@@ -408,6 +410,16 @@ class Worker(Background):
                     self._watchdog.wake_by(run._abandon_at)
                     return
             await self._state.until(lambda: run.id not in self._handling)
+
+    def _admit(self, run: Run) -> bool:
+        """Whether a run may still start. Another handler may have stalled this process."""
+        with self._state:
+            now = time.monotonic()
+            if now >= self._deadline:
+                self._running.discard(run)  # a later poll has it again if it is still this worker's
+            elif now >= run._deadline:
+                self._cancel_overdue(now)
+            return run in self._running and not (run._killed or run._stopped_as)
 
     async def _handle(self, run: Run) -> tuple[str, str]:
         """Return the outcome and the output."""

@@ -336,32 +336,43 @@ def test_only_the_latest_late_acks_are_remembered() -> None:
     assert oldest and (oldest.receipt, oldest.body) == ("r", b"")
 
 
-@pytest.mark.parametrize("stops", ["before the ack", "after its refusal"])
+@pytest.mark.parametrize("stops_first", [True, False])
 def test_shutdown_while_a_take_has_the_redelivery(
-    stage: Stage, stops: str, caplog: pytest.LogCaptureFixture
+    stage: Stage,
+    stops_first: bool,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.setattr("nekoq._core.receiver._LAST_TAKE_SECONDS", PATIENCE)
     has_closed = threading.Event()
+
+    def is_returning() -> bool:
+        return any(b"return_only" in take.body for take in stage.proxy.requests("/take"))
 
     async def main() -> None:
         async def block(message: nekoq.Message) -> None:
             await stage.ask_for_more()
             stage.block_until(message, "running", attempt=2)
-            if stops == "before the ack":
+            if stops_first:
+                stage.proxy.slow = "/take"
                 consumer.stop()
 
         async with nekoq.aio.Client(stage.proxy.url) as client:
             consumer = await client.mq.consume(stage.queue, block, ack_wait=3, concurrency=2)
             stage.proxy.delay_until["/take"] = has_closed.is_set
-            await asyncio.to_thread(eventually, stage.late_acks)
-            if stops == "after its refusal":
-                await asyncio.to_thread(eventually, lambda: "too late" in caplog.text)
+            await asyncio.to_thread(eventually, lambda: is_returning() or "too late" in caplog.text)
+
+            # An acknowledgement that does not wait for the return gets ahead of it.
+            await client.mq.publish(stage.queue + "-other", "x")
+            stage.proxy.slow = None
 
     stage.fill("a", order_by="key")
+    make_queue(stage.admin, stage.queue + "-other")
     asyncio.run(main())
     has_closed.set()
 
     assert stage.admin.mq.peek(stage.queue) == []
-    assert len(stage.late_acks()) == (1 if stops == "before the ack" else 2)
+    assert len(stage.late_acks()) == (1 if stops_first else 2)
 
 
 def test_redelivery_that_arrives_after_the_answer(stage: Stage) -> None:

@@ -458,19 +458,20 @@ export class Consumer extends Background {
     const refused = await this.#settle({ ...ACK, late: true, unstarted: receipts.length > 0 ? receipts : undefined }, messages);
 
     for (const message of messages) {
-      const later = this.#deliveries.after(message);
-      if (!later.every((delivery) => unstarted.has(delivery))) continue; // one arrived meanwhile, so ask again
-
       const code = refused.get(message.receipt);
-      this.#logLateAckResult(message, code);
-
       const wasRefused = code === "stale_token";
-      if (!wasRefused) for (const delivery of later) this.#discard(delivery);
+      const later = this.#deliveries.after(message);
+      const hasNewDelivery = !later.every((delivery) => unstarted.has(delivery));
+
+      // A delivery that arrived during the request may be the only reason for a refusal.
+      if (!(wasRefused && hasNewDelivery)) this.#noteLateAck(message, code);
+      if (hasNewDelivery) continue; // the outcome stays, and is sent again
 
       // The response is final if the latest delivery is here. Otherwise one may be on its way, or with another consumer.
       const latest = later.at(-1);
       if (latest && !latest.deadline.isOver) this.#lateAcks.delete(message.id);
-      else this.#lateAcks.set(message.id, { receipt: message.receipt, wasRefused });
+
+      if (!wasRefused) for (const delivery of later) this.#discard(delivery);
       this.#forget(message);
     }
   }
@@ -486,9 +487,11 @@ export class Consumer extends Background {
     this.warn(`acknowledging message ${first.id}${others} late: ${this.#explainDelay(first)}`);
   }
 
-  /** Logs a refusal once, and corrects that line if a repetition is accepted. */
-  #logLateAckResult({ id, receipt }: Message, code: string | undefined): void {
+  /** Remembers the response. It logs a refusal once, and corrects that line if a repetition is accepted. */
+  #noteLateAck({ id, receipt }: Message, code: string | undefined): void {
     const previous = this.#lateAcks.get(id);
+    this.#lateAcks.set(id, { receipt, wasRefused: code === "stale_token" });
+
     if (previous?.receipt === receipt) {
       if (previous.wasRefused && !code) this.warn(`the late acknowledgement of message ${id} counts after all`);
     } else if (code === "stale_token") {

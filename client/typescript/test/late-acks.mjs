@@ -168,10 +168,11 @@ it("asks the server about a delivery that arrives after the late acknowledgement
     proxy.holdBack = (path) => path.includes("/take") && eventually(() => proxy.requests("/receipts/ack").some(({ isAnswered }) => isAnswered));
     await eventually(() => proxy.requests("/take").length > 1);
     await client.kv.put(name, "");
-    outlast(name, message);
+    await outlastUntilRedelivered(client, name, message);
   };
   const consumer = await proxied.mq.consume(name, handle, { concurrency: 2 });
   await acked(client, name, 1);
+  await eventually(() => lateAcks(proxy).length > 1);
   await consumer.close();
 
   assert.equal(calls, 1);

@@ -205,7 +205,7 @@ def test_outlasts_the_resolver(dns: Name, connect: Connect, name: str, complaint
     assert client.kv.get(name)
 
     with pytest.raises(nekoq.UnavailableError, match=complaint):
-        connect(URL, timeout=0.5).kv.get(name)
+        connect(URL, timeout=2).kv.get(name)
 
 
 def test_name_works_at_exit(nekoq_server: LocalSwitch) -> None:

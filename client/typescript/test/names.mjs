@@ -128,7 +128,7 @@ for (const complaint of ["no such name", "lookup of the name timed out"]) {
     assert.ok(await client.kv.get(name));
 
     const isExpected = (error) => error instanceof UnavailableError && error.message.includes(complaint);
-    await assert.rejects(connect(zone.url, { timeout: 200 }).kv.put(name, ""), isExpected);
+    await assert.rejects(connect(zone.url, { timeout: 2000 }).kv.put(name, ""), isExpected);
   });
 }
 

@@ -43,7 +43,7 @@ class AckDeadline:
     @property
     def is_valid(self) -> bool:
         """Whether the server has certainly not delivered the message again."""
-        return not self.refused and time.monotonic() < self._at
+        return self._refused_at is None and time.monotonic() < self._at
 
     @property
     def extend_at(self) -> float:

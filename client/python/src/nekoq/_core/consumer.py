@@ -220,8 +220,9 @@ class Consumer(Background):
         now = time.monotonic()
         self._held |= deadlines
         self._return(self._lanes.add(deadlines, now))
-        for message in deadlines:
-            self._repeat_late_ack(message.id, message)
+        if self._late_acks:
+            for message in deadlines:
+                self._repeat_late_ack(message.id, message)
 
         self._extend_at = min(self._extend_at, *(one.extend_at for one in deadlines.values()))
         self._check_at = min(self._check_at, now + _STALL_SECONDS)
@@ -346,8 +347,9 @@ class Consumer(Background):
             message.lost = True  # the handler has kept the watchdog from running
         self._outcomes[message] = outcome
 
-        may_come_again = message.lost or outcome.action not in ("ack", "reject")
-        self._return(self._lanes.finish(message, may_come_again=may_come_again))
+        may_come_again = message._is_lost or outcome.action not in ("ack", "reject")
+        if successors := self._lanes.finish(message, may_come_again=may_come_again):
+            self._return(successors)
 
     # Watching
 

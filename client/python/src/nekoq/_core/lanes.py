@@ -13,7 +13,7 @@ usual otherwise.
 from __future__ import annotations
 
 import math
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Hashable, Iterable
 
 from .message import Message, is_stored
@@ -29,10 +29,10 @@ def _key_of(message: Message) -> Hashable:
 class _Lane:
     __slots__ = ("has_started", "is_running", "key", "since", "waiting")
 
-    def __init__(self, key: Hashable) -> None:
+    def __init__(self, key: Hashable, waiting: list[Message], since: float) -> None:
         self.key = key
-        self.waiting: deque[Message] = deque()
-        self.since = math.inf  # when they began to wait for a worker
+        self.waiting = waiting
+        self.since = since  # when they began to wait for a worker
         self.has_started = False  # whether a message that was taken with them has started
         self.is_running = False
 
@@ -43,6 +43,7 @@ class Lanes:
     def __init__(self) -> None:
         self.ready: OrderedDict[_Lane, None] = OrderedDict()  # their first message may start
         self._lanes: dict[Hashable, _Lane] = {}
+        self._running: dict[Message, _Lane] = {}
         self._unsettled: dict[str, Message] = {}  # by ID: started, and not yet settled
         self._redeliveries: dict[str, Message] = {}  # by ID: waiting for one of those
 
@@ -59,14 +60,14 @@ class Lanes:
 
         expired = []
         for key, batch in batches.items():
-            lane = self._lanes.get(key)
-            if lane is None:
-                lane = self._lanes[key] = _Lane(key)
-            elif is_stored(batch[0]):
-                expired += self._clear(lane)
+            if lane := self._lanes.get(key):
+                if is_stored(batch[0]):
+                    expired += self._clear(lane)
+                lane.waiting += batch
+                lane.since = now
+            else:
+                lane = self._lanes[key] = _Lane(key, batch, now)
 
-            lane.waiting += batch
-            lane.since = now
             for message in batch:
                 if message.id in self._unsettled and is_stored(message):
                     self._redeliveries[message.id] = message
@@ -76,7 +77,8 @@ class Lanes:
     def start(self) -> tuple[Message, bool]:
         """Return the next ready message, and whether it follows another of the same take."""
         lane, _ = self.ready.popitem(last=False)
-        message = lane.waiting.popleft()
+        message = lane.waiting.pop(0)
+        self._running[message] = lane
         self._unsettled[message.id] = message
 
         is_follower = lane.has_started
@@ -85,7 +87,7 @@ class Lanes:
 
     def finish(self, message: Message, *, may_come_again: bool) -> list[Message]:
         """Free the lane. If the message may come again, give up those that would overtake it."""
-        lane = self._lanes[_key_of(message)]
+        lane = self._running.pop(message)
         lane.is_running = False
         successors = self._clear(lane) if may_come_again and lane.has_started else []
         self._update(lane)
@@ -158,7 +160,7 @@ class Lanes:
         for message in removed:
             self._redeliveries.pop(message.id, None)
 
-        lane.waiting = deque(message for message in lane.waiting if not is_stored(message))
+        lane.waiting = [message for message in lane.waiting if not is_stored(message)]
         lane.has_started = False
         return removed
 

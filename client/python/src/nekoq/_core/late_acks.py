@@ -26,6 +26,9 @@ class LateAcks:
     def __init__(self) -> None:
         self._by_id: dict[str, _LateAck] = {}  # oldest first
 
+    def __len__(self) -> int:
+        return len(self._by_id)
+
     def __contains__(self, message: Message) -> bool:
         """Whether this very delivery has been acknowledged late."""
         ack = self._by_id.get(message.id)

@@ -205,6 +205,7 @@ var writesTwice = map[string]string{
 	"mq/mqtt.Service.leadOnce":                             background,
 	"mq/grpcapi.service.deliver":                           conversation,
 	"scheduling.Service.Poll":                              conversation,
+	"scheduling.Service.awaitRuns":                         conversation,
 	"services/lease.Service.renew":                         conversation,
 	"warehouse/etcd.keepAliveStream.serve":                 conversation,
 	"hosts/internal/commands.Service.cancelForbidden":      background,

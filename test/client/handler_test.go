@@ -80,11 +80,10 @@ func TestHandleJSONWithoutAFunctionIsRejected(t *testing.T) {
 	})
 }
 
-func writeToNilMap(depth int) {
+func writeToNilMap(secrets map[string]int, depth int) {
 	if depth > 0 {
-		writeToNilMap(depth - 1)
+		writeToNilMap(secrets, depth-1)
 	}
-	var secrets map[string]int
 	secrets["hunter2"] = depth
 }
 
@@ -92,7 +91,7 @@ func TestMessageKeepsTheFramesOfItsPanic(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startOrderedQueue(t, 0, 40)
 		dead := consumeFor(t, c, time.Minute, client.Subscription{Handle: client.HandleJSON(func(_ context.Context, _ *client.Message, depth int) error {
-			writeToNilMap(depth)
+			writeToNilMap(nil, depth)
 			return nil
 		})})
 		require.Len(t, dead, 2)

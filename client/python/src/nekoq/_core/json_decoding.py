@@ -12,9 +12,10 @@ from decimal import Decimal
 from typing import Any
 
 from .json_instances import create_dataclass, set_field
-from .json_model_input import ModelInput, suspects_of, validate
+from .json_model_input import ModelInput, create_model, suspects_of
 from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
+from .json_stamps import restore_stamps
 from .json_types import (
     FROM_ARRAY,
     FROM_TEXT,
@@ -319,6 +320,8 @@ class _Decoder:
             elif isinstance(field.shape, Constants):
                 self._field(value, key, field)  # the constructor must not run for another tag
         instance = _call(value, lambda: create_dataclass(record, arguments))
+        if record.is_validated:
+            restore_stamps(instance, value)
 
         # These fields have init=False. If the constructor has derived the same value again, its
         # own is kept, which may have a more exact type than the annotation.
@@ -354,7 +357,7 @@ class _Decoder:
         self.reading.unused += model_input.unused
 
         try:
-            return _call(value, lambda: validate(record, value, prepared))
+            return _call(value, lambda: create_model(record, value, prepared))
         except PartError as error:
             if self._is_in_union:
                 error.suspects = suspects_of(error, value)

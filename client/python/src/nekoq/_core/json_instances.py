@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, NoReturn
+from typing import Any
 
 from .json_models import put
+from .json_probes import Probe, is_overwritten
 from .json_types import DataclassRecord
 from .json_values import is_same, is_written_as, plain_form
 
@@ -53,30 +54,10 @@ def _changed_again(
 
 
 def _is_overwritten(record: DataclassRecord, arguments: dict[str, Any], name: str) -> bool:
-    """Return whether the constructor sets a field without reading its argument.
+    def run(inputs: dict[str, Any]) -> object:
+        return getattr(_construct(record, inputs), name)
 
-    Comparing results cannot tell: `date.today()` and `max(count, 1)` both give one result for many
-    arguments.
-    """
-    try:
-        instance = _construct(record, arguments | {name: _Unreadable()})
-        repr(getattr(instance, name))  # fails if the argument is still in the field
-    except (_WasRead, Exception):
-        return False
-    return True
-
-
-class _WasRead(BaseException):
-    """It is no `Exception`, so that a constructor's fallback for invalid values cannot hide it."""
-
-
-class _Unreadable:
-    """An argument that fails at any use. The operators that are left out raise a TypeError."""
-
-    def _fail(self, *_: object) -> NoReturn:
-        raise _WasRead
-
-    __getattribute__ = __eq__ = __hash__ = __bool__ = __int__ = __float__ = __repr__ = _fail
+    return is_overwritten(Probe(run, arguments, name))
 
 
 def set_field(instance: object, name: str, value: object) -> None:

@@ -19,6 +19,7 @@ from .json_models import (
 )
 from .json_numbers import Numbers
 from .json_paths import PartError, Step
+from .json_stamps import restore_stamps
 from .json_types import (
     UNTYPED,
     Array,
@@ -36,6 +37,7 @@ from .json_types import (
     item_shapes,
     options_of,
 )
+from .json_validators import has_own_code
 
 
 class ModelInput:
@@ -99,8 +101,15 @@ class ModelInput:
         return prepared
 
 
-def validate(model: ModelRecord, value: Any, prepared: Any) -> Any:
-    """Create a model. Its code gets copies, because a union's next option reads the value too."""
+def create_model(model: ModelRecord, value: Any, prepared: Any) -> Any:
+    instance = _validate(model, value, prepared)
+    if _runs_own_code(model):
+        restore_stamps(instance, prepared)
+    return instance
+
+
+def _validate(model: ModelRecord, value: Any, prepared: Any) -> Any:
+    """The model's code gets copies, because a union's next option reads the value too."""
     # `model_validate_json` would skip the override, without which SQLModel validates no table.
     if overrides_model_validate(model.cls):
         return model.cls.model_validate(copy_containers(value))
@@ -135,6 +144,11 @@ def _shapes_by_key(record: Record) -> dict[str, list[Shape]]:
         for key, *rest in locations.get(name, [(name,)]):
             shapes.setdefault(key, []).append(Nested(object, tuple(rest), shape) if rest else shape)
     return shapes
+
+
+@lru_cache(maxsize=1024)
+def _runs_own_code(model: ModelRecord) -> bool:
+    return any(isinstance(one, Record) and has_own_code(one.cls) for one in _shapes_within(model))
 
 
 @lru_cache(maxsize=1024)

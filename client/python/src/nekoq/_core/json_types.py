@@ -236,6 +236,11 @@ class DataclassRecord(Record):
         return {name: min(choices, key=len) for name, choices in read_locations(self.cls).items()}
 
     @cached_property
+    def is_validated(self) -> bool:
+        """Whether it is a Pydantic dataclass."""
+        return bool(model_fields(self.cls))
+
+    @cached_property
     def has_own_constructor(self) -> bool:
         """Whether the constructor runs code that can change the fields."""
         code = getattr(self.cls.__init__, "__code__", None)

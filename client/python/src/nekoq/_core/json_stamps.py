@@ -1,0 +1,152 @@
+"""Gives Pydantic objects back the values that their own code has replaced with the consumer's.
+
+A stamp is a field that a class sets without reading it, as in `self.id = uuid4()`. The producer's
+check cannot find all of them, because `date.today()` gives it the same value twice.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+import json
+import operator
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import lru_cache, partial, reduce
+from typing import Any
+
+from .json_instances import copy_containers, set_field
+from .json_models import is_model, is_root_model, read_locations
+from .json_probes import Probe, copy_input, is_derived, is_overwritten
+from .json_validators import (
+    Wrapper,
+    field_validators,
+    has_own_code,
+    instance_hooks,
+    type_adapter,
+    wrappers,
+)
+from .json_values import is_same, is_written_as
+
+
+def restore_stamps(value: Any, body: Any, *, is_item: bool = False) -> None:
+    """Restore the stamps of all objects in a value that Pydantic has made from `body`."""
+    cls: type = type(value)
+    if type(body) not in (dict, list):
+        return
+
+    if is_root_model(cls):
+        restore_stamps(value.root, body, is_item=is_item)
+    elif is_model(cls) or dataclasses.is_dataclass(cls):
+        _restore_fields(value, body, is_item)
+    elif isinstance(value, list | tuple | deque | dict) and len(value) == len(body):
+        for item, part in zip(_items(value), _items(body), strict=True):
+            restore_stamps(item, part, is_item=True)
+
+
+def _items(container: Any) -> Any:
+    return container.values() if isinstance(container, dict) else container
+
+
+def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
+    cls: type = type(instance)
+    parts = dict(_field_parts(cls, body))
+    for name, part in parts.items():
+        restore_stamps(_stored(instance, name), part, is_item=is_item)
+    if not has_own_code(cls):
+        return
+
+    changed = dict(_changed_fields(instance, parts))
+    overwritten = {name: probe for name in changed if (probe := _overwriter(instance, body, name))}
+
+    # A validator may have sorted another producer's list. An item that differs in other fields
+    # could then get the stamp of its neighbour.
+    if is_item and len(overwritten) < len(changed):
+        return
+
+    for name in [name for name, probe in overwritten.items() if not is_derived(probe)]:
+        restore_stamps(changed[name], parts[name])
+        set_field(instance, name, changed[name])
+
+
+def _stored(instance: Any, name: str) -> Any:
+    """`getattr` would warn of a deprecated field."""
+    return vars(instance).get(name) if is_model(type(instance)) else getattr(instance, name, None)
+
+
+def _field_parts(cls: type, body: Any) -> Iterator[tuple[str, Any]]:
+    """Yield each field that the body has, with its JSON."""
+    for name, locations in _locations(cls).items():
+        for location in locations:
+            with suppress(LookupError, TypeError):
+                yield name, reduce(operator.getitem, location, body)
+                break
+
+
+@lru_cache(maxsize=1024)
+def _locations(cls: type) -> dict[str, list[tuple[Any, ...]]]:
+    """The SDK writes a dataclass under its fields' names, even if it has aliases."""
+    if is_model(cls):
+        return read_locations(cls)
+    names = [field.name for field in dataclasses.fields(cls)]
+    return {name: [(name,), *read_locations(cls).get(name, [])] for name in names}
+
+
+def _changed_fields(instance: Any, parts: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yield each field that has another value than its JSON, with the value of the JSON."""
+    cls: type = type(instance)
+    for name, part in parts.items():
+        value = _stored(instance, name)
+        if is_written_as(value, part):
+            continue
+
+        try:
+            sent = type_adapter(cls, name).validate_json(json.dumps(part))
+        except Exception:
+            continue  # only the application's validator can read it
+        if not is_same(sent, value):
+            yield name, sent
+
+
+def _overwriter(instance: Any, body: Any, name: str) -> Probe | None:
+    """Return the stage of the validation that sets a field without reading it."""
+    return next(filter(is_overwritten, _stages(instance, body, name)), None)
+
+
+def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
+    """The stages run apart, because the type check between them would reject a placeholder."""
+    cls: type = type(instance)
+    fields = {field: _stored(instance, field) for field in _locations(cls)}
+
+    yield Probe(partial(_run_hooks, instance, name), fields, name)
+    for validator in field_validators(cls, name):
+        yield Probe(validator, fields, name)
+
+    keys = [key for key, *rest in _locations(cls)[name] if not rest and key in body]
+    for wrapper in wrappers(cls) if keys else ():
+        yield Probe(partial(_run_wrapper, wrapper, instance, name), body, keys[0])
+
+
+def _run_hooks(instance: Any, name: str, fields: dict[str, Any]) -> object:
+    cls: type = type(instance)
+    duplicate = copy.copy(instance)
+    for field, value in fields.items():
+        set_field(duplicate, field, copy_input(value))
+
+    for hook in instance_hooks(cls):
+        hook(duplicate)
+    return _stored(duplicate, name)
+
+
+def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any]) -> object:
+    duplicate = copy.deepcopy(instance)
+
+    def validate(data: Any) -> object:
+        for field, part in _field_parts(type(instance), data):
+            if field == name or type(_stored(instance, field)) in (str, int, float, bool):
+                set_field(duplicate, field, part)
+        return duplicate
+
+    wrapper(duplicate, copy_containers(body), validate)
+    return _stored(duplicate, name)

@@ -12,7 +12,7 @@ from decimal import Decimal
 from typing import Any
 
 from .json_instances import create_dataclass, set_field
-from .json_model_input import ModelInput, create_model, suspects_of
+from .json_model_input import ModelInput, create_model, reads_text, suspects_of
 from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
 from .json_stamps import restore_stamps
@@ -50,7 +50,11 @@ def parse_json(text: bytes, into: Any) -> Any:
     A ValueError means that the text is wrong, and a TypeError that the type is not supported.
     """
     try:
-        return decode_plain(json.loads(text), shape_of(into), text)
+        shape = shape_of(into)
+        if isinstance(shape, ModelRecord) and reads_text(shape):
+            with suppress(ValueError):  # the decoder tells invalid JSON from an invalid value
+                return shape.cls.model_validate_json(text)
+        return decode_plain(json.loads(text), shape, text)
     except PartError as error:
         failure = public_error(error)
     except RecursionError:
@@ -65,6 +69,9 @@ def decode_plain(
     body: Any, shape: Shape, text: bytes | None = None, *, is_checked: bool = False
 ) -> Any:
     """Decode parsed JSON. Its `text` has the digits that did not fit into floats."""
+    if type(body) in shape.kept:
+        return body
+
     decoder = _Decoder(Numbers(body, text), is_checked)
     value = decoder.decode(body, shape)
 
@@ -88,9 +95,13 @@ class _Decoder:
         return _METHODS[type(shape)](self, value, shape)
 
     def _item(self, container: Any, key: Any, shape: Shape, is_field: bool = False) -> Any:
+        item = container[key]
+        if type(item) in shape.kept:
+            return item
+
         earlier_tie = self.reading.tie
         try:
-            item = _METHODS[type(shape)](self, container[key], shape)
+            item = _METHODS[type(shape)](self, item, shape)
         except PartError as error:
             raise error.within(Step(container, key, is_field)) from None
 
@@ -182,7 +193,7 @@ class _Decoder:
             raise _mismatch(value, "an array")
 
         items = value
-        if shape.item is not UNTYPED:
+        if not shape.item.kept.issuperset(map(type, value)):
             items = [self._item(value, index, shape.item) for index in range(len(value))]
 
         try:
@@ -208,8 +219,8 @@ class _Decoder:
         if type(value) is not dict:
             raise _mismatch(value, "an object")
 
-        has_text_keys = shape.key is UNTYPED or shape.key.kind is str
-        if has_text_keys and shape.item is UNTYPED:
+        has_text_keys = shape.has_text_keys
+        if has_text_keys and shape.item.kept.issuperset(map(type, value.values())):
             return value
 
         result = {}
@@ -301,27 +312,34 @@ class _Decoder:
         _require_length(value, len(names))
 
         items = [self._field(value, index, record.fields[name]) for index, name in enumerate(names)]
-        return _call(value, lambda: record.cls(*items))
+        return _call(value, record.cls, *items)
 
     def _typed_dict(self, value: Any, record: TypedDictRecord) -> Any:
         fields = {}
         for name in self._match_fields(value, record):
-            fields[name] = self._field(value, name, record.fields[name])
+            item, field = value[name], record.fields[name]
+            fields[name] = (
+                item if type(item) in field.shape.kept else self._field(value, name, field)
+            )
         return fields
 
     def _dataclass(self, value: Any, record: DataclassRecord) -> Any:
         keys = self._match_fields(value, record)
 
         arguments = {}
+        fields, parameters = record.fields, record.parameters
         for name, key in keys.items():
-            field = record.fields[name]
-            if name in record.parameters:
-                arguments[name] = self._field(value, key, field)
+            item, field = value[key], fields[name]
+            if name in parameters:
+                is_kept = type(item) in field.shape.kept
+                arguments[name] = item if is_kept else self._field(value, key, field)
             elif isinstance(field.shape, Constants):
                 self._field(value, key, field)  # the constructor must not run for another tag
-        instance = _call(value, lambda: create_dataclass(record, arguments))
+        instance = _call(value, create_dataclass, record, arguments)
         if record.is_validated:
             restore_stamps(instance, value)
+        if len(arguments) == len(keys):
+            return instance
 
         # These fields have init=False. If the constructor has derived the same value again, its
         # own is kept, which may have a more exact type than the annotation.
@@ -337,6 +355,8 @@ class _Decoder:
         """
         if type(value) is not dict:
             raise _mismatch(value, record.name)
+        if value.keys() == record.own_keys.keys():
+            return record.own_keys
 
         keys = {}
         for name, field in record.fields.items():
@@ -357,7 +377,7 @@ class _Decoder:
         self.reading.unused += model_input.unused
 
         try:
-            return _call(value, lambda: create_model(record, value, prepared))
+            return _call(value, create_model, record, value, prepared)
         except PartError as error:
             if self._is_in_union:
                 error.suspects = suspects_of(error, value)
@@ -402,10 +422,10 @@ def _require_length(value: object, length: int) -> None:
         raise _mismatch(value, f"{length} items")
 
 
-def _call(value: object, create: Callable[[], object]) -> Any:
+def _call(value: object, create: Callable[..., object], *arguments: object) -> Any:
     """Run the application's constructor or validators for a part of the body."""
     try:
-        return create()
+        return create(*arguments)
     except RecursionError:
         raise
     except Exception as error:

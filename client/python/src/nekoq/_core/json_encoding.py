@@ -30,7 +30,7 @@ def format_json(value: object, substitute: Callable[[object], object] | None = N
     try:
         text = _dumps(flattener.flatten(value))
         if flattener.records and substitute is None:
-            check_round_trips(value, flattener.records)
+            check_round_trips(value, text, flattener.records)
     except PartError as error:
         raise public_error(error) from None
     except RecursionError:

@@ -37,7 +37,7 @@ from .json_types import (
     item_shapes,
     options_of,
 )
-from .json_validators import has_own_code
+from .json_validators import exposed_fields
 
 
 class ModelInput:
@@ -101,6 +101,13 @@ class ModelInput:
         return prepared
 
 
+@lru_cache(maxsize=1024)
+def reads_text(model: ModelRecord) -> bool:
+    """Return whether Pydantic alone reads a body correctly, so that it need not be parsed first."""
+    needs_help = (_has_decimals, _misreads_own_output, _has_string_union, _runs_own_code)
+    return not overrides_model_validate(model.cls) and not any(test(model) for test in needs_help)
+
+
 def create_model(model: ModelRecord, value: Any, prepared: Any) -> Any:
     instance = _validate(model, value, prepared)
     if _runs_own_code(model):
@@ -148,7 +155,7 @@ def _shapes_by_key(record: Record) -> dict[str, list[Shape]]:
 
 @lru_cache(maxsize=1024)
 def _runs_own_code(model: ModelRecord) -> bool:
-    return any(isinstance(one, Record) and has_own_code(one.cls) for one in _shapes_within(model))
+    return any(isinstance(one, Record) and exposed_fields(one.cls) for one in _shapes_within(model))
 
 
 @lru_cache(maxsize=1024)

@@ -35,6 +35,7 @@ def is_json_marker(hint: object) -> bool:
     return (cls.__module__, cls.__name__) == ("pydantic.types", "Json")
 
 
+@lru_cache(maxsize=1024)
 def is_root_model(cls: type) -> bool:
     return getattr(cls, "__pydantic_root_model__", False)
 
@@ -199,6 +200,10 @@ def make_readable(value: Any, dumped: Any) -> Any:
     cls: type = type(value)
     if cls in _ALWAYS_READABLE:
         return dumped
+    if cls is list and _ALWAYS_READABLE.issuperset(map(type, value)):
+        return dumped
+    if cls is float and math.isfinite(value):
+        return dumped
     if is_secret(cls) and dumped and dumped in (_MASK, str(value)):
         raise secret_error()
     if isinstance(value, float) and not math.isfinite(value) and not isinstance(dumped, str):
@@ -213,24 +218,24 @@ def make_readable(value: Any, dumped: Any) -> Any:
         return _readable_items(value, dumped)
     if isinstance(dumped, list) and isinstance(value, list | tuple | Set | deque):
         items = zip(value, dumped, strict=False)
-        readable = [_readable(Step(value, index), *pair) for index, pair in enumerate(items)]
+        readable = [_readable(*pair, value, index) for index, pair in enumerate(items)]
         return readable + dumped[len(readable) :]
     return dumped
 
 
-def _readable(step: Step, value: Any, dumped: Any) -> Any:
+def _readable(value: Any, dumped: Any, container: Any, key: Any, is_field: bool = False) -> Any:
     try:
         return make_readable(value, dumped)
     except PartError as error:
-        raise error.within(step) from None
+        raise error.within(Step(container, key, is_field)) from None
 
 
 def _readable_items(value: Mapping[Any, Any], dumped: dict[str, Any]) -> dict[str, Any]:
     readable = {}
     for key, text in zip(value, dumped, strict=True):
-        _readable(Step(value, key), key, text)
+        _readable(key, text, value, key)
         item = value[text if text in value else key]  # a serializer may have sorted the keys
-        readable[text] = _readable(Step(value, key), item, dumped[text])
+        readable[text] = _readable(item, dumped[text], value, key)
     return readable
 
 
@@ -246,7 +251,7 @@ def _readable_fields(value: Any, dumped: dict[str, Any]) -> dict[str, Any]:
         name, location = fields.get(key, (key, None))
         original = stored[name] if name in stored else getattr(value, name, None)
         if type(original) not in _ALWAYS_READABLE:
-            item = _readable(Step(value, name, is_field=True), original, item)
+            item = _readable(original, item, value, name, is_field=True)
 
         if location:
             put(readable, location, item)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections import deque
 from collections.abc import Iterator, Mapping, Set
 from typing import Any
 
 from .json_decoding import decode_plain
+from .json_model_input import reads_text
 from .json_models import is_excluded, is_model, is_rewritten, is_untyped_version
 from .json_paths import PartError, Step
 from .json_types import (
@@ -15,6 +15,7 @@ from .json_types import (
     DataclassRecord,
     Dictionary,
     EmbeddedJSON,
+    ModelRecord,
     NamedTupleRecord,
     Record,
     Shape,
@@ -23,7 +24,7 @@ from .json_types import (
     options_of,
     shape_of,
 )
-from .json_values import Flattener, is_record, is_same, is_written_as, plain_form
+from .json_values import Flattener, attributes_of, is_record, is_same, is_written_as, plain_form
 
 _ARRAYS = (list, tuple, Set, deque)
 
@@ -42,20 +43,23 @@ class _ClassError(PartError):
     """A record would arrive as one of another class, which no serializer excuses."""
 
 
-def check_round_trips(body: object, records: list[tuple[object, Any]]) -> None:
-    """Check the records of a body. Each comes with its plain form."""
+def check_round_trips(body: object, text: str, records: list[tuple[object, Any]]) -> None:
+    """Check the records of a body, whose JSON is `text`. Each comes with its plain form."""
     for record, plain in records:
         try:
-            _check(record, plain)
+            _check(record, plain, text if record is body else None)
         except PartError as error:
             path = _path_to(record, body) or []
             raise PartError(error.problem, (*path, *error.path)) from None
 
 
-def _check(record: object, plain: Any) -> None:
+def _check(record: object, plain: Any, text: str | None = None) -> None:
     shape = shape_of(type(record))
     try:
-        received = decode_plain(plain, shape)
+        if text and isinstance(shape, ModelRecord) and reads_text(shape):
+            received = shape.cls.model_validate_json(text)
+        else:
+            received = decode_plain(plain, shape)
     except Exception:
         # That is no reason to reject the body, which a consumer in another language can read.
         # A Python consumer may succeed too, because it knows the type arguments.
@@ -237,10 +241,12 @@ def _sort_key(value: object) -> str:
 def _fields(record: Any) -> dict[str, Any]:
     if isinstance(record, tuple):
         return dict(zip(record._fields, record, strict=True))  # type: ignore[attr-defined]
-    if is_model(type(record)):
-        fields = {name: vars(record).get(name) for name in type(record).model_fields}
+
+    cls: Any = type(record)
+    if is_model(cls):
+        fields = {name: vars(record).get(name) for name in cls.model_fields}
         return fields | (record.__pydantic_extra__ or {})
-    return {field.name: getattr(record, field.name, None) for field in dataclasses.fields(record)}
+    return {name: getattr(record, name, None) for name in attributes_of(cls)}
 
 
 def _path_to(record: object, container: object) -> list[Step] | None:

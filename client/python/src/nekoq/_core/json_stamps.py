@@ -12,7 +12,6 @@ import json
 import operator
 from collections import deque
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import lru_cache, partial, reduce
 from typing import Any
 
@@ -21,28 +20,31 @@ from .json_models import is_model, is_root_model, read_locations
 from .json_probes import Probe, copy_input, is_derived, is_overwritten
 from .json_validators import (
     Wrapper,
+    exposed_fields,
     field_validators,
-    has_own_code,
     instance_hooks,
     type_adapter,
     wrappers,
 )
-from .json_values import is_same, is_written_as
+from .json_values import attributes_of, is_same, is_written_as
+
+_CONTAINERS = (dict, list)
 
 
 def restore_stamps(value: Any, body: Any, *, is_item: bool = False) -> None:
     """Restore the stamps of all objects in a value that Pydantic has made from `body`."""
-    cls: type = type(value)
-    if type(body) not in (dict, list):
+    if type(body) not in _CONTAINERS:
         return
 
+    cls: type = type(value)
     if is_root_model(cls):
         restore_stamps(value.root, body, is_item=is_item)
     elif is_model(cls) or dataclasses.is_dataclass(cls):
         _restore_fields(value, body, is_item)
-    elif isinstance(value, list | tuple | deque | dict) and len(value) == len(body):
+    elif isinstance(value, (list, tuple, deque, dict)) and len(value) == len(body):
         for item, part in zip(_items(value), _items(body), strict=True):
-            restore_stamps(item, part, is_item=True)
+            if type(part) in _CONTAINERS:
+                restore_stamps(item, part, is_item=True)
 
 
 def _items(container: Any) -> Any:
@@ -51,13 +53,14 @@ def _items(container: Any) -> Any:
 
 def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
     cls: type = type(instance)
-    parts = dict(_field_parts(cls, body))
+    parts = _field_parts(cls, body)
     for name, part in parts.items():
-        restore_stamps(_stored(instance, name), part, is_item=is_item)
-    if not has_own_code(cls):
-        return
+        if type(part) in _CONTAINERS:
+            restore_stamps(_stored(instance, name), part, is_item=is_item)
 
     changed = dict(_changed_fields(instance, parts))
+    if not changed:
+        return
     overwritten = {name: probe for name in changed if (probe := _overwriter(instance, body, name))}
 
     # A validator may have sorted another producer's list. An item that differs in other fields
@@ -75,13 +78,17 @@ def _stored(instance: Any, name: str) -> Any:
     return vars(instance).get(name) if is_model(type(instance)) else getattr(instance, name, None)
 
 
-def _field_parts(cls: type, body: Any) -> Iterator[tuple[str, Any]]:
-    """Yield each field that the body has, with its JSON."""
+def _field_parts(cls: type, body: Any) -> dict[str, Any]:
+    """Return the JSON of each field that the body has."""
+    parts = {}
     for name, locations in _locations(cls).items():
         for location in locations:
-            with suppress(LookupError, TypeError):
-                yield name, reduce(operator.getitem, location, body)
+            try:
+                parts[name] = reduce(operator.getitem, location, body)
                 break
+            except (LookupError, TypeError):
+                continue
+    return parts
 
 
 @lru_cache(maxsize=1024)
@@ -89,15 +96,14 @@ def _locations(cls: type) -> dict[str, list[tuple[Any, ...]]]:
     """The SDK writes a dataclass under its fields' names, even if it has aliases."""
     if is_model(cls):
         return read_locations(cls)
-    names = [field.name for field in dataclasses.fields(cls)]
-    return {name: [(name,), *read_locations(cls).get(name, [])] for name in names}
+    return {name: [(name,), *read_locations(cls).get(name, [])] for name in attributes_of(cls)}
 
 
 def _changed_fields(instance: Any, parts: dict[str, Any]) -> Iterator[tuple[str, Any]]:
     """Yield each field that has another value than its JSON, with the value of the JSON."""
     cls: type = type(instance)
-    for name, part in parts.items():
-        value = _stored(instance, name)
+    for name in filter(parts.__contains__, exposed_fields(cls)):
+        value, part = _stored(instance, name), parts[name]
         if is_written_as(value, part):
             continue
 
@@ -143,7 +149,7 @@ def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any
     duplicate = copy.deepcopy(instance)
 
     def validate(data: Any) -> object:
-        for field, part in _field_parts(type(instance), data):
+        for field, part in _field_parts(type(instance), data).items():
             if field == name or type(_stored(instance, field)) in (str, int, float, bool):
                 set_field(duplicate, field, part)
         return duplicate

@@ -23,6 +23,7 @@ from uuid import UUID
 
 from .encoding import parse_time
 from .json_models import Location, is_json_marker, is_model, model_fields, read_locations
+from .json_values import attributes_of
 
 FROM_TEXT: dict[object, Callable[[str], object]] = {
     bytes: lambda text: b64decode(text, validate=True),
@@ -56,6 +57,11 @@ class Shape:
     @property
     def name(self) -> str:
         return "None" if self.kind is NoneType else str(self.kind.__name__)
+
+    @cached_property
+    def kept(self) -> frozenset[type]:
+        """The classes of JSON values that fit as they are, so that the decoder can skip them."""
+        return _kept_classes(self)
 
 
 class Untyped(Shape):
@@ -109,6 +115,10 @@ class FixedTuple(Shape):
 class Dictionary(Shape):
     key: Shape
     item: Shape
+
+    @property
+    def has_text_keys(self) -> bool:
+        return self.key is UNTYPED or self.key.kind is str
 
 
 @dataclass(eq=False)
@@ -180,6 +190,11 @@ class Record(Shape):
         return tags | fields
 
     @cached_property
+    def own_keys(self) -> dict[str, str]:
+        """The key of each field in the SDK's own JSON."""
+        return {name: name for name in self.fields}
+
+    @cached_property
     def _hints(self) -> dict[str, tuple[Any, Any]]:
         return _field_hints(self.cls, self.arguments)
 
@@ -210,8 +225,7 @@ class TypedDictRecord(Record):
 class DataclassRecord(Record):
     @cached_property
     def attributes(self) -> list[str]:
-        """The fields that are sent. They include those with `init=False`, and no `InitVar`."""
-        return [field.name for field in dataclasses.fields(self.cls)]
+        return attributes_of(self.cls)
 
     @cached_property
     def parameters(self) -> dict[str, bool]:
@@ -302,6 +316,19 @@ def item_shapes(options: Iterable[Shape], key: Any) -> list[Shape]:
             case Untyped() | Unsupported():
                 shapes.append(UNTYPED)
     return options_of(shapes)
+
+
+def _kept_classes(shape: Shape) -> frozenset[type]:
+    match shape:
+        case Untyped():
+            return frozenset({*_SCALARS, list, dict})
+        case Scalar():
+            return frozenset({shape.kind})
+        case Dictionary(item=Untyped()) if shape.has_text_keys:
+            return frozenset({dict})
+        case OneOf() if len(shape.non_null_options) == 1:
+            return frozenset().union(*(option.kept for option in shape.options))
+    return frozenset()
 
 
 def _read_shape(hint: Any) -> Shape:

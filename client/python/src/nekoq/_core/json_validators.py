@@ -18,10 +18,12 @@ Wrapper = Callable[[Any, Any, Callable[[Any], object]], object]
 
 
 @lru_cache(maxsize=1024)
-def has_own_code(cls: type) -> bool:
-    """Return whether the application's code takes part in the validation of a class."""
-    has_validator = any(field_validators(cls, name) for name in model_fields(cls))
-    return bool(has_validator or instance_hooks(cls) or wrappers(cls))
+def exposed_fields(cls: type) -> list[str]:
+    """Return the fields that the application's code can set during the validation of a class."""
+    names = list(model_fields(cls) or getattr(cls, "__dataclass_fields__", {}))
+    if instance_hooks(cls) or wrappers(cls):
+        return names
+    return [name for name in names if field_validators(cls, name)]
 
 
 @lru_cache(maxsize=1024)

@@ -11,7 +11,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import lru_cache
 from pathlib import PurePath
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 from .encoding import to_base64
@@ -20,6 +20,8 @@ from .json_paths import PartError, PartTypeError, Step, not_finite_error, secret
 
 _MAX_EXACT_FLOAT = 2**53
 _UNCHANGED = frozenset({str, int, bool, type(None)})
+
+_C = TypeVar("_C", list[Any], dict[Any, Any])
 
 
 def is_record(value: object) -> bool:
@@ -31,6 +33,12 @@ def _is_record_class(cls: type) -> bool:
     if issubclass(cls, tuple):
         return hasattr(cls, "_fields")
     return dataclasses.is_dataclass(cls) or is_model(cls)
+
+
+@lru_cache(maxsize=1024)
+def attributes_of(cls: type) -> list[str]:
+    """Return the fields of a dataclass that are sent: also with `init=False`, but no `InitVar`."""
+    return [field.name for field in dataclasses.fields(cls)]
 
 
 def plain_form(value: object) -> Any:
@@ -58,12 +66,15 @@ def is_same(one: Any, other: Any) -> bool:
 
 def is_written_as(value: object, plain: object) -> bool:
     """Return whether `plain` is the plain form of a value. In Python, True equals 1."""
-    form = plain_form(value)
+    form = value if type(value) in _UNCHANGED else plain_form(value)
     return bool(form == plain) and isinstance(form, bool) == isinstance(plain, bool)
 
 
 class Flattener:
-    """Flattens one value. A part without a JSON form is an error, unless it has a substitute."""
+    """Flattens one value. A part without a JSON form is an error, unless it has a substitute.
+
+    A list or dict that is already plain is not copied, so the result must not be changed.
+    """
 
     def __init__(self, substitute: Callable[[object], object] | None = None) -> None:
         self.records: list[tuple[object, Any]] = []
@@ -75,6 +86,37 @@ class Flattener:
         if kind in _UNCHANGED:
             return value
         return _method_for(kind)(self, value)
+
+    def _list(self, value: list[Any]) -> list[Any]:
+        if _UNCHANGED.issuperset(map(type, value)):
+            return value
+        return self._changed_items(value, enumerate(value))
+
+    def _dict(self, value: dict[Any, Any]) -> dict[str, Any]:
+        for key in value:
+            if type(key) is not str:
+                return self._mapping(value)
+        return self._changed_items(value, value.items())
+
+    def _changed_items(self, container: _C, items: Iterable[tuple[Any, Any]]) -> _C:
+        """Return a list or dict with plain items. It is copied when the first item changes."""
+        plain = container
+        for key, item in items:
+            kind: type = type(item)
+            if kind in _UNCHANGED:
+                continue
+            if kind is float and 0.0 < item % 1.0 < 1.0:  # neither whole, nor infinite, nor NaN
+                continue
+
+            try:
+                flat = _method_for(kind)(self, item)
+            except PartError as error:
+                raise error.within(Step(container, key)) from None
+
+            if flat is not item:
+                plain = container.copy() if plain is container else plain
+                plain[key] = flat
+        return plain
 
     def _member(self, value: Enum) -> Any:
         return self.flatten(value.value)
@@ -125,12 +167,14 @@ class Flattener:
         return plain
 
     def _dataclass(self, value: Any) -> dict[str, Any]:
+        cls: type = type(value)
         plain = {}
-        for field in dataclasses.fields(value):
+        for name in attributes_of(cls):
+            item = getattr(value, name)
             try:
-                plain[field.name] = self.flatten(getattr(value, field.name))
+                plain[name] = item if type(item) in _UNCHANGED else self.flatten(item)
             except PartError as error:
-                raise error.within(Step(value, field.name, is_field=True)) from None
+                raise error.within(Step(value, name, is_field=True)) from None
         return plain
 
     def _model(self, value: Any) -> Any:
@@ -181,6 +225,10 @@ _METHODS: list[tuple[Any, _Method]] = [
 
 @lru_cache(maxsize=1024)
 def _method_for(cls: type) -> _Method:
+    if cls is dict:
+        return Flattener._dict
+    if cls is list:
+        return Flattener._list
     if issubclass(cls, tuple) and _is_record_class(cls):
         return Flattener._record
     for base, method in _METHODS:

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
-	"mime"
 	"net/http"
 	"reflect"
 	"slices"
@@ -179,6 +178,9 @@ func (b *binding) documentBody(registry huma.Registry, fields []reflect.StructFi
 	b.body = resolve(registry, ref)
 	b.bodyRequired = len(b.body.Required) > 0
 	b.doc.RequestBody = &huma.RequestBody{Required: b.bodyRequired, Content: map[string]*huma.MediaType{"application/json": {Schema: ref}}}
+	if _, ok := b.op.NewRequest().(framedRequest); ok {
+		b.doc.RequestBody.Content[framesType] = framesMedia()
+	}
 }
 
 // schemaName turns areas.create into AreasCreate.
@@ -200,6 +202,9 @@ func (b *binding) documentResponse() {
 	content := map[string]*huma.MediaType{"application/json": {Schema: schema}}
 	if b.op.Streams {
 		content[StreamType] = &huma.MediaType{Schema: schema}
+	}
+	if reflect.PointerTo(b.op.Answer).Implements(reflect.TypeFor[framedResponse]()) {
+		content[framesType] = framesMedia()
 	}
 	b.doc.Responses[status].Content = content
 	if b.isGet && reflect.PointerTo(b.op.Answer).Implements(reflect.TypeFor[versioned]()) {
@@ -391,7 +396,7 @@ func setText(v reflect.Value, text string) (value any, want string) {
 	panic("httpapi: a parameter cannot be of type " + v.Type().String())
 }
 
-// readBody checks the JSON body against its size limits and its schema, and then decodes it into req.
+// readBody decodes the body, which is JSON or frames, into req.
 func (b *binding) readBody(c *gin.Context, req any) error {
 	body, err := readAll(c.Request)
 	if err != nil {
@@ -403,11 +408,28 @@ func (b *binding) readBody(c *gin.Context, req any) error {
 		}
 		return nil
 	}
-	if mediaType, _, err := mime.ParseMediaType(c.ContentType()); c.ContentType() != "" && (err != nil || mediaType != jsonType) {
-		return errs.New(errs.UnsupportedMedia, "unsupported content type: want Content-Type: %s", jsonType).
-			With(errs.Detail{Field: "Content-Type", Limit: jsonType, Help: "curl: -H 'Content-Type: application/json', or --json"})
-	}
 
+	mediaType := strings.ToLower(strings.TrimSpace(c.ContentType()))
+	framed, canBeFramed := req.(framedRequest)
+	switch {
+	case mediaType == jsonType, mediaType == "":
+		return b.decodeJSON(c, body, req)
+	case mediaType == framesType && canBeFramed:
+		document, frames, err := cutFrame(body)
+		if err != nil {
+			return err
+		}
+		if err := b.decodeJSON(c, document, req); err != nil {
+			return err
+		}
+		return attachFrames(framed, frames)
+	}
+	return errs.New(errs.UnsupportedMedia, "unsupported content type: want Content-Type: %s", jsonType).
+		With(errs.Detail{Field: "Content-Type", Limit: jsonType, Help: "curl: -H 'Content-Type: application/json', or --json"})
+}
+
+// decodeJSON checks a JSON document against its size limits and its schema, and then decodes it into req.
+func (b *binding) decodeJSON(c *gin.Context, body []byte, req any) error {
 	outline, err := b.shape.Outline(body)
 	if err != nil {
 		return err

@@ -94,6 +94,10 @@ func (s *Server) beginAttempt(c *gin.Context, r *request) (*idempotency.Attempt,
 	if s.idempotency == nil {
 		return nil, errs.New(errs.Unimplemented, "this server does not support %s; omit the header", idempotencyKey)
 	}
+	if number, isNumbered := c.GetQuery(requestNumber); isNumbered {
+		return nil, errs.Invalid(requestNumber, truncate(number), "either that or "+idempotencyKey+", not both")
+	}
+
 	key, err := parseIdempotencyKey(r.reqHeader[idempotencyKey])
 	if err != nil {
 		return nil, err

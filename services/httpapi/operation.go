@@ -106,6 +106,9 @@ func (s *Server) bindRoutes(routes []*operationRoute, forms []Form) {
 		if opRoute.stream != nil {
 			ep.mergeStream(s.newEndpoint(opRoute.stream, opRoute.declared, opRoute.index, forms))
 		}
+		if opRoute.route.isNumbered() {
+			ep.handler = withRequestNumber(ep.handler)
+		}
 		s.documentOperation(opRoute.route, ep)
 		opRoute.serve, endpoints[i] = s.wrap(opRoute.route, ep.handler), ep
 	}
@@ -239,6 +242,9 @@ func (s *Server) documentOperation(rt *route, ep *endpoint) {
 	if op.Effect >= operation.Write && !rt.streamed {
 		documentIdempotency(&ep.doc)
 	}
+	if rt.isNumbered() {
+		documentRequestNumber(&ep.doc)
+	}
 	ep.doc.Path, ep.maxBody = rt.Path, rt.maxBody
 	s.documentRoute(rt, &ep.doc)
 }
@@ -361,6 +367,10 @@ func (b *binding) serveCall(c *gin.Context) {
 	if created, ok := resp.(interface{ IsNew() bool }); ok && !created.IsNew() {
 		status = http.StatusOK
 	}
+	if framed, ok := resp.(framedResponse); ok && acceptsFrames(c) {
+		writeFrames(c, status, framed)
+		return
+	}
 	WriteJSON(c, status, resp)
 }
 
@@ -407,7 +417,7 @@ type cachedJSON interface{ KeptJSON() []byte }
 // WriteJSON responds with v as JSON, or with an internal error if v cannot be encoded.
 func WriteJSON(c *gin.Context, status int, v any) {
 	if k, ok := v.(cachedJSON); ok && k.KeptJSON() != nil {
-		writeEncodedJSON(c, status, k.KeptJSON())
+		writeBody(c, status, jsonTypeHeader, k.KeptJSON())
 		return
 	}
 	body, err := operation.ResponseJSON(v)
@@ -415,15 +425,15 @@ func WriteJSON(c *gin.Context, status int, v any) {
 		Fail(c, errs.New(errs.Internal, "internal error").Wrap(err))
 		return
 	}
-	writeEncodedJSON(c, status, append(body, '\n'))
+	writeBody(c, status, jsonTypeHeader, append(body, '\n'))
 }
 
 // jsonTypeHeader is shared by all responses, to save an allocation.
 var jsonTypeHeader = []string{jsonType}
 
-func writeEncodedJSON(c *gin.Context, status int, body []byte) {
+func writeBody(c *gin.Context, status int, contentType []string, body []byte) {
 	header := c.Writer.Header()
-	header["Content-Type"] = jsonTypeHeader
+	header["Content-Type"] = contentType
 	header["Content-Length"] = []string{strconv.Itoa(len(body))}
 
 	c.Status(status)

@@ -84,6 +84,9 @@ type route struct {
 	writeError func(c *gin.Context, p *Problem) // nil writes a problem document
 }
 
+// isNumbered reports whether the route accepts a request number. Other changes are safe to repeat without one.
+func (rt *route) isNumbered() bool { return rt.effect == operation.Write }
+
 // Route describes a registered route, for tests and documentation.
 type Route struct {
 	Method, Path, GinPath string // Path is an OpenAPI template: /v1/warehouse/kv/{key}

@@ -14,13 +14,15 @@ import (
 var (
 	OpenSession = operation.Call[operation.Empty, Session]{
 		Name: "system.session_open", Method: wire.MethodSessionOpen, Effect: operation.Repeat, InMaintenance: true,
-		NativeOnly: "a session numbers one client's writes, and HTTP has no lasting client",
-		Summary:    "Open a client session", Needs: operation.OnSystem[operation.Empty](auth.Write, "session"),
+		Route: "POST /v1/system/sessions", Status: 201, Summary: "Open a client session",
+		Text: "A write whose request_number names the session takes effect once, however often it is retried. " +
+			"The session expires when it has been idle for native.session_ttl.",
+		Needs: operation.OnSystem[operation.Empty](auth.Write, "session"),
 	}
 	CloseSession = operation.Call[Session, operation.Empty]{
 		Name: "system.session_close", Method: wire.MethodSessionClose, Effect: operation.Repeat, InMaintenance: true,
-		NativeOnly: "it closes a session opened by system.session_open",
-		Summary:    "Close a client session", Needs: operation.OnSystem[Session](auth.Write, "session"),
+		Route: "DELETE /v1/system/sessions/{id}", Summary: "Close a client session",
+		Needs: operation.OnSystem[Session](auth.Write, "session"),
 	}
 	Ping = operation.Call[Payload, Payload]{
 		Name: "system.ping", Method: wire.MethodPing, NativeOnly: "the HTTP equivalent is /healthz", InMaintenance: true,
@@ -89,7 +91,7 @@ func On(node string) *NodeRequest { return &NodeRequest{operation.OnNode{Node: n
 
 // Session identifies a client session. The ID is never 0, and is encoded as 8 bytes, big endian.
 type Session struct {
-	ID uint64 `json:"id,string"`
+	ID uint64 `json:"id,string" doc:"ID of the session. Whoever knows it can use or close the session."`
 }
 
 // Append appends the encoded ID to b.

@@ -35,6 +35,7 @@ type operation struct {
 	pathParams, queryParams []string
 	body                    string // "json", "raw", or "" for none
 	idempotencyKey, streams bool
+	numbered                bool
 	request                 object  // parameters and body fields together
 	response                *schema // nil for none
 }
@@ -69,10 +70,13 @@ func (d *document) operation(method, route string, e endpoint) operation {
 	o := operation{id: e.OperationID, method: method, path: route}
 	o.request = object{name: pascalCase(o.id) + "Input", doc: e.Summary + "."}
 	for _, p := range e.Parameters {
-		switch p.In {
-		case "path":
+		switch {
+		case p.Name == "request_number": // the SDKs set it themselves
+			o.numbered = true
+			continue
+		case p.In == "path":
 			o.pathParams = append(o.pathParams, p.Name)
-		case "query":
+		case p.In == "query":
 			o.queryParams = append(o.queryParams, p.Name)
 		default:
 			o.idempotencyKey = o.idempotencyKey || p.Name == "Idempotency-Key"

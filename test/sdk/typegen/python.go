@@ -56,6 +56,8 @@ class OperationInfo(NamedTuple):
     body: Literal["json", "raw"] | None
     idempotency_key: bool
     """Whether it accepts the Idempotency-Key header."""
+    numbered: bool
+    """Whether it is a write that accepts the query parameter request_number."""
     streams: bool
     """Whether it can respond with server-sent events."""
 `
@@ -87,8 +89,9 @@ func (a *API) Python() []byte {
 		if o.body != "" {
 			body = strconv.Quote(o.body)
 		}
-		fmt.Fprintf(b, "    %q: OperationInfo(%q, %q, %s, %s, %s, %s, %s),\n",
-			o.id, o.method, o.path, tuple(o.pathParams), tuple(o.queryParams), body, bools[o.idempotencyKey], bools[o.streams])
+		fmt.Fprintf(b, "    %q: OperationInfo(%q, %q, %s, %s, %s, %s, %s, %s),\n",
+			o.id, o.method, o.path, tuple(o.pathParams), tuple(o.queryParams), body,
+			bools[o.idempotencyKey], bools[o.numbered], bools[o.streams])
 	}
 	b.WriteString("}\n")
 	return b.Bytes()

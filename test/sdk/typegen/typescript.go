@@ -39,6 +39,8 @@ export interface OperationInfo {
   readonly body: "json" | "raw" | null;
   /** Whether it accepts the Idempotency-Key header. */
   readonly idempotencyKey: boolean;
+  /** Whether it is a write that accepts the query parameter request_number. */
+  readonly numbered: boolean;
   /** Whether it can respond with server-sent events. */
   readonly streams: boolean;
 }
@@ -73,9 +75,9 @@ func (a *API) TypeScript() []byte {
 		if o.body != "" {
 			body = strconv.Quote(o.body)
 		}
-		fmt.Fprintf(b, "  %q: { method: %q, path: %q, pathParams: [%s], queryParams: [%s], body: %s, idempotencyKey: %t, streams: %t },\n",
+		fmt.Fprintf(b, "  %q: { method: %q, path: %q, pathParams: [%s], queryParams: [%s], body: %s, idempotencyKey: %t, numbered: %t, streams: %t },\n",
 			o.id, o.method, o.path, strings.Join(quoteAll(o.pathParams), ", "),
-			strings.Join(quoteAll(o.queryParams), ", "), body, o.idempotencyKey, o.streams)
+			strings.Join(quoteAll(o.queryParams), ", "), body, o.idempotencyKey, o.numbered, o.streams)
 	}
 	b.WriteString("};\n")
 	a.writeFields(b)

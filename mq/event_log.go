@@ -2,15 +2,20 @@ package mq
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -26,7 +31,27 @@ func (s *Service) appendLog(ctx context.Context, req *api.PublishRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	return network.Append(ctx, req.Topic, req.Messages)
+	return network.Append(ctx, req.Topic, withRetryIDs(req.Messages, command.RequestIDFrom(ctx)))
+}
+
+// withRetryIDs gives an ID to each message of a numbered request that has none. An event log is not in the replicated
+// state, so the client's session cannot recognise a retry, but the log's own deduplication then does.
+func withRetryIDs(messages []api.NewMessage, request command.RequestID) []api.NewMessage {
+	if !request.Numbered() {
+		return messages
+	}
+
+	// Consumers see the IDs, and whoever knows a session can close it.
+	digest := sha256.Sum256(record.AppendUints(nil, request.Session, request.Seq))
+	prefix := hex.EncodeToString(digest[:12]) + "-"
+
+	messages = slices.Clone(messages)
+	for i := range messages {
+		if m := &messages[i]; m.ID == "" && m.Headers.Get("Nats-Msg-Id") == "" {
+			m.ID = prefix + itoa(i)
+		}
+	}
+	return messages
 }
 
 // ReadLog returns messages of an event log, starting at a position or a time.

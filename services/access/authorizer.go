@@ -99,8 +99,8 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	}
 
 	rule := perms.Deciding(&q)
-	if rule == nil && r.Service == "system" && r.Kind == "session" && p.Name != auth.Anonymous {
-		return nil // the Go SDK needs a retry session for any write
+	if r.Service == "system" && r.Kind == "session" && mayOpenSession(perms, p) {
+		return nil
 	}
 	isDenied := rule != nil && rule.Deny
 	isAllowedByDefault := r.Service == "mq" && (r.Kind == "default_exchange" || r.Kind == "private_queue")
@@ -124,6 +124,12 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 		reason += "; log in, or send a token"
 	}
 	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
+}
+
+// mayOpenSession reports whether a caller gets a client session without a rule for it. The SDKs need one for any
+// write, so even a rule that denies all of the system must not take it away.
+func mayOpenSession(perms *accesstable.Rights, p *auth.Principal) bool {
+	return p.Name != auth.Anonymous || perms.AllowsAnyChange(p.Door, policy.AddressOf(p.Addr))
 }
 
 // requireRabbitRead checks a demand that comes with the same one on the queue or topic itself, and adds only

@@ -168,7 +168,15 @@ func (r *Rights) Within(q *Question) []policy.Span {
 
 // AllowsAnything reports whether any request through a listener from an address is allowed.
 func (r *Rights) AllowsAnything(listener string, from netip.Addr) bool {
-	actions := append([]auth.Action{auth.Read, auth.Watch}, auth.ChangeActions()...)
+	return r.allowsAny([]auth.Action{auth.Read, auth.Watch}, listener, from) || r.AllowsAnyChange(listener, from)
+}
+
+// AllowsAnyChange is AllowsAnything for the requests that change something.
+func (r *Rights) AllowsAnyChange(listener string, from netip.Addr) bool {
+	return r.allowsAny(auth.ChangeActions(), listener, from)
+}
+
+func (r *Rights) allowsAny(actions []auth.Action, listener string, from netip.Addr) bool {
 	for _, kind := range policy.Kinds() {
 		for _, action := range actions {
 			if len(r.Within(&Question{Action: action, Kind: kind, Door: listener, From: from})) > 0 {

@@ -104,8 +104,11 @@ func (p *Process) Peak() int64 {
 }
 
 // CPU returns the user and system time that the process has used.
-func (p *Process) CPU() time.Duration {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+func (p *Process) CPU() time.Duration { return CPUOf(p.cmd.Process.Pid) }
+
+// CPUOf is Process.CPU for any process. It returns 0 if there is none with that ID.
+func CPUOf(pid int) time.Duration {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0
 	}

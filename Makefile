@@ -167,6 +167,7 @@ lint: verify-fmt lint-go test-static ## static checks: gofumpt, vet, staticcheck
 	test/traces/testdata/node/lint
 	test/amqp/testdata/node/lint
 	test/mqtt/testdata/node/lint
+	test/bench/testdata/node/lint
 	.ci/lint-python
 	shellcheck $$(git grep -lE '^#!(/usr/bin/env ba|/bin/(ba)?)sh' -- .ci client deploy portal test ':!*.go')
 

@@ -77,18 +77,12 @@ func (s *settings) measurePeerBurst(ctx context.Context, bin string, peer jobPee
 	store := "file:" + filepath.Join(dir, "river.db") + "?_pragma=journal_mode(WAL)&_pragma=synchronous(" + peer.sync + ")"
 	var servers []*process.Process
 	if peer.name == "asynq" {
-		addrs, err := process.FreePorts(1)
+		redis, addr, err := startRedis(ctx, "redis-server", dir, peer.sync)
 		if err != nil {
 			return err
 		}
-		store = addrs[0]
-		redis, err := process.Start(dir, "redis", nil, "redis-server",
-			"--bind", "127.0.0.1", "--port", portOf(store), "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", peer.sync)
-		if err != nil {
-			return fmt.Errorf("%w: run .ci/deps bench", err)
-		}
 		defer redis.Kill()
-		servers = append(servers, redis)
+		store, servers = addr, append(servers, redis)
 	}
 
 	// River polls for upcoming jobs every five seconds, so it needs that much lead time.

@@ -54,6 +54,8 @@ type settings struct {
 	rows, transactionRows int
 	spanCount             int
 
+	sdk sdkSettings
+
 	etcd            string
 	nats            string
 	rabbitmq        string
@@ -117,7 +119,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure, delivery and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,celery,bullmq,noisy",
 		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -145,6 +147,7 @@ func parseFlags() (*settings, error) {
 	flag.DurationVar(&s.idleInterval, "idle-interval", defaultIdleInterval, "measured time of each row of the part idle (a multiple of 10s, up to 1h)")
 	flag.IntVar(&s.spanCount, "spans", 1_000_000,
 		"spans of a round of the part spans; the parts trace and span-search store up to ten times so many (10000 to 5000000)")
+	s.sdk.defineFlags()
 
 	flag.StringVar(&s.nekoq, "nekoq", "", "a built nekoq binary; built from this tree if empty")
 	flag.StringVar(&s.base, "base", "",
@@ -219,12 +222,9 @@ func parseFlags() (*settings, error) {
 		max  int
 		to   *[]int
 	}{{"clients", *clients, 2000, &s.clients}, {"nodes", *nodes, 5, &s.nodes}} {
-		for f := range strings.SplitSeq(list.text, ",") {
-			n, err := strconv.Atoi(f)
-			if err != nil || n < 1 || n > list.max {
-				return nil, fmt.Errorf("-%s %q: want numbers from 1 to %d, separated by commas", list.flag, list.text, list.max)
-			}
-			*list.to = append(*list.to, n)
+		var err error
+		if *list.to, err = parseNumbers(list.text, 1, list.max); err != nil {
+			return nil, fmt.Errorf("-%s %q: %w", list.flag, list.text, err)
 		}
 	}
 
@@ -237,6 +237,17 @@ func parseFlags() (*settings, error) {
 		}
 	}
 	return &s, nil
+}
+
+func parseNumbers(list string, least, most int) (numbers []int, _ error) {
+	for field := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(field)
+		if err != nil || n < least || n > most {
+			return nil, fmt.Errorf("want numbers from %d to %d, separated by commas", least, most)
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers, nil
 }
 
 // runParts runs the parts that -parts selects, or the comparison that -base requests.

@@ -61,6 +61,8 @@ func (s *settings) allParts() []part {
 		{"noisy", s.measureNoisyNeighbour, []string{"beside", "alone"}},
 		{"sdk-python", s.measurePythonSDK, nil},
 		{"sdk-typescript", s.measureTypeScriptSDK, nil},
+		{"celery", s.compareWithCelery, []string{"nekoq", "celery"}},
+		{"bullmq", s.compareWithBullMQ, []string{"nekoq", "bullmq"}},
 		{"sidecar", s.measureSidecar, nil},
 		{"supervise", s.measureSupervision, nil},
 		{"command", s.measureHostCommand, nil},

@@ -1,0 +1,3 @@
+// The linters run without these packages, which only the benchmarks install.
+declare module "bullmq";
+declare module "etcd3";

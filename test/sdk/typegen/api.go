@@ -33,6 +33,7 @@ type field struct {
 type operation struct {
 	id, method, path        string
 	pathParams, queryParams []string
+	bodyFields              []string
 	body                    string // "json", "raw", or "" for none
 	idempotencyKey, streams bool
 	numbered                bool
@@ -92,6 +93,7 @@ func (d *document) operation(method, route string, e endpoint) operation {
 		}
 		for _, f := range body.fields() {
 			o.request.add(f)
+			o.bodyFields = append(o.bodyFields, f.name)
 		}
 	} else if len(e.RequestBody.Content) > 0 {
 		o.body = "raw"

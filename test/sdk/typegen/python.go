@@ -23,10 +23,12 @@ var python = language{
 var invalidAttributes = strings.Fields(`and as assert async await break class continue def del elif else except finally for from
 	global if import in is lambda nonlocal not or pass raise return try while with yield bool bytes dict float int list str`)
 
-const pythonHeader = `# Code generated from docs/openapi.json by "make fix-golden". DO NOT EDIT.
+const pythonNotice = `# Code generated from docs/openapi.json by "make fix-golden". DO NOT EDIT.
 # ruff: noqa: E501
 # fmt: off
-"""Types and operations of the REST API.
+`
+
+const pythonTypesHeader = pythonNotice + `"""Types of the REST API. They take long to load, so the SDK names them only through nekoq.api.
 
 The operation "mq-take" takes an MqTakeInput and returns an MqTakeOutput. An input has the path
 parameters, the query parameters and the members of the JSON body side by side; a raw body is its
@@ -36,11 +38,18 @@ member "body". 64-bit numbers that can exceed 2^53 are decimal strings.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict
+
+from ._generated import Duration
 
 if TYPE_CHECKING:
     from typing_extensions import NotRequired
+`
+
+const pythonOperationsHeader = pythonNotice + `"""What the SDK needs to know of the REST API at run time."""
+
+from datetime import timedelta
+from typing import Literal, NamedTuple, TypeAlias
 
 Duration: TypeAlias = float | timedelta | str
 """Seconds, a timedelta, or a text such as "1h30m" or "7d". Responses have texts."""
@@ -60,11 +69,13 @@ class OperationInfo(NamedTuple):
     """Whether it is a write that accepts the query parameter request_number."""
     streams: bool
     """Whether it can respond with server-sent events."""
+    body_fields: tuple[str, ...]
+    """The members of its JSON body."""
 `
 
-// Python returns the source of the module nekoq._generated.
-func (a *API) Python() []byte {
-	b := bytes.NewBufferString(pythonHeader)
+// PythonTypes returns the source of the module nekoq._generated_types.
+func (a *API) PythonTypes() []byte {
+	b := bytes.NewBufferString(pythonTypesHeader)
 	fmt.Fprintf(b, "\n\nErrorCode: TypeAlias = Literal[\n    %s,\n]\n", strings.Join(quoteAll(a.errorCodes), ",\n    "))
 	inResponses := a.responseTypes()
 	for _, o := range a.objects {
@@ -81,17 +92,28 @@ func (a *API) Python() []byte {
 		}
 		fmt.Fprintf(b, "\n\n%s: TypeAlias = %s\n", o.responseName(), response)
 	}
+	return b.Bytes()
+}
 
-	b.WriteString("\n\nOPERATIONS: dict[str, OperationInfo] = {\n")
+// PythonOperations returns the source of the module nekoq._generated.
+func (a *API) PythonOperations() []byte {
+	b := bytes.NewBufferString(pythonOperationsHeader)
+	for _, o := range a.objects {
+		if o.name == "Options" {
+			fmt.Fprintf(b, "\n\nGENERATOR_OPTIONS = %s\n", tuple(fieldNames(o.fields)))
+		}
+	}
+
+	b.WriteString("\nOPERATIONS: dict[str, OperationInfo] = {\n")
 	bools := map[bool]string{true: "True", false: "False"}
 	for _, o := range a.operations {
 		body := "None"
 		if o.body != "" {
 			body = strconv.Quote(o.body)
 		}
-		fmt.Fprintf(b, "    %q: OperationInfo(%q, %q, %s, %s, %s, %s, %s, %s),\n",
+		fmt.Fprintf(b, "    %q: OperationInfo(%q, %q, %s, %s, %s, %s, %s, %s, %s),\n",
 			o.id, o.method, o.path, tuple(o.pathParams), tuple(o.queryParams), body,
-			bools[o.idempotencyKey], bools[o.numbered], bools[o.streams])
+			bools[o.idempotencyKey], bools[o.numbered], bools[o.streams], tuple(o.bodyFields))
 	}
 	b.WriteString("}\n")
 	return b.Bytes()
@@ -155,6 +177,14 @@ func writeDocstring(b *bytes.Buffer, text string) {
 	if text != "" {
 		fmt.Fprintf(b, "    \"\"%+q\"\"\n", oneLine(text))
 	}
+}
+
+func fieldNames(fields []field) []string {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = f.name
+	}
+	return names
 }
 
 func tuple(texts []string) string {

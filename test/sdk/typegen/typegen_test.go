@@ -22,8 +22,9 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	require.NoError(t, err)
 
 	for path, want := range map[string][]byte{
-		"client/python/src/nekoq/_generated.py": api.Python(),
-		"client/typescript/src/generated.ts":    api.TypeScript(),
+		"client/python/src/nekoq/_generated.py":       api.PythonOperations(),
+		"client/python/src/nekoq/_generated_types.py": api.PythonTypes(),
+		"client/typescript/src/generated.ts":          api.TypeScript(),
 	} {
 		if *update {
 			require.NoError(t, os.WriteFile(root+path, want, 0o644))
@@ -40,7 +41,7 @@ func TestAwkwardSchemas(t *testing.T) {
 		"from": {"type": ["array", "null"], "items": {"type": "string", "enum": ["a", "b"]}}}}}}}`))
 	require.NoError(t, err)
 
-	assert.Contains(t, string(api.Python()), `    "from": "NotRequired[list[Literal['a', 'b']]]",`)
+	assert.Contains(t, string(api.PythonTypes()), `    "from": "NotRequired[list[Literal['a', 'b']]]",`)
 	assert.Contains(t, string(api.TypeScript()), `export interface RecordSchema {
   from?: ("a" | "b")[];
   /** Such as *\/5. */

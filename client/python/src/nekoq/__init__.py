@@ -1,6 +1,8 @@
 """The Python SDK of NekoQ: `Client` blocks, and `aio.Client` is for asyncio."""
 
-from . import aio, api, step, testing, txn
+from typing import TYPE_CHECKING
+
+from . import api, step, txn
 from ._blocking import Client, ConfigListener, Consumer, Lock, Registration, Watch, Worker
 from ._core.config import ConfigValues
 from ._core.discovery import Instance
@@ -12,7 +14,6 @@ from ._core.mq import NewMessage
 from ._core.settings import Options
 from ._core.worker import Run
 from ._generated import Duration
-from ._version import __version__
 from .errors import (
     ClosedError,
     ConflictError,
@@ -74,3 +75,28 @@ __all__ = [
     "testing",
     "txn",
 ]
+
+if TYPE_CHECKING:
+    from . import aio, testing
+    from ._version import __version__
+else:
+
+    def __getattr__(name: str) -> object:
+        """Load a part when it is first used. Each needs slow modules, such as asyncio."""
+        # `from . import aio` would call this function again.
+        if name == "aio":
+            import nekoq.aio
+
+            return nekoq.aio
+        if name == "testing":
+            import nekoq.testing
+
+            return nekoq.testing
+        if name == "__version__":
+            from ._version import __version__
+
+            return __version__
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+    def __dir__() -> list[str]:
+        return list({*globals(), *__all__})

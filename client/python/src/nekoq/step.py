@@ -5,18 +5,22 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
+from . import api
 from ._core.encoding import present
 from ._core.kv import Fence, if_holding
 from ._core.message import Message, note_settlement
 from ._core.mq import NewMessage, encode_due, encode_message
-from ._generated import Condition, Duration, Operation, Step
+from ._generated import Duration
 
 __all__ = ["ack", "config", "enqueue", "ids", "kv", "publish", "run_job"]
 
 
 def kv(
-    *, when: Sequence[Condition] = (), then: Sequence[Operation] = (), holding: Fence | None = None
-) -> Step:
+    *,
+    when: Sequence[api.Condition] = (),
+    then: Sequence[api.Operation] = (),
+    holding: Fence | None = None,
+) -> api.Step:
     """Run operations of `nekoq.txn`. A false condition or a lost lock aborts the transaction."""
     request = {"if": when, "then": then, "if_holding": if_holding(holding)}
     return {"do": "warehouse.txn", "with": request}
@@ -34,7 +38,7 @@ def publish(
     delay: Duration | None = None,
     at: datetime | None = None,
     traceparent: str | None = None,
-) -> Step:
+) -> api.Step:
     message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
     encoded = encode_message(message, traceparent)
     if not id:
@@ -55,7 +59,7 @@ def enqueue(
     delay: Duration | None = None,
     at: datetime | None = None,
     traceparent: str | None = None,
-) -> Step:
+) -> api.Step:
     """Store a message straight in a queue."""
     message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
     encoded = encode_message(message, traceparent)
@@ -65,7 +69,7 @@ def enqueue(
     return {"do": "mq.enqueue", "with": request}
 
 
-def ack(queue: str, *messages: Message) -> Step:
+def ack(queue: str, *messages: Message) -> api.Step:
     """Acknowledge messages. If one has passed to another consumer, the transaction is aborted."""
     receipts = [message.receipt for message in messages]
     request = {"queue": queue, "action": "ack", "receipts": receipts}
@@ -73,15 +77,17 @@ def ack(queue: str, *messages: Message) -> Step:
     return {"do": "mq.settle", "with": request}
 
 
-def config(group: str, key: str, content: str, *, area: str = "default") -> Step:
+def config(group: str, key: str, content: str, *, area: str = "default") -> api.Step:
     request = {"area": area, "group": group, "key": key, "content": content}
     return {"do": "config.publish", "with": request}
 
 
-def ids(name: str, count: int = 1) -> Step:
+def ids(name: str, count: int = 1) -> api.Step:
     """Take IDs. An aborted transaction leaves no gap in a sequence."""
     return {"do": "numgen.ids", "with": {"name": name, "count": count}}
 
 
-def run_job(name: str, *, area: str | None = None, params: Mapping[str, str] | None = None) -> Step:
+def run_job(
+    name: str, *, area: str | None = None, params: Mapping[str, str] | None = None
+) -> api.Step:
     return {"do": "scheduling.run", "with": present(job=name, area=area, params=dict(params or {}))}

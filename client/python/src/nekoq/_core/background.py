@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
@@ -159,8 +159,9 @@ class Background(ABC):
                 await work
             except (Exception, SystemExit) as error:
                 self._fail(error)
-            except asyncio.CancelledError:
-                self._fail(Error("canceled", f"a task of the {self._name} was cancelled"))
+            except BaseException as error:
+                if _is_cancellation(error):
+                    self._fail(Error("canceled", f"a task of the {self._name} was cancelled"))
                 raise
             finally:
                 with self._state:
@@ -217,3 +218,8 @@ async def close_all(transport: Transport) -> None:
             one.stop()
         for one in group:
             await one.close()
+
+
+def _is_cancellation(error: BaseException) -> bool:
+    """It does not import asyncio, which is slow to load, and which a blocking client never uses."""
+    return isinstance(error, getattr(sys.modules.get("asyncio"), "CancelledError", ()))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 import threading
 from contextvars import ContextVar
 from typing import Any, Generic, NamedTuple
@@ -21,9 +21,10 @@ _values: ContextVar[_Values | None] = ContextVar("nekoq_caller", default=None)
 
 
 def _caller() -> object:
+    # A program that has not loaded asyncio has no tasks, and should not wait for the import.
     try:
-        return asyncio.current_task() or threading.current_thread()
-    except RuntimeError:  # no event loop
+        return sys.modules["asyncio"].current_task() or threading.current_thread()
+    except (KeyError, AttributeError, RuntimeError):  # not loaded, still loading, or no event loop
         return threading.current_thread()
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from .._generated import Answer, Duration, Step
+from .. import api
+from .._generated import Duration
 from .background import close_all
 from .config import Config
 from .discovery import Discovery
@@ -60,14 +61,14 @@ class Client:
         return Lock(self._transport, "election", name, to_seconds(ttl), holder, on_lost)
 
     async def transact(
-        self, steps: Iterable[Step], *, idempotency_key: str | None = None
-    ) -> Answer:
+        self, steps: Iterable[api.Step], *, idempotency_key: str | None = None
+    ) -> api.Answer:
         """Apply steps of any services, all or none, and return their answers. See `nekoq.step`."""
         steps, key = list(steps), idempotency_key or True
         request = {"steps": steps}
         note_settlement(request)
 
-        result: Answer = await self._transport.call("system-txn", request, key=key)
+        result: api.Answer = await self._transport.call("system-txn", request, key=key)
         for step, answer in zip(steps, result["answers"], strict=True):
             if step["do"] in ("mq.publish", "mq.finish"):
                 self._unrouted.report(step["with"], answer, "warn")

@@ -5,20 +5,17 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from .. import api
 from ..errors import Error, ForbiddenError, NotFoundError
 from .background import Background
 from .handlers import check_handler
 from .runtime import Handler
 from .settings import FilePath
 from .transport import LONG_POLL, Transport, log
-
-if TYPE_CHECKING:
-    from .._generated import WaitingDraft
 
 _CACHE_FORMAT = 1
 _MAX_CACHE_BYTES = 256 << 20
@@ -113,9 +110,9 @@ class Config:
 
     async def drafts(
         self, group: str | None = None, *, area: str | None = None
-    ) -> list[WaitingDraft]:
+    ) -> list[api.WaitingDraft]:
         """Return the drafts that wait, with their authors and differences."""
-        drafts: list[WaitingDraft] = []
+        drafts: list[api.WaitingDraft] = []
         query = {"area": area, "group": group}
         while True:
             page = await self._transport.call("config-drafts", query)
@@ -289,6 +286,8 @@ class _Cache:
         return ConfigValues(content["effective"], cached=True)
 
     def _write(self, content: bytes) -> None:
+        import tempfile  # it is slow to load
+
         self._path.parent.mkdir(parents=True, exist_ok=True)
         descriptor, temporary = tempfile.mkstemp(dir=self._path.parent, prefix=".nekoq-")
         try:

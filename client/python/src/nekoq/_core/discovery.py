@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from .._generated import Check
+from .. import api
 from ..errors import Error, NotFoundError
 from .background import Background
 from .encoding import parse_duration, present
@@ -70,7 +70,7 @@ class Discovery:
         version: str | None = None,
         zone: str | None = None,
         weight: float | None = None,
-        checks: Sequence[Check] = (),
+        checks: Sequence[api.Check] = (),
     ) -> Registration:
         """Register an instance until it is closed. The default host is the caller's address."""
         instance = present(

@@ -5,13 +5,11 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
-from functools import cache
-from typing import Any, NamedTuple, cast, overload
+from typing import Any, NamedTuple, overload
 from urllib.parse import quote
 
-from .. import _generated
 from .._generated import OPERATIONS, Duration
 from ..errors import Error, InvalidArgumentError, UnavailableError, class_of
 from .http import Response
@@ -151,15 +149,10 @@ class Request(NamedTuple):
     accepts_html: bool
 
 
-@cache
-def _input_type(operation: str) -> type:
-    return cast(type, getattr(_generated, operation.title().replace("-", "") + "Input"))
-
-
-def check_fields(what: str, members: Mapping[str, Any], typed_dict: type) -> None:
+def check_fields(what: str, members: Mapping[str, Any], fields: Sequence[str]) -> None:
     """Raise the error with which the server would reject an unknown field."""
-    if unknown := members.keys() - typed_dict.__annotations__:
-        known = ", ".join(typed_dict.__annotations__)
+    if unknown := members.keys() - fields:
+        known = ", ".join(fields)
         message = f"{what} has no parameter {min(unknown)!r}; it has: {known}"
         raise InvalidArgumentError(
             "unknown_field", message, status=400, fields=[{"field": min(unknown)}]
@@ -167,10 +160,10 @@ def check_fields(what: str, members: Mapping[str, Any], typed_dict: type) -> Non
 
 
 def with_stored(
-    changes: Mapping[str, Any], stored: Mapping[str, Any], body: type
+    changes: Mapping[str, Any], stored: Mapping[str, Any], fields: Sequence[str]
 ) -> dict[str, Any]:
     """Complete the changes from a response, because a PUT replaces all fields of its body."""
-    kept = {name: value for name, value in stored.items() if name in body.__annotations__}
+    kept = {name: value for name, value in stored.items() if name in fields}
     return {**kept, **changes}
 
 
@@ -201,7 +194,7 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
 
     content_type, body = "", b""
     if info.body == "json":
-        check_fields(operation, rest, _input_type(operation))
+        check_fields(operation, rest, info.path_params + info.query_params + info.body_fields)
         content_type, body, rest = "application/json", _dumps(rest).encode(), {}
     elif info.body == "raw":
         content_type, body = "application/octet-stream", to_bytes(rest.pop("body", b""))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from .._generated import Options
+from .._generated import GENERATOR_OPTIONS
 from ..errors import ConflictError, ForbiddenError
 from .encoding import check_fields, decode_body
 from .transport import Transport, log
@@ -19,7 +19,7 @@ class IDs:
 
     async def create(self, /, name: str, kind: str, **options: Any) -> None:
         """Create a generator, unless it exists with the same kind and options."""
-        check_fields("ids.create", options, Options)
+        check_fields("ids.create", options, GENERATOR_OPTIONS)
         request = {"name": name, "kind": kind, "options": options}
         generator = await self._transport.call("numgen-create-put", request)
         if warning := generator.get("warning"):

@@ -7,8 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from .._generated import Duration, Job, SchedulingJobChanges, SchedulingJobSetBody
-from .._generated import Run as RunInfo
+from .. import api
+from .._generated import OPERATIONS, Duration
 from ..errors import Error, ForbiddenError, InvalidArgumentError, NotFoundError
 from .encoding import (
     check_fields,
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 _RUN_POLL_WAIT = 20.0
 _RUN_POLL_PAUSE = 0.5  # after a failure, and between reads that do not wait
+_JOB_FIELDS = OPERATIONS["scheduling-job-set"].body_fields
 _MAX_SET_ATTEMPTS = 10
 
 
@@ -40,14 +41,14 @@ class Jobs:
         *,
         area: str | None = None,
         if_revision: int | None = None,
-        **changes: Unpack[SchedulingJobChanges],
-    ) -> Job:
+        **changes: Unpack[api.SchedulingJobChanges],
+    ) -> api.Job:
         """Create a job, or change the given fields and keep the others. None removes a field.
 
         Fields have the names and types of the REST API, and each is replaced as a whole.
         A warning about the schedule is logged, and returned in the job's state.
         """
-        check_fields("jobs.set", changes, SchedulingJobChanges)
+        check_fields("jobs.set", changes, _JOB_FIELDS)
 
         attempts_left = _MAX_SET_ATTEMPTS if if_revision is None else 1
         while True:
@@ -65,7 +66,7 @@ class Jobs:
 
     async def _merge(
         self, name: str, area: str | None, if_revision: int | None, changes: Mapping[str, Any]
-    ) -> Job:
+    ) -> api.Job:
         """Write the changes over the stored job, unless another client changes it in between."""
         stored: Mapping[str, Any] = {"revision": 0}
         denial = None
@@ -78,20 +79,20 @@ class Jobs:
                 raise
             denial = error
 
-        request = with_stored(changes, stored, SchedulingJobSetBody)
+        request = with_stored(changes, stored, _JOB_FIELDS)
         revision = stored["revision"] if if_revision is None else if_revision
         request |= {"job": name, "area": area, "if_revision": revision}
         try:
-            return cast(Job, await self._transport.call("scheduling-job-set", request))
+            return cast("api.Job", await self._transport.call("scheduling-job-set", request))
         except Error as error:
             if denial and error.code == "revision_mismatch":
                 raise denial from None
             raise
 
-    async def get(self, name: str, *, area: str | None = None) -> Job:
+    async def get(self, name: str, *, area: str | None = None) -> api.Job:
         """Return a job's definition and state."""
         request = {"job": name, "area": area}
-        return cast(Job, await self._transport.call("scheduling-job-get", request))
+        return cast("api.Job", await self._transport.call("scheduling-job-get", request))
 
     async def delete(self, name: str, *, area: str | None = None) -> None:
         await self._transport.call("scheduling-job-delete", {"job": name, "area": area})
@@ -103,20 +104,20 @@ class Jobs:
         area: str | None = None,
         params: Mapping[str, str] | None = None,
         idempotency_key: str | None = None,
-    ) -> RunInfo:
+    ) -> api.Run:
         """Start a run now, without waiting for its end. `params` override those of the job.
 
         Raises `ConflictError` if the job is busy, and its `concurrency` has no room for the run.
         """
         request = {"job": name, "area": area, "params": dict(params or {})}
         key = idempotency_key or True
-        return cast(RunInfo, await self._transport.call("scheduling-run", request, key=key))
+        return cast("api.Run", await self._transport.call("scheduling-run", request, key=key))
 
-    async def get_run(self, id: str) -> RunInfo:
+    async def get_run(self, id: str) -> api.Run:
         """Return a run as it is now, with its state and output."""
-        return cast(RunInfo, await self._transport.call("scheduling-run-get", {"run": id}))
+        return cast("api.Run", await self._transport.call("scheduling-run-get", {"run": id}))
 
-    async def wait_run(self, id: str, *, timeout: Duration | None = None) -> RunInfo:
+    async def wait_run(self, id: str, *, timeout: Duration | None = None) -> api.Run:
         """Wait until a run has ended, and return it with its result in "output".
 
         A run that has failed raises nothing, so check its "state". The wait continues through an
@@ -145,7 +146,7 @@ class Jobs:
                     raise TimeoutError(f"run {id} could not be read in {seconds:g} s") from error
             await sleep(self._transport.runtime, min(_RUN_POLL_PAUSE, left))
 
-    async def _poll_run(self, id: str, wait: float, left: float) -> RunInfo:
+    async def _poll_run(self, id: str, wait: float, left: float) -> api.Run:
         """The request ends soon after the caller's timeout, even if no node responds."""
         transport = self._transport
         response = await transport.request(
@@ -154,7 +155,7 @@ class Jobs:
             timeout=min(max(left - wait, 1), transport.settings.timeout),
             wait_slots=transport.waits,
         )
-        return cast(RunInfo, decode_body(response))
+        return cast("api.Run", decode_body(response))
 
     async def work(
         self,

@@ -14,7 +14,6 @@ import json
 from collections.abc import Callable
 
 from .json_paths import PartError, public_error
-from .json_round_trip import check_round_trips
 from .json_values import Flattener
 
 _dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, check_circular=False).encode
@@ -30,6 +29,8 @@ def format_json(value: object, substitute: Callable[[object], object] | None = N
     try:
         text = _dumps(flattener.flatten(value))
         if flattener.records and substitute is None:
+            from .json_round_trip import check_round_trips  # plain values need no decoder
+
             check_round_trips(value, text, flattener.records)
     except PartError as error:
         raise public_error(error) from None

@@ -9,7 +9,8 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Literal, NamedTuple, Protocol
 
-from .._generated import Condition, Duration, Operation
+from .. import api
+from .._generated import Duration
 from ..errors import Error, NotFoundError
 from .background import Background
 from .encoding import duration, to_bytes, to_seconds
@@ -149,9 +150,9 @@ class KV:
     async def txn(
         self,
         *,
-        when: Sequence[Condition] = (),
-        then: Sequence[Operation] = (),
-        otherwise: Sequence[Operation] = (),
+        when: Sequence[api.Condition] = (),
+        then: Sequence[api.Operation] = (),
+        otherwise: Sequence[api.Operation] = (),
         holding: Fence | None = None,
     ) -> TxnResult:
         """Run `then` if all conditions hold, or else `otherwise`, atomically. See `nekoq.txn`."""

@@ -12,7 +12,6 @@ from typing import Any, cast, overload
 
 from .._generated import Duration
 from .encoding import check_delay_or_time, to_seconds, to_utc
-from .json_decoding import parse_json
 from .runtime import T
 
 MAX_DELAY = 100 * 365 * 86400
@@ -101,6 +100,8 @@ class Message:
         """
         if into is None:
             return json.loads(self.body)
+
+        from .json_decoding import parse_json  # programs without typed bodies need not load it
 
         try:
             return parse_json(self.body, into)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import os
-import secrets
+import random
 import time
 from typing import Any
 
@@ -27,7 +27,7 @@ class Receiver:
     def __init__(self, transport: Transport, source: dict[str, Any]) -> None:
         self._transport = transport
         self._source = source
-        self._last_id = secrets.randbits(40)  # apart from those of the process's other consumers
+        self._last_id = random.SystemRandom().getrandbits(40)  # unlike those of other consumers
         self._unanswered = 0  # attempts up to `_last_id`
         self._omit_consumer_id_until = -math.inf
         self._omit_take_id_until = -math.inf

@@ -13,6 +13,7 @@ from typing import Any
 
 from .json_instances import create_dataclass, set_field
 from .json_model_input import ModelInput, create_model, reads_text, suspects_of
+from .json_models import attributes_of
 from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
 from .json_stamps import restore_stamps
@@ -409,7 +410,7 @@ def _mismatch(value: object, expected: str) -> PartError:
 
 def _missing(value: dict[str, Any], record: Record, name: str) -> PartError:
     path = (Step(value, name, is_field=True),)
-    if isinstance(record, DataclassRecord) and name not in record.attributes:
+    if isinstance(record, DataclassRecord) and name not in attributes_of(record.cls):
         problem = "is missing, because only fields are sent; make it a field, or give it a default"
         return PartError(problem, path, suspects=_all_fields(value))
     return PartError("is missing", path)

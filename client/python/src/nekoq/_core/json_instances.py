@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from .json_models import put
+from .json_models import attributes_of, put
 from .json_probes import Probe, is_overwritten
 from .json_types import DataclassRecord
 from .json_values import is_same, is_written_as, plain_form
@@ -24,7 +24,7 @@ def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
     instance = _construct(record, arguments)
     changes = {
         name: getattr(instance, name)
-        for name in record.attributes
+        for name in attributes_of(record.cls)
         if name in arguments and _is_changed(arguments[name], getattr(instance, name))
     }
     if not changes:

@@ -68,11 +68,40 @@ def _config(cls: type) -> Mapping[str, Any]:
     return getattr(cls, "model_config" if is_model(cls) else "__pydantic_config__", {})
 
 
+def decorated(cls: type, kind: str) -> list[Any]:
+    """Return a class's methods with one kind of decorator, such as "field_validators"."""
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    return list(getattr(decorators, kind).values()) if decorators else []
+
+
+def _decorated_fields(cls: type, methods: list[Any]) -> set[str]:
+    names = {name for method in methods for name in method.info.fields}
+    return set(model_fields(cls)) if "*" in names else names
+
+
+def stored_fields(record: Any) -> dict[str, Any]:
+    """Return the value of each field of a model, dataclass or NamedTuple."""
+    cls: Any = type(record)
+    if isinstance(record, tuple):
+        return dict(zip(cls._fields, record, strict=True))
+    if not is_model(cls):
+        return {name: getattr(record, name, None) for name in attributes_of(cls)}
+
+    # `getattr` would warn of a deprecated field, and find a method for an extra field named "copy".
+    values = vars(record)
+    fields = {name: values.get(name) for name in read_locations(cls)}
+    return fields | (record.__pydantic_extra__ or {})
+
+
+@lru_cache(maxsize=1024)
+def attributes_of(cls: type) -> list[str]:
+    """Return the fields of a dataclass that are sent: also with `init=False`, but no `InitVar`."""
+    return [field.name for field in dataclasses.fields(cls)]
+
+
 def takes_other_keys(cls: type) -> bool:
     """Return whether a model's own JSON can have keys that are not those of its fields."""
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    has_own_serializer = bool(decorators and decorators.model_serializers)
-    return has_own_serializer or _config(cls).get("extra") == "allow"
+    return bool(decorated(cls, "model_serializers")) or _config(cls).get("extra") == "allow"
 
 
 @lru_cache(maxsize=1024)
@@ -109,9 +138,8 @@ def _dumped_fields(cls: type) -> dict[str, tuple[str, Location | None]]:
 @lru_cache(maxsize=1024)
 def computed_keys(cls: type) -> dict[str, str]:
     """Return the key of each computed field, which is written, but never read."""
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    computed = decorators.computed_fields if decorators else {}
-    return {name: one.info.alias or name for name, one in computed.items()}
+    computed = decorated(cls, "computed_fields")
+    return {one.cls_var_name: one.info.alias or one.cls_var_name for one in computed}
 
 
 @lru_cache(maxsize=1024)
@@ -123,28 +151,22 @@ def converted_fields(cls: type) -> set[str]:
         if kinds & {"BeforeValidator", "PlainValidator", "WrapValidator"}:
             names.add(name)
 
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    for validator in decorators.field_validators.values() if decorators else ():
-        if validator.info.mode != "after":
-            names.update(validator.info.fields)
-    return set(model_fields(cls)) if "*" in names else names
+    methods = [one for one in decorated(cls, "field_validators") if one.info.mode != "after"]
+    return names | _decorated_fields(cls, methods)
 
 
 @lru_cache(maxsize=1024)
 def _serialized_fields(cls: type) -> set[str]:
     """Return the fields that a serializer of the application writes, in whole or in part."""
     fields = model_fields(cls)
+    if decorated(cls, "model_serializers"):
+        return set(fields)
+
     encoded = tuple(_config(cls).get("json_encoders") or ())
     names = {
         name for name, one in fields.items() if _has_serializer(one.rebuild_annotation(), encoded)
     }
-
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    if not decorators:
-        return names
-    for serializer in decorators.field_serializers.values():
-        names.update(serializer.info.fields)
-    return set(fields) if decorators.model_serializers or "*" in names else names
+    return names | _decorated_fields(cls, decorated(cls, "field_serializers"))
 
 
 def _has_serializer(hint: Any, encoded: tuple[Any, ...], aliases: tuple[Any, ...] = ()) -> bool:

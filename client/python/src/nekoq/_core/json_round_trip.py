@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterable, Mapping, Set
 from typing import Any
 
 from .json_decoding import decode_plain
 from .json_model_input import reads_text
-from .json_models import is_excluded, is_model, is_rewritten, is_untyped_version
+from .json_models import is_excluded, is_rewritten, is_untyped_version, stored_fields
 from .json_paths import PartError, Step
 from .json_types import (
     UNTYPED,
@@ -24,7 +24,7 @@ from .json_types import (
     options_of,
     shape_of,
 )
-from .json_values import Flattener, attributes_of, is_record, is_same, is_written_as, plain_form
+from .json_values import Flattener, is_record, is_same, is_written_as, plain_form
 
 _ARRAYS = (list, tuple, Set, deque)
 
@@ -75,7 +75,7 @@ def _check_each_field(record: object, shape: Record) -> None:
     except Exception:
         return  # its annotations cannot be evaluated, so `json` fails
 
-    for name, value in _fields(record).items():
+    for name, value in stored_fields(record).items():
         plain, options = Flattener().flatten(value), item_shapes([shape], name)
         try:
             received = decode_plain(plain, fields[name].shape, is_checked=fields[name].is_concrete)
@@ -170,7 +170,7 @@ def _compare_records(sent: Any, received: Any, declared: list[Shape]) -> None:
         raise _other_type(sent, received)
 
     shapes = declared or [shape_of(type(sent))]
-    sent_fields, received_fields = _fields(sent), _fields(received)
+    sent_fields, received_fields = stored_fields(sent), stored_fields(received)
     for name in sent_fields | received_fields:
         value, options = sent_fields.get(name), item_shapes(shapes, name) or [UNTYPED]
         try:
@@ -238,30 +238,19 @@ def _sort_key(value: object) -> str:
     return repr(plain_form(value))
 
 
-def _fields(record: Any) -> dict[str, Any]:
-    if isinstance(record, tuple):
-        return dict(zip(record._fields, record, strict=True))  # type: ignore[attr-defined]
-
-    cls: Any = type(record)
-    if is_model(cls):
-        fields = {name: vars(record).get(name) for name in cls.model_fields}
-        return fields | (record.__pydantic_extra__ or {})
-    return {name: getattr(record, name, None) for name in attributes_of(cls)}
-
-
 def _path_to(record: object, container: object) -> list[Step] | None:
     """Return the path of one of the outermost records."""
     if container is record:
         return []
-    for key, item in _items(container):
+
+    items: Iterable[tuple[object, object]] = ()
+    if isinstance(container, Mapping):
+        items = container.items()
+    elif isinstance(container, _ARRAYS):
+        items = enumerate(container)
+
+    for key, item in items:
         path = _path_to(record, item)
         if path is not None:
             return [Step(container, key), *path]
     return None
-
-
-def _items(container: object) -> Iterator[tuple[object, object]]:
-    if isinstance(container, Mapping):
-        yield from container.items()
-    elif isinstance(container, _ARRAYS):
-        yield from enumerate(container)

@@ -16,7 +16,7 @@ from functools import lru_cache, partial, reduce
 from typing import Any
 
 from .json_instances import copy_containers, set_field
-from .json_models import is_model, is_root_model, read_locations
+from .json_models import attributes_of, is_model, is_root_model, read_locations, stored_fields
 from .json_probes import Probe, copy_input, is_derived, is_overwritten
 from .json_validators import (
     Wrapper,
@@ -26,7 +26,7 @@ from .json_validators import (
     type_adapter,
     wrappers,
 )
-from .json_values import attributes_of, is_same, is_written_as
+from .json_values import is_same, is_written_as
 
 _CONTAINERS = (dict, list)
 
@@ -53,12 +53,12 @@ def _items(container: Any) -> Any:
 
 def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
     cls: type = type(instance)
-    parts = _field_parts(cls, body)
+    fields, parts = stored_fields(instance), _field_parts(cls, body)
     for name, part in parts.items():
         if type(part) in _CONTAINERS:
-            restore_stamps(_stored(instance, name), part, is_item=is_item)
+            restore_stamps(fields[name], part, is_item=is_item)
 
-    changed = dict(_changed_fields(instance, parts))
+    changed = dict(_changed_fields(cls, fields, parts))
     if not changed:
         return
     overwritten = {name: probe for name in changed if (probe := _overwriter(instance, body, name))}
@@ -71,11 +71,6 @@ def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
     for name in [name for name, probe in overwritten.items() if not is_derived(probe)]:
         restore_stamps(changed[name], parts[name])
         set_field(instance, name, changed[name])
-
-
-def _stored(instance: Any, name: str) -> Any:
-    """`getattr` would warn of a deprecated field."""
-    return vars(instance).get(name) if is_model(type(instance)) else getattr(instance, name, None)
 
 
 def _field_parts(cls: type, body: Any) -> dict[str, Any]:
@@ -99,11 +94,12 @@ def _locations(cls: type) -> dict[str, list[tuple[Any, ...]]]:
     return {name: [(name,), *read_locations(cls).get(name, [])] for name in attributes_of(cls)}
 
 
-def _changed_fields(instance: Any, parts: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+def _changed_fields(
+    cls: type, fields: dict[str, Any], parts: dict[str, Any]
+) -> Iterator[tuple[str, Any]]:
     """Yield each field that has another value than its JSON, with the value of the JSON."""
-    cls: type = type(instance)
-    for name in filter(parts.__contains__, exposed_fields(cls)):
-        value, part = _stored(instance, name), parts[name]
+    for name in parts.keys() & exposed_fields(cls):
+        value, part = fields[name], parts[name]
         if is_written_as(value, part):
             continue
 
@@ -123,7 +119,7 @@ def _overwriter(instance: Any, body: Any, name: str) -> Probe | None:
 def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
     """The stages run apart, because the type check between them would reject a placeholder."""
     cls: type = type(instance)
-    fields = {field: _stored(instance, field) for field in _locations(cls)}
+    fields = stored_fields(instance)
 
     yield Probe(partial(_run_hooks, instance, name), fields, name)
     for validator in field_validators(cls, name):
@@ -136,23 +132,25 @@ def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
 
 def _run_hooks(instance: Any, name: str, fields: dict[str, Any]) -> object:
     cls: type = type(instance)
-    duplicate = copy.copy(instance)
-    for field, value in fields.items():
-        set_field(duplicate, field, copy_input(value))
+    duplicate = copy.deepcopy(instance)  # its private attributes may be changed too
+    for field in _locations(cls):
+        set_field(duplicate, field, copy_input(fields[field]))
 
     for hook in instance_hooks(cls):
         hook(duplicate)
-    return _stored(duplicate, name)
+    return stored_fields(duplicate)[name]
 
 
 def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any]) -> object:
     duplicate = copy.deepcopy(instance)
+    fields = stored_fields(instance)
 
     def validate(data: Any) -> object:
         for field, part in _field_parts(type(instance), data).items():
-            if field == name or type(_stored(instance, field)) in (str, int, float, bool):
+            # JSON cannot stand in for other types, such as a date.
+            if field == name or type(fields[field]) in (str, int, float, bool):
                 set_field(duplicate, field, part)
         return duplicate
 
     wrapper(duplicate, copy_containers(body), validate)
-    return _stored(duplicate, name)
+    return stored_fields(duplicate)[name]

@@ -22,8 +22,14 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_
 from uuid import UUID
 
 from .encoding import parse_time
-from .json_models import Location, is_json_marker, is_model, model_fields, read_locations
-from .json_values import attributes_of
+from .json_models import (
+    Location,
+    attributes_of,
+    is_json_marker,
+    is_model,
+    model_fields,
+    read_locations,
+)
 
 FROM_TEXT: dict[object, Callable[[str], object]] = {
     bytes: lambda text: b64decode(text, validate=True),
@@ -224,10 +230,6 @@ class TypedDictRecord(Record):
 
 class DataclassRecord(Record):
     @cached_property
-    def attributes(self) -> list[str]:
-        return attributes_of(self.cls)
-
-    @cached_property
     def parameters(self) -> dict[str, bool]:
         """Whether each parameter of the constructor is required."""
         # The signature of a Pydantic dataclass has aliases in place of the fields' names.
@@ -262,7 +264,7 @@ class DataclassRecord(Record):
         return hasattr(self.cls, "__post_init__") or not is_generated
 
     def _read_fields(self) -> dict[str, Field]:
-        required = dict.fromkeys(self.attributes, False) | self.parameters
+        required = dict.fromkeys(attributes_of(self.cls), False) | self.parameters
         fields = {name: self._field(name, is_required) for name, is_required in required.items()}
         for name, (key, *rest) in self.aliases.items():
             fields[name].alias = None if rest or key in fields else key

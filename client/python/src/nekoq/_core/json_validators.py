@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from typing import Annotated, Any, get_type_hints
 
 from .json_instances import copy_containers
-from .json_models import model_fields
+from .json_models import decorated, model_fields
 
 _ANNOTATED_VALIDATORS = ("BeforeValidator", "PlainValidator", "AfterValidator")
 
@@ -35,7 +35,7 @@ def instance_hooks(cls: type) -> list[Callable[[Any], object]]:
     if _has_post_init(cls):
         hooks.append(lambda instance: instance.model_post_init(None))
 
-    validators = _decorated(cls, "model_validators")
+    validators = decorated(cls, "model_validators")
     return hooks + [partial(_call, one.func) for one in validators if one.info.mode == "after"]
 
 
@@ -49,7 +49,7 @@ def _has_post_init(cls: Any) -> bool:
 @lru_cache(maxsize=1024)
 def wrappers(cls: type) -> list[Wrapper]:
     """Return the code that gets the input of the whole class."""
-    validators = [one for one in _decorated(cls, "model_validators") if one.info.mode != "after"]
+    validators = [one for one in decorated(cls, "model_validators") if one.info.mode != "after"]
     found: list[Wrapper] = [partial(_run_wrapper, validator) for validator in validators]
     return [*found, _run_init] if getattr(cls, "__pydantic_custom_init__", False) else found
 
@@ -72,7 +72,7 @@ def field_validators(cls: type, name: str) -> list[Callable[[dict[str, Any]], ob
     metadata = field.metadata if field else []
     functions = [one.func for one in metadata if type(one).__name__ in _ANNOTATED_VALIDATORS]
 
-    for validator in _decorated(cls, "field_validators"):
+    for validator in decorated(cls, "field_validators"):
         if validator.info.mode != "wrap" and {name, "*"} & set(validator.info.fields):
             functions.append(validator.func)
     return [partial(_run_field_validator, function, name) for function in functions]
@@ -81,11 +81,6 @@ def field_validators(cls: type, name: str) -> list[Callable[[dict[str, Any]], ob
 def _run_field_validator(function: Any, name: str, fields: dict[str, Any]) -> object:
     fields = copy_containers(fields)
     return _call(function, fields[name], data=fields, field_name=name)
-
-
-def _decorated(cls: type, kind: str) -> list[Any]:
-    decorators = getattr(cls, "__pydantic_decorators__", None)
-    return list(getattr(decorators, kind).values()) if decorators else []
 
 
 def _call(function: Any, *arguments: Any, **details: Any) -> object:

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 from .encoding import to_base64
-from .json_models import is_model, is_secret, make_readable
+from .json_models import attributes_of, is_model, is_secret, make_readable
 from .json_paths import PartError, PartTypeError, Step, not_finite_error, secret_error
 
 _MAX_EXACT_FLOAT = 2**53
@@ -33,12 +33,6 @@ def _is_record_class(cls: type) -> bool:
     if issubclass(cls, tuple):
         return hasattr(cls, "_fields")
     return dataclasses.is_dataclass(cls) or is_model(cls)
-
-
-@lru_cache(maxsize=1024)
-def attributes_of(cls: type) -> list[str]:
-    """Return the fields of a dataclass that are sent: also with `init=False`, but no `InitVar`."""
-    return [field.name for field in dataclasses.fields(cls)]
 
 
 def plain_form(value: object) -> Any:

@@ -1,6 +1,7 @@
 """Pydantic classes whose own code sets a field."""
 
 import dataclasses
+import threading
 import time
 from collections.abc import Callable
 from datetime import datetime, timezone
@@ -15,6 +16,7 @@ from pydantic import (
     AwareDatetime,
     BaseModel,
     Field,
+    PrivateAttr,
     RootModel,
     ValidationInfo,
     create_model,
@@ -165,6 +167,56 @@ def test_stamp_that_also_depends_on_a_field(monkeypatch: pytest.MonkeyPatch) -> 
 
     monkeypatch.setattr(time, "time", lambda: 0)
     assert message.json(Offer) == offer
+
+
+@dataclasses.dataclass
+class Origin:
+    host: int = 0
+
+
+def stamp_parts(event: Any, *_: object) -> None:
+    event.labels["host"] = host["id"]
+    event.origin.host = host["id"]
+
+
+def test_stamp_inside_a_field(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Model(BaseModel, validate_assignment=True):
+        labels: dict[str, int]
+        origin: Origin
+        model_post_init = stamp_parts
+
+    @dataclasses.dataclass
+    class Data:
+        labels: dict[str, int]
+        origin: Origin
+
+        def __post_init__(self) -> None:
+            stamp_parts(self)
+
+    events = (Model(labels={"a": 7}, origin=Origin()), Data({"a": 7}, Origin()))
+    message = sent(events)
+
+    monkeypatch.setitem(host, "id", 2)
+    assert message.json(tuple[Model, Data]) == events
+
+
+def test_model_that_cannot_be_copied_deeply(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Locked(ByPostInit):
+        _lock: Any = PrivateAttr(default_factory=threading.Lock)
+
+    message = sent(Locked.model_validate({"name": "a"}))
+    monkeypatch.setitem(host, "id", 2)
+    assert message.json(Locked).stamp == 1
+
+
+def test_validator_that_passes_its_field_to_pydantic() -> None:
+    class Tagged(BaseModel):
+        tags: dict[str, int]
+
+        def model_post_init(self, _: Any) -> None:
+            self.tags = RootModel[dict[str, int]](self.tags).root | {"count": 0}
+
+    assert sent({"tags": {"a": 1}}).json(Tagged).tags == {"a": 1, "count": 0}
 
 
 class Line(BaseModel):

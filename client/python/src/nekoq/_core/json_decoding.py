@@ -11,9 +11,9 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from .json_instances import create_dataclass, set_field
+from .json_instances import create_dataclass
 from .json_model_input import ModelInput, create_model, reads_text, suspects_of
-from .json_models import attributes_of
+from .json_models import attributes_of, set_field
 from .json_numbers import Numbers
 from .json_paths import PartError, PartTypeError, Step, public_error
 from .json_stamps import restore_stamps

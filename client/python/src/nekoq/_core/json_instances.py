@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import copy
+import dataclasses
 from typing import Any
 
-from .json_models import attributes_of, put
+from .json_models import attributes_of, put, set_field, stored_fields
 from .json_probes import Probe, is_overwritten
 from .json_types import DataclassRecord
 from .json_values import is_same, is_written_as, plain_form
@@ -31,8 +33,9 @@ def create_dataclass(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
         return instance
 
     repeated = _changed_again(record, arguments, changes)
-    for name in changes:
-        if name in repeated or _is_overwritten(record, arguments, name):
+    for name, value in changes.items():
+        probe = _probe(record, arguments, name)
+        if name in repeated or is_overwritten(probe, arguments[name], value):
             set_field(instance, name, copy_containers(arguments[name]))
     return instance
 
@@ -53,15 +56,11 @@ def _changed_again(
     return [name for name, value in changes.items() if not is_same(value, getattr(second, name))]
 
 
-def _is_overwritten(record: DataclassRecord, arguments: dict[str, Any], name: str) -> bool:
+def _probe(record: DataclassRecord, arguments: dict[str, Any], name: str) -> Probe:
     def run(inputs: dict[str, Any]) -> object:
         return getattr(_construct(record, inputs), name)
 
-    return is_overwritten(Probe(run, arguments, name))
-
-
-def set_field(instance: object, name: str, value: object) -> None:
-    object.__setattr__(instance, name, value)  # the class may be frozen
+    return Probe(run, arguments, name)
 
 
 def _construct(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
@@ -73,10 +72,18 @@ def _construct(record: DataclassRecord, arguments: dict[str, Any]) -> Any:
 
 
 def copy_containers(value: Any) -> Any:
-    """Copy the built-in containers, but not the objects in them."""
-    kind = type(value)
+    """Copy the built-in containers and the mutable dataclasses, but no other objects in them."""
+    kind: Any = type(value)
     if kind is dict:
         return {key: copy_containers(item) for key, item in value.items()}
     if kind in (list, tuple, set):
         return kind(map(copy_containers, value))
-    return value
+
+    # A dataclass has a hash if it is frozen, or if a copy would not be equal.
+    if kind.__hash__ is not None or not dataclasses.is_dataclass(kind):
+        return value
+
+    duplicate = copy.copy(value)
+    for name, item in stored_fields(value).items():
+        set_field(duplicate, name, copy_containers(item))
+    return duplicate

@@ -93,6 +93,10 @@ def stored_fields(record: Any) -> dict[str, Any]:
     return fields | (record.__pydantic_extra__ or {})
 
 
+def set_field(instance: object, name: str, value: object) -> None:
+    object.__setattr__(instance, name, value)  # the class may be frozen
+
+
 @lru_cache(maxsize=1024)
 def attributes_of(cls: type) -> list[str]:
     """Return the fields of a dataclass that are sent: also with `init=False`, but no `InitVar`."""

@@ -9,7 +9,8 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
-from .json_values import is_same
+from .json_models import set_field, stored_fields
+from .json_values import is_record, is_same
 
 _CLOCKS = frozenset({"time", "time_ns", "now", "utcnow", "today", "gmtime", "localtime"})
 
@@ -24,40 +25,53 @@ class Probe(NamedTuple):
     """The field's own input."""
 
 
-def is_overwritten(probe: Probe) -> bool:
-    """Return whether the code sets the field without reading it.
+def is_overwritten(probe: Probe, sent: object, result: object) -> bool:
+    """Return whether the code has made `result` without reading the parts of `sent` that differ.
 
     Comparing results cannot tell: `date.today()` and `max(count, 1)` both give one result for many
     arguments.
     """
+    reads: list[str] = []
     try:
-        value = probe.run(probe.inputs | {probe.key: _Unreadable()})
-        repr(value)  # fails if the argument is still in the field
+        value = probe.run(probe.inputs | {probe.key: _mask(sent, result, _Unreadable(reads))})
+        repr(value)  # fails if a placeholder is still in the field
     except (_WasRead, Exception):
         return False
-    return True
+    return not reads
+
+
+def _mask(sent: Any, result: Any, placeholder: object) -> object:
+    """Replace only what differs, because `self.meta["time"] = now()` does read `self.meta`."""
+    if is_same(sent, result):
+        return sent
+    if type(sent) is type(result) is dict and sent.keys() == result.keys():
+        return {key: _mask(sent[key], result[key], placeholder) for key in sent}
+    if type(sent) is not type(result) or not is_record(sent) or isinstance(sent, tuple):
+        return placeholder
+
+    masked, results = copy.copy(sent), stored_fields(result)
+    for name, value in stored_fields(sent).items():
+        set_field(masked, name, _mask(value, results[name], placeholder))
+    return masked
 
 
 def is_derived(probe: Probe) -> bool:
     """Return whether the field follows from the others alone, as `price * count` does."""
     try:
-        value, names = _run_traced(probe)
-        if names & _CLOCKS or not is_same(value, probe.run(probe.inputs)):
-            return False
+        value = probe.run(probe.inputs)
+        is_repeatable = is_same(value, probe.run(probe.inputs))
+        return is_repeatable and _follows_inputs(probe, value) and not _reads_clock(probe)
     except Exception:
         return False
 
+
+def _follows_inputs(probe: Probe, value: object) -> bool:
     for key in probe.inputs.keys() - {probe.key}:
         with suppress(Exception):  # the type has no other value, or the code rejects it
             varied = probe.inputs | {key: _vary(probe.inputs[key])}
             if not is_same(value, probe.run(varied)):
                 return True
     return False
-
-
-def copy_input(value: Any) -> Any:
-    """Return a deep copy, with which a probe cannot change the objects of the real instance."""
-    return value if type(value) is _Unreadable else copy.deepcopy(value)
 
 
 def _vary(value: Any) -> object:
@@ -68,8 +82,8 @@ def _vary(value: Any) -> object:
     return value + value if value else type(value)("1")
 
 
-def _run_traced(probe: Probe) -> tuple[object, set[str]]:
-    """Also return the names that the code has used. Only they reveal `date.today() + term`."""
+def _reads_clock(probe: Probe) -> bool:
+    """No result tells `date.today() + term` from a derived field, but the names in its code do."""
     names: set[str] = set()
 
     def note_names(frame: FrameType, *_: object) -> None:
@@ -78,9 +92,10 @@ def _run_traced(probe: Probe) -> tuple[object, set[str]]:
     tracer = sys.gettrace()
     sys.settrace(note_names)
     try:
-        return probe.run(probe.inputs), names
+        probe.run(probe.inputs)
     finally:
         sys.settrace(tracer)
+    return not names.isdisjoint(_CLOCKS)
 
 
 class _WasRead(BaseException):
@@ -90,7 +105,20 @@ class _WasRead(BaseException):
 class _Unreadable:
     """An argument that fails at any use. The operators that are left out raise a TypeError."""
 
+    def __init__(self, reads: list[str]) -> None:
+        self._reads = reads
+
+    def __getattribute__(self, name: str) -> object:
+        if name == "__deepcopy__":
+            return lambda _: self
+        if name != "__class__":
+            raise _WasRead
+
+        # Pydantic would print an exception from `isinstance`, and go on.
+        object.__getattribute__(self, "_reads").append(name)
+        return _Unreadable
+
     def _fail(self, *_: object) -> NoReturn:
         raise _WasRead
 
-    __getattribute__ = __eq__ = __hash__ = __bool__ = __int__ = __float__ = __repr__ = _fail
+    __eq__ = __hash__ = __bool__ = __int__ = __float__ = __repr__ = _fail

@@ -15,9 +15,16 @@ from collections.abc import Iterator
 from functools import lru_cache, partial, reduce
 from typing import Any
 
-from .json_instances import copy_containers, set_field
-from .json_models import attributes_of, is_model, is_root_model, read_locations, stored_fields
-from .json_probes import Probe, copy_input, is_derived, is_overwritten
+from .json_instances import copy_containers
+from .json_models import (
+    attributes_of,
+    is_model,
+    is_root_model,
+    read_locations,
+    set_field,
+    stored_fields,
+)
+from .json_probes import Probe, is_derived, is_overwritten
 from .json_validators import (
     Wrapper,
     exposed_fields,
@@ -59,9 +66,12 @@ def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
             restore_stamps(fields[name], part, is_item=is_item)
 
     changed = dict(_changed_fields(cls, fields, parts))
-    if not changed:
-        return
-    overwritten = {name: probe for name in changed if (probe := _overwriter(instance, body, name))}
+    overwritten = {}
+    for name, sent in changed.items():
+        for probe in _stages(instance, body, name):
+            if is_overwritten(probe, sent, fields[name]):
+                overwritten[name] = probe
+                break
 
     # A validator may have sorted another producer's list. An item that differs in other fields
     # could then get the stamp of its neighbour.
@@ -111,13 +121,11 @@ def _changed_fields(
             yield name, sent
 
 
-def _overwriter(instance: Any, body: Any, name: str) -> Probe | None:
-    """Return the stage of the validation that sets a field without reading it."""
-    return next(filter(is_overwritten, _stages(instance, body, name)), None)
-
-
 def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
-    """The stages run apart, because the type check between them would reject a placeholder."""
+    """Yield each stage of the validation that can set a field.
+
+    They run apart, because the type check between them would reject a placeholder.
+    """
     cls: type = type(instance)
     fields = stored_fields(instance)
 
@@ -132,18 +140,15 @@ def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
 
 def _run_hooks(instance: Any, name: str, fields: dict[str, Any]) -> object:
     cls: type = type(instance)
-    duplicate = copy.deepcopy(instance)  # its private attributes may be changed too
-    for field in _locations(cls):
-        set_field(duplicate, field, copy_input(fields[field]))
-
+    duplicate = _duplicate(instance, fields)
     for hook in instance_hooks(cls):
         hook(duplicate)
     return stored_fields(duplicate)[name]
 
 
 def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any]) -> object:
-    duplicate = copy.deepcopy(instance)
     fields = stored_fields(instance)
+    duplicate = _duplicate(instance, fields)
 
     def validate(data: Any) -> object:
         for field, part in _field_parts(type(instance), data).items():
@@ -154,3 +159,18 @@ def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any
 
     wrapper(duplicate, copy_containers(body), validate)
     return stored_fields(duplicate)[name]
+
+
+def _duplicate(instance: Any, fields: dict[str, Any]) -> Any:
+    """Return an instance with copies of these fields, which a validator may change in place.
+
+    Private attributes are not copied deeply, because they often hold a lock or a connection.
+    """
+    cls: type = type(instance)
+    duplicate = copy.copy(instance)
+    for name in _locations(cls):
+        set_field(duplicate, name, copy.deepcopy(fields[name]))
+
+    if private := getattr(instance, "__pydantic_private__", None):
+        set_field(duplicate, "__pydantic_private__", copy_containers(private))
+    return duplicate

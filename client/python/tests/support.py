@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import http.client
 import inspect
+import json
 import threading
 import time
 from collections.abc import Callable
@@ -43,6 +44,14 @@ def queue_counts(client: nekoq.Client, name: str) -> Any:
 def start_run(client: nekoq.Client, name: str, **params: str) -> str:
     client.jobs.set(name, target={"worker": {"queue": name}})
     return client.jobs.run(name, params=params)["run"]
+
+
+def problem(status: int, code: str, headers: str = "", *, field: str = "") -> bytes:
+    """Return a server's error response, for `Proxy.canned`."""
+    is_retryable = status in (429, 503) and code != "outcome_unknown"
+    errors = [{"field": field}] if field else []
+    body = {"code": code, "detail": "injected", "retryable": is_retryable, "errors": errors}
+    return f"HTTP/1.1 {status} X\r\nConnection: close\r\n{headers}\r\n{json.dumps(body)}".encode()
 
 
 class Bridge:

@@ -238,20 +238,6 @@ def test_usual_ack_has_no_new_field(proxied: nekoq.Client, stage: Stage) -> None
     assert list(ack) == ["receipts"]
 
 
-def test_older_server(stage: Stage) -> None:
-    head = b"HTTP/1.0 400 Bad Request\r\nContent-Type: application/problem+json\r\n\r\n"
-    rejection = head + json.dumps({"code": "unknown_field", "detail": "late"}).encode()
-
-    async def block(_: nekoq.Message) -> None:
-        stage.give_back(stage.take_over())
-        stage.proxy.canned_for["/receipts/ack"] = rejection
-
-    stage.fill("a")
-    stage.consume(block)
-    late, plain, *_ = stage.acks()
-    assert late["late"] and plain == {"receipts": late["receipts"]}
-
-
 def test_ack_that_is_delayed_on_its_way(stage: Stage, caplog: pytest.LogCaptureFixture) -> None:
     def handle(message: nekoq.Message) -> None:
         stage.calls.append((message.text, message.attempt))

@@ -306,32 +306,6 @@ def test_handler_that_has_seen_the_loss_acknowledges_nothing(
         assert ("retry" in eventually(settlements)) == (looks or was_cancelled)
 
 
-def test_consumer_omits_its_id_for_an_older_server(
-    proxied: nekoq.Client, proxy: Proxy, name: str
-) -> None:
-    make_queue(proxied, name)
-    head = b"HTTP/1.0 400 Bad Request\r\nContent-Type: application/problem+json\r\n\r\n"
-    proxy.canned = [head + json.dumps({"code": "unknown_field", "detail": "consumer_id"}).encode()]
-
-    with proxied.mq.consume(name, lambda _: None):
-        first, second, *_ = proxy.requests("/take")
-    assert "consumer_id" in json.loads(first.body)
-    assert "consumer_id" not in json.loads(second.body)
-
-
-def test_consumer_keeps_its_id_for_a_server_without_take_ids(
-    proxied: nekoq.Client, proxy: Proxy, name: str
-) -> None:
-    make_queue(proxied, name)
-    head = b"HTTP/1.0 400 Bad Request\r\nContent-Type: application/problem+json\r\n\r\n"
-    proxy.canned = [head + json.dumps({"code": "unknown_field", "detail": "take_id"}).encode()]
-
-    with proxied.mq.consume(name, lambda _: None):
-        second = json.loads(proxy.requests("/take")[1].body)
-    assert "consumer_id" in second
-    assert "take_id" not in second
-
-
 def test_message_of_a_lost_response_does_not_wait_for_its_deadline(
     client: nekoq.Client, proxied: nekoq.Client, proxy: Proxy, name: str
 ) -> None:
@@ -406,3 +380,44 @@ def test_peek_retry_reject_and_redrive(client: nekoq.Client, name: str) -> None:
     assert client.mq.redrive(name, all=True) == 1
     with pytest.raises(nekoq.NotFoundError):
         client.mq.retry(name, "1-0")
+
+
+def test_enqueue_many(client: nekoq.Client, name: str) -> None:
+    client.mq.create_queue(name)
+    urgent = nekoq.NewMessage("é", headers={"a": "b"}, id="once")
+    ids = client.mq.enqueue_many(name, [b"\xff\0", "", {"n": 1}, urgent])
+    messages = client.mq.peek(name)
+    assert [message.id for message in messages] == ids
+    assert [message.body for message in messages] == [b"\xff\0", b"", b'{"n":1}', "é".encode()]
+    assert messages[3].headers == {"a": "b"}
+
+    assert client.mq.enqueue_many(name, []) == []
+    with pytest.raises(TypeError, match="use enqueue for one"):
+        client.mq.enqueue_many(name, "text")
+    with pytest.raises(nekoq.InvalidArgumentError, match="key"):
+        client.mq.enqueue_many(name, ["fine", nekoq.NewMessage("x", key="routed")])
+    with pytest.raises(nekoq.Error, match="1000"):
+        client.mq.enqueue_many(name, [""] * 1001)
+    assert len(client.mq.peek(name)) == 4
+
+    client.mq.enqueue_many(name, ["later"], delay="1h")
+    assert [message.text for message in client.mq.peek(name, state="delayed")] == ["later"]
+
+
+def test_consumer_gets_bodies_unchanged(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+    proxied.mq.create_queue(name)
+    bodies = [b"", bytes(range(256)), b'"\\u0000"', b"\0\0\0\1" * 50_000]
+    proxied.mq.enqueue_many(name, bodies)
+    handled = queue.Queue[nekoq.Message]()
+
+    with proxied.mq.consume(name, handled.put, prefetch=4):
+        assert [handled.get(timeout=PATIENCE).body for _ in bodies] == bodies
+    assert proxy.requests("/take")[0].headers["Accept"] == "application/vnd.nekoq.frames"
+
+
+@pytest.mark.parametrize("body", [b"", b"\0\0\0\3{}", b"\0\0\0\2{}\0", b"\0\0\0\2{}\0\0\0\0"])
+def test_malformed_frames(proxied: nekoq.Client, proxy: Proxy, name: str, body: bytes) -> None:
+    head = b"HTTP/1.0 200 OK\r\nContent-Type: application/vnd.nekoq.frames\r\n\r\n"
+    proxy.canned = [head + body]
+    with pytest.raises(nekoq.Error, match="not valid"):
+        proxied.mq.consume(name, id)

@@ -110,7 +110,7 @@ def test_leaves_a_node_that_cannot_serve(dns: Name, connect: Connect, name: str,
 
     for _ in range(2):
         client.kv.put(name, "")
-    assert (len(useless.seen), len(live.seen)) == (1, 2)
+    assert (len(useless.seen), len(live.requests("/kv/"))) == (1, 2)
 
 
 def test_read_leaves_a_node_that_is_behind(
@@ -142,7 +142,10 @@ def test_leaves_a_node_that_freezes(dns: Name, connect: Connect) -> None:
 def test_large_request_leaves_a_frozen_node(dns: Name, connect: Connect, name: str) -> None:
     dns.add_frozen()
     dns.add_live().canned = [response(200, {"revision": 1})]
-    assert connect(URL, timeout=SHORT).kv.put(name, bytes(16 << 20)) == 1
+    # With its own key, the write is the first request, because it opens no session.
+    request = {"key": name, "body": bytes(16 << 20)}
+    written = connect(URL, timeout=SHORT).call("warehouse-put", request, idempotency_key=name)
+    assert written["revision"] == 1
 
 
 def test_consumer_leaves_a_node_that_freezes(

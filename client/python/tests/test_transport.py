@@ -9,16 +9,11 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from support import PATIENCE, Connect, Proxy, eventually
+from support import PATIENCE, Connect, Proxy, eventually, problem
 
 import nekoq
 from nekoq._core import settings
 from nekoq.testing import LocalSwitch
-
-
-def problem(status: int, code: str, headers: str = "") -> bytes:
-    body = json.dumps({"code": code, "detail": "injected", "retryable": code != "outcome_unknown"})
-    return f"HTTP/1.1 {status} X\r\nConnection: close\r\n{headers}\r\n{body}".encode()
 
 
 def test_errors_are_typed(client: nekoq.Client, name: str) -> None:
@@ -167,15 +162,6 @@ with nekoq.Client(sys.argv[1]) as client, client.lock(sys.argv[2], ttl=600) as l
     assert child.port not in {seen.port for seen in proxy.seen if seen is not child}
 
 
-def test_one_key_for_all_attempts(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
-    proxied.ids.create(name, "sequence")
-    proxy.lose = ["/ids", "/ids"]
-    assert [proxied.ids.invoice_number(name) for _ in range(2)] == ["1", "2"]
-
-    keys = [seen.headers["Idempotency-Key"] for seen in proxy.requests("/ids")]
-    assert keys[0] == keys[1] == keys[2] != keys[3]
-
-
 def test_retries_and_honours_retry_after(proxy: Proxy, name: str) -> None:
     proxy.canned = [
         problem(429, "too_many_requests", "Retry-After: 1\r\n"),
@@ -199,6 +185,7 @@ def test_leaves_a_stopping_node_at_once(proxy: Proxy, name: str) -> None:
 def test_giving_up_says_whether_a_write_was_sent(
     proxied: nekoq.Client, proxy: Proxy, name: str
 ) -> None:
+    proxied.kv.put(name, "opens the session")
     busy = problem(429, "too_many_requests", "Retry-After: 3600\r\n")
     proxy.canned = [busy]
     with pytest.raises(nekoq.UnavailableError) as raised:
@@ -255,6 +242,7 @@ def test_malformed_responses_are_retried(proxied: nekoq.Client, proxy: Proxy, na
 
 def test_html_page_is_not_a_success(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
     page = b"HTTP/1.0 200 OK\r\nContent-Type: text/html; charset=utf-8\r\n\r\n<html>"
+    proxied.kv.put(f"{name}-other", "opens the session")
     proxy.canned = [page, problem(429, "too_many_requests", "Retry-After: 3600\r\n")]
     with pytest.raises(nekoq.OutcomeUnknownError):
         proxied.config.set(name, "key", "1")
@@ -312,11 +300,3 @@ def test_context_does_not_select_the_default_address(monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("NEKOQ_CONTEXT", "prod")
     with pytest.raises(ValueError, match="set NEKOQ_ENDPOINTS"):
         nekoq.Client()
-
-
-def test_client_port_of_an_older_server(
-    proxied: nekoq.Client, proxy: Proxy, name: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    caplog.set_level("DEBUG", "nekoq")
-    proxy.canned = [b"NKQW\0\1\0\0"]
-    assert proxied.kv.get(name) is None and "set NEKOQ_URL" in caplog.text

@@ -10,7 +10,7 @@ from ._core.encoding import parse_duration
 from ._core.inspection import MessageState, QueuedMessage
 from ._core.kv import Entry, Event, TxnResult
 from ._core.message import Message, Reject, Retry
-from ._core.mq import NewMessage
+from ._core.outgoing import NewMessage
 from ._core.settings import Options
 from ._core.worker import Run
 from ._generated import Duration

@@ -183,6 +183,7 @@ class MQ(_Facade[mq.MQ]):
     publish = _blocking(mq.MQ.publish)
     publish_many = _blocking(mq.MQ.publish_many)
     enqueue = _blocking(mq.MQ.enqueue)
+    enqueue_many = _blocking(mq.MQ.enqueue_many)
     peek = _blocking(mq.MQ.peek)
     retry = _blocking(mq.MQ.retry)
     reject = _blocking(mq.MQ.reject)

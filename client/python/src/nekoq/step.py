@@ -9,7 +9,7 @@ from . import api
 from ._core.encoding import present
 from ._core.kv import Fence, if_holding
 from ._core.message import Message, note_settlement
-from ._core.mq import NewMessage, encode_due, encode_message
+from ._core.outgoing import NewMessage, encode_due, message_as_json
 from ._generated import Duration
 
 __all__ = ["ack", "config", "enqueue", "ids", "kv", "publish", "run_job"]
@@ -40,10 +40,7 @@ def publish(
     traceparent: str | None = None,
 ) -> api.Step:
     message = NewMessage(body, key=key, headers=headers, id=id, priority=priority, ttl=ttl)
-    encoded = encode_message(message, traceparent)
-    if not id:
-        # A random ID would make a repetition with the same idempotency key a different request.
-        del encoded["id"]
+    encoded = message_as_json(message, traceparent)
     request = {"topic": topic, "messages": [encoded], **encode_due(delay, at)}
     return {"do": "mq.publish", "with": request}
 
@@ -62,9 +59,7 @@ def enqueue(
 ) -> api.Step:
     """Store a message straight in a queue."""
     message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
-    encoded = encode_message(message, traceparent)
-    if not id:
-        del encoded["id"]
+    encoded = message_as_json(message, traceparent)
     request = {"queue": queue, "messages": [encoded], **encode_due(delay, at)}
     return {"do": "mq.enqueue", "with": request}
 

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 from .._generated import Duration
 from ..errors import ClosedError, Error
 from . import tracing
+from .calls import Backoff
 from .context import HandlerContext
 from .encoding import to_seconds
 from .handlers import is_stopped_child
 from .runtime import Handler, Monitor, T, Work, sleep
-from .transport import Backoff, Transport, log
+from .transport import Transport, log
 
 if TYPE_CHECKING:
     from typing_extensions import Self

@@ -127,6 +127,7 @@ class Client:
         self.stop()
         try:
             await close_all(self._transport)
+            await self._transport.close_session()
         finally:
             self._transport.close()
 

@@ -84,7 +84,7 @@ class Config:
         """Publish a content; with `force`, even if that breaks a reference or a referring item."""
         item = {"area": area, "group": group, "key": key}
         release = {"content": content, "content_type": content_type, "secret": secret}
-        options = {"force": force or None}  # an older server rejects the field
+        options = {"force": force}
         _log_problems(await self._transport.call("config-publish", item | release | options))
 
     async def draft(

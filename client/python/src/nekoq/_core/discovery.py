@@ -196,12 +196,7 @@ class Registration(Background):
         """With the token of the earlier registration, the instance stays with any successor."""
         request = {"client": self._client, "instances": [self._instance]}
         if self._token:
-            try:
-                repeated = {**request, "tokens": [self._token]}
-                return await self._transport.call("naming-register", repeated, key=False)
-            except Error as error:
-                if error.code != "unknown_field":  # an older server knows no tokens
-                    raise
+            request["tokens"] = [self._token]
         return await self._transport.call("naming-register", request, key=False)
 
     async def _run(self) -> None:

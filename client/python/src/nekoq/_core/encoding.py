@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from .._generated import OPERATIONS, Duration
 from ..errors import Error, InvalidArgumentError, UnavailableError, class_of
+from .frames import CONTENT_TYPE, decode_frames
 from .http import Response
 
 _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -128,6 +129,10 @@ _dumps = json.JSONEncoder(
 ).encode
 
 
+def encode_json(value: object) -> bytes:
+    return _dumps(value).encode()
+
+
 def _to_url(value: object) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
@@ -144,9 +149,19 @@ class Request(NamedTuple):
     content_type: str
     body: bytes
     accepts_key: bool
+    accepts_number: bool
     wait: float
     """Seconds for which the server may hold a long poll."""
     accepts_html: bool
+
+    # These take a third of the time of `_replace`.
+
+    def with_body(self, content_type: str, body: bytes) -> Request:
+        return Request(self.method, self.target, content_type, body, *self[4:])
+
+    def with_parameter(self, parameter: str) -> Request:
+        separator = "&" if "?" in self.target else "?"
+        return Request(self.method, self.target + separator + parameter, *self[2:])
 
 
 def check_fields(what: str, members: Mapping[str, Any], fields: Sequence[str]) -> None:
@@ -195,7 +210,7 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
     content_type, body = "", b""
     if info.body == "json":
         check_fields(operation, rest, info.path_params + info.query_params + info.body_fields)
-        content_type, body, rest = "application/json", _dumps(rest).encode(), {}
+        content_type, body, rest = "application/json", encode_json(rest), {}
     elif info.body == "raw":
         content_type, body = "application/octet-stream", to_bytes(rest.pop("body", b""))
     if rest:
@@ -203,17 +218,22 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
         raise ValueError(f"{operation} has no parameter {next(iter(rest))!r}; it has: {known}")
 
     wait, html = to_seconds(members.get("wait") or 0), operation in _HTML_OPERATIONS
-    return Request(info.method, target, content_type, body, info.idempotency_key, wait, html)
+    return Request(
+        info.method, target, content_type, body, info.idempotency_key, info.numbered, wait, html
+    )
 
 
 def decode_body(response: Response) -> Any:
-    """Return parsed JSON, the bytes of any other content, or None if there is none."""
-    if not response.headers.get("content-type", "").partition(";")[0].endswith(("/json", "+json")):
-        return response.body or None
+    """Return parsed JSON or frames, the bytes of any other content, or None if there is none."""
+    content_type = response.headers.get("content-type", "").partition(";")[0]
     try:
-        return json.loads(response.body.decode())
+        if content_type.endswith(("/json", "+json")):
+            return json.loads(response.body.decode())
+        if content_type == CONTENT_TYPE:
+            return decode_frames(response.body)
     except (ValueError, RecursionError) as error:
-        raise Error("internal", f"the response is not valid JSON: {error}") from error
+        raise Error("internal", f"the response is not valid {content_type}: {error}") from error
+    return response.body or None
 
 
 def decode_error(response: Response) -> Error:

@@ -8,12 +8,11 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from ..errors import TooLargeError, UnavailableError
+from ..errors import TooLargeError
 from .runtime import Stream
 
 _MAX_HEAD_BYTES = 64 << 10
 _SEND_BYTES = 64 << 10
-_CLIENT_PORT_PREAMBLE = b"NKQW"
 
 
 class Response(NamedTuple):
@@ -88,15 +87,6 @@ class Connection:
         return await self._stream.receive(self._deadline)
 
     async def _read_response(self) -> Response:
-        while len(self._buffer) < len(_CLIENT_PORT_PREAMBLE):
-            await self._fill()
-        if self._buffer.startswith(_CLIENT_PORT_PREAMBLE):
-            detail = (
-                "the endpoint is the client port of an older server; "
-                "upgrade it, or set NEKOQ_URL to its HTTP listener, port 9310 by default"
-            )
-            raise UnavailableError("unavailable", detail, retryable=True)
-
         status_line, *lines = (await self._read_until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
         if not status_line.startswith("HTTP/1."):
             raise ValueError(status_line)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .. import api
 from .._generated import OPERATIONS, Duration
-from ..errors import Error, ForbiddenError, InvalidArgumentError, NotFoundError
+from ..errors import Error, ForbiddenError, NotFoundError
 from .encoding import (
     check_fields,
     decode_body,
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 _RUN_POLL_WAIT = 20.0
-_RUN_POLL_PAUSE = 0.5  # after a failure, and between reads that do not wait
+_RUN_POLL_PAUSE = 0.5  # after a failure
 _JOB_FIELDS = OPERATIONS["scheduling-job-set"].body_fields
 _MAX_SET_ATTEMPTS = 10
 
@@ -124,27 +124,22 @@ class Jobs:
         outage. It raises TimeoutError after `timeout`, and NotFoundError if the job is deleted.
         """
         seconds = math.inf if timeout is None else to_seconds(timeout)
-        deadline, max_wait = time.monotonic() + seconds, _RUN_POLL_WAIT
+        deadline = time.monotonic() + seconds
         while True:
             left = max(deadline - time.monotonic(), 0)
-            wait = min(left, max_wait)
+            wait = min(left, _RUN_POLL_WAIT)
             try:
                 run = await self._poll_run(id, wait, left)
                 if run["state"] not in ("waiting", "running"):
                     return run
                 if not left:
                     raise TimeoutError(f"run {id} is still {run['state']} after {seconds:g} s")
-                if wait:
-                    continue
             except Error as error:
-                if wait and isinstance(error, InvalidArgumentError):  # older servers cannot wait
-                    max_wait = 0
-                    continue
                 if not error.transient:
                     raise
                 if not left:
                     raise TimeoutError(f"run {id} could not be read in {seconds:g} s") from error
-            await sleep(self._transport.runtime, min(_RUN_POLL_PAUSE, left))
+                await sleep(self._transport.runtime, min(_RUN_POLL_PAUSE, left))
 
     async def _poll_run(self, id: str, wait: float, left: float) -> api.Run:
         """The request ends soon after the caller's timeout, even if no node responds."""

@@ -110,11 +110,15 @@ class Message:
             raise
 
 
+def _body_in_json(item: Any) -> bytes:
+    return b64decode(item["data"]) if "data" in item else str(item.get("text", "")).encode()
+
+
 def common_fields(item: Any) -> dict[str, Any]:
     """Return the fields of a Message that the server sends in every kind of response."""
     return {
         "id": item["id"],
-        "body": b64decode(item["data"]) if "data" in item else item.get("text", "").encode(),
+        "body": item["body"] if "body" in item else _body_in_json(item),
         "topic": item["topic"],
         "key": item.get("key", ""),
         "headers": item.get("headers") or {},

@@ -2,84 +2,34 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
-from typing import Any
 
 from .._generated import Duration
 from .consumer import MAX_BATCH, Consumer
-from .encoding import check_delay_or_time, duration, present, to_base64, to_seconds, to_utc
+from .encoding import duration, to_seconds
 from .handlers import check_handler
 from .inspection import Inspection
-from .json_encoding import format_json
+from .merging import Merger
 from .message import MAX_DELAY, Message
+from .outgoing import NewMessage, encode_due, encode_message
 from .runtime import Handler
-from .tracing import has_traceparent
 from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter
 
-_DEFAULT_DEDUPE_SECONDS = 120
 
-
-@dataclass
-class NewMessage:
-    """A message for `publish_many`."""
-
-    body: object
-    _: KW_ONLY
-    key: str | None = None
-    headers: Mapping[str, str | Sequence[str]] | None = None
-    id: str | None = None
-    priority: int | None = None
-    ttl: Duration | None = None
-
-
-def _encode_body(body: object) -> str | bytes:
-    if isinstance(body, str):
-        return body
-    if isinstance(body, bytes | bytearray | memoryview):
-        return bytes(body)
-    if isinstance(body, Message | NewMessage):  # dataclasses, which would be sent as JSON
-        raise TypeError(f"the body is a {type(body).__name__}; pass its body")
-    return format_json(body)
-
-
-def encode_message(message: NewMessage, traceparent: str | None) -> dict[str, Any]:
-    headers = dict(message.headers or {})
-    if traceparent and not has_traceparent(headers):
-        headers["traceparent"] = traceparent
-
-    body = _encode_body(message.body)
-    encoded: dict[str, Any] = present(
-        text=body if isinstance(body, str) else None,
-        data=to_base64(body) if isinstance(body, bytes) else None,
-        key=message.key,
-        headers=headers or None,
-        id=message.id or os.urandom(16).hex(),
-        priority=message.priority,
-        ttl=duration(message.ttl),
-    )
-    return encoded
-
-
-def encode_due(delay: Duration | None, at: datetime | None) -> dict[str, str]:
-    """Return the fields that say when messages are due."""
-    check_delay_or_time(delay, at)
-    if at is not None:
-        return {"at": to_utc(at).isoformat()}
-
-    seconds = to_seconds(delay)
-    if seconds is None or seconds < 0:  # older servers reject a negative delay
-        return {}
-    return {"delay": str(duration(seconds))}
+def _new_messages(messages: Iterable[object], method_for_one: str) -> Iterable[NewMessage]:
+    if isinstance(messages, str | bytes | bytearray | memoryview | Mapping):
+        raise TypeError(f"messages must be a list; use {method_for_one} for one message")
+    return (one if isinstance(one, NewMessage) else NewMessage(one) for one in messages)
 
 
 class MQ(Inspection):
     def __init__(self, transport: Transport, unrouted: UnroutedReporter) -> None:
         super().__init__(transport)
         self._unrouted = unrouted
+        self._topics = Merger(transport, "mq-publish", "topic")
+        self._queues = Merger(transport, "mq-enqueue", "queue")
 
     async def publish(
         self,
@@ -120,23 +70,18 @@ class MQ(Inspection):
         unrouted: OnUnrouted = "warn",
     ) -> list[str]:
         """Store up to 1,000 bodies or `NewMessage`s, all or none, and return their IDs."""
-        if isinstance(messages, str | bytes | bytearray | memoryview | Mapping):
-            raise TypeError("messages must be a list; use publish for one message")
         if unrouted not in ("warn", "error", "ignore"):
             raise ValueError(f"unrouted is {unrouted!r}; use 'warn', 'error' or 'ignore'")
 
-        encoded = [
-            encode_message(one if isinstance(one, NewMessage) else NewMessage(one), traceparent)
-            for one in messages
-        ]
+        keys, encoded = [], []
+        for message in _new_messages(messages, "publish"):
+            keys.append({"key": message.key or ""})
+            encoded.append(encode_message(message, traceparent))
         if not encoded:
             return []
 
-        request = {"topic": topic, "messages": encoded, **encode_due(delay, at)}
-        # The IDs make a retry safe, and cost the server much less than an idempotency key.
-        outlasts_window = self._transport.settings.timeout >= _DEFAULT_DEDUPE_SECONDS
-        published = await self._transport.call("mq-publish", request, key=outlasts_window)
-        self._unrouted.report(request, published, unrouted)
+        published = await self._topics.destination(topic).send(encoded, encode_due(delay, at))
+        self._unrouted.report({"topic": topic, "messages": keys}, published, unrouted)
         return published["ids"] or [""] * len(encoded)  # an at_most_once topic stores nothing
 
     async def enqueue(
@@ -158,13 +103,26 @@ class MQ(Inspection):
         For the body, `delay` and `at`, see `publish`.
         """
         message = NewMessage(body, headers=headers, id=id, priority=priority, ttl=ttl)
-        encoded = encode_message(message, traceparent)
-        if not id:  # older servers reject an ID; the idempotency key makes a retry safe
-            del encoded["id"]
-
-        request = {"queue": queue, "messages": [encoded], **encode_due(delay, at)}
-        published = await self._transport.call("mq-enqueue", request)
+        encoded = [encode_message(message, traceparent)]
+        published = await self._queues.destination(queue).send(encoded, encode_due(delay, at))
         return str(published["ids"][0])
+
+    async def enqueue_many(
+        self,
+        queue: str,
+        messages: Iterable[object],
+        *,
+        delay: Duration | None = None,
+        at: datetime | None = None,
+        traceparent: str | None = None,
+    ) -> list[str]:
+        """Store up to 1,000 bodies or `NewMessage`s, all or none, and return their IDs."""
+        encoded = [encode_message(one, traceparent) for one in _new_messages(messages, "enqueue")]
+        if not encoded:
+            return []
+
+        published = await self._queues.destination(queue).send(encoded, encode_due(delay, at))
+        return list(published["ids"])
 
     async def consume(
         self,

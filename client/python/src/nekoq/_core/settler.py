@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ..errors import Error
 from .encoding import clip, describe, duration
@@ -13,7 +13,6 @@ from .transport import Transport
 
 _MAX_REASON_BYTES = 256
 _MIN_TIMEOUT_SECONDS = 3
-_NEWER_FIELDS = {"late": None, "unstarted": None, "stack": None}  # which 0.7.0 rejects
 
 
 class Outcome(NamedTuple):
@@ -64,14 +63,6 @@ class Settler:
         # A frozen node must be abandoned before the messages are redelivered.
         timeout = min(max(ack_wait, _MIN_TIMEOUT_SECONDS), self._transport.settings.timeout)
 
-        try:
-            return await self._send(request, timeout)
-        except Error as error:
-            if error.code != "unknown_field":
-                raise
-        return await self._send(request | _NEWER_FIELDS, timeout)
-
-    async def _send(self, request: dict[str, Any], timeout: float) -> dict[str, str]:
         try:
             settled = await self._transport.call("mq-settle", request, key=False, timeout=timeout)
         except Error as error:

@@ -46,10 +46,15 @@ def parse_trace(parent: str, state: str) -> Trace | None:
     if not match or (match["more"] and match["version"] == "00"):
         return None
 
-    # The library's parser takes seconds for a long one. Like the server, drop the last entries.
-    if len(state) > _MAX_TRACESTATE_CHARS:
-        state = state[: _MAX_TRACESTATE_CHARS + 1].rpartition(",")[0]
-    return Trace(int(match["trace"], 16), int(match["span"], 16), int(match["flags"], 16), state)
+    trace_id, span_id = int(match["trace"], 16), int(match["span"], 16)
+    return Trace(trace_id, span_id, int(match["flags"], 16), _shorten_state(state))
+
+
+def _shorten_state(state: str) -> str:
+    """Drop the last entries of a long one, like the server. The library would parse for seconds."""
+    if len(state) <= _MAX_TRACESTATE_CHARS:
+        return state
+    return state[: _MAX_TRACESTATE_CHARS + 1].rpartition(",")[0]
 
 
 def message_trace(headers: Mapping[str, str | Sequence[str]]) -> Trace | None:
@@ -66,8 +71,39 @@ def message_trace(headers: Mapping[str, str | Sequence[str]]) -> Trace | None:
     return parse_trace(values.get("ce-traceparent", ""), unquote(values.get("ce-tracestate", "")))
 
 
-def has_traceparent(headers: Mapping[str, object]) -> bool:
-    return any(name.lower() in ("traceparent", "ce-traceparent") for name in headers)
+def with_trace(
+    headers: Mapping[str, Any], traceparent: str | None, current: Mapping[str, str]
+) -> dict[str, Any]:
+    """Add a trace to a message's headers, unless they have one: the given, or the current one."""
+    if any(name.lower() in ("traceparent", "ce-traceparent") for name in headers):
+        return dict(headers)
+    if traceparent:
+        return {**headers, "traceparent": traceparent}
+    if not current:
+        return dict(headers)
+
+    # As on the server, a state without its parent does not carry over to the current trace.
+    kept = {name: value for name, value in headers.items() if name.lower() != "tracestate"}
+    return {**kept, **current}
+
+
+def current_headers() -> dict[str, str]:
+    """Return the headers that name the caller's current span, if it has one."""
+    library = _library()
+    if not library:
+        return {}
+    span = library.get_current_span().get_span_context()
+    if not span.is_valid:
+        return {}
+
+    headers = {"traceparent": f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"}
+    if state := _shorten_state(span.trace_state.to_header() if span.trace_state else ""):
+        headers["tracestate"] = state
+    return headers
+
+
+def current_header_lines() -> str:
+    return "".join([f"{name}: {value}\r\n" for name, value in current_headers().items()])
 
 
 def request_headers(operation: str) -> str:
@@ -75,17 +111,7 @@ def request_headers(operation: str) -> str:
 
     In the body, the span would make a repetition with the same idempotency key a different request.
     """
-    library = _library()
-    if not library or operation not in _TRACED_OPERATIONS:
-        return ""
-    span = library.get_current_span().get_span_context()
-    if not span.is_valid:
-        return ""
-
-    lines = f"traceparent: 00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}\r\n"
-    if span.trace_state:
-        lines += f"tracestate: {span.trace_state.to_header()}\r\n"
-    return lines
+    return current_header_lines() if operation in _TRACED_OPERATIONS else ""
 
 
 def enter(trace: Trace | None) -> None:

@@ -17,16 +17,25 @@ from typing import Any, Protocol
 from ..errors import (
     ClosedError,
     Error,
-    OutcomeUnknownError,
+    NotFoundError,
     TLSError,
     UnauthenticatedError,
     UnavailableError,
 )
 from . import tracing
+from .calls import (
+    Backoff,
+    Call,
+    NoResponseError,
+    NotConnectedError,
+    is_worth_retrying,
+    outcome_unknown,
+)
 from .encoding import Request, decode_body, decode_error, encode_request, parse_time, to_base64
 from .http import Connection, LivenessCheck, Response
 from .nodes import Node, NodeGroup
 from .runtime import Monitor, Runtime, Semaphore, sleep
+from .sessions import Numbering, Sessions, node_is_too_old, rejects_numbers
 from .settings import Settings, header_value
 
 log = logging.getLogger("nekoq")
@@ -42,27 +51,9 @@ _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse
 # A node that has no leader, or lags far behind it, adds this header to its responses.
 _BEHIND = "nekoq-behind"
 _PROBE_SECONDS = 1
+_SESSION_CLOSE_SECONDS = 0.5
 _BASIC_SECONDS = 60  # for which credentials replace a token while authentication is disabled
 _SEARCH_PAUSE_SECONDS = 5  # unreachable nodes must not delay every read of an outage
-
-
-class Backoff:
-    """Exponentially growing pauses with jitter."""
-
-    def __init__(self) -> None:
-        self._ceiling = 0.02
-
-    def next(self, error: Error) -> float:
-        self._ceiling = min(2 * self._ceiling, 2)
-        return error.retry_after + random.uniform(self._ceiling / 2, self._ceiling)
-
-
-class _NoResponseError(UnavailableError):
-    """A connection failed after the request may have been sent."""
-
-
-class _NotConnectedError(UnavailableError):
-    """No connection could be opened."""
 
 
 class Stoppable(Protocol):
@@ -103,11 +94,12 @@ class Transport:
                 loop._forked_in_child()
 
     def _reset_process_state(self) -> None:
-        """Start afresh. The child of a fork must not use its parent's connections or leases."""
+        """The child of a fork must not use its parent's connections, session or leases."""
         self.state = Monitor(self.runtime)
         self.background: set[Stoppable] = set()
         self.failure: BaseException | None = None  # of a consumer or worker
         self._groups = [NodeGroup(self.runtime, endpoint) for endpoint in self.settings.endpoints]
+        self._sessions = Sessions(self.runtime)
         self._logging_in = False
         self._searching = False
         self._search_at = -math.inf
@@ -138,104 +130,140 @@ class Transport:
         key: str | bool = True,
         timeout: float | None = None,
         wait_slots: Semaphore | None = None,
+        headers: str = "",
     ) -> Response:
         """Try the nodes in turn until one responds, for `timeout` plus the request's `wait`.
 
-        All attempts of a write carry one idempotency key: `key`, or a random one. False omits it
-        from a request that is safe to repeat, which saves the server a log entry.
+        All attempts of a write carry one number in the client's session, or else the application's
+        idempotency `key`. With False they carry neither, so the write must be safe to repeat.
 
         A long poll counts only against `wait_slots`, because a background loop has one at a time.
         """
         self.check_fork()
-
-        def encode() -> Request:
-            return encode_request(operation, members() if callable(members) else members)
-
-        request = encode()
-        headers = tracing.request_headers(operation)
+        request = encode_request(operation, members() if callable(members) else members)
+        headers += tracing.request_headers(operation)
         if isinstance(key, str):
             if not request.accepts_key:
                 raise ValueError(f"{operation} does not accept an idempotency key")
             headers += f"Idempotency-Key: {header_value('idempotency_key', key)}\r\n"
-        elif key and request.accepts_key:
-            headers += f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
 
-        timeout = self.settings.timeout if timeout is None else timeout
         slots = wait_slots
         if not request.wait:
             slots = self._upkeep if operation in _UPKEEP else self._calls
-        renew = encode if callable(members) else None
-        return await self._retry(request, headers, timeout, slots, authenticate=True, renew=renew)
 
-    async def _retry(
-        self,
-        request: Request,
-        headers: str,
-        timeout: float,
-        slots: Semaphore | None,
-        *,
-        authenticate: bool,
-        renew: Callable[[], Request] | None = None,
-    ) -> Response:
-        groups = self._groups
-        deadline = time.monotonic() + timeout + request.wait
-        # A frozen node must leave time for the others.
-        attempt_timeout = timeout / min(len(groups), 3) + request.wait
-        backoff, uncertain, rejected = Backoff(), False, False
+        call = Call(request, headers, self.settings.timeout if timeout is None else timeout, slots)
+        call.is_numbered = key is True and request.accepts_number
+        if callable(members):
+            call.renew = lambda: encode_request(operation, members())
+        return await self.send(call)
 
+    def numbered_call(self, request: Request, headers: str, timeout: float) -> Call:
+        """Prepare a write that the caller has encoded, after it has checked for a fork."""
+        call = Call(request, headers, timeout, self._calls)
+        call.is_numbered = True
+        return call
+
+    async def send(self, call: Call) -> Response:
+        """Make attempts until one succeeds, an error is final, or the deadline has passed."""
+        numbering = Numbering(self._sessions) if call.is_numbered else None
+        try:
+            return await self._retry(call, numbering)
+        except Error as error:
+            if call.leaves_outcome_open(error):
+                raise outcome_unknown(error) from error
+            raise
+        finally:
+            if numbering:
+                numbering.finish()
+
+    async def _retry(self, call: Call, numbering: Numbering | None) -> Response:
+        backoff, slots = Backoff(), call.slots
         while True:
-            if slots and not await slots.acquire(deadline - time.monotonic()):
-                raise self._busy_error(uncertain)
+            if slots and not await slots.acquire(call.deadline - time.monotonic()):
+                raise self._busy_error()
+
             index, token = self._current, ""
             try:
                 if self.closed:
                     raise ClosedError("canceled", "the client is closed")
-                if authenticate:
-                    token = await self._fresh_token(deadline)
-                return await self._attempt_group(
-                    groups[index],
-                    request,
-                    f"{headers}Authorization: {token}\r\n" if token else headers,
-                    min(deadline, time.monotonic() + attempt_timeout),
-                    timeout / 3,
-                )
+                # Not before it has a connection, or a burst of writes would fill the session.
+                number = ""
+                if numbering:
+                    number = await numbering.parameter(self._open_session, call.deadline)
+                if call.authenticates:
+                    token = await self._fresh_token(call.deadline)
+
+                index = self._current  # opening a session or logging in may have changed it
+                return await self._attempt_call(call, self._groups[index], number, token)
             except Error as error:
-                if isinstance(error, UnauthenticatedError) and token and self._logs_in:
-                    # A long poll can outlast several tokens; a fresh one is replaced only once.
-                    is_fresh = token == self._token and time.monotonic() < self._renew_at
-                    if not (is_fresh and rejected):
-                        rejected |= is_fresh
-                        self._discard_token(token)
-                        continue
-                if not _is_worth_retrying(error):
+                if self._replaces_token(call, error, token):
+                    continue
+                if numbering and numbering.renumber_after(error, call.is_without_effect):
+                    continue
+                pause = self._pause_after(call, error, index, backoff)
+                if pause is None:
                     raise
-
-                uncertain |= bool(request.accepts_key and authenticate and _is_uncertain(error))
-                if error.status != 429 and self._current == index:
-                    self._current = (index + 1) % len(groups)
-
-                pause = backoff.next(error)
-                has_other_node = len(groups) > 1 or len(groups[0].nodes) > 1
-                if error.code == "shutting_down" and has_other_node:
-                    pause -= error.retry_after  # the next node is not the one that asked to wait
-                if time.monotonic() + pause >= deadline:
-                    if uncertain:
-                        raise _outcome_unknown(error) from error
-                    raise
-                log.debug("%s %s failed; retrying: %s", request.method, request.target, error)
+                log.debug("%s %s failed; retrying: %s", *call.request[:2], error)
             finally:
                 if slots:
                     slots.release()
-            await sleep(self.runtime, pause)
-            request = renew() if renew else request
 
-    def _busy_error(self, uncertain: bool) -> Error:
+            await sleep(self.runtime, pause)
+            if call.renew:
+                call.request = call.renew()
+
+    def _replaces_token(self, call: Call, error: Error, token: str) -> bool:
+        """Discard a token that was rejected, and report whether to try a new one."""
+        if not (isinstance(error, UnauthenticatedError) and token and self._logs_in):
+            return False
+
+        # A long poll can outlast several tokens; a fresh one is replaced only once.
+        if token == self._token and time.monotonic() < self._renew_at:
+            if call.has_replaced_token:
+                return False
+            call.has_replaced_token = True
+        self._discard_token(token)
+        return True
+
+    def _pause_after(self, call: Call, error: Error, index: int, backoff: Backoff) -> float | None:
+        """Leave a node that has failed. Return the time until the next attempt, if there is one."""
+        groups = self._groups
+        if not is_worth_retrying(error):
+            return None
+        if error.status == 429 and call.is_without_effect and not call.waits_when_throttled:
+            return None
+        if error.status != 429 and self._current == index:
+            self._current = (index + 1) % len(groups)
+
+        pause = backoff.next(error)
+        has_other_node = len(groups) > 1 or len(groups[0].nodes) > 1
+        if error.code == "shutting_down" and has_other_node:
+            pause -= error.retry_after  # the next node is not the one that asked to wait
+        return pause if time.monotonic() + pause < call.deadline else None
+
+    def _busy_error(self) -> Error:
         detail = (
             f"all {self.settings.max_connections} connections were busy until the timeout; "
             "make fewer calls at once, or raise max_connections or timeout"
         )
-        error = UnavailableError("unavailable", detail, retryable=True)
-        return _outcome_unknown(error) if uncertain else error
+        return UnavailableError("unavailable", detail, retryable=True)
+
+    async def _attempt_call(
+        self, call: Call, group: NodeGroup, number: str, token: str
+    ) -> Response:
+        request = call.request.with_parameter(number) if number else call.request
+        headers = f"{call.headers}Authorization: {token}\r\n" if token else call.headers
+
+        # A frozen node must leave time for the others.
+        limit = call.timeout / min(len(self._groups), 3) + request.wait
+        deadline = min(call.deadline, time.monotonic() + limit)
+        try:
+            return await self._attempt_group(group, request, headers, deadline, call.timeout / 3)
+        except Error as error:
+            call.note_failure(error)
+            if number and rejects_numbers(error):
+                raise node_is_too_old() from error
+            raise
 
     async def _attempt_group(
         self, group: NodeGroup, request: Request, headers: str, deadline: float, patience: float
@@ -254,13 +282,13 @@ class Transport:
             try:
                 return await self._attempt(node, request, headers, deadline, patience)
             except Error as error:
-                is_failure = _is_worth_retrying(error) and error.status != 429
+                is_failure = is_worth_retrying(error) and error.status != 429
                 if is_failure or isinstance(error, TLSError):
                     await group.leave(node)
 
                 # A server may listen on only one address of localhost, which must cost no pause.
                 can_go_on = untried > 0 and time.monotonic() < deadline
-                if not (can_go_on and isinstance(error, _NotConnectedError)):
+                if not (can_go_on and isinstance(error, NotConnectedError)):
                     raise
 
     async def _attempt(
@@ -282,7 +310,7 @@ class Transport:
         is_html = response.headers.get("content-type", "").startswith("text/html")
         if is_html and not request.accepts_html:
             detail = f"{node}: the response is an HTML page; check the URL and proxy"
-            raise _NoResponseError("unavailable", detail, retryable=True)
+            raise NoResponseError("unavailable", detail, retryable=True)
         return response
 
     def _warn_behind(self, node: Node) -> None:
@@ -389,7 +417,7 @@ class Transport:
             return await connection.exchange(head.encode() + request.body, deadline, liveness)
         except OSError as error:
             node.close_idle()  # they are probably broken too
-            raise _connection_error(_NoResponseError, node, error) from error
+            raise _connection_error(NoResponseError, node, error) from error
         finally:
             if (
                 connection.reusable
@@ -411,7 +439,7 @@ class Transport:
         try:
             stream = await self.runtime.connect(node.address, endpoint.host, tls, deadline)
         except OSError as error:
-            raise _connection_error(_NotConnectedError, node, error) from error
+            raise _connection_error(NotConnectedError, node, error) from error
         return Connection(stream, settings.max_response_bytes)
 
     async def _fresh_token(self, deadline: float) -> str:
@@ -449,9 +477,10 @@ class Transport:
         """Return a new token and the seconds for which it is valid."""
         credentials = self.settings.credentials
         operation = "auth-login" if "user" in credentials else "auth-access-token"
-        request = encode_request(operation, credentials)
+        call = Call(encode_request(operation, credentials), "", timeout, None)
+        call.authenticates, call.is_preparation = False, True
         try:
-            body = decode_body(await self._retry(request, "", timeout, None, authenticate=False))
+            body = decode_body(await self.send(call))
         except Error as error:
             if error.code != "failed_precondition":
                 raise
@@ -473,27 +502,34 @@ class Transport:
             if self._token == token:
                 self._token, self._renew_at = "", -math.inf
 
+    async def _open_session(self, deadline: float) -> str:
+        """Return the ID of a new session. If a response is lost, an unused session expires."""
+        request = encode_request("system-session-open", {})
+        call = Call(request, "", deadline - time.monotonic(), None)
+        call.is_preparation = True
+        try:
+            return str(decode_body(await self.send(call))["id"])
+        except NotFoundError as error:
+            raise node_is_too_old() from error
+
+    async def close_session(self) -> None:
+        """Try once to close the session, on a connection that is open. Otherwise it expires."""
+        self.check_fork()
+        session, node = self._sessions.current, self._current_node()
+        # Without its session, a write in flight would fail, or its outcome would be unknown.
+        if not (session and node and node.idle and session.retire_if_idle()):
+            return
+
+        request = encode_request("system-session-close", {"id": session.id})
+        headers = f"Authorization: {self._token}\r\n" if self._token else ""
+        with contextlib.suppress(Error):
+            await self._exchange(node, request, headers, time.monotonic() + _SESSION_CLOSE_SECONDS)
+
     def close(self) -> None:
         self.closed = True
         for group in self._groups:
             for node in group.nodes:
                 node.close_idle()
-
-
-def _is_worth_retrying(error: Error) -> bool:
-    # Only a user can bind a queue, so waiting would just hide the cause.
-    return error.transient and error.code != "no_binding"
-
-
-def _outcome_unknown(last: Error) -> Error:
-    detail = f"the write may have taken effect; the last error was {last}"
-    return OutcomeUnknownError("outcome_unknown", detail)
-
-
-def _is_uncertain(error: Error) -> bool:
-    """Report whether the request may have been executed."""
-    from_proxy = error.status in (502, 504) and error.code == "unavailable"
-    return from_proxy or isinstance(error, _NoResponseError | OutcomeUnknownError)
 
 
 def _connection_error(kind: type[Error], node: Node, error: OSError) -> Error:

@@ -40,7 +40,6 @@ _MAX_POLL_WAIT = 10.0
 # fifteenth by which a server may postpone a renewal.
 _SAFE_LEASE = 3 / 4
 _TIMEOUT_CHECK_LEAD = 1.0  # a poll ends this long before a timeout, which may have changed
-_DEFAULT_KILL_GRACE = "10s"  # older servers do not report theirs
 
 
 class _Cancellation(threading.Event):
@@ -190,7 +189,7 @@ class Worker(Background):
         registered = await self._transport.call("scheduling-worker-register", self._profile)
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
         self._renewed_at = sent
-        self._kill_grace = parse_duration(registered.get("kill_grace", _DEFAULT_KILL_GRACE))
+        self._kill_grace = parse_duration(registered["kill_grace"])
         self._servers_know_deadlines = registered.get("deadlines", False)
         self._servers_know_traces = registered.get("trace_context", False)
         self._unreported.clear()
@@ -223,7 +222,7 @@ class Worker(Background):
             self._drop_running()
             self._watchdog.cancel()
             self._reporter.cancel()
-        await self._request("scheduling-worker-leave", {}, key=False)
+        await self._request("scheduling-worker-leave", {})
 
     async def _drain(self) -> None:
         """Keep the lease, but accept no more runs, until the handlers or the grace period end."""
@@ -257,11 +256,11 @@ class Worker(Background):
             for run in dropped:
                 run._end(time.monotonic())
 
-    async def _request(self, operation: str, members: dict[str, Any], *, key: bool) -> Any:
+    async def _request(self, operation: str, members: dict[str, Any]) -> Any:
         # A frozen node must be abandoned before the lease expires.
         timeout = min(max(self._lease / 3, 1), self._transport.settings.timeout)
         request = {"worker": self._id, **members}
-        return await self._transport.call(operation, request, key=key, timeout=timeout)
+        return await self._transport.call(operation, request, key=False, timeout=timeout)
 
     # Deadlines
 
@@ -353,7 +352,7 @@ class Worker(Background):
         if self._servers_know_traces:
             request["trace_context"] = True
         sent = time.monotonic()
-        polled = await self._request("scheduling-worker-poll", request, key=False)
+        polled = await self._request("scheduling-worker-poll", request)
         self._renewed_at = sent
 
         cancelled = set(polled.get("cancel") or ())
@@ -503,9 +502,7 @@ class Worker(Background):
             "running": [run._entry(progress=percent) for run, percent in progress.items()],
         }
         try:
-            response = await self._persist(
-                lambda: self._request("scheduling-worker-poll", request, key=True)
-            )
+            response = await self._persist(lambda: self._request("scheduling-worker-poll", request))
         except Error as error:
             log.warning("the report of the %s was rejected: %s", self._name, error)
             return

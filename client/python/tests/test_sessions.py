@@ -1,8 +1,10 @@
 """A write that is retried takes effect once, because it has a number in the client's session."""
 
 import asyncio
+import shutil
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
 
@@ -100,6 +102,35 @@ def test_expired_session_is_replaced(
     expire(nekoq_client, proxy)
     assert proxied.kv.compare_and_set(name, revision, "2")
     assert opened(proxy) == 2
+
+
+def test_idle_session_is_not_tried(
+    nekoq_client: nekoq.Client,
+    proxied: nekoq.Client,
+    proxy: Proxy,
+    name: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    revision = proxied.kv.put(name, "1")
+    expire(nekoq_client, proxy)
+    an_hour_later = time.time() + 3600
+    monkeypatch.setattr("time.time", lambda: an_hour_later)
+
+    proxy.lose = ["/kv/"]
+    assert proxied.kv.compare_and_set(name, revision, "2")
+
+
+def test_closed_connection_is_not_tried(
+    connect: Connect, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nekoq._core.http._TRUSTED_SECONDS", 0)
+    with LocalSwitch() as server:
+        client = connect(server.url)
+        client.kv.put(name, "1")
+        server.stop()
+        shutil.rmtree(server.data_dir)  # with the session
+        server.start()
+        assert client.kv.compare_and_set(name, 0, "2")
 
 
 def test_expiry_after_a_lost_response_is_an_unknown_outcome(

@@ -19,7 +19,7 @@ _SILENT_ABOUT_EARLIER_ATTEMPTS = {
     "service_off",
     "session_expired",
     "unauthenticated",
-    "unimplemented",
+    "version_too_old",
 }
 
 

@@ -13,6 +13,7 @@ from .runtime import Stream
 
 _MAX_HEAD_BYTES = 64 << 10
 _SEND_BYTES = 64 << 10
+_TRUSTED_SECONDS = 1.0  # for which a connection is reused without a check
 
 
 class Response(NamedTuple):
@@ -42,7 +43,15 @@ class Connection:
         self._max_body_bytes = max_body_bytes
         self._buffer = bytearray()
         self._deadline = 0.0
+        self._used_at = 0.0
         self._liveness: LivenessCheck | None = None
+
+    def is_stale(self) -> bool:
+        """Report whether the server has closed the connection since its last use.
+
+        A write would fail on it, and it would be unknown whether that has taken effect.
+        """
+        return time.monotonic() - self._used_at >= _TRUSTED_SECONDS and self._stream.is_closed()
 
     def close(self) -> None:
         self._stream.close()
@@ -51,6 +60,8 @@ class Connection:
         self, request: bytes, deadline: float, liveness: LivenessCheck | None
     ) -> Response:
         self.reusable, self._deadline, self._liveness = False, deadline, liveness
+        self._used_at = time.monotonic()
+
         # A server that rejects a large request responds before it has read all of it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
             if liveness and len(request) > _SEND_BYTES:

@@ -37,6 +37,13 @@ class Node:
         """Whether the endpoint has another address."""
         return self.obsolete or len(self.group.nodes) > 1
 
+    def take_idle(self) -> Connection | None:
+        with contextlib.suppress(IndexError):
+            while (connection := self.idle.pop()).is_stale():
+                connection.close()
+            return connection
+        return None
+
     def close_idle(self) -> None:
         with contextlib.suppress(IndexError):
             while True:

@@ -29,6 +29,9 @@ class Stream(Protocol):
     async def receive(self, deadline: float) -> bytes:
         """Return the next bytes, or none at the end of the stream."""
 
+    def is_closed(self) -> bool:
+        """Report whether the other side has ended an idle connection, without waiting."""
+
     def close(self) -> None: ...
 
 

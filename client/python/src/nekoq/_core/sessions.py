@@ -15,6 +15,9 @@ from .runtime import Monitor, Runtime
 
 # How far the newest write may be ahead of the oldest unfinished one. A server keeps 4,096 results.
 _WINDOW = 2048
+# Half of the time for which the servers keep an unused session by default. After a long pause the
+# connections are often broken too, and an expiry after a lost attempt leaves its outcome unknown.
+_MAX_IDLE_SECONDS = 30 * 60
 _MAX_EXPIRIES = 2  # of one write
 _MAX_PERMISSION_CHANGES = 4
 
@@ -24,6 +27,7 @@ class Session:
         self.id = id
         self.has_ended = False
         self._lock = threading.RLock()
+        self._used_at = time.time()  # the monotonic clock stops while a machine is suspended
         self._next = 1
         self._unfinished: dict[int, None] = {}  # in ascending order
 
@@ -34,9 +38,12 @@ class Session:
     def begin(self) -> int | None:
         """Return the number for a new write, or None if that needs another session."""
         with self._lock:
-            number = self._next
+            number, now = self._next, time.time()
+            self.has_ended |= now - self._used_at >= _MAX_IDLE_SECONDS
             if self.has_ended or number - self.oldest_unfinished() >= _WINDOW:
                 return None
+
+            self._used_at = now
             self._next += 1
             self._unfinished[number] = None
             return number
@@ -46,7 +53,7 @@ class Session:
             del self._unfinished[number]
 
     def retire_if_idle(self) -> bool:
-        """Give out no more numbers if all writes are finished, and report whether it has done so."""
+        """Give out no more numbers if all writes are finished, and report whether so."""
         with self._lock:
             if self.has_ended or self._unfinished:
                 return False
@@ -159,7 +166,7 @@ def _first_field(error: Error) -> object:
 def node_is_too_old() -> Error:
     # No NotFoundError or ConflictError, which applications catch as the result of their write.
     return Error(
-        "unimplemented",
+        "version_too_old",
         "a node has no sessions for this SDK's writes, because it runs NekoQ 0.7.0 or earlier; "
         "upgrade all nodes before the SDK",
     )

@@ -154,6 +154,9 @@ class _Stream(asyncio.Protocol):
         finally:
             self._waiter = None
 
+    def is_closed(self) -> bool:
+        return self._ended or bool(self._received)
+
     def close(self) -> None:
         if self._timer:
             self._timer.cancel()

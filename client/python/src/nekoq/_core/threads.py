@@ -132,6 +132,14 @@ class _Stream:
     async def receive(self, deadline: float) -> bytes:
         return self._before(deadline, lambda: self._socket.recv(_RECEIVE_BYTES))
 
+    def is_closed(self) -> bool:
+        self._socket.settimeout(0)
+        try:
+            socket.socket.recv(self._socket, 1, socket.MSG_PEEK)  # TLS ends with a message
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
+
     def close(self) -> None:
         self._socket.close()
 

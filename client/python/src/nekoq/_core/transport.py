@@ -403,11 +403,7 @@ class Transport:
             f"Host: {node.group.endpoint.authority}\r\nUser-Agent: nekoq-python\r\n{headers}\r\n"
         )
 
-        try:
-            connection = node.idle.pop()
-        except IndexError:
-            connection = await self._connect(node, deadline, patience)
-
+        connection = node.take_idle() or await self._connect(node, deadline, patience)
         liveness = None
         if node.group.is_name:
             is_frozen = functools.partial(self._is_frozen, node)

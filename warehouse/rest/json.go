@@ -3,6 +3,7 @@ package rest
 import (
 	"encoding/base64"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -129,6 +130,24 @@ func (b *buffer) array(n string, count int, each func(i int)) {
 		b.b = append(b.b, '}')
 	}
 	b.b = append(b.b, ']')
+}
+
+// kvOverhead is the usual size of what kv writes beside the key, the value and the actor.
+const kvOverhead = 240
+
+// kvs writes an array of keys. It grows the buffer once, because growing in steps would copy a large page
+// about five times.
+func (b *buffer) kvs(n string, items []api.KV, withValue bool) {
+	size := 0
+	for i := range items {
+		size += kvOverhead + len(items[i].Key) + len(items[i].Actor)
+		if withValue {
+			size += base64.StdEncoding.EncodedLen(len(items[i].Value))
+		}
+	}
+	b.b = slices.Grow(b.b, size)
+
+	b.array(n, len(items), func(i int) { b.kv(&items[i], withValue) })
 }
 
 // kv writes the fields of a key. A key that is not valid UTF-8, which other protocols can create, is also

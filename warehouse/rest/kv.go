@@ -170,7 +170,7 @@ func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.D
 	b := newObjectBuffer()
 	b.uint("deleted", res.Deleted)
 	if op.DryRun {
-		b.array("keys", len(res.Prev), func(i int) { b.kv(&res.Prev[i], false /* withValue */) })
+		b.kvs("keys", res.Prev, false /* withValue */)
 	}
 	b.uint("revision", res.Revision)
 	b.uint("store_revision", res.StoreRevision)
@@ -324,7 +324,7 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 		res.Revision = cmp.Or(req.Revision, res.Revision)
 		setRevisionHeaders(c.Writer.Header(), &res.Header)
 		b := newObjectBuffer()
-		b.array("items", len(res.Items), func(i int) { b.kv(&res.Items[i], !req.KeysOnly) })
+		b.kvs("items", res.Items, !req.KeysOnly)
 		b.uint("revision", res.Revision)
 		if wantCount {
 			b.uint("count", page.offset+res.Count)
@@ -351,7 +351,7 @@ func history(limits func() warehouse.Config) func(*gin.Context, func(context.Con
 
 		setRevisionHeaders(c.Writer.Header(), &res.Header)
 		b := newObjectBuffer()
-		b.array("versions", len(res.Items), func(i int) { b.kv(&res.Items[i], !req.KeysOnly) })
+		b.kvs("versions", res.Items, !req.KeysOnly)
 		b.bool("more", res.More)
 		b.uint("revision", res.Revision)
 		b.uint("compact_revision", res.CompactRevision)

@@ -134,7 +134,7 @@ func (s *Service) Txn(ctx context.Context, t *api.Txn) (api.TxnResult, error) {
 	budget, q := s.newResponseBudget(ctx), v.query(ctx)
 	defer budget.release()
 	q.Reserve = budget.reserve
-	res, err := b.ReadOnly(&q)
+	res, err := b.ReadOnly(&q, new(copier).clone)
 	if err := v.scanErr(err); err != nil {
 		return api.TxnResult{}, err
 	}

@@ -269,10 +269,15 @@ func ListedKeys(v *state.View, m Meta) uint64 {
 
 // FillKV converts a record to its API form in kv. The key and the value are aliased, and the actor is copied.
 func FillKV(kv *api.KV, key []byte, r *Record) {
+	actor := kv.Actor // a scan reuses kv, and most keys have the actor of the previous one
+	if actor != string(r.Actor) {
+		actor = actorName(r.Actor)
+	}
+
 	*kv = api.KV{
 		Key: key, Value: r.Value, CreateRevision: r.CreateRevision, ModRevision: r.ModRevision,
 		Version: r.Version, Lease: r.Lease, StoreRevision: r.StoreRevision,
-		Created: r.Created, Modified: r.Modified, Actor: actorName(r.Actor), Deleted: r.Deleted,
+		Created: r.Created, Modified: r.Modified, Actor: actor, Deleted: r.Deleted,
 	}
 }
 

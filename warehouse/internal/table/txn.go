@@ -494,8 +494,8 @@ func (w *writer) deleteOp(d *api.DeleteOp) (*api.DeleteResult, error) {
 	return out, nil
 }
 
-// ReadOnly executes a branch that contains no writes.
-func (b *Branch) ReadOnly(q *Query) (api.TxnResult, error) {
+// ReadOnly executes a branch that contains no writes. It uses clone to copy keys and values out of the state.
+func (b *Branch) ReadOnly(q *Query, clone func([]byte) []byte) (api.TxnResult, error) {
 	res := api.TxnResult{Succeeded: b.succeeded, Ops: make([]api.OpResult, len(b.ops))}
 	res.Revision = q.Meta.Revision
 	for i := range b.ops {
@@ -503,7 +503,7 @@ func (b *Branch) ReadOnly(q *Query) (api.TxnResult, error) {
 		out.Revision = q.Meta.Revision
 
 		if b.ops[i].Txn != nil {
-			t, err := b.nested[i].ReadOnly(q)
+			t, err := b.nested[i].ReadOnly(q, clone)
 			if err != nil {
 				return res, err
 			}
@@ -514,7 +514,7 @@ func (b *Branch) ReadOnly(q *Query) (api.TxnResult, error) {
 		if err := q.Meta.CheckQuery(b.ops[i].Range); err != nil {
 			return res, err
 		}
-		r, err := q.Range(b.ops[i].Range, bytes.Clone)
+		r, err := q.Range(b.ops[i].Range, clone)
 		if err != nil {
 			return res, err
 		}

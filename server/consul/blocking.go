@@ -34,11 +34,16 @@ func (r *request) respondWithStatus(status int, index uint64, v any) error {
 		return err
 	}
 
+	r.writeJSON(status, index, b)
+	return nil
+}
+
+// writeJSON sends the body in one write, because only a large write has a deadline for a client that stops reading.
+func (r *request) writeJSON(status int, index uint64, body []byte) {
 	r.setQueryHeaders(index)
 	r.w.Header().Set("Content-Type", "application/json")
 	r.w.WriteHeader(status)
-	_, _ = r.w.Write(b)
-	return nil
+	_, _ = r.w.Write(body)
 }
 
 // setQueryHeaders sets the headers that Consul clients read; they treat a response without

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,59 +20,74 @@ func (s *Door) readKeys(ctx context.Context, names []string, stale bool) (list [
 		ranges[i] = keys.One([]byte(name))
 	}
 
-	found, revision, err := s.readStates(ctx, ranges, stale)
+	existing, found, revision, err := s.readStates(ctx, ranges, stale)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	for _, ks := range existing {
+		found[ks.key] = ks
+	}
 	for _, name := range names {
 		list = append(list, cmp.Or(found[name], &keyState{key: name}))
 	}
-	return list, revision, err
+	return list, revision, nil
 }
 
 // readTree reads the state of the existing keys in ranges, sorted by name.
 func (s *Door) readTree(ctx context.Context, ranges []keys.Span, stale bool) (list []*keyState, revision uint64, err error) {
-	found, revision, err := s.readStates(ctx, ranges, stale)
-	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if found[name].value != nil {
-			list = append(list, found[name])
-		}
-	}
+	list, _, revision, err = s.readStates(ctx, ranges, stale)
+
+	// This takes one pass, unless the ranges are out of order or overlap.
+	slices.SortFunc(list, func(a, b *keyState) int { return strings.Compare(a.key, b.key) })
+	list = slices.CompactFunc(list, func(a, b *keyState) bool { return a.key == b.key })
 	return list, revision, err
 }
 
-// readStates reads the keys in ranges at one revision, each with its metadata and lock.
-func (s *Door) readStates(ctx context.Context, ranges []keys.Span, stale bool) (found map[string]*keyState, revision uint64, err error) {
-	found = map[string]*keyState{}
-	stateOf := func(key string) *keyState {
-		if found[key] == nil {
-			found[key] = &keyState{key: key}
+// readStates reads the keys in ranges at one revision, each with its metadata and lock. existing is in the
+// order of the ranges. described has the keys with metadata or a lock, even if another API has deleted their
+// values. Most keys have neither, so a listing needs no map of all keys.
+func (s *Door) readStates(
+	ctx context.Context, ranges []keys.Span, stale bool,
+) (existing []*keyState, described map[string]*keyState, revision uint64, err error) {
+	described = map[string]*keyState{}
+	describe := func(key string) *keyState {
+		if described[key] == nil {
+			described[key] = &keyState{key: key}
 		}
-		return found[key]
+		return described[key]
 	}
 
 	revision, err = s.scan(ctx, withMetaAndLocks(ranges), keys.RangeRequest{Stale: stale}, func(kv *keys.KV) {
 		name := string(kv.Key)
 		if key, ok := strings.CutPrefix(name, consulkv.MetaPrefix); ok {
-			stateOf(key).metaKV = kv
-			_ = json.Unmarshal(kv.Value, &stateOf(key).meta) // another API may have written invalid JSON
+			describe(key).metaKV = kv
+			_ = json.Unmarshal(kv.Value, &describe(key).meta) // another API may have written invalid JSON
 		} else if key, ok := strings.CutPrefix(name, consulkv.LockPrefix); ok {
-			stateOf(key).lock = kv
+			describe(key).lock = kv
 		} else {
-			stateOf(name).value = kv
+			existing = append(existing, &keyState{key: name, value: kv})
 		}
 	})
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, 0, err
 	}
 
-	for _, ks := range found {
+	for i, plain := range existing {
+		ks := described[plain.key]
+		if ks == nil {
+			continue
+		}
+		ks.value, existing[i] = plain.value, ks
 		if !ks.lostLock() || ks.meta.Rewritten {
 			continue
 		}
 		lock := []keys.Span{keys.One([]byte(consulkv.LockPrefix + ks.key))}
 		if ks.released, ks.compact, err = s.lastChange(ctx, lock, ks.value.ModRevision, revision); err != nil {
-			return nil, 0, err
+			return nil, nil, 0, err
 		}
 	}
-	return found, revision, nil
+	return existing, described, revision, nil
 }
 
 // scan calls visit with the stored keys in ranges, all read at one revision and with the given options.

@@ -3,6 +3,8 @@ package consul
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"io"
 	"net/http"
 	"slices"
@@ -10,6 +12,7 @@ import (
 	"strings"
 
 	"nekoq/services/errs"
+	"nekoq/services/memory"
 	keys "nekoq/warehouse/api"
 )
 
@@ -70,15 +73,8 @@ func (s *Door) listPairs(r *request) error {
 func (r *request) separator() string { return cmp.Or(r.get("separator"), r.get("seperator")) }
 
 func (r *request) respondPairs(index uint64, list []*keyState) error {
-	pairs := []*pair{}
-	for _, ks := range list {
-		if p := ks.pair(); p != nil {
-			p.Key = strings.TrimPrefix(p.Key, r.keyPrefix())
-			pairs = append(pairs, p)
-		}
-	}
-
-	if len(pairs) == 0 {
+	list = slices.DeleteFunc(list, func(ks *keyState) bool { return ks.value == nil })
+	if len(list) == 0 {
 		r.setQueryHeaders(index)
 		r.w.WriteHeader(http.StatusNotFound) // clients expect no body
 		return nil
@@ -89,11 +85,22 @@ func (r *request) respondPairs(index uint64, list []*keyState) error {
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		r.w.Header().Set("X-Content-Type-Options", "nosniff")
 		r.w.Header().Set("Content-Security-Policy", "sandbox")
-		_, _ = r.w.Write(pairs[0].Value)
+		_, _ = r.w.Write(list[0].value.Value)
 		return nil
 	}
 
-	return r.respond(index, pairs)
+	size := sizeOfPairs(list)
+	if err := memory.FromContext(r.Context()).Cover(int64(size)); err != nil {
+		return err
+	}
+
+	body := make([]byte, 0, base64.StdEncoding.EncodedLen(size))
+	body = appendPairs(body, list, r.keyPrefix())
+	if r.has("pretty") {
+		return r.respondWithStatus(http.StatusOK, index, json.RawMessage(body))
+	}
+	r.writeJSON(http.StatusOK, index, append(body, '\n'))
+	return nil
 }
 
 // listNames responds with the key names under a prefix. With a separator, each name is cut after the

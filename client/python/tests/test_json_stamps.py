@@ -252,8 +252,12 @@ def test_validator_normalizes_and_derives() -> None:
 
 
 def test_sorted_items_do_not_swap_their_stamps() -> None:
+    class Item(BaseModel):
+        name: str
+        stamp: Annotated[int, AfterValidator(lambda _: host["id"])]
+
     class Cart(BaseModel):
-        lines: list[Line]
+        lines: list[Item]
 
         def model_post_init(self, _: Any) -> None:
             self.lines.sort(key=lambda line: line.name)

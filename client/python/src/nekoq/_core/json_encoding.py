@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from functools import cache
+from typing import Any
 
 from .json_paths import PartError, public_error
 from .json_values import Flattener
@@ -29,9 +31,7 @@ def format_json(value: object, substitute: Callable[[object], object] | None = N
     try:
         text = _dumps(flattener.flatten(value))
         if flattener.records and substitute is None:
-            from .json_round_trip import check_round_trips  # plain values need no decoder
-
-            check_round_trips(value, text, flattener.records)
+            _round_trip_check()(value, text, flattener.records)
     except PartError as error:
         raise public_error(error) from None
     except RecursionError:
@@ -39,3 +39,11 @@ def format_json(value: object, substitute: Callable[[object], object] | None = N
             "a value that contains itself, or is nested too deeply, has no JSON form"
         ) from None
     return text
+
+
+@cache
+def _round_trip_check() -> Callable[[object, str, list[tuple[object, Any]]], None]:
+    """Load the check on first use, because plain values need neither it nor the decoder."""
+    from .json_round_trip import check_round_trips
+
+    return check_round_trips

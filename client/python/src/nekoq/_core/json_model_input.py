@@ -19,25 +19,22 @@ from .json_models import (
 )
 from .json_numbers import Numbers
 from .json_paths import PartError, Step
-from .json_stamps import restore_stamps
+from .json_stamps import may_have_stamps, restore_stamps
 from .json_types import (
     UNTYPED,
     Array,
-    Dictionary,
     EmbeddedJSON,
     Enumeration,
-    FixedTuple,
     ModelRecord,
     Nested,
-    OneOf,
     Record,
     Shape,
     Text,
     Unsupported,
     item_shapes,
     options_of,
+    shapes_within,
 )
-from .json_validators import exposed_fields
 
 
 class ModelInput:
@@ -104,13 +101,13 @@ class ModelInput:
 @lru_cache(maxsize=1024)
 def reads_text(model: ModelRecord) -> bool:
     """Return whether Pydantic alone reads a body correctly, so that it need not be parsed first."""
-    needs_help = (_has_decimals, _misreads_own_output, _has_string_union, _runs_own_code)
+    needs_help = (_has_decimals, _misreads_own_output, _has_string_union, may_have_stamps)
     return not overrides_model_validate(model.cls) and not any(test(model) for test in needs_help)
 
 
 def create_model(model: ModelRecord, value: Any, prepared: Any) -> Any:
     instance = _validate(model, value, prepared)
-    if _runs_own_code(model):
+    if may_have_stamps(model):
         restore_stamps(instance, prepared)
     return instance
 
@@ -154,58 +151,27 @@ def _shapes_by_key(record: Record) -> dict[str, list[Shape]]:
 
 
 @lru_cache(maxsize=1024)
-def _runs_own_code(model: ModelRecord) -> bool:
-    return any(isinstance(one, Record) and exposed_fields(one.cls) for one in _shapes_within(model))
-
-
-@lru_cache(maxsize=1024)
 def _has_decimals(model: ModelRecord) -> bool:
-    return any(shape.kind is Decimal for shape in _shapes_within(model))
+    return any(shape.kind is Decimal for shape in shapes_within(model))
 
 
 @lru_cache(maxsize=1024)
 def _misreads_own_output(model: ModelRecord) -> bool:
     return any(
         isinstance(shape, EmbeddedJSON) or (isinstance(shape, Record) and computed_keys(shape.cls))
-        for shape in _shapes_within(model)
+        for shape in shapes_within(model)
     )
 
 
 @lru_cache(maxsize=1024)
 def _has_string_union(model: ModelRecord) -> bool:
     """Return whether a union has `str`, and another type that may be read from a string."""
-    for shape in _shapes_within(model):
+    for shape in shapes_within(model):
         options = options_of([shape])
         has_string = any(one.kind is str for one in options)
         if has_string and any(isinstance(one, Text | Enumeration | Unsupported) for one in options):
             return True
     return False
-
-
-def _shapes_within(model: ModelRecord) -> set[Shape]:
-    seen: set[Shape] = set()
-    pending: list[Shape] = [model]
-    while pending:
-        shape = pending.pop()
-        if shape not in seen:
-            seen.add(shape)
-            pending += _parts(shape)
-    return seen
-
-
-def _parts(shape: Shape) -> list[Shape]:
-    match shape:
-        case Array():
-            return [shape.item]
-        case Dictionary():
-            return [shape.key, shape.item]
-        case FixedTuple():
-            return shape.items
-        case OneOf():
-            return shape.options
-        case Record():
-            return [field.shape for field in shape.fields.values()]
-    return []
 
 
 def suspects_of(error: PartError, value: Any) -> frozenset[tuple[int, object]]:

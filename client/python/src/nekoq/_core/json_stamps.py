@@ -17,6 +17,7 @@ from typing import Any
 
 from .json_instances import copy_containers
 from .json_models import (
+    Location,
     attributes_of,
     is_model,
     is_root_model,
@@ -25,6 +26,7 @@ from .json_models import (
     stored_fields,
 )
 from .json_probes import Probe, is_derived, is_overwritten
+from .json_types import ModelRecord, Record, Shape, shape_of, shapes_within
 from .json_validators import (
     Wrapper,
     exposed_fields,
@@ -36,6 +38,11 @@ from .json_validators import (
 from .json_values import is_same, is_written_as
 
 _CONTAINERS = (dict, list)
+
+
+@lru_cache(maxsize=1024)
+def may_have_stamps(shape: Shape) -> bool:
+    return any(isinstance(one, Record) and exposed_fields(one.cls) for one in shapes_within(shape))
 
 
 def restore_stamps(value: Any, body: Any, *, is_item: bool = False) -> None:
@@ -60,12 +67,13 @@ def _items(container: Any) -> Any:
 
 def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
     cls: type = type(instance)
-    fields, parts = stored_fields(instance), _field_parts(cls, body)
+    fields, parts = stored_fields(instance), _field_parts(_searched_locations(cls), body)
     for name, part in parts.items():
         if type(part) in _CONTAINERS:
             restore_stamps(fields[name], part, is_item=is_item)
 
-    changed = dict(_changed_fields(cls, fields, parts))
+    exposed = {name: parts[name] for name in exposed_fields(cls) if name in parts}
+    changed = dict(_changed_fields(cls, fields, exposed))
     overwritten = {}
     for name, sent in changed.items():
         for probe in _stages(instance, body, name):
@@ -75,18 +83,20 @@ def _restore_fields(instance: Any, body: Any, is_item: bool) -> None:
 
     # A validator may have sorted another producer's list. An item that differs in other fields
     # could then get the stamp of its neighbour.
-    if is_item and len(overwritten) < len(changed):
-        return
+    if is_item and overwritten:
+        all_parts = _field_parts(_locations(cls), body)
+        if any(name not in overwritten for name, _ in _changed_fields(cls, fields, all_parts)):
+            return
 
     for name in [name for name, probe in overwritten.items() if not is_derived(probe)]:
         restore_stamps(changed[name], parts[name])
         set_field(instance, name, changed[name])
 
 
-def _field_parts(cls: type, body: Any) -> dict[str, Any]:
+def _field_parts(fields: dict[str, list[Location]], body: Any) -> dict[str, Any]:
     """Return the JSON of each field that the body has."""
     parts = {}
-    for name, locations in _locations(cls).items():
+    for name, locations in fields.items():
         for location in locations:
             try:
                 parts[name] = reduce(operator.getitem, location, body)
@@ -97,19 +107,30 @@ def _field_parts(cls: type, body: Any) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=1024)
-def _locations(cls: type) -> dict[str, list[tuple[Any, ...]]]:
+def _locations(cls: type) -> dict[str, list[Location]]:
     """The SDK writes a dataclass under its fields' names, even if it has aliases."""
     if is_model(cls):
         return read_locations(cls)
     return {name: [(name,), *read_locations(cls).get(name, [])] for name in attributes_of(cls)}
 
 
+@lru_cache(maxsize=1024)
+def _searched_locations(cls: type) -> dict[str, list[Location]]:
+    """Leave out a model's fields that can neither be a stamp nor contain one."""
+    shape = shape_of(cls)
+    if not isinstance(shape, ModelRecord):
+        return _locations(cls)  # a dataclass does not tell its type arguments
+
+    holders = [name for name, field in shape.fields.items() if may_have_stamps(field.shape)]
+    return {name: _locations(cls)[name] for name in [*holders, *exposed_fields(cls)]}
+
+
 def _changed_fields(
     cls: type, fields: dict[str, Any], parts: dict[str, Any]
 ) -> Iterator[tuple[str, Any]]:
     """Yield each field that has another value than its JSON, with the value of the JSON."""
-    for name in parts.keys() & exposed_fields(cls):
-        value, part = fields[name], parts[name]
+    for name, part in parts.items():
+        value = fields[name]
         if is_written_as(value, part):
             continue
 
@@ -147,11 +168,12 @@ def _run_hooks(instance: Any, name: str, fields: dict[str, Any]) -> object:
 
 
 def _run_wrapper(wrapper: Wrapper, instance: Any, name: str, body: dict[str, Any]) -> object:
+    cls: type = type(instance)
     fields = stored_fields(instance)
     duplicate = _duplicate(instance, fields)
 
     def validate(data: Any) -> object:
-        for field, part in _field_parts(type(instance), data).items():
+        for field, part in _field_parts(_locations(cls), data).items():
             # JSON cannot stand in for other types, such as a date.
             if field == name or type(fields[field]) in (str, int, float, bool):
                 set_field(duplicate, field, part)

@@ -320,6 +320,33 @@ def item_shapes(options: Iterable[Shape], key: Any) -> list[Shape]:
     return options_of(shapes)
 
 
+def shapes_within(outer: Shape) -> set[Shape]:
+    """Return a shape, and those of its parts at any depth."""
+    seen: set[Shape] = set()
+    pending: list[Shape] = [outer]
+    while pending:
+        shape = pending.pop()
+        if shape not in seen:
+            seen.add(shape)
+            pending += _parts(shape)
+    return seen
+
+
+def _parts(shape: Shape) -> list[Shape]:
+    match shape:
+        case Array():
+            return [shape.item]
+        case Dictionary():
+            return [shape.key, shape.item]
+        case FixedTuple():
+            return shape.items
+        case OneOf():
+            return shape.options
+        case Record():
+            return [field.shape for field in shape.fields.values()]
+    return []
+
+
 def _kept_classes(shape: Shape) -> frozenset[type]:
     match shape:
         case Untyped():

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import time
 from base64 import b64decode
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cache
 from typing import Any, cast, overload
 
 from .._generated import Duration
@@ -101,10 +102,8 @@ class Message:
         if into is None:
             return json.loads(self.body)
 
-        from .json_decoding import parse_json  # programs without typed bodies need not load it
-
         try:
-            return parse_json(self.body, into)
+            return _typed_parser()(self.body, into)
         except ValueError as error:
             self._decoding_error = error
             raise
@@ -112,6 +111,14 @@ class Message:
 
 def _body_in_json(item: Any) -> bytes:
     return b64decode(item["data"]) if "data" in item else str(item.get("text", "")).encode()
+
+
+@cache
+def _typed_parser() -> Callable[[bytes, Any], Any]:
+    """Load the decoder on first use. An import statement in each call would be slow."""
+    from .json_decoding import parse_json
+
+    return parse_json
 
 
 def common_fields(item: Any) -> dict[str, Any]:

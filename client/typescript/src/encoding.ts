@@ -68,13 +68,27 @@ export function clip(text: string, maxBytes: number): string {
   return new TextDecoder().decode(Buffer.from(text.slice(0, maxBytes)).subarray(0, maxBytes), { stream: true });
 }
 
-const LONG_NUMBER = /(?:^|[:,[])\s*-?\d{16}/;
+/** Deeper values are not searched, because JSON.parse accepts more levels than the call stack has room for. */
+const MAX_SEARCH_DEPTH = 64;
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Like JSON.parse, but an integer beyond 2^53 becomes a decimal string, so that it keeps its digits. */
 export function parseJSON(text: string): unknown {
-  if (!LONG_NUMBER.test(text)) return JSON.parse(text);
+  const value: unknown = JSON.parse(text);
+  if (!mayHaveLostDigits(value, MAX_SEARCH_DEPTH)) return value;
   return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLargeInteger(token) ? `"${token}"` : token)));
+}
+
+function mayHaveLostDigits(value: unknown, depth: number): boolean {
+  if (typeof value === "number") return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  if (typeof value !== "object" || value === null) return false;
+  if (depth === 0) return true;
+  if (Array.isArray(value)) return value.some((element) => mayHaveLostDigits(element, depth - 1));
+
+  for (const key in value) {
+    if (mayHaveLostDigits((value as Record<string, unknown>)[key], depth - 1)) return true;
+  }
+  return false;
 }
 
 function isLargeInteger(token: string): boolean {

@@ -9,10 +9,17 @@ export function isBinary(value: unknown): value is Binary {
   return ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
 }
 
-export function toBase64(bytes: Binary): string {
-  const buffer = ArrayBuffer.isView(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength) : Buffer.from(bytes);
-  return buffer.toString("base64");
+/** Returns a Buffer that shares the memory of the bytes. */
+export function viewOf(bytes: Binary): Buffer {
+  return ArrayBuffer.isView(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength) : Buffer.from(bytes);
 }
+
+export function toBase64(bytes: Binary): string {
+  return viewOf(bytes).toString("base64");
+}
+
+/** A value that is nested more deeply may have a cycle, and is left to the slower path. */
+const MAX_PLAIN_DEPTH = 64;
 
 /** Returns what to write for a value that JSON cannot hold, or throws. `loss` names the value, and `path` has the keys that lead to it. */
 type OnLoss = (value: unknown, loss: string, path: string[]) => unknown;
@@ -25,6 +32,36 @@ interface Ancestor {
 
 /** Like JSON.stringify, but it writes bytes as base64, a bigint as a number, a Set as an array and a Map as an object. */
 function stringify(root: unknown, onLoss: OnLoss): string {
+  // A replacer makes JSON.stringify several times slower.
+  return isPlain(root, MAX_PLAIN_DEPTH) ? JSON.stringify(root) : stringifyWithReplacer(root, onLoss);
+}
+
+/** Whether JSON.stringify alone writes a value as the replacer would. */
+function isPlain(value: unknown, depth: number): boolean {
+  if (typeof value !== "object") return typeof value === "string" || typeof value === "boolean" || Number.isFinite(value);
+  if (value === null) return true;
+  if (depth === 0) return false;
+
+  const { toJSON } = value as { toJSON?: unknown };
+  if (toJSON !== undefined) return toJSON === Date.prototype.toJSON && types.isDate(value) && !Number.isNaN(value.getTime());
+
+  if (Array.isArray(value)) {
+    // Unlike every(), this visits the holes of a sparse array.
+    for (const element of value) {
+      if (!isPlain(element, depth - 1)) return false;
+    }
+    return true;
+  }
+
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const key in value) {
+    const field = (value as Record<string, unknown>)[key];
+    if (field !== undefined && !isPlain(field, depth - 1)) return false;
+  }
+  return true;
+}
+
+function stringifyWithReplacer(root: unknown, onLoss: OnLoss): string {
   const ancestors: Ancestor[] = [];
 
   function pathTo(key: string): string[] {

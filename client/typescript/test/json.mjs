@@ -95,6 +95,41 @@ test("decodes a generated body as it was sent, or names the path of what would b
   }
 });
 
+test("writes and reads a generated value alike on the fast and the slow path", () => {
+  const attempt = (work) => {
+    try {
+      return work();
+    } catch (error) {
+      return error.message;
+    }
+  };
+
+  for (let seed = 1; seed <= 4000; seed++) {
+    const [value] = new Values(seed).pair([], seed % 4);
+
+    // A bigint needs the replacer, and one beyond 2^53 makes the reader look at the digits.
+    for (const format of [formatStrictJSON, formatJSON]) {
+      const fast = attempt(() => format([value, 1]));
+      assert.equal(fast, attempt(() => format([value, 1n])), `seed ${seed}`);
+    }
+    const text = attempt(() => formatJSON([value]));
+    if (text.startsWith("[")) assert.deepEqual(parseJSON(text), parseJSON(`[${text},${2n ** 64n}]`)[0], `seed ${seed}`);
+  }
+});
+
+test("leaves holes, cycles, hidden conversions and deep values to the slow path", () => {
+  assert.throws(() => formatStrictJSON(Array(1)), /"0" in the body is undefined/);
+  assert.throws(() => formatStrictJSON(Object.defineProperty({}, "toJSON", { value: () => NaN })), /the body is NaN/);
+
+  const cycle = {};
+  cycle.left = cycle.right = cycle;
+  assert.throws(() => formatStrictJSON(cycle), /circular/);
+
+  const nest = (inner) => `${"[".repeat(200)}${inner}${"]".repeat(200)}`;
+  assert.equal(JSON.stringify(parseJSON(nest("9007199254740993"))), nest('"9007199254740993"'));
+  assert.ok(parseJSON(`${"[".repeat(50_000)}${"]".repeat(50_000)}`));
+});
+
 test("rejects a body whose toJSON returns nothing", () => {
   assert.throws(() => formatStrictJSON({ toJSON() {} }), /the body is undefined/);
 });

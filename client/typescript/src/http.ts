@@ -35,7 +35,6 @@ export interface ExchangeOptions {
 }
 
 const TLS_FAILURE = /CERT|UNABLE_TO_|UNKNOWN_CA|INVALID_CA|INVALID_PURPOSE|WRONG_VERSION|EPROTO/;
-const CLIENT_PORT_PREAMBLE = "NKQW";
 
 /** One address of an endpoint, with its connections. Idle connections do not keep the process alive. */
 export class Node {
@@ -126,15 +125,10 @@ export class Node {
     this.#agent.destroy();
   }
 
-  #classify(cause: NodeJS.ErrnoException & { rawPacket?: Buffer }, outgoing: http.ClientRequest): NekoQError {
+  #classify(cause: NodeJS.ErrnoException, outgoing: http.ClientRequest): NekoQError {
     const code = cause.code ?? "";
     const detail = `${this.label}: ${cause.message || code}`;
     if (TLS_FAILURE.test(code)) return new TLSError("tls", `${detail}; check the URL, ca and cert`, { cause });
-    if (cause.rawPacket?.indexOf(CLIENT_PORT_PREAMBLE) === 0) {
-      const problem = `${this.#url.host} is the client port of an older server`;
-      const advice = "upgrade it, or set NEKOQ_URL to its HTTP listener, port 9310 by default";
-      return new UnavailableError("unavailable", `${problem}; ${advice}`, { retryable: true, cause });
-    }
 
     const unsent = cause.syscall === "connect" || outgoing.socket?.connecting;
     return new (unsent ? NotConnectedError : NoResponseError)("unavailable", detail, { retryable: true, cause });

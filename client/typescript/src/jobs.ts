@@ -1,7 +1,7 @@
 // Jobs and their runs.
 
 import type { Stoppable, Supervisor } from "./background.js";
-import { hasCode, InvalidArgumentError, isTransient } from "./errors.js";
+import { hasCode, isTransient } from "./errors.js";
 import type { OperationName } from "./generated.js";
 import { type AnyCase, type Changes, checkOptions, onlySignal, toInput, withStored } from "./options.js";
 import { checkRange } from "./settings.js";
@@ -11,7 +11,7 @@ import { type Run, Worker } from "./worker.js";
 
 const MAX_SET_ATTEMPTS = 10;
 const RUN_POLL_WAIT = 20_000;
-const RUN_POLL_PAUSE = 500; // after a failure, and between reads that do not wait
+const RUN_POLL_PAUSE = 500; // after a failure
 
 type JobOptions<Name extends OperationName> = AnyCase<Omit<WithDurations<Input<Name>>, "job">> & Abortable;
 type JobChanges = Changes<Omit<JobOptions<"scheduling-job-set">, "signal">> & Abortable;
@@ -98,9 +98,9 @@ export class Jobs {
     const { signal, timeout } = checkOptions(options, ["timeout", "signal"]);
     const deadline = performance.now() + (timeout === undefined ? Infinity : milliseconds("timeout", timeout));
 
-    for (let maxWait = RUN_POLL_WAIT; ; ) {
+    for (;;) {
       const left = Math.max(deadline - performance.now(), 0);
-      const wait = Math.min(left, maxWait);
+      const wait = Math.min(left, RUN_POLL_WAIT);
       let problem: string;
       try {
         const run = await this.#pollRun(id, wait, left, signal);
@@ -108,10 +108,6 @@ export class Jobs {
         if (wait > 0) continue;
         problem = `it is still ${run.state}`;
       } catch (error) {
-        if (wait > 0 && error instanceof InvalidArgumentError) {
-          maxWait = 0; // older servers cannot wait
-          continue;
-        }
         if (!isTransient(error)) throw error;
         problem = error.message;
       }

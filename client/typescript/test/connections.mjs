@@ -55,9 +55,3 @@ it("finds the cluster as the CLI does", async ({ connect, proxy, name, defer }) 
   await connect().kv.get(name);
   assert.equal(proxy.seen.length, 2);
 });
-
-it("recognises the client port of an older server", async ({ connect, proxy, name }) => {
-  proxy.removeAllListeners("request").on("request", ({ socket }) => socket.end("NKQW"));
-  const client = connect(proxy.url, { timeout: 200 });
-  await eventually(() => client.kv.get(name).catch(({ message }) => message.includes("upgrade it")));
-});

@@ -15,7 +15,7 @@ import type { Duration } from "./time.js";
 import { type Abortable, type Input, type Output, Transport } from "./transport.js";
 
 export interface CallOptions extends Abortable {
-  /** Default: a random one for each write. */
+  /** Makes a write safe to repeat in another call or process. The retries of one call need none. */
   idempotencyKey?: string;
   timeout?: Duration;
 }

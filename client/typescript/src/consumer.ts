@@ -518,15 +518,11 @@ export class Consumer extends Background {
 
     // A frozen node must be abandoned before the messages are redelivered.
     const timeout = Math.min(Math.max(messages[0].deadline.extension, 3000), this.transport.settings.timeout);
-    const options = { key: false, timeout, signal: this.#stopReporting.signal } as const;
+    const options = { numbered: false, timeout, signal: this.#stopReporting.signal };
     try {
       const { refused } = await this.transport.call("mq-settle", { queue: this.#source.queue, receipts, ...outcome }, options);
       return new Map(refused?.map(({ receipt, code }) => [receipt, code]));
     } catch (error) {
-      // During a rolling upgrade, an older node rejects these fields.
-      const { late, unstarted, stack, ...plain } = outcome;
-      if (hasCode(error, "unknown_field") && (late || unstarted || stack)) return this.#settle(plain, messages);
-
       if (!hasCode(error, "stale_token", "not_found")) throw error;
       return new Map(receipts.map((receipt) => [receipt, error.code]));
     }

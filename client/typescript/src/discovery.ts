@@ -169,24 +169,17 @@ export class Registration extends Background {
 
   protected override async cleanUp(): Promise<void> {
     const timeout = Math.min(DEREGISTER_TIMEOUT, this.transport.settings.timeout);
-    await this.transport.call("naming-client-deregister", { client: this.#client }, { key: false, timeout });
+    await this.transport.call("naming-client-deregister", { client: this.#client }, { timeout });
   }
 
   /** With the token of the earlier registration, the instance stays with any successor. */
-  async #sendRegistration(signal?: AbortSignal): Promise<api.Registered> {
-    const input = { client: this.#client, instances: [this.#instance] };
-    if (this.#token) {
-      try {
-        return await this.transport.call("naming-register", { ...input, tokens: [this.#token] }, { key: false, signal });
-      } catch (error) {
-        if (!hasCode(error, "unknown_field")) throw error; // an older server knows no tokens
-      }
-    }
-    return this.transport.call("naming-register", input, { key: false, signal });
+  #sendRegistration(signal?: AbortSignal): Promise<api.Registered> {
+    const tokens = this.#token ? [this.#token] : undefined;
+    return this.transport.call("naming-register", { client: this.#client, instances: [this.#instance], tokens }, { signal });
   }
 
   async #heartbeat(): Promise<void> {
-    const options = { key: false, timeout: Math.max(this.#interval, 1000), signal: this.stopping } as const;
+    const options = { timeout: Math.max(this.#interval, 1000), signal: this.stopping };
     try {
       const { interval } = await this.transport.call("naming-heartbeat", { client: this.#client, tokens: [this.#token] }, options);
       this.#interval = parseDuration(interval);

@@ -3,7 +3,8 @@
 import type { IncomingHttpHeaders } from "node:http";
 
 import { classOf, type Code, NekoQError, UnavailableError } from "./errors.js";
-import { type OperationName, OPERATIONS } from "./generated.js";
+import { FRAMES, joinFrames, splitFrames } from "./frames.js";
+import { type MqMessage, type MqTakeOutput, type NewMessage, type OperationName, OPERATIONS } from "./generated.js";
 import { activeTraceHeaders } from "./opentelemetry.js";
 import { parseDuration } from "./time.js";
 
@@ -42,7 +43,7 @@ const TRACED_OPERATIONS = new Set<OperationName>(["mq-ask", "mq-call", "mq-enque
 const TEXT_FIELDS = ["messages", "steps", "content", "params"];
 
 /** Rejects half of a surrogate pair anywhere in a value. UTF-8 cannot hold one, so it would arrive as U+FFFD. */
-function checkWellFormed(path: string, value: unknown): void {
+export function checkWellFormed(path: string, value: unknown): void {
   if (typeof value === "string" && !value.isWellFormed()) {
     throw new TypeError(`${path} has half of a surrogate pair, which UTF-8 cannot hold; cut text between characters, or call toWellFormed()`);
   }
@@ -120,8 +121,14 @@ function formatRequest(fields: Record<string, unknown>): string {
   return text;
 }
 
-/** Distributes the members of an input over the path, the query and the body. */
-export function encodeRequest(operation: OperationName, input: object): EncodedRequest {
+/** Returns a copy of messages that will be sent later, and about their size. It throws if they cannot be encoded. */
+export function snapshotMessages(messages: NewMessage[]): { messages: NewMessage[]; bytes: number } {
+  const text = formatRequest({ messages });
+  return { messages: (JSON.parse(text) as { messages: NewMessage[] }).messages, bytes: text.length };
+}
+
+/** Distributes the fields of an input over the path, the query and the body. `bodies` are those of its messages. */
+export function encodeRequest(operation: OperationName, input: object, bodies?: readonly Data[]): EncodedRequest {
   if (!Object.hasOwn(OPERATIONS, operation)) throw new TypeError(`unknown operation "${operation}"; see OPERATIONS`);
   const info = OPERATIONS[operation];
   const members = input as Record<string, unknown>;
@@ -155,11 +162,14 @@ export function encodeRequest(operation: OperationName, input: object): EncodedR
   if (TRACED_OPERATIONS.has(operation)) Object.assign(headers, activeTraceHeaders());
 
   let body: Data | undefined;
-  if (info.body) {
+  if (bodies) {
+    headers["Content-Type"] = FRAMES;
+    body = joinFrames([formatRequest(json), ...bodies]);
+  } else if (info.body) {
     headers["Content-Type"] = info.body === "json" ? "application/json" : "application/octet-stream";
     body = info.body === "json" ? formatRequest(json) : toBuffer((members.body ?? "") as Data);
-    headers["Content-Length"] = String(Buffer.byteLength(body));
   }
+  if (body !== undefined) headers["Content-Length"] = String(Buffer.byteLength(body));
 
   const wait = typeof members.wait === "string" && members.wait ? parseDuration(members.wait) : 0;
   return { method: info.method, path, headers, body, acceptsKey: info.idempotencyKey, acceptsHTML: HTML_OPERATIONS.includes(operation), wait };
@@ -168,6 +178,28 @@ export function encodeRequest(operation: OperationName, input: object): EncodedR
 /** Returns parsed JSON, the bytes of any other content, or undefined if there is none. */
 export function decodeBody({ headers, body }: HttpResponse): unknown {
   if (!/[/+]json(;|$)/.test(headers["content-type"] ?? "")) return body.length > 0 ? body : undefined;
+  return parseDocument(body);
+}
+
+/** The response to a take, with the raw body of each message unless the server has sent JSON. */
+export interface Taken extends MqTakeOutput {
+  messages: (MqMessage & { body?: Buffer })[];
+}
+
+export function decodeTaken(response: HttpResponse): Taken {
+  if (response.headers["content-type"] !== FRAMES) return decodeBody(response) as Taken;
+
+  const [document = Buffer.alloc(0), ...bodies] = splitFrames(response.body);
+  const taken = parseDocument(document) as Taken;
+  if (bodies.length !== taken.messages.length) {
+    throw new NekoQError("internal", `the response has ${taken.messages.length} messages, but ${bodies.length} bodies`);
+  }
+
+  for (const [index, message] of taken.messages.entries()) message.body = bodies[index];
+  return taken;
+}
+
+function parseDocument(body: Buffer): unknown {
   try {
     return parseJSON(body.toString());
   } catch (cause) {

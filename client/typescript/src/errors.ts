@@ -39,7 +39,7 @@ export class NekoQError extends Error {
     this.fields = details.fields ?? [];
   }
 
-  /** Whether waiting may help. A repeated write needs its first idempotency key. */
+  /** Whether waiting may help. After `outcome_unknown`, repeat a write only with an idempotency key or a message ID. */
   get transient(): boolean {
     return this.retryable || this.code === "outcome_unknown";
   }
@@ -102,6 +102,13 @@ const classes: [typeof NekoQError, Code[]][] = [
 
 export function classOf(code: Code): typeof NekoQError {
   return classes.find(([, codes]) => codes.includes(code))?.[0] ?? NekoQError;
+}
+
+/** Returns an equal error for one of several callers, each of whom may change it. */
+export function copyError(error: unknown): unknown {
+  if (error instanceof ClosedError) return new ClosedError();
+  if (!(error instanceof NekoQError)) return error;
+  return new (error.constructor as typeof NekoQError)(error.code, error.detail, error);
 }
 
 export function hasCode(error: unknown, ...codes: Code[]): error is NekoQError {

@@ -41,7 +41,7 @@ export type { Jobs, WorkOptions } from "./jobs.js";
 export type { Entry, KV, Transaction, TxnResult, Watch, WatchEvent, WriteOptions } from "./kv.js";
 export type { HeldLock, Lock, LockOptions } from "./locks.js";
 export { Message } from "./message.js";
-export type { BindOptions, EnqueueOptions, MessageOptions, MQ, NewMessage, PublishOptions, UnbindOptions } from "./mq.js";
+export type { BindOptions, EnqueueManyOptions, EnqueueOptions, MessageOptions, MQ, NewMessage, PublishOptions, UnbindOptions } from "./mq.js";
 export type { QueueChanges, QueueOptions, TopicChanges, TopicOptions } from "./mq.js";
 export type { AnyCase } from "./options.js";
 export { Reject, Retry } from "./outcome.js";

@@ -86,7 +86,7 @@ export class Lock {
   async #waitOnServer(deadline: number, signal: AbortSignal | undefined): Promise<HeldLock | undefined> {
     // With a lease of its own, a repeated request finds its first claim.
     const requestedAt = performance.now();
-    const lease = await this.#supervisor.transport.call("warehouse-lease-grant", { ttl: this.#ttl }, { key: false, signal });
+    const lease = await this.#supervisor.transport.call("warehouse-lease-grant", { ttl: this.#ttl }, { numbered: false, signal });
     signal?.throwIfAborted();
     const held = new HeldLock(this.#supervisor, this.kind, this.name, lease, requestedAt).start();
 
@@ -164,7 +164,7 @@ export class HeldLock extends Background {
     do {
       const wait = formatDuration("wait", Math.max(0, Math.min(QUEUE_WAIT, deadline - performance.now())));
       const input = { name: this.name, holder, lease: this.#lease, stay: true, wait };
-      const claim = await this.transport.call(`warehouse-${this.kind}-acquire`, input, { key: false, signal: this.stopping });
+      const claim = await this.transport.call(`warehouse-${this.kind}-acquire`, input, { signal: this.stopping });
       if (claim.held) {
         this.#token = claim.token;
         return !this.lost;
@@ -192,7 +192,7 @@ export class HeldLock extends Background {
   protected override async cleanUp(): Promise<void> {
     const timeout = Math.min(this.#ttl, this.transport.settings.timeout);
     try {
-      await this.transport.call("warehouse-lease-revoke", { id: this.#lease }, { key: false, timeout });
+      await this.transport.call("warehouse-lease-revoke", { id: this.#lease }, { numbered: false, timeout });
     } catch (error) {
       if (!hasCode(error, "lease_not_found", "not_found")) throw error;
     }
@@ -200,7 +200,7 @@ export class HeldLock extends Background {
 
   async #renew(): Promise<void> {
     const now = performance.now();
-    const options = { key: false, timeout: Math.max(this.#expires - now, 1), signal: this.stopping } as const;
+    const options = { timeout: Math.max(this.#expires - now, 1), signal: this.stopping };
     await this.transport.call("warehouse-lease-keepalive", { id: this.#lease }, options);
     if (!this.lost) this.#expires = now + this.#ttl;
   }

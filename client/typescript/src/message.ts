@@ -59,10 +59,10 @@ export class Message {
   #lost: AbortController | undefined;
   #mayKnowOfLoss = false;
 
-  constructor(item: MqMessage, requestedAt = performance.now()) {
+  constructor(item: MqMessage & { body?: Buffer }, requestedAt = performance.now()) {
     asContext(this);
     this.id = item.id;
-    this.body = item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64");
+    this.body = item.body ?? (item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64"));
     this.topic = item.topic;
     this.key = item.key ?? "";
     this.headers = item.headers ?? {};

@@ -1,10 +1,10 @@
-import { randomUUID } from "node:crypto";
-
 import type { Supervisor } from "./background.js";
 import { type ConsumeOptions, Consumer } from "./consumer.js";
+import { checkWellFormed, type Data } from "./encoding.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
-import { type Binary, formatStrictJSON, isBinary, toBase64 } from "./json.js";
+import { type Binary, formatStrictJSON, isBinary, viewOf } from "./json.js";
+import { Merger, type Outgoing } from "./merging.js";
 import { Message } from "./message.js";
 import { withTraceparent } from "./opentelemetry.js";
 import { type AnyCase, type Changes, checkOptions, checkPlainMap, onlySignal, toInput, withStored } from "./options.js";
@@ -12,9 +12,9 @@ import { type GroupOptions, type PeekOptions, QueuedMessage } from "./queued-mes
 import { type DueOptions, type Duration, formatDue, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
 
-const DEFAULT_DEDUPE_WINDOW = 120_000;
 const UNROUTED_WARNING_INTERVAL = 60_000;
 const MAX_UNROUTED_TOPICS = 1024;
+const ENQUEUE_OPTIONS = ["delay", "at", "traceparent", "signal"] as const;
 const PUBLISH_OPTIONS = ["delay", "at", "traceparent", "unrouted", "signal"] as const;
 export const MESSAGE_OPTIONS = ["key", "headers", "id", "priority", "ttl"] as const;
 
@@ -24,13 +24,14 @@ export type TopicChanges = Changes<Omit<TopicOptions, "signal">> & Abortable;
 export type QueueChanges = Changes<Omit<QueueOptions, "signal">> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
-export type EnqueueOptions = Omit<MessageOptions, "key"> & Pick<PublishOptions, "delay" | "at" | "traceparent" | "signal">;
+export type EnqueueManyOptions = Omit<PublishOptions, "unrouted">;
+export type EnqueueOptions = Omit<MessageOptions, "key"> & EnqueueManyOptions;
 
 export interface MessageOptions {
   /** The routing key. */
   key?: string;
   headers?: Record<string, string | string[]>;
-  /** The topic or queue ignores a second message with the same ID. Default: a random one for a topic. */
+  /** The topic or queue ignores a second message with the same ID. */
   id?: string;
   priority?: number;
   ttl?: Duration;
@@ -54,33 +55,55 @@ export interface Publication {
   messages?: api.NewMessage[];
 }
 
-function encodeBody(body: unknown): Pick<api.NewMessage, "text" | "data"> {
-  if (typeof body === "string") return { text: body };
-  if (isBinary(body)) return { data: toBase64(body) || undefined };
+/** Returns the text or bytes of a body. */
+export function encodeBody(body: unknown): Data {
+  if (typeof body === "string") return body;
+  if (isBinary(body)) return viewOf(body);
   if (body instanceof Message) throw new TypeError("the body is a Message; pass its body");
-  return { text: formatStrictJSON(body) };
+  return formatStrictJSON(body);
 }
 
-export function encodeMessage(body: unknown, { key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
+/** Returns a message without its body. */
+export function encodeFields({ key, headers, id, priority, ttl }: MessageOptions, traceparent?: string): api.NewMessage {
   checkPlainMap("headers", headers);
-  return {
-    ...encodeBody(body),
-    key,
-    headers: withTraceparent(headers, traceparent),
-    id: id || randomUUID(),
-    priority,
-    ttl: formatDuration("ttl", ttl),
-  };
+  return { key, headers: withTraceparent(headers, traceparent), id, priority, ttl: formatDuration("ttl", ttl) };
+}
+
+/** Returns the body of a message as its frame holds it. */
+function encodeFrame(body: unknown, index: number): Data {
+  if (typeof body === "string") checkWellFormed(`messages[${index}].text`, body);
+  return encodeBody(body);
+}
+
+function encodeOne(body: unknown, options: MessageOptions & Pick<PublishOptions, "traceparent">): Outgoing {
+  return { messages: [encodeFields(options, options.traceparent)], bodies: [encodeFrame(body, 0)] };
+}
+
+function encodeMany(list: readonly (NewMessage | string | Binary)[], traceparent: string | undefined): Outgoing {
+  const outgoing: Outgoing = { messages: [], bodies: [] };
+  for (const [index, one] of list.entries()) {
+    const message: NewMessage = typeof one === "string" || isBinary(one) ? { body: one } : one;
+    if (message?.body === undefined) throw new TypeError("a message has no body; pass each JSON body as { body }");
+    if (!(message instanceof Message)) checkOptions(message, ["body", ...MESSAGE_OPTIONS]);
+
+    outgoing.messages.push(encodeFields(message, traceparent));
+    outgoing.bodies.push(encodeFrame(message.body, index));
+  }
+  return outgoing;
 }
 
 /** Topics and queues. */
 export class MQ {
   readonly #supervisor: Supervisor;
+  readonly #enqueues: Merger;
+  readonly #publishes: Merger;
   /** By topic: the time of the last warning about unrouted messages. */
   readonly #warnedAt = new Map<string, number>();
 
   constructor(supervisor: Supervisor) {
     this.#supervisor = supervisor;
+    this.#enqueues = new Merger(supervisor.transport, "mq-enqueue");
+    this.#publishes = new Merger(supervisor.transport, "mq-publish");
   }
 
   /** Creates a topic. It also succeeds if the topic exists with the same settings. */
@@ -157,33 +180,31 @@ export class MQ {
   /** Stores a message and returns its ID, which is empty for an at_most_once topic. A body is sent as JSON, unless it is a string or bytes. */
   async publish(topic: string, body: unknown, options: MessageOptions & PublishOptions = {}): Promise<string> {
     checkOptions(options, [...MESSAGE_OPTIONS, ...PUBLISH_OPTIONS]);
-    return (await this.#send(topic, [encodeMessage(body, options, options.traceparent)], options)).ids[0] ?? "";
+    return (await this.#publish(topic, encodeOne(body, options), options)).ids[0] ?? "";
   }
 
   /** Stores up to 1,000 messages, all or none, and returns their IDs. Pass a JSON body as `{ body }`. */
   async publishMany(topic: string, messages: readonly (NewMessage | string | Binary)[], options: PublishOptions = {}): Promise<string[]> {
-    checkOptions(options, PUBLISH_OPTIONS);
-    const encoded = messages.map((one) => {
-      const message: NewMessage = typeof one === "string" || isBinary(one) ? { body: one } : one;
-      if (message?.body === undefined) throw new TypeError("a message has no body; pass each JSON body as { body }");
-      if (!(message instanceof Message)) checkOptions(message, ["body", ...MESSAGE_OPTIONS]);
-      return encodeMessage(message.body, message, options.traceparent);
-    });
-    if (encoded.length === 0) return [];
+    const outgoing = encodeMany(messages, checkOptions(options, PUBLISH_OPTIONS).traceparent);
+    if (outgoing.messages.length === 0) return [];
 
-    const { ids } = await this.#send(topic, encoded, options);
-    return encoded.map((_, index) => ids[index] ?? "");
+    const { ids } = await this.#publish(topic, outgoing, options);
+    return outgoing.messages.map((_, index) => ids[index] ?? "");
   }
 
-  /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
+  /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. Concurrent calls share requests. */
   async enqueue(queue: string, body: unknown, options: EnqueueOptions = {}): Promise<string> {
-    const { id, signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, [...MESSAGE_OPTIONS, "delay", "at", "traceparent", "signal"]);
-
-    // Older servers reject an ID, so there is no random one. The idempotency key makes a retry safe.
-    const message = { ...encodeMessage(body, options, traceparent), id };
-    const request = { queue, messages: [message], ...formatDue(options) };
-    const { ids } = await this.#supervisor.transport.call("mq-enqueue", request, { signal });
+    checkOptions<EnqueueOptions & MessageOptions>(options, [...MESSAGE_OPTIONS, ...ENQUEUE_OPTIONS]);
+    const { ids } = await this.#enqueues.send(queue, encodeOne(body, options), formatDue(options), options.signal);
     return ids[0] ?? "";
+  }
+
+  /** Stores up to 1,000 messages straight in a queue, all or none, and returns their IDs. Pass a JSON body as `{ body }`. */
+  async enqueueMany(queue: string, messages: readonly (Omit<NewMessage, "key"> | string | Binary)[], options: EnqueueManyOptions = {}): Promise<string[]> {
+    const outgoing = encodeMany(messages, checkOptions(options, ENQUEUE_OPTIONS).traceparent);
+    if (outgoing.messages.length === 0) return [];
+
+    return (await this.#enqueues.send(queue, outgoing, formatDue(options), options.signal)).ids;
   }
 
   /**
@@ -259,15 +280,12 @@ export class MQ {
     this.#supervisor.transport.settings.warn(detail);
   }
 
-  async #send(topic: string, messages: api.NewMessage[], options: PublishOptions): Promise<api.Published> {
+  async #publish(topic: string, outgoing: Outgoing, options: PublishOptions): Promise<api.Published> {
     const { signal, unrouted = "warn" } = options;
     if (!["warn", "error", "ignore"].includes(unrouted)) throw new TypeError(`unrouted is "${unrouted}"; use "warn", "error" or "ignore"`);
 
-    // The IDs make a retry safe, and cost the server much less than an idempotency key.
-    const { transport } = this.#supervisor;
-    const key = transport.settings.timeout < DEFAULT_DEDUPE_WINDOW ? false : undefined;
-    const published = await transport.call("mq-publish", { topic, messages, ...formatDue(options) }, { key, signal });
-    this.checkRouted({ topic, messages }, published, unrouted);
+    const published = await this.#publishes.send(topic, outgoing, formatDue(options), signal);
+    this.checkRouted({ topic, messages: outgoing.messages }, published, unrouted);
     return published;
   }
 }

@@ -83,6 +83,15 @@ export function withTraceparent(headers: Headers | undefined, traceparent: strin
   return { ...headers, traceparent };
 }
 
+/** Adds a trace to a message's headers, unless they have one. The server does the same with the trace of a request. */
+export function withTraceHeaders(headers: Headers | undefined, trace: Trace): Headers {
+  const entries = Object.entries(headers ?? {}).filter(([, value]) => value !== undefined);
+  if (entries.some(([name]) => /^(ce-)?traceparent$/i.test(name))) return Object.fromEntries(entries);
+
+  const others = entries.filter(([name]) => name.toLowerCase() !== "tracestate");
+  return { ...Object.fromEntries(others), ...trace };
+}
+
 function findHeader(headers: Headers, name: string): string | undefined {
   const value = Object.entries(headers).find(([given]) => given.toLowerCase() === name)?.[1];
   return Array.isArray(value) ? value[0] : value;

@@ -2,9 +2,10 @@
 
 import type { ConfigSetOptions } from "./config.js";
 import type * as api from "./generated.js";
+import { toBase64 } from "./json.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
 import type { Message } from "./message.js";
-import { encodeMessage, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
+import { encodeBody, encodeFields, type EnqueueOptions, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
 import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { formatDue } from "./time.js";
 import type { Input, Output } from "./transport.js";
@@ -34,18 +35,20 @@ export function publish(
 ): Step<api.Published> {
   if ("unrouted" in options) throw new TypeError("a step has no option unrouted; read unrouted in its answer");
   checkOptions(options, [...MESSAGE_OPTIONS, "delay", "at", "traceparent"]);
-
-  // A random ID would make a repetition with the same idempotency key a different request.
-  const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
-  return { do: "mq.publish", with: { topic, messages: [message], ...formatDue(options) } };
+  return { do: "mq.publish", with: { topic, messages: [encodeMessage(body, options)], ...formatDue(options) } };
 }
 
 /** Stores a message straight in a queue. */
 export function enqueue(queue: string, body: unknown, options: Omit<EnqueueOptions, "signal"> = {}): Step<api.Published> {
   checkOptions(options, ["headers", "id", "priority", "ttl", "delay", "at", "traceparent"]);
+  return { do: "mq.enqueue", with: { queue, messages: [encodeMessage(body, options)], ...formatDue(options) } };
+}
 
-  const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
-  return { do: "mq.enqueue", with: { queue, messages: [message], ...formatDue(options) } };
+/** A transaction is JSON, so its messages contain their bodies. */
+function encodeMessage(body: unknown, options: MessageOptions & Pick<PublishOptions, "traceparent">): api.NewMessage {
+  const encoded = encodeBody(body);
+  const content = typeof encoded === "string" ? { text: encoded } : { data: toBase64(encoded) || undefined };
+  return { ...content, ...encodeFields(options, options.traceparent) };
 }
 
 /** Acknowledges messages. If one has passed to another consumer, the transaction is aborted. */

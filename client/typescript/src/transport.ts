@@ -1,14 +1,15 @@
 // Requests with authentication, retries and failover.
 
-import { randomInt, randomUUID } from "node:crypto";
+import { randomInt } from "node:crypto";
 import { setMaxListeners } from "node:events";
 
-import { decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
-import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, TLSError, UnavailableError } from "./errors.js";
-import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
+import { type Data, decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
+import { ClosedError, copyError, hasCode, isTransient, NekoQError, OutcomeUnknownError, TLSError, UnavailableError } from "./errors.js";
+import { type OperationName, type Operations, OPERATIONS } from "./generated.js";
 import { type ExchangeOptions, type Node, NoResponseError, NotConnectedError, type LivenessCheck } from "./http.js";
 import { NodeGroup } from "./nodes.js";
 import type { Abortable, Input } from "./options.js";
+import { NumberedWrite, Sessions } from "./sessions.js";
 import { headerValue, type Settings } from "./settings.js";
 import { Slots } from "./slots.js";
 import { Backoff, type Duration, milliseconds, race, sleep } from "./time.js";
@@ -34,6 +35,7 @@ const NEXT_ADDRESS_MS = 500;
 const BASIC_MS = 60_000;
 /** Unreachable nodes must not delay every read of an outage. */
 const SEARCH_PAUSE_MS = 5000;
+const SESSION_CLOSE_MS = 500;
 
 /** Each pool has `maxConnections` slots. */
 type Pool = "requests" | "upkeep" | "polls";
@@ -42,21 +44,42 @@ export type { Abortable, Input };
 export type Output<Name extends OperationName> = Operations[Name]["response"];
 
 export interface RequestOptions extends Abortable {
-  /** The idempotency key; by default a random one. False saves the server a log entry if repeating is safe. */
-  key?: string | false;
+  /** The application's idempotency key, which takes the place of a number. */
+  key?: string;
+  /** False for a write that its caller can safely repeat. It then needs no session. */
+  numbered?: boolean;
+  /** The bodies of the input's messages, which makes the request a sequence of frames. */
+  bodies?: readonly Data[];
+  /** The content type that the response should have. */
+  accept?: string;
+  /**
+   * Selects the errors after which the caller sends the parts of a write as new writes. Such an error is not retried, and is
+   * thrown only if no attempt can have taken effect.
+   */
+  splitsAfter?: (error: unknown) => boolean;
   timeout?: Duration;
   /** Whether the process may exit during the request. */
   unref?: boolean;
   /** The pool of a long poll. A background loop has only one poll at a time, and needs none. */
   pollPool?: Pool;
-  /** Returns the input for each attempt after the first. It is for a request without an idempotency key. */
+  /** Returns the input for each attempt after the first. It is for a request without a number or key. */
   retryInput?: () => object;
+}
+
+/** How the attempts of a request are made. */
+interface Plan {
+  authenticate: boolean;
+  pool?: Pool;
+  /** Returns the request for each attempt after the first. */
+  renew?: () => EncodedRequest;
+  write?: NumberedWrite;
 }
 
 export class Transport {
   readonly slots: Slots;
   readonly #groups: NodeGroup[];
   readonly #closed = new AbortController();
+  readonly #sessions = new Sessions();
   #current: number;
   #search: Promise<void> | undefined;
   #searchAt = 0;
@@ -82,29 +105,52 @@ export class Transport {
     return decodeBody(await this.request(name, input, options)) as Output<Name>;
   }
 
-  /** Tries the nodes in turn until one responds. All attempts of a write carry one idempotency key. */
-  request<Name extends OperationName>(name: Name, input: Input<Name>, options: RequestOptions = {}): Promise<HttpResponse> {
-    const request = encodeRequest(name, input);
-    if (typeof options.key === "string") {
+  /** Tries the nodes in turn until one responds. All attempts of a write carry one number, or the caller's idempotency key. */
+  async request<Name extends OperationName>(name: Name, input: Input<Name>, options: RequestOptions = {}): Promise<HttpResponse> {
+    const { key, numbered = true, accept, bodies, retryInput } = options;
+    const encode = (fields: object) => {
+      const encoded = encodeRequest(name, fields, bodies);
+      if (accept) encoded.headers.Accept = accept;
+      return encoded;
+    };
+
+    const request = encode(input);
+    const hasKey = typeof key === "string";
+    if (hasKey) {
       if (!request.acceptsKey) throw new TypeError(`${name} does not accept an idempotency key`);
-      request.headers["Idempotency-Key"] = headerValue("idempotencyKey", options.key);
-    } else if (options.key !== false && request.acceptsKey) {
-      request.headers["Idempotency-Key"] = randomUUID();
+      request.headers["Idempotency-Key"] = headerValue("idempotencyKey", key);
     }
 
-    const { retryInput } = options;
-    const renew = retryInput && (() => encodeRequest(name, retryInput()));
-    const pool = UPKEEP.has(name) ? "upkeep" : "requests";
-    return this.#retry(request, options, true, request.wait > 0 ? options.pollPool : pool, renew);
+    const usualPool = UPKEEP.has(name) ? "upkeep" : "requests";
+    const pool = request.wait > 0 ? options.pollPool : usualPool;
+    const renew = retryInput && (() => encode(retryInput()));
+    const write = OPERATIONS[name].numbered && numbered && !hasKey ? new NumberedWrite(this.#sessions) : undefined;
+    try {
+      return await this.#retry(request, options, { authenticate: true, pool, renew, write });
+    } finally {
+      write?.finish();
+    }
   }
 
-  close(): void {
+  /** Fails all requests, and closes the session and the connections. */
+  async close(): Promise<void> {
     this.#closed.abort(new ClosedError());
+    await this.#closeSession();
     for (const group of this.#groups) group.close();
   }
 
-  async #retry(request: EncodedRequest, options: RequestOptions, authenticate: boolean, pool?: Pool, renew?: () => EncodedRequest): Promise<HttpResponse> {
-    const { signal, unref } = options;
+  /** Makes one attempt, because a shutdown must not wait for a cluster that is down. The session otherwise expires. */
+  async #closeSession(): Promise<void> {
+    const session = this.#sessions.current;
+    if (!session) return;
+
+    const request = encodeRequest("system-session-close", { id: session.id });
+    if (this.#token) request.headers.Authorization = this.#token;
+    await this.#currentNode?.exchange(request, SESSION_CLOSE_MS, {}).catch(() => undefined);
+  }
+
+  async #retry(request: EncodedRequest, options: RequestOptions, { authenticate, pool, renew, write }: Plan): Promise<HttpResponse> {
+    const { signal, unref, splitsAfter } = options;
     const timeout = milliseconds("timeout", options.timeout ?? this.settings.timeout);
     const deadline = performance.now() + timeout + request.wait;
     // A frozen node must leave time for the others.
@@ -125,6 +171,7 @@ export class Transport {
           this.#throwIfAborted(signal);
           index = this.#current;
           const limit = Math.min(deadline, performance.now() + attemptTimeout);
+          if (write) return this.#attemptNumbered(write, this.#group(index), request, limit, timeout / 3, options);
           return this.#attemptGroup(this.#group(index), request, limit, timeout / 3, options);
         });
       } catch (error) {
@@ -134,25 +181,77 @@ export class Transport {
           if (this.#token === token) this.#renewAt = this.#expiresAt = 0;
           continue;
         }
-        if (!isWorthRetrying(error)) throw error;
+        if (write?.renumberAfter(error, uncertain)) {
+          uncertain = false;
+          continue;
+        }
+
+        if (!uncertain && splitsAfter?.(error)) throw error;
+        if (!isWorthRetrying(error)) {
+          const isInconclusive = write && (ignoresEarlierAttempts(error) || splitsAfter?.(error));
+          throw uncertain && isInconclusive ? unknownOutcome(error as NekoQError) : error;
+        }
 
         rejectedToken = false; // the new token may expire during an outage too
         uncertain ||= authenticate && request.acceptsKey && mayHaveRun(error);
-        if (error.status !== 429 && this.#current === index) this.#current = (index + 1) % this.#groups.length;
+        // A session stores the rejection by a quota's write_rate, and would repeat it for the same number.
+        if (!uncertain && error.code === "too_many_requests") write?.finish();
 
-        // The next node is not the one that asked to wait.
-        const hasOtherNode = this.#groups.length > 1 || this.#group(index).nodes.length > 1;
-        const leavesStoppingNode = error.code === "shutting_down" && hasOtherNode;
-        const pause = backoff.next(leavesStoppingNode ? 0 : error.retryAfter);
-        if (performance.now() + pause >= deadline) {
-          if (!uncertain) throw error;
-          const detail = `the write may have taken effect; the last error was ${error.message}`;
-          throw new OutcomeUnknownError("outcome_unknown", detail, { cause: error });
-        }
+        const pause = backoff.next(this.#moveOn(index, error));
+        if (performance.now() + pause >= deadline) throw uncertain ? unknownOutcome(error) : error;
+
         await sleep(pause, [signal, this.#closed.signal], unref);
         request = renew?.() ?? request;
       }
     }
+  }
+
+  /** Leaves the endpoint at which a request has failed, unless it is only busy. Returns the least pause before the next attempt. */
+  #moveOn(index: number, error: NekoQError): number {
+    if (error.status !== 429 && this.#current === index) this.#current = (index + 1) % this.#groups.length;
+
+    // The next node is not the one that asked to wait.
+    const hasOtherNode = this.#groups.length > 1 || this.#group(index).nodes.length > 1;
+    const leavesStoppingNode = error.code === "shutting_down" && hasOtherNode;
+    return leavesStoppingNode ? 0 : error.retryAfter;
+  }
+
+  /** A write takes its number only when it has a connection, or a burst of waiting writes would fill one session after another. */
+  async #attemptNumbered(write: NumberedWrite, group: NodeGroup, request: EncodedRequest, deadline: number, patience: number, options: RequestOptions): Promise<HttpResponse> {
+    let number: string | undefined;
+    while ((number = write.parameter()) === undefined) await this.#openSession(group, deadline, patience, options);
+
+    const path = `${request.path}${request.path.includes("?") ? "&" : "?"}request_number=${number}`;
+    try {
+      return await this.#attemptGroup(group, { ...request, path }, deadline, patience, options);
+    } catch (error) {
+      const rejectsNumber = hasCode(error, "unknown_field") && error.fields.some(({ field }) => field === "request_number");
+      throw rejectsNumber ? nodeTooOld(error) : error;
+    }
+  }
+
+  /** Makes one attempt for all writes that need a session. Each of them handles a failure like that of its own attempt. */
+  async #openSession(group: NodeGroup, deadline: number, patience: number, { signal, unref }: RequestOptions): Promise<void> {
+    const requestId = async () => {
+      const request = encodeRequest("system-session-open", {});
+      if (this.#token) request.headers.Authorization = this.#token;
+      const response = await this.#attemptGroup(group, request, deadline, patience, { unref: true });
+      return sessionIdOf(response);
+    };
+
+    let isOpen: boolean;
+    try {
+      isOpen = await this.#sessions.open(requestId, deadline - performance.now(), signal, unref);
+    } catch (error) {
+      if (hasCode(error, "not_found")) throw nodeTooOld(error);
+
+      // The caller's own request has not been sent.
+      const isUnanswered = error instanceof NekoQError && mayHaveRun(error);
+      throw isUnanswered ? new UnavailableError("unavailable", error.detail, { retryable: true, cause: error }) : copyError(error);
+    }
+
+    this.#throwIfAborted(signal);
+    if (!isOpen) throw new UnavailableError("unavailable", "no response to the request for a session", { retryable: true });
   }
 
   #group(index: number): NodeGroup {
@@ -291,9 +390,9 @@ export class Transport {
   async #logIn(): Promise<void> {
     const { user, password, key, secret } = this.settings.credentials;
     const request = user ? encodeRequest("auth-login", { user, password }) : encodeRequest("auth-access-token", { key, secret });
-    let granted: Session | AccessToken;
+    let granted: Output<"auth-login" | "auth-access-token">;
     try {
-      granted = decodeBody(await this.#retry(request, { unref: true }, false)) as typeof granted;
+      granted = decodeBody(await this.#retry(request, { unref: true }, { authenticate: false })) as typeof granted;
     } catch (error) {
       if (hasCode(error, "failed_precondition")) return this.#useBasic(`${user || key}`, `${password || secret}`);
       // The caller's own request has not been sent.
@@ -326,6 +425,12 @@ function checkResponse(request: EncodedRequest, response: HttpResponse): HttpRes
   return response;
 }
 
+function sessionIdOf(response: HttpResponse): string {
+  const id = (decodeBody(response) as Partial<Output<"system-session-open">> | undefined)?.id;
+  if (typeof id !== "string" || !/^\d+$/.test(id)) throw new NekoQError("internal", "the response has no session ID; check the URL and proxy");
+  return id;
+}
+
 function isWorthRetrying(error: unknown): error is NekoQError {
   // Only a user can bind a queue, so waiting would just hide the cause.
   return isTransient(error) && error.code !== "no_binding";
@@ -333,5 +438,19 @@ function isWorthRetrying(error: unknown): error is NekoQError {
 
 function mayHaveRun(error: NekoQError): boolean {
   const fromProxy = error.code === "unavailable" && (error.status === 502 || error.status === 504);
-  return fromProxy || error instanceof NoResponseError || error instanceof OutcomeUnknownError;
+  return fromProxy || error instanceof NoResponseError || error.code === "outcome_unknown" || error.code === "deadline_exceeded";
+}
+
+/** Whether an error can arise without a look at the session's results, and so says nothing about an earlier attempt. */
+function ignoresEarlierAttempts(error: unknown): boolean {
+  return hasCode(error, "canceled", "forbidden", "internal", "service_off", "session_expired", "tls", "unauthenticated", "version_too_old");
+}
+
+function unknownOutcome(cause: NekoQError): NekoQError {
+  return new OutcomeUnknownError("outcome_unknown", `the write may have taken effect; the last error was ${cause.message}`, { cause });
+}
+
+function nodeTooOld(cause: NekoQError): NekoQError {
+  const detail = "this SDK numbers its writes, which a node of 0.7.0 or older does not support; upgrade the nodes before the SDK";
+  return new NekoQError("version_too_old", detail, { cause });
 }

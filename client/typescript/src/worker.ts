@@ -1,7 +1,5 @@
 // A job worker: one loop polls for runs, and another reports their logs and results.
 
-import { randomUUID } from "node:crypto";
-
 import { Background, STOP_TIME, type Supervisor } from "./background.js";
 import { clip } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
@@ -187,7 +185,7 @@ export class Worker extends Background {
     await this.state.until(() => this.#reports.length === 0, this.transport.settings.timeout);
     this.#stopReporting.abort(this.stopping.reason);
     this.state.notify();
-    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { key: false, timeout: this.#timeout() });
+    await this.transport.call("scheduling-worker-leave", { worker: this.#id }, { numbered: false, timeout: this.#timeout() });
   }
 
   /** Lets handlers stop before their runs go to another worker. */
@@ -264,7 +262,7 @@ export class Worker extends Background {
     };
 
     const sent = performance.now();
-    const polled = await this.#request(input, { key: false, signal: leaving ? undefined : this.stopping });
+    const polled = await this.#request(input, { signal: leaving ? undefined : this.stopping });
     this.#extendLease(sent);
 
     for (const execution of listed.filter(({ ref }) => polled.cancel?.includes(ref.run))) {
@@ -483,8 +481,7 @@ export class Worker extends Background {
     this.#progress.clear();
 
     try {
-      const key = randomUUID();
-      const { refused = [] } = await this.persist(() => this.#request(input, { key, signal }), { signal });
+      const { refused = [] } = await this.persist(() => this.#request(input, { signal }), { signal });
       for (const { run, message } of refused) this.warn(`the result of run ${run} was rejected: ${message}`);
     } catch (error) {
       this.warn(error instanceof ClosedError ? "a report was not confirmed before the shutdown" : `a report was rejected: ${describe(error)}`);

@@ -350,16 +350,3 @@ it("blames the connection if the event loop was free", async ({ client, proxied,
   assert.match(warnings.join("\n"), /is late.*check the connection/);
   assert.doesNotMatch(warnings.join("\n"), /event loop/);
 });
-
-it("goes on with a node that knows no late acknowledgements", async ({ client, proxied, proxy, name }) => {
-  await makeQueue(client, name, QUICK);
-  await client.mq.publish(name, "");
-  proxy.unknownFields = ["late", "unstarted"];
-
-  let calls = 0;
-  const handle = (message) => ++calls === 1 && outlastUntilRedelivered(client, name, message);
-  await proxied.mq.consume(name, handle, { concurrency: 2 });
-
-  await acked(client, name, 1);
-  assert.equal(calls, 2);
-});

@@ -42,6 +42,8 @@ it("lets a script exit without close after requests and lookups", async ({ name 
   const script = `
     import { Client } from "nekoq";
     const client = new Client({ endpoints: "${server.url}" });
+    await client.mq.createQueue("${name}");
+    await Promise.all(Array.from({ length: 10 }, () => client.mq.enqueue("${name}", "")));
     console.log(await client.discovery.lookup("${name}"), await client.kv.get("${name}"));`;
   assert.equal((await node(["--input-type=module", "--eval", script], { cwd: root })).stdout, "[] undefined\n");
 });

@@ -66,14 +66,14 @@ for (const [fault, respond] of Object.entries({
   itResolves(`gets past an address that is ${fault}`, async ({ zone, connect, name, warnings }) => {
     zone.addRefusing();
     const useless = await zone.add(respond);
-    const live = await zone.add(json(200, {}));
+    const live = await zone.add(json(200, { id: "1" }));
     const client = connect(zone.url);
 
     await client.call("warehouse-put", { key: name }, { timeout: SHORT });
     const failures = useless.seen.length;
     await client.call("warehouse-put", { key: name });
     assert.equal(useless.seen.length, failures);
-    assert.deepEqual(live.seen.map(({ headers }) => `http://${headers.host}`), [zone.url, zone.url]);
+    assert.deepEqual(live.seen.map(({ headers }) => `http://${headers.host}`), Array(3).fill(zone.url)); // a session and two writes
     assert.deepEqual(warnings, []);
   });
 }

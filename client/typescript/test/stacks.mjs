@@ -74,13 +74,3 @@ it("keeps no source text of a data URL", async ({ client, name }) => {
 it("keeps no frames of a value that is no error", async ({ client, name }) => {
   assert.equal(await stackOf(client, name, () => Promise.reject("    at text (a.js:1:1)")), undefined);
 });
-
-it("repeats a report without its stack for an older node", async ({ client, proxied, proxy, name }) => {
-  await makeQueue(client, name);
-  await client.mq.enqueue(name, "");
-  proxy.unknownFields = ["stack"];
-  await proxied.mq.consume(name, () => Promise.reject(new Reject("poison")));
-
-  await eventually(async () => (await queueCounts(client, name)).dead === 1);
-  assert.deepEqual(proxy.requests("/receipts/reject").map(({ body }) => "stack" in JSON.parse(body)), [true, false]);
-});

@@ -91,6 +91,16 @@ export async function queueCounts(client, name) {
   return (await client.call("mq-queue-get", { queue: name })).groups[0];
 }
 
+/** Returns a canned response with a value. */
+export function json(value) {
+  return (response) => response.writeHead(200, { "Content-Type": "application/json" }).end(JSON.stringify(value));
+}
+
+/** Returns a canned response with an error. */
+export function problem(status, code, fields) {
+  return (response) => response.writeHead(status).end(JSON.stringify({ code, detail: "injected", ...fields }));
+}
+
 /** Forwards requests to a server, records them, and injects faults. */
 class FaultProxy extends http.Server {
   seen = [];
@@ -98,9 +108,9 @@ class FaultProxy extends http.Server {
   lose = [];
   /** Functions that respond to the next requests in place of the server. */
   canned = [];
+  /** Gets the record of each other request, and may return such a function for it. */
+  intercept = () => undefined;
   down = false;
-  /** Fields of a body that are rejected, as an older node does. */
-  unknownFields = [];
   /** Functions of the path that delay a request and its response. */
   beforeForward = () => {};
   holdBack = () => {};
@@ -121,14 +131,13 @@ class FaultProxy extends http.Server {
   async #forward(target, request, response) {
     const { url: path, method, headers } = request;
     const body = await buffer(request);
-    const record = { path, headers, body: body.toString(), port: request.socket.remotePort, time: performance.now() };
+    const record = { path, headers, bytes: body, body: body.toString(), port: request.socket.remotePort, time: performance.now() };
     this.seen.push(record);
     response.on("finish", () => (record.isAnswered = true));
-    if (this.canned.length > 0) return this.canned.shift()(response);
-    if (this.down) return response.destroy();
 
-    const unknown = this.unknownFields.find((field) => body.includes(`"${field}":`));
-    if (unknown) return response.writeHead(400).end(JSON.stringify({ code: "unknown_field", detail: unknown }));
+    const respond = this.canned.shift() ?? this.intercept(record);
+    if (respond) return respond(response);
+    if (this.down) return response.destroy();
     this.beforeForward(path);
 
     const outgoing = http.request(target, { path, method, headers, agent: false }).end(body);

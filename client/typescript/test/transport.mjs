@@ -11,15 +11,6 @@ it("reuses its connection", async ({ proxied, proxy, name }) => {
   assert.equal(new Set(proxy.seen.map(({ port }) => port)).size, 1);
 });
 
-it("repeats a write with one idempotency key", async ({ client, proxied, proxy, name }) => {
-  await client.ids.create(name, "sequence");
-  proxy.lose = ["/ids", "/ids"];
-  assert.deepEqual([await proxied.ids.next(name), await proxied.ids.next(name)], ["1", "2"]);
-
-  const keys = proxy.seen.map(({ headers }) => headers["idempotency-key"]);
-  assert.deepEqual(keys.map((key) => key === keys[0]), [true, true, true, false]);
-});
-
 it("fails over, and stays with the node that responds", async ({ connect, proxy, name }) => {
   proxy.down = true;
   const client = connect([proxy.url, proxy.url, server.url]);
@@ -69,6 +60,7 @@ it("leaves a stopping node at once", async ({ proxy, startProxy, connect, name }
 
 it("tells an unknown outcome from a failure", async ({ proxied, proxy, connect, name }) => {
   const giveUp = (response) => response.writeHead(503, { "Retry-After": "3600" }).end();
+  await proxied.kv.put(name, "opens the session");
   proxy.canned = [giveUp];
   await assert.rejects(proxied.kv.put(name, "1"), UnavailableError);
   proxy.canned = [(response) => response.destroy(), giveUp];
@@ -106,6 +98,7 @@ it("bounds and checks responses", async ({ connect, proxy, name }) => {
 
 it("does not take an HTML page for a success", async ({ proxied, proxy, name }) => {
   const page = (response) => response.writeHead(200, { "Content-Type": "text/html; charset=utf-8" }).end("<html>");
+  await proxied.kv.delete(name); // opens the session
   proxy.canned = [page, (response) => response.writeHead(503, { "Retry-After": "3600" }).end()];
   await assert.rejects(proxied.kv.put(name, "1"), OutcomeUnknownError);
 

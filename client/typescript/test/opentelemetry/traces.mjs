@@ -49,6 +49,19 @@ itTraces("carries the active span into every message, and no baggage", async ({ 
   assert.doesNotMatch(JSON.stringify(proxy.seen), /secret/);
 });
 
+itTraces("gives each caller of a merged request its own trace", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  const enqueue = (body, options) => proxied.mq.enqueue(name, body, options);
+  const headers = [undefined, undefined, { TraceState: "without=parent" }, { "CE-Traceparent": EXPLICIT }];
+  const calls = inAmbientSpan(() => [...headers.map((given, n) => enqueue(`${n}`, { headers: given })), enqueue("4", { traceparent: EXPLICIT })]);
+  await Promise.all([...calls, enqueue("5")]);
+
+  const messages = (await client.mq.peek(name)).toSorted((a, b) => a.text - b.text);
+  const expected = [AMBIENT, AMBIENT, AMBIENT, { "CE-Traceparent": EXPLICIT }, { traceparent: EXPLICIT }, {}];
+  assert.deepEqual(messages.map((message) => message.headers), expected);
+  assert.deepEqual(proxy.requests("/messages").map((request) => request.headers.traceparent).sort(), [AMBIENT.traceparent, AMBIENT.traceparent, undefined]);
+});
+
 itTraces("lets an explicit traceparent win, without the active tracestate", async ({ client, name }) => {
   await makeQueue(client, name);
   await inAmbientSpan(async () => {

@@ -132,9 +132,14 @@ func runObservedLoad(
 		return r, fmt.Errorf("%w in %v", errNoOperations, took)
 	}
 
-	slices.Sort(all)
-	r.p50, r.p99 = all[len(all)/2], all[len(all)*99/100]
+	r.p50, r.p99 = percentiles(all)
 	return r, nil
+}
+
+// percentiles sorts times, which must not be empty.
+func percentiles(times []time.Duration) (p50, p99 time.Duration) {
+	slices.Sort(times)
+	return times[len(times)/2], times[len(times)*99/100]
 }
 
 func pause(ctx context.Context, d time.Duration) {

@@ -119,7 +119,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure, delivery and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,celery,bullmq,noisy",
+		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,celery,bullmq,sdk-keys,prefetch,launch,consul,noisy",
 		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -231,7 +231,7 @@ func parseFlags() (*settings, error) {
 	if err := s.selectParts(*parts); err != nil {
 		return nil, err
 	}
-	for _, check := range []func() error{s.checkBase, s.checkClients, s.checkCapacity, idlePart{&s}.check, s.checkOnly, s.checkMQTT} {
+	for _, check := range []func() error{s.checkBase, s.checkClients, s.checkCapacity, idlePart{&s}.check, s.checkOnly, s.checkMQTT, s.checkSDK} {
 		if err := check(); err != nil {
 			return nil, err
 		}
@@ -335,7 +335,7 @@ type side struct {
 }
 
 const (
-	rowFormat = "| %-29s | %7s | %-5s | %8s | %9s | %9s | %9s | %9s | %5s |\n"
+	rowFormat = "| %-29s | %7s | %-7s | %8s | %9s | %9s | %9s | %9s | %5s |\n"
 	legend    = "µs/op: processor time of all servers and of the load generator for each operation, which other work on the machine does not change."
 )
 

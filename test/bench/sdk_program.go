@@ -25,7 +25,8 @@ import (
 //   - "consumer" handles tasks, and appends each to the ledger.
 //   - "worker" runs jobs, and returns the number of the task as the result.
 //
-// BENCH_BODY names the file with the body of a task, and BENCH_LEDGER the ledger. Other variables name the servers.
+// BENCH_BODY names the file with the body of a task, and BENCH_LEDGER the ledger. Puts use BENCH_KEYS keys in turn.
+// Other variables name the servers.
 type language struct {
 	name        string
 	interpreter string

@@ -25,10 +25,13 @@ type sdkSettings struct {
 	tree               string
 	callers, bodySizes []int
 	secure             bool
+
+	enduranceCalls    int
+	enduranceInPython bool
 }
 
 func (s *sdkSettings) defineFlags() {
-	s.callers, s.bodySizes = []int{1, 50}, []int{200, 64 << 10}
+	s.callers, s.bodySizes = []int{1, 50}, []int{smallTask, 64 << 10}
 
 	flag.Func("sdk", "measure the Python and TypeScript SDKs of this checkout, in which npm run build has run; this tree's if empty", func(v string) (err error) {
 		s.tree, err = filepath.Abs(v)
@@ -39,11 +42,29 @@ func (s *sdkSettings) defineFlags() {
 		return err
 	})
 	flag.Func("body-bytes", "sizes of tasks in the parts celery and bullmq (200 to 1000000; default 200,65536)", func(v string) (err error) {
-		s.bodySizes, err = parseNumbers(v, 200, 1_000_000)
+		s.bodySizes, err = parseNumbers(v, smallTask, 1_000_000)
 		return err
 	})
 	flag.BoolVar(&s.secure, "sdk-secure", false,
-		"in the parts celery, bullmq and sdk-keys, give NekoQ three nodes with TLS and authentication; the peer keeps one plain node")
+		"in the parts celery, bullmq, sdk-keys, prefetch and launch, give NekoQ three nodes with TLS and authentication; a peer keeps one plain node")
+	flag.IntVar(&s.enduranceCalls, "endurance-calls", 5_000_000, "enqueues and puts of the part endurance (10 to 50000000)")
+	flag.BoolVar(&s.enduranceInPython, "endurance-python", false, "run the part endurance with the Python SDK instead of the TypeScript one")
+}
+
+// checkSDK rejects the values that the parts of the SDKs cannot honour.
+func (s *settings) checkSDK() error {
+	if s.sdk.enduranceCalls < 10 || s.sdk.enduranceCalls > 50_000_000 {
+		return fmt.Errorf("-endurance-calls %d: want 10 to 50000000", s.sdk.enduranceCalls)
+	}
+	if s.parts["endurance"] && !s.opSelected("enqueue") && !s.opSelected("put") {
+		return errors.New("no row of the part endurance passes -match; the rows are enqueue and put")
+	}
+	for _, name := range []string{"consul", "endurance"} {
+		if s.sdk.secure && s.parts[name] {
+			return fmt.Errorf("-sdk-secure: the part %s always has one node; select other parts with -parts", name)
+		}
+	}
+	return nil
 }
 
 // describeNodes returns the part of a table's title that says on what the sides run.
@@ -54,8 +75,10 @@ func (s *sdkSettings) describeNodes() string {
 	return "one node each, which syncs each write"
 }
 
-// taskQueue names the queue, the job and its worker queue.
-const taskQueue = "tasks"
+const (
+	taskQueue = "tasks" // names the queue, the job and its worker queue
+	smallTask = 200     // bytes
+)
 
 // backend is the running servers of one side.
 type backend struct {

@@ -274,8 +274,8 @@ func (t *taskSide) timeDeliveries(ctx context.Context, r request) (measurement, 
 	for _, task := range tasks {
 		latencies = append(latencies, fromSeconds(task.Handled-task.Sent))
 	}
-	slices.Sort(latencies)
-	m.paced, m.p50, m.p99 = true, latencies[m.ops/2], latencies[m.ops*99/100]
+	m.paced = true
+	m.p50, m.p99 = percentiles(latencies)
 	return m, nil
 }
 

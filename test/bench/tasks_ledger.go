@@ -79,9 +79,11 @@ func (l *taskLedger) take(n int) ([]handledTask, error) {
 	return tasks, nil
 }
 
-// taskBody returns an order as JSON, with as many items as fit. Once a client has added its two fields, it has about size bytes.
+// clientFieldBytes is the usual size of the fields that a client adds to each task.
+const clientFieldBytes = len(`,"number":12345,"sent":12345.123456789`)
+
+// taskBody returns an order as JSON, with as many items as fit. With a client's fields, it has about size bytes.
 func taskBody(size int) []byte {
-	const clientFields = len(`,"number":12345,"sent":12345.123456789`)
 	type item struct {
 		SKU      string   `json:"sku"`
 		Title    string   `json:"title"`
@@ -105,7 +107,7 @@ func taskBody(size int) []byte {
 	word := func() string { return words[random.IntN(len(words))] }
 
 	empty, _ := json.Marshal(order)
-	room := size - clientFields - len(empty)
+	room := size - clientFieldBytes - len(empty)
 	for {
 		next := item{
 			fmt.Sprintf("SKU-%07d", random.IntN(1e7)), word() + " " + word() + " " + word(),

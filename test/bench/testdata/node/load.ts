@@ -21,6 +21,8 @@ interface Request {
 type Operation = (request: Request) => Promise<Record<string, number | string>>;
 
 export const QUEUE = "tasks";
+export const PREFIX = "bench/";
+export const VALUE = "x".repeat(200);
 
 export function setting(name: string): string {
   const value = process.env[name];
@@ -31,7 +33,9 @@ export function setting(name: string): string {
 const body = JSON.parse(readFileSync(setting("BENCH_BODY"), "utf8")) as object;
 const ledger = openSync(setting("BENCH_LEDGER"), "a");
 const entry = new Float64Array(3);
+const keys = Number(process.env.BENCH_KEYS ?? 1);
 let nextNumber = 0;
+let puts = 0;
 
 /** Returns the seconds on a clock that all processes share. */
 function now(): number {
@@ -40,6 +44,10 @@ function now(): number {
 
 export function newTask(): Task {
   return { ...body, number: nextNumber++, sent: now() };
+}
+
+export function nextKey(): string {
+  return PREFIX + String(puts++ % keys).padStart(6, "0");
 }
 
 export function record(task: Task): void {

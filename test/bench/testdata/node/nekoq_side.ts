@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type * as SDK from "../../../../client/typescript/dist/index.js";
-import { newTask, once, QUEUE, record, repeated, serve, setting, type Task } from "./load.ts";
+import { newTask, nextKey, once, PREFIX, QUEUE, record, repeated, serve, setting, type Task, VALUE } from "./load.ts";
 
 const { Client } = (await import(setting("BENCH_SDK"))) as typeof SDK;
 await using client = new Client();
@@ -24,6 +24,11 @@ async function purge(): Promise<number> {
   return countUnfinished();
 }
 
+async function lastRevision(): Promise<number> {
+  const entries = await client.kv.list(PREFIX);
+  return Math.max(...entries.map((entry) => entry.revision));
+}
+
 switch (process.argv[2]) {
   case "client":
     await serve({
@@ -31,6 +36,8 @@ switch (process.argv[2]) {
       result: repeated(awaitResult),
       unfinished: once(countUnfinished),
       purge: once(purge),
+      put: repeated(() => client.kv.put(nextKey(), VALUE)),
+      revision: once(lastRevision),
     });
     break;
   case "consumer":

@@ -22,14 +22,22 @@ Response = dict[str, float | str]
 Operation = Callable[[Request], Response]
 
 QUEUE = "tasks"
+PREFIX = "bench/"
+KEYS = int(os.environ.get("BENCH_KEYS", "1"))
+VALUE = "x" * 200
 
 _body: Task = json.loads(Path(os.environ["BENCH_BODY"]).read_bytes())
 _ledger = os.open(os.environ["BENCH_LEDGER"], os.O_WRONLY | os.O_APPEND)
 _numbers = itertools.count()
+_puts = itertools.count()
 
 
 def new_task() -> Task:
     return {**_body, "number": next(_numbers), "sent": time.monotonic()}
+
+
+def next_key() -> str:
+    return f"{PREFIX}{next(_puts) % KEYS:06}"
 
 
 def record(task: Task) -> None:

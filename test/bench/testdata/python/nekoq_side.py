@@ -32,6 +32,12 @@ def run_client(client: nekoq.Client, runner: asyncio.Runner) -> None:
         client.call("mq-purge", {"queue": load.QUEUE})
         return count_unfinished()
 
+    def list_keys() -> None:
+        load.expect("keys", len(client.kv.list(load.PREFIX)), load.KEYS)
+
+    def last_revision() -> int:
+        return max(entry.revision for entry in client.kv.list(load.PREFIX))
+
     load.serve(
         {
             "enqueue": load.in_threads(enqueue),
@@ -39,6 +45,9 @@ def run_client(client: nekoq.Client, runner: asyncio.Runner) -> None:
             "result": load.in_threads(await_result),
             "unfinished": load.once(count_unfinished),
             "purge": load.once(purge),
+            "put": load.in_threads(lambda: client.kv.put(load.next_key(), load.VALUE)),
+            "list": load.in_threads(list_keys),
+            "revision": load.once(last_revision),
         }
     )
     runner.run(aio_client.close())

@@ -27,6 +27,9 @@ const maxTakeBytes = 4 << 20
 func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, error) {
 	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, originOf(ctx))
 	taken, err := s.take(ctx, c, maxTakeBytes, req)
+	if err == nil {
+		taken.NoPrefetch = queuetable.PrefetchHarms(s.topology(), req.Queue, req.Group)
+	}
 
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):

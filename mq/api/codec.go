@@ -132,14 +132,10 @@ func (t *Taken) Append(b []byte) []byte {
 		b = record.AppendBytes(b, m.Bytes())
 	}
 
-	end := len(t.Messages)
-	for end > 0 && t.Messages[end-1].AMQPProperties == nil {
-		end--
-	}
-	for i := range end {
+	for i := range t.Messages {
 		b = record.AppendBytes(b, t.Messages[i].AMQPProperties)
 	}
-	return b
+	return record.AppendBool(b, t.NoPrefetch)
 }
 
 // Decode parses the encoding written by Append. Message bodies are stored in Data and alias b.
@@ -160,11 +156,14 @@ func (t *Taken) Decode(b []byte) error {
 		m.Data = d.Bytes()
 	}
 
-	for i := 0; i < len(t.Messages) && d.Len() > 0; i++ { // the list ends with the last AMQP message
+	for i := 0; i < len(t.Messages) && d.Len() > 0; i++ { // an older node ends the list with the last AMQP message
 		if properties := d.Bytes(); len(properties) > 0 {
 			t.Messages[i].AMQPProperties = properties
 		}
 	}
+
+	// An older node does not say whether prefetching is safe, so it must not be assumed.
+	t.NoPrefetch = d.Len() == 0 || d.Bool()
 	return readError(&d, "receive response")
 }
 

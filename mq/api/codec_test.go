@@ -15,3 +15,19 @@ func TestADistantDeliveryTimeStaysOnItsSideOfThePresent(t *testing.T) {
 		require.Equal(t, want, received.At.Year(), "sent in %d", year)
 	}
 }
+
+func TestPrefetchIsUnsafeUnlessTheNodeSaysOtherwise(t *testing.T) {
+	for _, noPrefetch := range []bool{false, true} {
+		sent := Taken{Messages: []Message{{AMQPProperties: []byte("amqp")}, {}}, NoPrefetch: noPrefetch}
+		encoded := sent.Append(nil)
+
+		var received Taken
+		require.NoError(t, received.Decode(encoded))
+		require.Equal(t, noPrefetch, received.NoPrefetch)
+
+		// An older node sends neither the flag nor the empty properties of the last message.
+		require.NoError(t, received.Decode(encoded[:len(encoded)-2]))
+		require.True(t, received.NoPrefetch)
+		require.Equal(t, "amqp", string(received.Messages[0].AMQPProperties))
+	}
+}

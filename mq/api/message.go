@@ -184,6 +184,8 @@ func (r *TakeRequest) Waits() time.Duration { return time.Duration(r.Wait) }
 type Taken struct {
 	Messages []Message `json:"messages" doc:"Messages in delivery order. Empty if none arrived in time."`
 	Paused   bool      `json:"paused,omitempty" doc:"Whether the consumer group or its queue is paused."`
+
+	NoPrefetch bool `json:"no_prefetch,omitempty" doc:"Whether the consumer should receive only as many messages as it can start at once. Prefetched messages would become dead letters in a crash, as with a max_deliveries of 1, or would use up the queue's max_unacked. A stream never sets it."`
 }
 
 // Message is a message as it is delivered to a consumer or shown in a list.

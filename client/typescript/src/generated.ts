@@ -7787,6 +7787,8 @@ export interface SystemMemberPromoteBody {
 export interface Taken {
   /** Messages in delivery order. Empty if none arrived in time. */
   messages: MqMessage[];
+  /** Whether the consumer should receive only as many messages as it can start at once. Prefetched messages would become dead letters in a crash, as with a max_deliveries of 1, or would use up the queue's max_unacked. A stream never sets it. */
+  no_prefetch?: boolean;
   /** Whether the consumer group or its queue is paused. */
   paused?: boolean;
 }

@@ -7599,6 +7599,8 @@ class SystemMemberPromoteBody(TypedDict):
 class Taken(TypedDict):
     messages: list[MqMessage]
     """Messages in delivery order. Empty if none arrived in time."""
+    no_prefetch: NotRequired[bool]
+    """Whether the consumer should receive only as many messages as it can start at once. Prefetched messages would become dead letters in a crash, as with a max_deliveries of 1, or would use up the queue's max_unacked. A stream never sets it."""
     paused: NotRequired[bool]
     """Whether the consumer group or its queue is paused."""
 

@@ -38,7 +38,23 @@ func HolderOf(id string) uint64 {
 // isolates reports whether a group isolates suspects. A limit of one promises that no message is delivered twice,
 // and a consumer that was created as JetStream's keeps the rules of max_deliver.
 func isolates(tx *state.Tx, queue *topology.Queue, consumer *topology.Consumer) bool {
-	return tx.AtLeastVersion(clusterversion.PrefetchedMessages) && queue.MaxDeliveries != 1 && consumer == nil
+	return tx.AtLeastVersion(clusterversion.PrefetchedMessages) && mayIsolate(queue, consumer)
+}
+
+func mayIsolate(queue *topology.Queue, consumer *topology.Consumer) bool {
+	return queue.MaxDeliveries != 1 && consumer == nil
+}
+
+// PrefetchHarms reports whether the consumers of a group should hold no message that they cannot start at once.
+// Without isolation, a crash makes dead letters of messages that no handler has seen. Under max_unacked, the messages
+// that wait in one consumer keep the others idle.
+func PrefetchHarms(topo *topology.Topology, queueName, groupName string) bool {
+	group, _ := topo.GetGroup(queueName, groupName)
+	queue, _ := topo.GetQueue(queueName)
+	queue = group.Consumer.Tune(queue)
+
+	blamesUnseen := !mayIsolate(&queue, group.Consumer) && queue.MaxDeliveries != topology.UnlimitedDeliveries
+	return blamesUnseen || queue.Limits.MaxUnacked > 0
 }
 
 // Stage says how far a message is kept apart from others. The values are stored.

@@ -93,6 +93,11 @@ func (m MQ) Rollback(ctx context.Context, topic string, ids ...string) error {
 // Take receives messages from a queue, waiting up to r.Wait for the first. The caller must Ack or Settle
 // them in time, or they are redelivered. Subscribe does that automatically.
 func (m MQ) Take(ctx context.Context, r TakeMessages) ([]Message, error) {
+	taken, err := m.take(ctx, r)
+	return taken.Messages, err
+}
+
+func (m MQ) take(ctx context.Context, r TakeMessages) (api.Taken, error) {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline && r.Wait > 0 {
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, time.Duration(r.Wait)+m.c.cfg.Timeout)
@@ -108,7 +113,7 @@ func (m MQ) Take(ctx context.Context, r TakeMessages) ([]Message, error) {
 		r.ConsumerID = ""
 		resp, err = value(Call(ctx, m.c, &api.Take, &r))
 	}
-	return resp.Messages, err
+	return resp, err
 }
 
 // Ack acknowledges messages of a queue. It fails if one of them was redelivered to another consumer.

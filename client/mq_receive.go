@@ -38,20 +38,20 @@ func newReceiver(m MQ, s *Subscription) *receiver {
 }
 
 // take waits for up to limit messages.
-func (r *receiver) take(ctx context.Context, limit int) ([]Message, error) {
+func (r *receiver) take(ctx context.Context, limit int) (api.Taken, error) {
 	ctx, cancel := context.WithTimeout(ctx, receiveWait+r.mq.c.cfg.Timeout)
 	defer cancel()
 
 	request := r.request
 	request.Max, request.Wait = limit, operation.Duration(receiveWait)
 	if time.Now().After(r.omitIDsUntil) {
-		messages, err := r.sendNumbered(ctx, request)
+		taken, err := r.sendNumbered(ctx, request)
 		if !errs.Has(err, errs.UnknownField) {
-			return messages, err
+			return taken, err
 		}
 		r.omitIDsUntil, r.unanswered = time.Now().Add(olderServerTime), 0
 	}
-	return r.mq.Take(ctx, request)
+	return r.mq.take(ctx, request)
 }
 
 // returnUnanswered ends a subscription whose last take was canceled, perhaps while its response was on the way.
@@ -67,7 +67,7 @@ func (r *receiver) returnUnanswered(ctx context.Context) {
 	_, _ = r.sendNumbered(ctx, request) // if it fails, the messages time out
 }
 
-func (r *receiver) sendNumbered(ctx context.Context, request TakeMessages) ([]Message, error) {
+func (r *receiver) sendNumbered(ctx context.Context, request TakeMessages) (api.Taken, error) {
 	attempts := retrier{c: r.mq.c, req: wire.Request{Method: api.Take.Method}, avoidsBehind: true}
 	var response []byte
 	err := attempts.retry(ctx, func(ep *endpoint) (err error) {
@@ -82,13 +82,13 @@ func (r *receiver) sendNumbered(ctx context.Context, request TakeMessages) ([]Me
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return api.Taken{}, err
 	}
 
 	var taken api.Taken
 	if err := operation.Decode(response, &taken); err != nil {
-		return nil, err
+		return api.Taken{}, err
 	}
 	r.unanswered = 0
-	return taken.Messages, nil
+	return taken, nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -87,6 +88,11 @@ func (c *consumer) report(ctx context.Context, o outcome, messages []*delivery) 
 	defer c.mu.Unlock()
 	for _, d := range messages {
 		c.forgetLocked(d)
+	}
+
+	if o.action == api.Return {
+		c.returning -= len(messages)
+		wake.Notify(c.capacityFreed)
 	}
 }
 

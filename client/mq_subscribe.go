@@ -47,9 +47,13 @@ type Subscription struct {
 	// Workers is the number of concurrent calls of Handle. Default 1. Messages with the same ordering key
 	// of an order_by topic are handled sequentially.
 	Workers int
-	// Prefetch is the maximum number of messages that are received but not yet handled. A value above
-	// Workers speeds up short handlers, but withholds messages from other consumers. When no handler has
-	// started for a second, the waiting messages are returned to the queue. Default Workers.
+	// Prefetch is the maximum number of messages that are received but not yet handled, and at least Workers.
+	// When no handler has started for a second, the waiting messages are returned to the queue, which uses up
+	// none of their deliveries.
+	//
+	// By default the number adapts: it is what the workers handle in a quarter of a second, up to 256, and messages
+	// are also returned once they have waited for a second. It stays at Workers if the queue has max_unacked or a
+	// max_deliveries of 1.
 	Prefetch int
 	// AckWait is how long this consumer may be out of contact before its messages are redelivered. The
 	// default is the queue's ack_wait, or at least 15 s if that is the default of 5 s.
@@ -84,7 +88,6 @@ func RetryAfter(d time.Duration, cause error) error {
 
 const (
 	receiveWait    = 20 * time.Second // duration of one long poll
-	stallTime      = time.Second      // how long messages may wait while no handler starts
 	maxReasonBytes = 256              // limits the handler's error text that is sent to the server
 )
 
@@ -105,12 +108,12 @@ func (m MQ) Subscribe(ctx context.Context, s Subscription) error {
 		return errs.Invalid("Timeout", s.Timeout, "a positive duration, or 0 for no limit")
 	}
 	s.Workers = cmp.Or(s.Workers, 1)
-	s.Prefetch = max(s.Prefetch, s.Workers)
 	s.Member = cmp.Or(s.Member, m.c.cfg.instanceName())
 	s.Grace = cmp.Or(s.Grace, defaultGrace)
 
 	c := &consumer{
 		mq: m, sub: s, receiver: newReceiver(m, &s), application: ctx,
+		window:    window{workers: s.Workers, prefetch: s.Prefetch},
 		unsettled: map[string]*delivery{}, byID: map[string]*delivery{}, blocked: map[string][]*delivery{},
 		capacityFreed: make(chan struct{}, 1),
 		outcomeAdded:  make(chan struct{}, 1), received: make(chan struct{}, 1),
@@ -136,16 +139,17 @@ type consumer struct {
 	received      chan struct{} // wakes extendLoop
 
 	mu           sync.Mutex
+	window       window
 	unsettled    map[string]*delivery   // by receipt
 	byID         map[string]*delivery   // by message ID, the delivery that a later one finds; see trackLocked
 	lateAcks     lateAcks               // to repeat them when their messages arrive again
 	unhandled    int                    // deliveries in the phases queued and running
 	running      int                    // workers with a message
+	returning    int                    // deliveries whose return the server has yet to confirm
 	ready        []*delivery            // messages waiting for a worker
 	blocked      map[string][]*delivery // messages waiting for a predecessor, by ordering key
 	outcomes     []outcome
 	waitingSince time.Time // when a handler last started, or messages began to wait
-	stalled      bool      // messages were returned, and no handler has finished quickly since
 	stopping     bool
 	takeReturned bool // the messages of the last take were returned, and settleLoop has yet to see that
 }
@@ -166,6 +170,7 @@ type delivery struct {
 	m       Message
 	id      string // m.ID, which a handler could change
 	phase   phase
+	arrived time.Time
 	started time.Time // when a worker took it
 	follows bool      // it has waited for a message with the same ordering key
 	lost    bool      // the receipt is no longer valid
@@ -184,6 +189,11 @@ type delivery struct {
 	completed    bool      // the acknowledgement may count late
 	selfSettled  bool      // the application has used the receipt, as in a transaction
 	isRepetition bool      // it has no message, and only repeats a late acknowledgement
+}
+
+func newDelivery(m *Message, requested, arrived time.Time) *delivery {
+	deadline := firstAckDeadline(requested, time.Duration(m.AckWait))
+	return &delivery{m: *m, id: m.ID, arrived: arrived, deadline: deadline, renewAt: deadline.extendAt()}
 }
 
 type outcome struct {
@@ -239,11 +249,12 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 		}
 
 		requested := time.Now()
-		messages, err := c.receiver.take(ctx, limit)
+		taken, err := c.receiver.take(ctx, limit)
 
 		switch {
 		case err == nil:
-			c.dispatch(messages, requested)
+			c.noteTake(limit, &taken)
+			c.dispatch(taken.Messages, requested)
 			retry.Reset()
 		case ctx.Err() != nil:
 			return nil
@@ -259,34 +270,44 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 	}
 }
 
-// dispatch passes messages to the workers. It holds a message back while an earlier one with the same
-// ordering key is unhandled.
+// dispatch passes the messages of a take to the workers. requested is when the take was sent.
 func (c *consumer) dispatch(messages []Message, requested time.Time) {
 	now := time.Now()
 	c.mu.Lock()
+	defer c.mu.Unlock()
+
 	if c.unhandled == c.running {
 		c.waitingSince = now
 	}
+
 	for i := range messages {
-		d := &delivery{m: messages[i], id: messages[i].ID, deadline: firstAckDeadline(requested, time.Duration(messages[i].AckWait))}
-		d.renewAt = d.deadline.extendAt()
+		d := newDelivery(&messages[i], requested, now)
 		c.unsettled[d.m.Receipt] = d
 		c.trackLocked(d)
 		if d.phase == queued {
 			c.unhandled++
 		}
-		if order := d.m.Order; order != "" {
-			if line, busy := c.blocked[order]; busy {
-				d.follows = true
-				c.blocked[order] = append(line, d)
-				continue
-			}
-			c.blocked[order] = nil
-		}
-		c.addReadyLocked(d)
+
+		c.lineUpLocked(d)
 	}
-	c.mu.Unlock()
+
 	wake.Notify(c.received)
+}
+
+// lineUpLocked gives a new delivery its turn, or holds it back while an earlier one with the same ordering key is
+// unhandled.
+func (c *consumer) lineUpLocked(d *delivery) {
+	order := d.m.Order
+	if line, isBusy := c.blocked[order]; isBusy {
+		d.follows = true
+		c.blocked[order] = append(line, d)
+		return
+	}
+
+	if order != "" {
+		c.blocked[order] = nil // the key is busy from now on
+	}
+	c.addReadyLocked(d)
 }
 
 // addReadyLocked gives a delivery its turn. One that waits for an earlier delivery of its message keeps the turn, so
@@ -385,7 +406,9 @@ func (c *consumer) finish(o outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.running--
-	c.stalled = c.stalled && time.Since(o.d.started) >= stallTime
+	if o.action != api.Return { // otherwise no handler has run
+		c.window.noteHandler(time.Since(o.d.started))
+	}
 	c.recordLocked(o)
 }
 
@@ -428,6 +451,9 @@ func (c *consumer) addOutcomeLocked(o outcome) {
 	o.d.phase, o.d.completed = ended, o.completed
 	if o.action == api.Ack {
 		o.d.phase = acknowledging
+	}
+	if o.action == api.Return {
+		c.returning++
 	}
 
 	c.outcomes = append(c.outcomes, o)

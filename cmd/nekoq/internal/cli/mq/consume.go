@@ -95,6 +95,7 @@ within a trace also has TRACEPARENT and TRACESTATE.`,
 
 		var received atomic.Int64 // handlers run concurrently
 		sub.Queue = args[0]
+		sub.Prefetch = sub.Workers // otherwise it would take messages beyond --count, or beyond what a pipe reads
 		sub.Handle = func(held context.Context, m *client.Message) error {
 			if received.Add(1) == int64(count) {
 				stopReceiving()

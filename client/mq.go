@@ -43,7 +43,11 @@ func (m MQ) Send(ctx context.Context, p Publication) (Published, error) {
 
 // Enqueue atomically stores messages in a queue without a topic, like the default exchange of AMQP. The
 // messages must have no Key. The queue ignores a second message with the same ID. For a delay or a time, use Send.
+// Concurrent calls for one queue are batched automatically.
 func (m MQ) Enqueue(ctx context.Context, queue string, messages ...NewMessage) (Published, error) {
+	if queue == "" {
+		return Published{}, errs.Invalid("queue", queue, "the name of a queue")
+	}
 	return m.sendToQueue(ctx, &Publication{Queue: queue, Messages: messages})
 }
 
@@ -51,9 +55,7 @@ func (m MQ) sendToQueue(ctx context.Context, p *Publication) (Published, error) 
 	if p.Topic != "" || p.Producer != "" {
 		return Published{}, errs.New(errs.InvalidArgument, "a publish straight to queue %q can have no topic or producer group; remove them", p.Queue)
 	}
-
-	r := api.EnqueueRequest{Queue: p.Queue, Messages: p.Messages, Delay: p.Delay, At: p.At}
-	return value(Call(ctx, m.c, &api.Enqueue, r.WithTrace(Traceparent(ctx))))
+	return m.c.publisher.publish(ctx, p.WithTrace(Traceparent(ctx)))
 }
 
 // Cancel cancels a delayed message. It fails with the code not_found if the message was already delivered.

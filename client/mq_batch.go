@@ -12,8 +12,8 @@ import (
 	"nekoq/services/wire"
 )
 
-// Small concurrent publishes to one topic are batched into one request, which is much cheaper for the
-// servers. Each caller still gets its own result or error.
+// Small concurrent publishes to one topic or queue are batched into one request, which is much cheaper for the
+// servers. Each caller still gets its own result or error, and its trace travels in the headers of its messages.
 const (
 	// maxPublishesInFlight is the number of requests in flight per lane at which batching starts.
 	maxPublishesInFlight = 2
@@ -42,7 +42,7 @@ type publisher struct {
 
 // laneKey identifies the publishes that may share a request.
 type laneKey struct {
-	topic, producer string
+	topic, queue, producer string
 	// A caller without a deadline has no timer of its own and relies on the request's timeout. It must
 	// therefore not share a request with a caller whose deadline is later.
 	hasDeadline bool
@@ -96,7 +96,7 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 
 	deadline, hasDeadline := ctx.Deadline()
 	p.mu.Lock()
-	l := p.findLaneLocked(laneKey{r.Topic, r.Producer, hasDeadline})
+	l := p.findLaneLocked(laneKey{r.Topic, r.Queue, r.Producer, hasDeadline})
 	if !l.atomic || l.canSend() {
 		l.inFlight, l.callers = l.inFlight+1, 1
 		p.mu.Unlock()
@@ -132,7 +132,14 @@ func (p *publisher) publish(ctx context.Context, r *Publication) (Published, err
 }
 
 func (p *publisher) sendAlone(ctx context.Context, r Publication) (Published, error) {
+	if r.Queue != "" {
+		return value(Call(ctx, p.c, &api.Enqueue, enqueueRequestOf(&r)))
+	}
 	return value(Call(ctx, p.c, &api.Publish, &r))
+}
+
+func enqueueRequestOf(r *Publication) *api.EnqueueRequest {
+	return &api.EnqueueRequest{Queue: r.Queue, Messages: r.Messages, Delay: r.Delay, At: r.At}
 }
 
 func (p *publisher) findLaneLocked(key laneKey) *lane {
@@ -216,12 +223,12 @@ func (p *publisher) flushLocked(l *lane) {
 		return
 	}
 
-	r := Publication{Topic: l.topic, Producer: l.producer, Messages: make([]NewMessage, 0, b.messages)}
-	for i := range b.parts {
-		b.parts[i].offset = len(r.Messages)
-		r.Messages = append(r.Messages, b.parts[i].messages...)
+	request, err := b.encode(l.laneKey)
+	if err != nil { // a part has text that is not UTF-8, and only its caller may fail
+		b.split = true
+		close(b.done)
+		return
 	}
-	request := wire.Request{Method: api.Publish.Method, Payload: r.Append(nil), Deadline: b.deadline}
 
 	ctx, cancel := context.WithCancel(p.c.ctx)
 	b.cancel = cancel
@@ -230,6 +237,21 @@ func (p *publisher) flushLocked(l *lane) {
 		b.err = errClosed
 		close(b.done)
 	}
+}
+
+// encode joins the parts into one request, and records their offsets.
+func (b *publishBatch) encode(key laneKey) (wire.Request, error) {
+	r := Publication{Topic: key.topic, Queue: key.queue, Producer: key.producer, Messages: make([]NewMessage, 0, b.messages)}
+	for i := range b.parts {
+		b.parts[i].offset = len(r.Messages)
+		r.Messages = append(r.Messages, b.parts[i].messages...)
+	}
+
+	if r.Queue == "" {
+		return wire.Request{Method: api.Publish.Method, Payload: r.Append(nil), Deadline: b.deadline}, nil
+	}
+	payload, err := encodeRequest(enqueueRequestOf(&r))
+	return wire.Request{Method: api.Enqueue.Method, Payload: payload, Deadline: b.deadline}, err
 }
 
 // splitBatchCodes are the errors that a single message, or the size of a batch, may have caused.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -30,8 +31,9 @@ func (e *lossError) Error() string {
 
 // checkNothingLost fails if encoded, the JSON of v, lacks a part of v.
 func checkNothingLost(v any, encoded []byte) error {
-	// Each loss leaves one of these marks, so most values need no second pass.
-	if !bytes.Contains(encoded, []byte("{}")) && !bytes.Contains(encoded, []byte("\uFFFD")) {
+	// Each loss leaves one of these marks, so most values need no second pass. An empty map leaves the first one too.
+	mayLackStruct := bytes.Contains(encoded, []byte("{}")) && mayHoldOpaque(reflect.ValueOf(v), 0)
+	if !mayLackStruct && !bytes.Contains(encoded, []byte("\uFFFD")) {
 		return nil
 	}
 
@@ -44,8 +46,7 @@ func checkNothingLost(v any, encoded []byte) error {
 
 // failOnLoss gets a pointer to each part of a value that encoding/json writes.
 func failOnLoss(encoder *jsontext.Encoder, pointer any) error {
-	switch pointer.(type) {
-	case json.Marshaler, jsonv2.MarshalerTo, encoding.TextMarshaler, encoding.TextAppender:
+	if encodesItself(pointer) {
 		return encoder.WriteToken(jsontext.String("")) // its method has run, and may not work twice
 	}
 
@@ -59,6 +60,14 @@ func failOnLoss(encoder *jsontext.Encoder, pointer any) error {
 		return err
 	}
 	return &lossError{path: encoder.StackPointer(), what: what}
+}
+
+func encodesItself(pointer any) bool {
+	switch pointer.(type) {
+	case json.Marshaler, jsonv2.MarshalerTo, encoding.TextMarshaler, encoding.TextAppender:
+		return true
+	}
+	return false
 }
 
 // describeLoss returns "" if encoding/json keeps the value itself. Its fields and elements are checked later.
@@ -86,4 +95,76 @@ func isOpaque(structType reflect.Type) bool {
 		}
 	}
 	return true
+}
+
+// maxSearchDepth ends the search in a cycle, which may run through a field that encoding/json leaves out.
+const maxSearchDepth = 100
+
+// mayHoldOpaque searches a value for an opaque struct with content, in a fraction of the time that a second encoding
+// takes. It may also find one that encoding/json does not write, so only false is certain.
+func mayHoldOpaque(value reflect.Value, depth int) bool {
+	if depth > maxSearchDepth {
+		return true
+	}
+
+	switch value.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return mayHoldOpaque(value.Elem(), depth+1)
+
+	case reflect.Slice, reflect.Array:
+		if value.Type().Elem().Kind() == reflect.Uint8 {
+			return false
+		}
+		for i := range value.Len() {
+			if mayHoldOpaque(value.Index(i), depth+1) {
+				return true
+			}
+		}
+
+	case reflect.Map:
+		for entry := value.MapRange(); entry.Next(); {
+			if mayHoldOpaque(entry.Value(), depth+1) {
+				return true
+			}
+		}
+
+	case reflect.Struct:
+		layout := layoutOf(value.Type())
+		for _, i := range layout.fields {
+			if mayHoldOpaque(value.Field(i), depth+1) {
+				return true
+			}
+		}
+		return layout.isOpaque && !value.IsZero()
+	}
+	return false
+}
+
+// structLayout is what mayHoldOpaque needs of a struct type. It is empty for one that encodes itself.
+type structLayout struct {
+	isOpaque bool
+	fields   []int // the indexes of those that encoding/json may write
+}
+
+// structLayouts caches a *structLayout for each reflect.Type.
+var structLayouts sync.Map
+
+func layoutOf(structType reflect.Type) *structLayout {
+	if cached, ok := structLayouts.Load(structType); ok {
+		return cached.(*structLayout)
+	}
+
+	layout := &structLayout{}
+	if !encodesItself(reflect.New(structType).Interface()) {
+		layout.isOpaque = isOpaque(structType)
+		for field := range structType.Fields() {
+			isVisible := field.IsExported() || field.Anonymous
+			if isVisible && field.Tag.Get("json") != "-" {
+				layout.fields = append(layout.fields, field.Index[0])
+			}
+		}
+	}
+
+	structLayouts.Store(structType, layout)
+	return layout
 }

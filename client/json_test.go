@@ -153,6 +153,55 @@ func TestOrdinaryStructIsSentAsEncodingJSONWritesIt(t *testing.T) {
 	require.Equal(t, string(want), string(message.Bytes()))
 }
 
+func TestLossIsFoundBehindEmbeddedFieldsAndInDeepValues(t *testing.T) {
+	type priced struct{ Prices [1]*money }
+	type order struct{ *priced }
+	_, err := NewMessageJSON("", order{&priced{[1]*money{{1}}}})
+	require.ErrorContains(t, err, "/Prices/0 is a client.money")
+
+	var deep any = money{1}
+	for range maxSearchDepth {
+		deep = []any{deep}
+	}
+	_, err = NewMessageJSON("", deep)
+	require.ErrorContains(t, err, "/0/0 is a client.money")
+}
+
+func TestCycleThroughAHiddenFieldIsSent(t *testing.T) {
+	type link struct{ Next any }
+	type node struct {
+		link
+		Next struct{} // hides the other one from encoding/json
+	}
+	sent := &node{}
+	sent.link.Next = sent
+
+	message, err := NewMessageJSON("", sent)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"Next":{}}`, string(message.Bytes()))
+}
+
+// omissionCounter counts how often encoding/json considers it for omitzero, which is once in each pass.
+type omissionCounter struct{ Passes *int }
+
+func (c omissionCounter) IsZero() bool {
+	*c.Passes++
+	return true
+}
+
+func TestEmptyMapCausesNoSecondPass(t *testing.T) {
+	type order struct {
+		Labels  map[string]string
+		At      time.Time
+		Counter omissionCounter `json:",omitzero"`
+	}
+
+	passes := 0
+	_, err := NewMessageJSON("", order{map[string]string{}, time.Unix(1, 0), omissionCounter{&passes}})
+	require.NoError(t, err)
+	require.Equal(t, 1, passes)
+}
+
 // A long number selects another decoder, which must be as strict and as lenient as the usual one.
 func TestLongNumberChangesNothingElse(t *testing.T) {
 	type order struct {

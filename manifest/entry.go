@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
@@ -99,14 +99,14 @@ func (e *entry) failure(err error) error {
 	return failure.With(errs.Detail{Field: position})
 }
 
-var leadingField = regexp.MustCompile(`^([\w.\[\]-]{1,256}): `)
+var leadingField = lazyregexp.New(`^([\w.\[\]-]{1,256}): `)
 
 // fieldOf returns the field that an error is about, or "".
 func fieldOf(err *errs.Error) string {
 	if len(err.Details) > 0 && err.Details[0].Field != "" {
 		return err.Details[0].Field
 	}
-	if match := leadingField.FindStringSubmatch(err.Message); match != nil {
+	if match := leadingField().FindStringSubmatch(err.Message); match != nil {
 		return match[1]
 	}
 	return ""

@@ -324,7 +324,7 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) error {
 
 // checkHTTP validates an HTTP target. It returns the service or host, which names the target's concurrency limit.
 func checkHTTP(t *api.HTTPTarget) (host string, err error) {
-	plain := actionPattern.ReplaceAllString(t.URL, "x")
+	plain := actionPattern().ReplaceAllString(t.URL, "x")
 	u, err := url.Parse(plain)
 	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 	if !isHTTP || u.Host == "" || len(t.URL) > 4096 {

@@ -3,10 +3,10 @@ package scheduling
 import (
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 	"nekoq/services/outgoing"
 )
@@ -22,11 +22,11 @@ type destinationField struct {
 
 var (
 	// urlOrigin matches a URL template up to its path.
-	urlOrigin = regexp.MustCompile(`(?s)^[^/]*//(?:\{\{.*?\}\}|[^/?#])*`)
+	urlOrigin = lazyregexp.New(`(?s)^[^/]*//(?:\{\{.*?\}\}|[^/?#])*`)
 
-	templateAction = regexp.MustCompile(`(?s)\{\{(?:"(?:\\.|[^"\\])*"|` + "`[^`]*`" + `|.)*?\}\}`)
-	namedInput     = regexp.MustCompile(`\.(?:Params|Labels)\.([\pL\d_]+)`)
-	wholeInput     = regexp.MustCompile(`Params|Labels|[.$](?:[^\pL\d_.]|$)`) // a whole map, or the whole run
+	templateAction = lazyregexp.New(`(?s)\{\{(?:"(?:\\.|[^"\\])*"|` + "`[^`]*`" + `|.)*?\}\}`)
+	namedInput     = lazyregexp.New(`\.(?:Params|Labels)\.([\pL\d_]+)`)
+	wholeInput     = lazyregexp.New(`Params|Labels|[.$](?:[^\pL\d_.]|$)`) // a whole map, or the whole run
 )
 
 // changedDestination names the first field in which the destinations of two definitions differ, "" if
@@ -92,7 +92,7 @@ func destinationActions(spec *api.JobSpec) (actions []string) {
 	var texts []string
 	switch t := &spec.Target; {
 	case t.HTTP != nil:
-		texts = append(slices.Collect(maps.Values(selectNames(t.HTTP.Headers, outgoing.IsRoutingHeader))), urlOrigin.FindString(t.HTTP.URL))
+		texts = append(slices.Collect(maps.Values(selectNames(t.HTTP.Headers, outgoing.IsRoutingHeader))), urlOrigin().FindString(t.HTTP.URL))
 	case t.Command != nil:
 		texts = slices.Concat(t.Command.Args, slices.Collect(maps.Values(t.Command.Env)), []string{t.Command.Stdin})
 	case t.Message != nil:
@@ -100,7 +100,7 @@ func destinationActions(spec *api.JobSpec) (actions []string) {
 	}
 
 	for _, text := range texts {
-		actions = append(actions, templateAction.FindAllString(text, -1)...)
+		actions = append(actions, templateAction().FindAllString(text, -1)...)
 	}
 	return actions
 }
@@ -109,12 +109,12 @@ func destinationActions(spec *api.JobSpec) (actions []string) {
 // destination. If a template uses a whole map or the whole run, every name can.
 func destinationInputs(spec *api.JobSpec) func(name string) bool {
 	actions := strings.Join(destinationActions(spec), "")
-	if wholeInput.MatchString(namedInput.ReplaceAllString(actions, "x")) {
+	if wholeInput().MatchString(namedInput().ReplaceAllString(actions, "x")) {
 		return func(string) bool { return true }
 	}
 
 	named := map[string]bool{}
-	for _, match := range namedInput.FindAllStringSubmatch(actions, -1) {
+	for _, match := range namedInput().FindAllStringSubmatch(actions, -1) {
 		named[match[1]] = true
 	}
 	return func(name string) bool { return named[name] }

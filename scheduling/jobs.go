@@ -441,7 +441,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 // administer the area's secrets.
 func (s *Service) authorizeSecretRollback(ctx context.Context, area, job string, spec *api.JobSpec) error {
 	usesParams := slices.ContainsFunc(destinationActions(spec), func(a string) bool {
-		return namedInput.MatchString(a) || wholeInput.MatchString(a)
+		return namedInput().MatchString(a) || wholeInput().MatchString(a)
 	})
 	if !usesParams || !hasSecrets(spec) || s.isSecretAdmin(ctx, area) {
 		return nil

@@ -3,15 +3,15 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
 
-var jobName = regexp.MustCompile(`[\w.-]+/[\w.-]+`)
+var jobName = lazyregexp.New(`[\w.-]+/[\w.-]+`)
 
 // hideJobs removes the names of jobs that the caller may not read from the rejection of a command. An
 // applier knows no permissions, and names the jobs that block a deletion or form a cycle.
@@ -20,7 +20,7 @@ func (s *Service) hideJobs(ctx context.Context, err error) error {
 		return err
 	}
 	e := *errs.From(err)
-	e.Message = jobName.ReplaceAllStringFunc(e.Message, func(job string) string {
+	e.Message = jobName().ReplaceAllStringFunc(e.Message, func(job string) string {
 		if area, name, _ := strings.Cut(job, "/"); !s.mayReadJob(ctx, area, name) {
 			return hidden
 		}

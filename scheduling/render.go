@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/escape"
 	"nekoq/scheduling/internal/table"
@@ -53,7 +53,7 @@ type texts struct {
 }
 
 // actionPattern matches the {{…}} actions in a template.
-var actionPattern = regexp.MustCompile(`\{\{.*?\}\}`)
+var actionPattern = lazyregexp.New(`\{\{.*?\}\}`)
 
 // compile parses a text. It checks a template against the limits, and instruments it so that rendering is bounded.
 func (c *compiler) compile(field, source string, isSecret bool) (*text, error) {

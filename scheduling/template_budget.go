@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"strings"
 	"text/template"
 	"text/template/parse"
 	"time"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/internal/escape"
 	"nekoq/services/memory"
 )
@@ -244,11 +244,11 @@ func boundedJSON(v any) (jsonText, error) {
 
 // largeVerb matches format verbs that amplify their input: those with a large or variable width, or an
 // argument index.
-var largeVerb = regexp.MustCompile(`%[-+# .0-9]*([*\[]|[0-9]{3})`)
+var largeVerb = lazyregexp.New(`%[-+# .0-9]*([*\[]|[0-9]{3})`)
 
 // boundedPrintf is printf, restricted so that one call cannot exceed the budget by much.
 func boundedPrintf(format string, args ...any) (any, error) {
-	if largeVerb.MatchString(format) {
+	if largeVerb().MatchString(format) {
 		return "", errors.New("the maximum width is 99, and * and [n] are not supported")
 	}
 	if err := checkArguments(len(format), args...); err != nil {

@@ -3,13 +3,13 @@ package api
 import (
 	"cmp"
 	"net/url"
-	"regexp"
 	"time"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 )
 
-var hostHeaderPattern = regexp.MustCompile(`^([A-Za-z0-9_.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
+var hostHeaderPattern = lazyregexp.New(`^([A-Za-z0-9_.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
 
 func (s *AppSpec) validateCheck(check CheckSpec) error {
 	switch path := cmp.Or(check.HTTP, check.HTTPS); {
@@ -17,7 +17,7 @@ func (s *AppSpec) validateCheck(check CheckSpec) error {
 		return errs.Invalid("service.check", path, "only one of http: PATH, https: PATH and command")
 	case check.Host != "" && path == "":
 		return errs.Invalid("service.check.host", check.Host, "none without http or https")
-	case check.Host != "" && !hostHeaderPattern.MatchString(check.Host):
+	case check.Host != "" && !hostHeaderPattern().MatchString(check.Host):
 		return errs.Invalid("service.check.host", check.Host, "an ASCII host name with an optional port, such as shop.example.com")
 	}
 

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"math"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -26,14 +26,14 @@ const (
 )
 
 var (
-	platformPattern = regexp.MustCompile(`^[a-z0-9]+/[a-z0-9]+$`)
-	variablePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	userPattern     = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
-	sizePattern     = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
+	platformPattern = lazyregexp.New(`^[a-z0-9]+/[a-z0-9]+$`)
+	variablePattern = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	userPattern     = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
+	sizePattern     = lazyregexp.New(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
 
 	// referencePattern matches an escaped dollar sign, or a reference up to its closing brace if it has one.
-	referencePattern = regexp.MustCompile(`\$\$|\$\{[^}]*\}?`)
-	itemPattern      = regexp.MustCompile(`^\$\{([A-Za-z0-9_.-]{1,128}/[A-Za-z0-9_.-]{1,256})\}$`)
+	referencePattern = lazyregexp.New(`\$\$|\$\{[^}]*\}?`)
+	itemPattern      = lazyregexp.New(`^\$\{([A-Za-z0-9_.-]{1,128}/[A-Za-z0-9_.-]{1,256})\}$`)
 )
 
 // WithDefaults returns a copy in which unset fields have their defaults. It shares maps and lists with s.
@@ -108,7 +108,7 @@ func checkNames(field string, names []string) error {
 
 func (s *AppSpec) validatePackage() error {
 	for _, platform := range slices.Sorted(maps.Keys(s.Package)) {
-		if platform != AnyPlatform && !platformPattern.MatchString(platform) {
+		if platform != AnyPlatform && !platformPattern().MatchString(platform) {
 			return errs.Invalid("package", platform, "a platform such as linux/amd64, or any")
 		}
 		if CheckHash("package", s.Package[platform]) != nil {
@@ -137,7 +137,7 @@ func checkReleasePath(field, name string) error {
 }
 
 func (s *AppSpec) validateProcess() error {
-	if s.User != "" && !userPattern.MatchString(s.User) {
+	if s.User != "" && !userPattern().MatchString(s.User) {
 		return errs.Invalid("user", s.User, "the name of a user on the hosts")
 	}
 	if len(s.Command) == 0 {
@@ -191,7 +191,7 @@ func (s *AppSpec) validateSidecarOnly() error {
 
 func (s *AppSpec) validateEnv() error {
 	for _, name := range slices.Sorted(maps.Keys(s.Env)) {
-		if !variablePattern.MatchString(name) {
+		if !variablePattern().MatchString(name) {
 			return errs.Invalid("env", name, "a name of letters, digits and underscores that does not start with a digit")
 		}
 		if hasNUL(s.Env[name]) {
@@ -344,7 +344,7 @@ func expand(field string, templates map[string]string, limit int, lookup func(Re
 
 		var text strings.Builder
 		copied := 0
-		for _, match := range referencePattern.FindAllStringIndex(template, -1) {
+		for _, match := range referencePattern().FindAllStringIndex(template, -1) {
 			if size > 2*limit { // the references themselves take at most half
 				break
 			}
@@ -379,7 +379,7 @@ func valueOf(field string, ref Reference, template string, lookup func(Reference
 		return "$", nil
 	}
 
-	item := itemPattern.FindStringSubmatch(text)
+	item := itemPattern().FindStringSubmatch(text)
 	if item == nil {
 		return "", errs.Invalid(field+"."+ref.Name, text, "${GROUP/KEY} for a configuration item, or $$ for a dollar sign")
 	}
@@ -395,7 +395,7 @@ var sizeUnits = map[string]float64{
 
 // ParseSize returns the number of bytes in a size such as 512MiB or 1.5GB.
 func ParseSize(size string) (int64, error) {
-	parts := sizePattern.FindStringSubmatch(size)
+	parts := sizePattern().FindStringSubmatch(size)
 	if parts == nil || sizeUnits[parts[2]] == 0 {
 		return 0, errors.New("expected a size such as 512MiB or 2GB")
 	}

@@ -3,10 +3,10 @@ package filevalue
 import (
 	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
@@ -40,7 +40,7 @@ func (s *secrets) hasJSON(literal string) bool {
 	return json.Unmarshal([]byte(literal), &text) == nil && s.texts[text]
 }
 
-var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+var jsonString = lazyregexp.New(`"(?:[^"\\]|\\.)*"`)
 
 // Reveals reports whether a piece of JSON has the value of a reference. It may have been cut by fielddiff.Shorten.
 func (r *Reader) Reveals(piece string) bool {
@@ -53,7 +53,7 @@ func (r *Reader) Reveals(piece string) bool {
 	if isShortened && s.redactor.Text(piece) != piece {
 		return true
 	}
-	return slices.ContainsFunc(jsonString.FindAllString(piece, -1), s.hasJSON)
+	return slices.ContainsFunc(jsonString().FindAllString(piece, -1), s.hasJSON)
 }
 
 // HideChanges hides both sides of each change that has the value of a reference, because the other side is the

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
@@ -27,13 +27,13 @@ const (
 )
 
 var (
-	variableName = regexp.MustCompile(`^[A-Za-z_][\w.-]{0,255}$`)
-	descriptor   = regexp.MustCompile(`^(-|/dev/stdin|/(dev|proc/\w+)/fd/\d+)$`)
+	variableName = lazyregexp.New(`^[A-Za-z_][\w.-]{0,255}$`)
+	descriptor   = lazyregexp.New(`^(-|/dev/stdin|/(dev|proc/\w+)/fd/\d+)$`)
 )
 
 // IsDescriptor reports whether a path stands for standard input or for a shell's pipe. Such a file has neither a
 // name nor a directory.
-func IsDescriptor(path string) bool { return descriptor.MatchString(path) }
+func IsDescriptor(path string) bool { return descriptor().MatchString(path) }
 
 // resolve returns the value that the reference v stands for.
 func (r *Reader) resolve(v bind.Value) (*format.Node, error) {
@@ -101,7 +101,7 @@ func (r *Reader) lookUp(v bind.Value) (string, error) {
 }
 
 func (r *Reader) readVariable(name string) (string, error) {
-	if !variableName.MatchString(name) { // it is not quoted, because a template may have put the secret here
+	if !variableName().MatchString(name) { // it is not quoted, because a template may have put the secret here
 		return "", errors.New("env: want only the name of a variable, such as {env: ADMIN_PASSWORD}")
 	}
 

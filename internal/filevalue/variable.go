@@ -1,15 +1,15 @@
 package filevalue
 
 import (
-	"regexp"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/bind"
 )
 
 // variable matches what other tools would have replaced.
-var variable = regexp.MustCompile(strings.Join([]string{
+var variable = lazyregexp.New(strings.Join([]string{
 	`\$\{\s*[A-Za-z_][^}]*\}`,       // shells and Compose
 	`\$\([A-Za-z_][^)]*\)`,          // Kubernetes, make and Azure Pipelines
 	`\{\{[^{}]*[A-Za-z][^{}]*\}\}`,  // GitHub Actions, Helm and Ansible
@@ -22,8 +22,8 @@ var variable = regexp.MustCompile(strings.Join([]string{
 
 // What NekoQ itself replaces.
 var (
-	templateAction  = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
-	configReference = regexp.MustCompile(`\$\$|\$\{[\w.-]+/[^}]+\}`)
+	templateAction  = lazyregexp.New(`(?s)\{\{.*?\}\}`)
+	configReference = lazyregexp.New(`\$\$|\$\{[\w.-]+/[^}]+\}`)
 )
 
 // warnOfVariable warns if a literal secret looks like a variable, or contains one. The cluster rejects only a new
@@ -37,7 +37,7 @@ func (r *Reader) warnOfVariable(v bind.Value) {
 		if !outgoing.IsSecretName(v.Key) {
 			return
 		}
-		text = configReference.ReplaceAllString(text, "_")
+		text = configReference().ReplaceAllString(text, "_")
 		remedy = appSecretRemedy
 	case ByFlag:
 		flag := bind.Lookup(v.Struct, "secret")
@@ -46,17 +46,17 @@ func (r *Reader) warnOfVariable(v bind.Value) {
 		// Ordinary configuration often has variables that its reader expands. An item without the flag may be
 		// a stored secret, though, so a variable that is its whole content counts.
 		content := strings.TrimSpace(text)
-		isOnlyVariable := flag == nil && variable.FindString(content) == content
+		isOnlyVariable := flag == nil && variable().FindString(content) == content
 		if !isSecret && !isOnlyVariable {
 			return
 		}
-		text = configReference.ReplaceAllString(text, "_")
+		text = configReference().ReplaceAllString(text, "_")
 	}
 	if v.Tag.Get("template") != "" {
-		text = templateAction.ReplaceAllString(text, "0")
+		text = templateAction().ReplaceAllString(text, "0")
 	}
 
-	if variable.MatchString(text) {
+	if variable().MatchString(text) {
 		r.warnings.add(v, "looks like a variable, which NekoQ does not expand; "+remedy)
 	}
 }

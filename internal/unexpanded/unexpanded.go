@@ -5,10 +5,10 @@
 package unexpanded
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 )
 
@@ -19,12 +19,12 @@ const variable = `(?:\$\{\s*[A-Za-z_](?:[^{}]|\$\{[^{}]*\})*\}` + // shells and 
 
 // The places in which a variable is the whole secret.
 var (
-	alone       = regexp.MustCompile(`^(?i:(?:bearer|basic|token) +)?` + variable + `$`)
-	urlPassword = regexp.MustCompile(`^[A-Za-z][\w+.-]*://(?:[^/?#@:]*:)?` + variable + `@`)
-	urlOption   = regexp.MustCompile(`^(?:[A-Za-z][\w+.-]*:/)?/.*[?&](?i:[\w.-]*(?:password|token|secret|api.?key))=` + variable + `(?:$|[&#])`)
+	alone       = lazyregexp.New(`^(?i:(?:bearer|basic|token) +)?` + variable + `$`)
+	urlPassword = lazyregexp.New(`^[A-Za-z][\w+.-]*://(?:[^/?#@:]*:)?` + variable + `@`)
+	urlOption   = lazyregexp.New(`^(?:[A-Za-z][\w+.-]*:/)?/.*[?&](?i:[\w.-]*(?:password|token|secret|api.?key))=` + variable + `(?:$|[&#])`)
 )
 
-var templateAction = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
+var templateAction = lazyregexp.New(`(?s)\{\{.*?\}\}`)
 
 // Is reports whether a secret is wholly a variable. That includes the token after a scheme such as Bearer, and
 // the password or token in a URL. A secret that merely contains such characters may well be real.
@@ -33,11 +33,11 @@ func Is(secret string) bool {
 		return false
 	}
 	secret = strings.TrimSpace(secret)
-	return alone.MatchString(secret) || urlPassword.MatchString(secret) || urlOption.MatchString(secret)
+	return alone().MatchString(secret) || urlPassword().MatchString(secret) || urlOption().MatchString(secret)
 }
 
 // IsInTemplate is Is for a Go template, whose actions NekoQ does expand.
-func IsInTemplate(secret string) bool { return Is(templateAction.ReplaceAllString(secret, "0")) }
+func IsInTemplate(secret string) bool { return Is(templateAction().ReplaceAllString(secret, "0")) }
 
 // Check rejects a secret that is a variable, unless it is stored already, so that an unchanged definition still applies.
 func Check(field, secret, stored string) error {

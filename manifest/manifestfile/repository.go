@@ -2,16 +2,16 @@ package manifestfile
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/warehouse/config/format"
 )
 
 const maxGitConfigBytes = 1 << 20
 
 // originURL matches the URL of the remote "origin" in a Git configuration.
-var originURL = regexp.MustCompile(`(?m)^\[remote "origin"\][^\[]*?^\s*url\s*=\s*(\S+)`)
+var originURL = lazyregexp.New(`(?m)^\[remote "origin"\][^\[]*?^\s*url\s*=\s*(\S+)`)
 
 // repositoryOf returns the owner and the name of the Git repository that holds a path, or "" if it cannot tell.
 // It leaves out the rest of the origin's URL, which differs between checkouts and may have a password.
@@ -21,7 +21,7 @@ func repositoryOf(path string) string {
 		if err != nil {
 			continue
 		}
-		if match := originURL.FindSubmatch(config); match != nil {
+		if match := originURL().FindSubmatch(config); match != nil {
 			return repositoryName(string(match[1]))
 		}
 		return ""
@@ -30,10 +30,10 @@ func repositoryOf(path string) string {
 }
 
 // urlPath matches the path of https://host/PATH, ssh://host/PATH and host:PATH.
-var urlPath = regexp.MustCompile(`^(?:[\w+]+://[^/]*/|[^/:]+:)([\w./~%-]{1,255})$`)
+var urlPath = lazyregexp.New(`^(?:[\w+]+://[^/]*/|[^/:]+:)([\w./~%-]{1,255})$`)
 
 func repositoryName(url string) string {
-	match := urlPath.FindStringSubmatch(url)
+	match := urlPath().FindStringSubmatch(url)
 	if match == nil {
 		return ""
 	}

@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/mq/cloudevents"
 	"nekoq/services/errs"
 )
 
 // reservedHeader matches the headers that describe the connection or the message.
-var reservedHeader = regexp.MustCompile(`(?i)^(connection|expect|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|` +
+var reservedHeader = lazyregexp.New(`(?i)^(connection|expect|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|` +
 	`content-(encoding|length|type)|webhook-(id|timestamp|signature|request-.*)|(ce|nekoq)-.*)$`)
 
 // CanonicalHeaders validates the headers of a webhook, and returns them by their canonical names.
@@ -31,7 +31,7 @@ func CanonicalHeaders(headers map[string]string) (map[string]string, error) {
 		case !httpguts.ValidHeaderFieldName(name):
 			return nil, errs.New(errs.InvalidArgument, "headers: invalid HTTP header name; use letters, digits and -, such as X-Api-Key").
 				With(errs.Detail{Field: "headers"})
-		case reservedHeader.MatchString(name):
+		case reservedHeader().MatchString(name):
 			return nil, errs.Invalid("headers", name, "a header that the sender does not set itself")
 		case repeated:
 			return nil, errs.Invalid("headers", name, "no duplicate names, ignoring case")

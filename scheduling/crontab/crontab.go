@@ -12,13 +12,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/schedule"
 	"nekoq/services/email"
@@ -149,7 +149,7 @@ func (p *parser) setMailVariable(name, value string) (why string) {
 type entry struct{ cron, user, command, mailOn string }
 
 var (
-	userName = regexp.MustCompile(`^\w[\w.@-]*\$?$`)
+	userName = lazyregexp.New(`^\w[\w.@-]*\$?$`)
 	// If one of systemUsers appears in place of the command, the crontab has a user column.
 	systemUsers = []string{"root", "www-data", "nobody"}
 )
@@ -179,7 +179,7 @@ func parseEntry(line string, hasUser bool) (e entry, err error) {
 	switch {
 	case e.command == "":
 		return e, errs.New(errs.InvalidArgument, "missing command after the schedule %q", e.cron)
-	case hasUser && !userName.MatchString(e.user):
+	case hasUser && !userName().MatchString(e.user):
 		return e, errs.Invalid("user", e.user, "a user name before the command")
 	case !hasUser && slices.Contains(systemUsers, first):
 		return e, errs.New(errs.InvalidArgument, "%q is a user, not a command; import a system crontab with --user", first)

@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 )
 
@@ -29,10 +29,10 @@ func jobName(e entry, queue string) string {
 }
 
 // nameSuffix matches what jobName and reserveName add to the program.
-var nameSuffix = regexp.MustCompile(`-[0-9a-f]{8}(-\d+)*$`)
+var nameSuffix = lazyregexp.New(`-[0-9a-f]{8}(-\d+)*$`)
 
 // programInName returns the program that an imported job is named after.
-func programInName(name string) string { return nameSuffix.ReplaceAllString(name, "") }
+func programInName(name string) string { return nameSuffix().ReplaceAllString(name, "") }
 
 // wrappers lists commands that only prepare or launch the real program, and so make poor job names.
 var wrappers = map[string]bool{
@@ -40,7 +40,7 @@ var wrappers = map[string]bool{
 	"sudo": true, "nice": true, "ionice": true, "env": true, "sh": true, "bash": true, "true": true,
 }
 
-var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
+var invalidNameChars = lazyregexp.New(`[^A-Za-z0-9_.-]+`)
 
 // programOf returns the program that a simple shell command runs, in a form that is valid in a job name.
 // It skips wrappers, options and assignments, and returns "" if it finds no program.
@@ -55,7 +55,7 @@ func programOf(part string) string {
 		}
 		switch {
 		case !wrappers[path.Base(word)]:
-			return truncate(strings.Trim(invalidNameChars.ReplaceAllString(path.Base(word), "-"), "-_."), maxProgramBytes)
+			return truncate(strings.Trim(invalidNameChars().ReplaceAllString(path.Base(word), "-"), "-_."), maxProgramBytes)
 		case word == "cd" || word == "test" || word == "[" || word == "sleep" || word == "export" || word == ".":
 			return "" // these take no program as an argument
 		}

@@ -3,8 +3,9 @@ package crontab
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"nekoq/internal/lazyregexp"
 )
 
 // Quote quotes text as a single shell word.
@@ -13,7 +14,7 @@ func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\'
 // Literal escapes text so that it renders unchanged as a job template.
 func Literal(text string) string { return strings.ReplaceAll(text, "{{", `{{"{{"}}`) }
 
-var shellName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var shellName = lazyregexp.New(`^[A-Za-z_]\w*$`)
 
 // buildScript returns a shell script that runs an entry as cron does: as its user, with the crontab's
 // variables, in the home directory, through SHELL -c, and with the text after % as standard input.
@@ -26,7 +27,7 @@ func buildScript(e entry, env environment) string {
 	for _, v := range env {
 		switch {
 		case v.name == "SHELL" || v.name == "LOGNAME" || v.name == "USER": // cron sets the last two itself
-		case shellName.MatchString(v.name):
+		case shellName().MatchString(v.name):
 			fmt.Fprintf(&s, "export %s=%s\n", v.name, Quote(v.value))
 		default:
 			envArgs += Quote(v.name+"="+v.value) + " "

@@ -1,20 +1,21 @@
 package crontab
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"nekoq/internal/lazyregexp"
 )
 
 type variable struct{ name, value string }
 
 // assignment matches NAME=VALUE. The name may be quoted.
-var assignment = regexp.MustCompile(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s"'=][^\s=]*))\s*=\s*(.*?)\s*$`)
+var assignment = lazyregexp.New(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s"'=][^\s=]*))\s*=\s*(.*?)\s*$`)
 
 // parseVariable parses NAME=VALUE. Quotes around the whole value preserve its leading and trailing
 // spaces. The value has no expansions or escapes, and # does not start a comment.
 func parseVariable(line string) (v variable, ok bool) {
-	m := assignment.FindStringSubmatch(line)
+	m := assignment().FindStringSubmatch(line)
 	if m == nil {
 		return v, false
 	}

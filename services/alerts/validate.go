@@ -3,12 +3,12 @@ package alerts
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -63,10 +63,10 @@ var conditionSpecs = map[string]struct {
 	api.BackupFailed:    {service: "backup", since: clusterversion.MoreAlertConditions},
 }
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+var validName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 func checkName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return errs.Invalid("name", name, "1 to 63 letters, digits, - and _, starting with a letter or digit")
 	}
 	return nil

@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"html"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
 	"nekoq/internal/ascii"
+	"nekoq/internal/lazyregexp"
 )
 
 const (
@@ -29,9 +29,9 @@ const (
 )
 
 var (
-	knownScheme   = regexp.MustCompile(`^(?:https?|postgres(?:ql)?|mysql)://`)
-	authorization = regexp.MustCompile(`(?i)^(?:bearer|basic|token) +(.+)`)
-	assignment    = regexp.MustCompile(`\w"? ?[=:] ?["']?([^\s"';,&]+)`) // as in JSON or a connection string
+	knownScheme   = lazyregexp.New(`^(?:https?|postgres(?:ql)?|mysql)://`)
+	authorization = lazyregexp.New(`(?i)^(?:bearer|basic|token) +(.+)`)
+	assignment    = lazyregexp.New(`\w"? ?[=:] ?["']?([^\s"';,&]+)`) // as in JSON or a connection string
 )
 
 // Redactor hides known secrets in external text, such as a driver's error, a response or a program's
@@ -58,15 +58,15 @@ func (r *Redactor) Add(secret string) {
 		return
 	}
 
-	secret = knownScheme.ReplaceAllString(secret, "") // an error about a malformed URL must be able to show the scheme
-	if match := authorization.FindStringSubmatch(secret); match != nil {
+	secret = knownScheme().ReplaceAllString(secret, "") // an error about a malformed URL must be able to show the scheme
+	if match := authorization().FindStringSubmatch(secret); match != nil {
 		secret = match[1]
 		if plain, err := base64.StdEncoding.DecodeString(secret); err == nil {
 			_, password, _ := strings.Cut(string(plain), ":")
 			r.secrets = append(r.secrets, password)
 		}
 	}
-	for _, match := range assignment.FindAllStringSubmatch(secret, -1) {
+	for _, match := range assignment().FindAllStringSubmatch(secret, -1) {
 		r.names = append(r.names, match[1])
 	}
 	for line := range strings.Lines(secret) {

@@ -29,7 +29,7 @@ func (r *Redactor) addPathAndQuery(url string) {
 	masked, parts := splitURL(url)
 	isDelimiter := func(c rune) bool { return strings.ContainsRune("/?&#", c) }
 
-	for _, literal := range literalRun.FindAllString(masked[parts[4]:], -1) {
+	for _, literal := range literalRun().FindAllString(masked[parts[4]:], -1) {
 		for _, piece := range append(strings.FieldsFunc(literal, isDelimiter), literal) {
 			_, value, _ := strings.Cut(piece, "=")
 			r.locations = append(r.locations, piece, unescape(piece), value, unescape(value))

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 )
 
@@ -31,24 +31,24 @@ func RequireSecrets(values ...any) error {
 }
 
 var (
-	secretName     = regexp.MustCompile(`(?i)authorization|cookie|token|secret|passw|passphrase|credential|api.?key|private.?key`)
-	routingHeader  = regexp.MustCompile(`(?i)^(host|forwarded|x-forwarded-.*|x-original-.*|x-rewrite-.*)$`)
-	secretQueryKey = regexp.MustCompile(`(?i)key|sig|auth|code|pass|pw|pin|session`)
-	plainValue     = regexp.MustCompile(`^(?:[a-z]{0,8}|[0-9]{1,4})$`) // such as json or 100
-	longAlnumRun   = regexp.MustCompile(`[A-Za-z0-9]{10,}`)
-	templateAction = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
-	literalRun     = regexp.MustCompile(`[^\x00]+`)
-	urlParts       = regexp.MustCompile(`(?s)^(?:[^/?#]*//)?(?:([^/?#]*)@)?[^/?#]*([^?#]*)(.*)$`) // user, path, query and fragment
-	pathSegment    = regexp.MustCompile(`[^/]+`)
-	queryPair      = regexp.MustCompile(`[?&#](?:([^&#=]*)=)?([^&#]*)`)
+	secretName     = lazyregexp.New(`(?i)authorization|cookie|token|secret|passw|passphrase|credential|api.?key|private.?key`)
+	routingHeader  = lazyregexp.New(`(?i)^(host|forwarded|x-forwarded-.*|x-original-.*|x-rewrite-.*)$`)
+	secretQueryKey = lazyregexp.New(`(?i)key|sig|auth|code|pass|pw|pin|session`)
+	plainValue     = lazyregexp.New(`^(?:[a-z]{0,8}|[0-9]{1,4})$`) // such as json or 100
+	longAlnumRun   = lazyregexp.New(`[A-Za-z0-9]{10,}`)
+	templateAction = lazyregexp.New(`(?s)\{\{.*?\}\}`)
+	literalRun     = lazyregexp.New(`[^\x00]+`)
+	urlParts       = lazyregexp.New(`(?s)^(?:[^/?#]*//)?(?:([^/?#]*)@)?[^/?#]*([^?#]*)(.*)$`) // user, path, query and fragment
+	pathSegment    = lazyregexp.New(`[^/]+`)
+	queryPair      = lazyregexp.New(`[?&#](?:([^&#=]*)=)?([^&#]*)`)
 
 	// malformedURLParts is urlParts for a password with an unescaped /, ? or #, which looks like an invalid port.
-	malformedURLParts = regexp.MustCompile(`(?s)^[^/?#]*//([^/?#@\[]*:[0-9]*[^/?#@0-9\x00][^/?#@]*[/?#].*)@[^/?#]*([^?#]*)(.*)$`)
+	malformedURLParts = lazyregexp.New(`(?s)^[^/?#]*//([^/?#@\[]*:[0-9]*[^/?#@0-9\x00][^/?#@]*[/?#].*)@[^/?#]*([^?#]*)(.*)$`)
 )
 
 // IsSecretName reports whether the value of a header or environment variable is secret, such as that
 // of Authorization, X-Api-Key or DB_PASSWORD.
-func IsSecretName(name string) bool { return secretName.MatchString(name) }
+func IsSecretName(name string) bool { return secretName().MatchString(name) }
 
 // isSecretHeader is IsSecretName, except for the fencing token that NekoQ adds to requests.
 func isSecretHeader(name string) bool { return IsSecretName(name) && name != "Nekoq-Token" }
@@ -73,7 +73,7 @@ func ConfineSecrets(next *http.Request, via []*http.Request, declared ...string)
 
 // IsRoutingHeader reports whether proxies may use the header to choose a backend. Changing such a header
 // changes where secrets are sent.
-func IsRoutingHeader(name string) bool { return routingHeader.MatchString(name) }
+func IsRoutingHeader(name string) bool { return routingHeader().MatchString(name) }
 
 // RedactURL replaces the possibly secret parts of a URL with Hidden: user and password, path segments
 // that look like tokens, and query values other than short words and numbers. The URL may be only a path,
@@ -99,10 +99,10 @@ func hideSpans(text string, spans []span) string {
 
 // splitURL returns a URL with NUL bytes in place of its template actions, and the offsets of its urlParts.
 func splitURL(text string) (masked string, parts []int) {
-	masked = templateAction.ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
-	parts = malformedURLParts.FindStringSubmatchIndex(masked)
+	masked = templateAction().ReplaceAllStringFunc(text, func(a string) string { return strings.Repeat("\x00", len(a)) })
+	parts = malformedURLParts().FindStringSubmatchIndex(masked)
 	if parts == nil {
-		parts = urlParts.FindStringSubmatchIndex(masked)
+		parts = urlParts().FindStringSubmatchIndex(masked)
 	}
 	return masked, parts
 }
@@ -113,7 +113,7 @@ func secretSpans(text string) (spans []span) {
 	masked, parts := splitURL(text)
 
 	hide := func(from, to int) {
-		for _, run := range literalRun.FindAllStringIndex(masked[from:to], -1) {
+		for _, run := range literalRun().FindAllStringIndex(masked[from:to], -1) {
 			spans = append(spans, span{from + run[0], from + run[1]})
 		}
 	}
@@ -127,16 +127,16 @@ func secretSpans(text string) (spans []span) {
 	}
 
 	path := masked[parts[4]:parts[5]]
-	for _, loc := range pathSegment.FindAllStringIndex(path, -1) {
+	for _, loc := range pathSegment().FindAllStringIndex(path, -1) {
 		if looksLikeToken(path[loc[0]:loc[1]]) {
 			hide(parts[4]+loc[0], parts[4]+loc[1])
 		}
 	}
 
 	query := masked[parts[6]:]
-	for _, loc := range queryPair.FindAllStringSubmatchIndex(query, -1) {
+	for _, loc := range queryPair().FindAllStringSubmatchIndex(query, -1) {
 		key, value := query[loc[0]:loc[4]], strings.ReplaceAll(query[loc[4]:loc[5]], "\x00", "")
-		if IsSecretName(key) || secretQueryKey.MatchString(key) || !plainValue.MatchString(value) {
+		if IsSecretName(key) || secretQueryKey().MatchString(key) || !plainValue().MatchString(value) {
 			hide(parts[6]+loc[4], parts[6]+loc[5])
 		}
 	}
@@ -147,7 +147,7 @@ func secretSpans(text string) (spans []span) {
 // mixes both.
 func looksLikeToken(segment string) bool {
 	const digits = "0123456789"
-	return slices.ContainsFunc(longAlnumRun.FindAllString(segment, -1), func(run string) bool {
+	return slices.ContainsFunc(longAlnumRun().FindAllString(segment, -1), func(run string) bool {
 		return len(run) >= 20 || (strings.ContainsAny(run, digits) && strings.Trim(run, digits) != "")
 	})
 }
@@ -188,12 +188,12 @@ func RedactError(err error) error {
 	return &url.Error{Op: e.Op, URL: RedactURL(e.URL), Err: e.Err}
 }
 
-var quotedURL = regexp.MustCompile(`https?://[^\s"]+`)
+var quotedURL = lazyregexp.New(`https?://[^\s"]+`)
 
 // RedactText hides the secrets of the URLs in a text, such as a reason that an older release stored.
 func RedactText(text string) string {
 	if !strings.Contains(text, "://") {
 		return text
 	}
-	return quotedURL.ReplaceAllStringFunc(text, RedactURL)
+	return quotedURL().ReplaceAllStringFunc(text, RedactURL)
 }

@@ -2,13 +2,14 @@ package escape
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
+
+	"nekoq/internal/lazyregexp"
 )
 
 var (
-	objectStart = regexp.MustCompile(`^[\s\[]*\{\s*(?:"|1\s*:)`) // IsJSON replaces inserted values with 1
-	jsonStart   = regexp.MustCompile(`^\s*[\[{"]`)
+	objectStart = lazyregexp.New(`^[\s\[]*\{\s*(?:"|1\s*:)`) // IsJSON replaces inserted values with 1
+	jsonStart   = lazyregexp.New(`^\s*[\[{"]`)
 )
 
 // jsonWriter builds a JSON text and tracks whether it is inside a string.
@@ -43,7 +44,7 @@ func (t *Text) IsJSON(declared bool) bool {
 	})
 
 	outline := w.out.String()
-	return objectStart.MatchString(outline) || ((declared || jsonStart.MatchString(outline)) && json.Valid([]byte(outline)))
+	return objectStart().MatchString(outline) || ((declared || jsonStart().MatchString(outline)) && json.Valid([]byte(outline)))
 }
 
 // JSON returns the text with the values inside strings escaped. Outside strings, a value that is valid

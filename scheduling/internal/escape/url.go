@@ -3,20 +3,21 @@ package escape
 import (
 	"errors"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
+
+	"nekoq/internal/lazyregexp"
 )
 
 var (
-	userinfo   = regexp.MustCompile(`^[^/]*//[^/?#]*@`)
-	hostText   = regexp.MustCompile(`^[\pL\pN._~:\[\]-]*$`)
-	dotSegment = regexp.MustCompile(`^\.\.?(?:[/?#]|$)`)
+	userinfo   = lazyregexp.New(`^[^/]*//[^/?#]*@`)
+	hostText   = lazyregexp.New(`^[\pL\pN._~:\[\]-]*$`)
+	dotSegment = lazyregexp.New(`^\.\.?(?:[/?#]|$)`)
 
 	// These match text that is already encoded: a path, and a query value optionally followed by more
 	// name=value pairs.
-	encodedPath  = regexp.MustCompile(`^(?:[^#%]|%[[:xdigit:]]{2})*$`)
-	encodedQuery = regexp.MustCompile(`^(?:[^#%+&]|%[[:xdigit:]]{2}|&[\w.\[\]-]+=)*$`)
+	encodedPath  = lazyregexp.New(`^(?:[^#%]|%[[:xdigit:]]{2})*$`)
+	encodedQuery = lazyregexp.New(`^(?:[^#%+&]|%[[:xdigit:]]{2}|&[\w.\[\]-]+=)*$`)
 )
 
 // The errors don't quote the value, which may be a secret.
@@ -83,14 +84,14 @@ func (t *Text) URL() (string, error) {
 		case v.To < hostFrom:
 			s = escapeComponent(s)
 		case t.Legacy && (v.To == len(t.Rendered) || strings.IndexByte("/?#", t.Rendered[v.To]) >= 0): // a base URL
-		case !hostText.MatchString(s):
+		case !hostText().MatchString(s):
 			err = errHost
 		}
 		w.write(s)
 	})
 
 	escaped := w.out.String()
-	if slices.ContainsFunc(segments, func(at int) bool { return dotSegment.MatchString(escaped[at:min(at+3, len(escaped))]) }) {
+	if slices.ContainsFunc(segments, func(at int) bool { return dotSegment().MatchString(escaped[at:min(at+3, len(escaped))]) }) {
 		err = errDotSegment
 	}
 	return escaped, err
@@ -101,7 +102,7 @@ func (t *Text) URL() (string, error) {
 func (t *Text) hostOffset() int {
 	var masked strings.Builder
 	t.walk(func(s string) { masked.WriteString(s) }, func(s string, _ Value) { masked.WriteString(strings.Repeat("x", len(s))) })
-	return len(userinfo.FindString(masked.String()))
+	return len(userinfo().FindString(masked.String()))
 }
 
 // Form escapes each value for application/x-www-form-urlencoded.
@@ -113,7 +114,7 @@ func (t *Text) Form() string {
 
 func (t *Text) escapePathValue(s string, v Value) string {
 	switch {
-	case t.Legacy && v.FromDefinition && encodedPath.MatchString(s):
+	case t.Legacy && v.FromDefinition && encodedPath().MatchString(s):
 		return s
 	case v.Kind == URLEncoded:
 		return strings.ReplaceAll(s, "+", "%20") // in a path, + does not mean a space
@@ -129,7 +130,7 @@ func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
 		return s
 	case t.Legacy && part == inQueryName:
 		return s
-	case t.Legacy && v.FromDefinition && encodedQuery.MatchString(s):
+	case t.Legacy && v.FromDefinition && encodedQuery().MatchString(s):
 		return s
 	}
 	return escapeComponent(s)

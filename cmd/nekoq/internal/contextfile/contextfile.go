@@ -15,12 +15,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"unicode/utf8"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	confapi "nekoq/warehouse/config/api"
@@ -95,14 +95,14 @@ func (f *File) Put(name string, c Context) (err error) {
 
 // validName leaves the length to CheckName: compiling a bounded repetition of these classes would take 10
 // MB at each start.
-var validName = regexp.MustCompile(`^[^\pZ\pC-][^\pZ\pC]*$`)
+var validName = lazyregexp.New(`^[^\pZ\pC-][^\pZ\pC]*$`)
 
 // CheckName validates the name of a new context.
 func CheckName(name string) error {
 	if name == Default {
 		return errs.New(errs.InvalidArgument, "context %q is built in and cannot be changed; choose another name", name)
 	}
-	if !utf8.ValidString(name) || utf8.RuneCountInString(name) > 255 || !validName.MatchString(name) {
+	if !utf8.ValidString(name) || utf8.RuneCountInString(name) > 255 || !validName().MatchString(name) {
 		return errs.Invalid("context", name, "1 to 255 characters without spaces, not starting with -")
 	}
 	return nil

@@ -2,9 +2,9 @@ package auth
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/access/policy"
 	"nekoq/services/errs"
 	areas "nekoq/warehouse/areas/api"
@@ -14,10 +14,10 @@ import (
 var (
 	// An application's name has neither of the separators that end its prefixes, so no two applications
 	// overlap. It is in lower case because service names are case-insensitive.
-	appName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}$`)
+	appName = lazyregexp.New(`^[a-z0-9][a-z0-9_-]{0,62}$`)
 
 	// literalName matches names that mean only themselves in a rule, where * and .. are patterns.
-	literalName = regexp.MustCompile(`^[\pL\pN_:@$-]+(\.[\pL\pN_:@$-]+)*$`)
+	literalName = lazyregexp.New(`^[\pL\pN_:@$-]+(\.[\pL\pN_:@$-]+)*$`)
 )
 
 // appNeeds describes what an application uses.
@@ -119,11 +119,11 @@ func (n *appNeeds) areaOfJobs() string {
 
 func (n *appNeeds) validate() error {
 	switch {
-	case !appName.MatchString(n.name):
+	case !appName().MatchString(n.name):
 		return errs.Invalid("NAME", n.name, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	case n.name == "nekoq" || n.name == config.GlobalGroup:
 		return errs.Invalid("NAME", n.name, "a name other than nekoq (the service of the nodes) and global (the shared configuration)")
-	case n.celery != "" && !appName.MatchString(n.celery):
+	case n.celery != "" && !appName().MatchString(n.celery):
 		return errs.Invalid("--celery", n.celery, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	}
 
@@ -156,7 +156,7 @@ func (n *appNeeds) validate() error {
 
 func checkLiteral(flag string, names []string) error {
 	for _, name := range names {
-		if len(name) > 255 || !literalName.MatchString(name) {
+		if len(name) > 255 || !literalName().MatchString(name) {
 			return errs.Invalid(flag, name, "1 to 255 bytes of letters, digits, _ - : @ $ and single dots; use --rule for patterns and other names")
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"nekoq/internal/consulkv"
+	"nekoq/internal/lazyregexp"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
@@ -78,7 +78,7 @@ const (
 )
 
 var (
-	accessorID = regexp.MustCompile(`^[\w-]{1,64}$`)
+	accessorID = lazyregexp.New(`^[\w-]{1,64}$`)
 	anyName    = pattern{prefix: true}
 	// lastExpiry is close to the last time that NekoQ can store.
 	lastExpiry = time.Date(2262, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -166,7 +166,7 @@ func (t *consulTranslator) addToken(about subject, token *ConsulToken) error {
 	case token.AccessorID == anonymousTokenID:
 		about.Change("it becomes the user anonymous, so Consul and DNS clients without a token have its access")
 		return about.set.addWithRole(api.ImportedUser{Name: auth.Anonymous}, "consul:"+auth.Anonymous, rules)
-	case !accessorID.MatchString(token.AccessorID):
+	case !accessorID().MatchString(token.AccessorID):
 		return errors.New("it has no valid accessor ID; wait until Consul has upgraded its legacy tokens")
 	case token.SecretID == "" || token.SecretID == "<hidden>":
 		return errors.New("its secret is hidden; use a management token")

@@ -51,45 +51,58 @@ const (
 	operationGroup = "operation"
 )
 
-// commands lists the top-level commands. Online ones get the connection flags.
-var commands = []struct {
+type topLevelCommand struct {
+	name   string
 	build  func(*invocation.State) *cobra.Command
 	group  string
-	online bool
-}{
-	{serve.Command, serverGroup, false},
-	{serve.SettingsCommand, serverGroup, false},
-	{backup.RestoreCommand, serverGroup, false},
-	{backup.StandbyCommand, serverGroup, false},
-	{agent.Command, serverGroup, false},
-	{connect.Command, serverGroup, true},
-	{applyCommand, serviceGroup, true},
-	{apply.ExportCommand, serviceGroup, true},
-	{apply.SetsCommand, serviceGroup, true},
-	{id.Command, serviceGroup, true},
-	{kv.Command, serviceGroup, true},
-	{lock.Command, serviceGroup, true},
-	{lock.ElectCommand, serviceGroup, true},
-	{config.Command, serviceGroup, true},
-	{svc.Command, serviceGroup, true},
-	{mq.Command, serviceGroup, true},
-	{pipeline.Command, serviceGroup, true},
-	{job.Command, serviceGroup, true},
-	{host.Command, serviceGroup, true},
-	{apps.Command, serviceGroup, true},
-	{trace.Command, serviceGroup, true},
-	{trace.LogsCommand, serviceGroup, true},
-	{alert.Command, serviceGroup, true},
-	{area.Command, serviceGroup, true},
-	{search.Command, serviceGroup, true},
-	{contexts.Command, operationGroup, true},
-	{cluster.Command, operationGroup, true},
-	{auth.Command, operationGroup, true},
-	{audit.Command, operationGroup, true},
-	{backup.Command, operationGroup, true},
-	{migrate.Command, operationGroup, true},
-	{clients.Command, operationGroup, true},
-	{serve.ComponentsCommand, operationGroup, true},
+	online bool // it gets the connection flags
+}
+
+var commands = []topLevelCommand{
+	{"serve", serve.Command, serverGroup, false},
+	{"settings", serve.SettingsCommand, serverGroup, false},
+	{"restore", backup.RestoreCommand, serverGroup, false},
+	{"standby", backup.StandbyCommand, serverGroup, false},
+	{"agent", agent.Command, serverGroup, false},
+	{"connect", connect.Command, serverGroup, true},
+	{"apply", applyCommand, serviceGroup, true},
+	{"export", apply.ExportCommand, serviceGroup, true},
+	{"sets", apply.SetsCommand, serviceGroup, true},
+	{"id", id.Command, serviceGroup, true},
+	{"kv", kv.Command, serviceGroup, true},
+	{"lock", lock.Command, serviceGroup, true},
+	{"elect", lock.ElectCommand, serviceGroup, true},
+	{"config", config.Command, serviceGroup, true},
+	{"svc", svc.Command, serviceGroup, true},
+	{"mq", mq.Command, serviceGroup, true},
+	{"pipeline", pipeline.Command, serviceGroup, true},
+	{"job", job.Command, serviceGroup, true},
+	{"host", host.Command, serviceGroup, true},
+	{"app", apps.Command, serviceGroup, true},
+	{"trace", trace.Command, serviceGroup, true},
+	{"logs", trace.LogsCommand, serviceGroup, true},
+	{"alert", alert.Command, serviceGroup, true},
+	{"area", area.Command, serviceGroup, true},
+	{"search", search.Command, serviceGroup, true},
+	{"context", contexts.Command, operationGroup, true},
+	{"cluster", cluster.Command, operationGroup, true},
+	{"auth", auth.Command, operationGroup, true},
+	{"audit", audit.Command, operationGroup, true},
+	{"backup", backup.Command, operationGroup, true},
+	{"migrate", migrate.Command, operationGroup, true},
+	{"clients", clients.Command, operationGroup, true},
+	{"components", serve.ComponentsCommand, operationGroup, true},
+}
+
+// commandsFor returns the top-level commands that a command line needs. Building all of them takes longer than a
+// request to the server. An offline command gets them all, because the connection flags of the others set its defaults.
+func commandsFor(args []string) []topLevelCommand {
+	for _, c := range commands {
+		if c.online && len(args) > 0 && args[0] == c.name {
+			return []topLevelCommand{c}
+		}
+	}
+	return commands
 }
 
 // app is one run of the command line.
@@ -104,7 +117,7 @@ func newApp(env invocation.Env) *app { return &app{State: &invocation.State{Env:
 func Main(ctx context.Context, args []string, env invocation.Env) int {
 	a := newApp(env)
 	defer a.ResumeOwnUser()
-	root := a.root()
+	root := a.rootOf(commandsFor(args))
 	root.SetArgs(args)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
@@ -142,7 +155,9 @@ job scheduling, app deployment and tracing for distributed systems, in one binar
 "nekoq serve" without arguments runs LocalSwitch: a single process on this machine with all services
 enabled. Most other commands connect to the client port of a running server.`
 
-func (a *app) root() *cobra.Command {
+func (a *app) root() *cobra.Command { return a.rootOf(commands) }
+
+func (a *app) rootOf(included []topLevelCommand) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "nekoq",
 		Short:             "Coordinate distributed systems with one binary",
@@ -174,7 +189,7 @@ func (a *app) root() *cobra.Command {
 		&cobra.Group{ID: operationGroup, Title: "Operate a running server or cluster:"},
 	)
 
-	for _, c := range commands {
+	for _, c := range included {
 		cmd := c.build(a.State)
 		cmd.GroupID = c.group
 		if c.online {

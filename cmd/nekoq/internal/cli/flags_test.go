@@ -83,3 +83,10 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 	}
 	require.Greater(t, checked, 30)
 }
+
+// A wrong name would make Main leave out the command that the user has typed.
+func TestTopLevelCommandsAreListedByTheirNames(t *testing.T) {
+	for _, c := range commands {
+		assert.Equal(t, c.name, c.build(newApp(invocation.Env{}).State).Name())
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
+	"nekoq/cmd/nekoq/internal/ballast"
 	"nekoq/cmd/nekoq/internal/cli"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
@@ -28,6 +29,7 @@ import (
 func main() { os.Exit(reaper.Run(run)) }
 
 func run() int {
+	ballast.Drop()
 	proctree.TagBeforeFork()
 
 	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the

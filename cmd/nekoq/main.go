@@ -13,10 +13,10 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
-	"nekoq/cmd/nekoq/internal/ballast"
 	"nekoq/cmd/nekoq/internal/cli"
 	"nekoq/cmd/nekoq/internal/cli/exit"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
+	_ "nekoq/cmd/nekoq/internal/gcdelay" // acts before the initializers of the libraries
 	"nekoq/cmd/nekoq/internal/reload"
 	"nekoq/cmd/nekoq/internal/systemd"
 	"nekoq/configs"
@@ -29,7 +29,6 @@ import (
 func main() { os.Exit(reaper.Run(run)) }
 
 func run() int {
-	ballast.Drop()
 	proctree.TagBeforeFork()
 
 	// grpc-gateway logs every client disconnect to standard error. Errors that matter appear in the

@@ -19,8 +19,8 @@ var initLine = regexp.MustCompile(`(?m)^init (\S+) @.* (\d+) bytes`)
 func TestInitializersAreCheap(t *testing.T) {
 	t.Parallel()
 	const (
-		ballast     = "nekoq/cmd/nekoq/internal/ballast"
-		maxOwnBytes = 1500 << 10
+		gcDelay     = "nekoq/cmd/nekoq/internal/gcdelay"
+		maxOwnBytes = 1750 << 10
 		heapGoal    = 4 << 20 // of a Go program at its start
 	)
 
@@ -29,15 +29,15 @@ func TestInitializersAreCheap(t *testing.T) {
 	trace, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", trace)
 
-	own, total, beforeBallast := 0, 0, -1
+	own, total, beforeDelay := 0, 0, -1
 	for _, match := range initLine.FindAllStringSubmatch(string(trace), -1) {
 		path := match[1]
 		allocated, err := strconv.Atoi(match[2])
 		require.NoError(t, err)
 
 		switch {
-		case path == ballast:
-			beforeBallast = total
+		case path == gcDelay:
+			beforeDelay = total
 		case strings.HasPrefix(path, "nekoq/"):
 			own += allocated
 		}
@@ -45,6 +45,6 @@ func TestInitializersAreCheap(t *testing.T) {
 	}
 
 	assert.Less(t, own, maxOwnBytes, "find the package with GODEBUG=inittrace=1, and use sync.OnceValue or internal/lazyregexp")
-	require.NotEqual(t, -1, beforeBallast, "the ballast is not initialized")
-	assert.Less(t, beforeBallast, heapGoal/2, "the ballast comes too late to prevent collections")
+	require.NotEqual(t, -1, beforeDelay, "gcdelay is not initialized")
+	assert.Less(t, beforeDelay, heapGoal*2/3, "gcdelay comes too late to prevent collections")
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 
 import { ClosedError, ConflictError, LockLostError, NotFoundError, StaleTokenError, txn } from "nekoq";
+import { LocalSwitch } from "nekoq/testing";
 
 import { aborted, eventually, it, LONG } from "./support.mjs";
 
@@ -38,7 +39,7 @@ it("stores any key and value", async ({ client, name }) => {
   assert.equal((await client.kv.get(name)).text, "");
 });
 
-it("runs transactions and lists all pages", async ({ client, proxied, proxy, name }) => {
+it("runs transactions and lists all pages", async ({ client, connect, proxied, proxy, name }) => {
   const create = { when: [txn.missing(name)], then: [txn.put(name, "[1]", { ttl: "1d" })], otherwise: [txn.get(name)] };
   assert.equal((await client.kv.txn(create)).succeeded, true);
   assert.deepEqual((await client.kv.txn(create)).entries.get(name).json(), [1]);
@@ -48,8 +49,16 @@ it("runs transactions and lists all pages", async ({ client, proxied, proxy, nam
   const keys = Array.from({ length: 1100 }, (_, index) => `${name}/${1000 + index}`);
   for (let start = 0; start < keys.length; start += 100) await client.kv.txn({ then: keys.slice(start, start + 100).map((key) => txn.put(key, "")) });
   assert.deepEqual((await proxied.kv.list(name)).map(({ key }) => key), keys);
-  assert.ok(proxy.seen.length > 1);
+  assert.equal(proxy.seen.length, 2);
+  assert.equal((await connect(proxy.url, { maxResponseBytes: 30_000 }).kv.list(name)).length, keys.length);
   assert.equal((await client.kv.txn({ when: [txn.valueIs(keys[0], "")] })).succeeded, true);
+});
+
+it("lists keys on a server that allows only small pages", async ({ connect, name }) => {
+  await using server = await LocalSwitch.start({ settings: { "warehouse.max_list_limit": "2", "warehouse.default_list_limit": "2" } });
+  const { kv } = connect(server.url);
+  await kv.txn({ then: ["a", "b", "c"].map((key) => txn.put(name + key, "")) });
+  assert.equal((await kv.list(name)).length, 3);
 });
 
 it("watches across a lost response, until it is closed", async ({ client, proxied, proxy, name }) => {

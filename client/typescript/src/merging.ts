@@ -2,6 +2,7 @@
 // Each caller still has its own result, error, trace and signal.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { setImmediate } from "node:timers/promises";
 
 import { type Data, snapshotMessages } from "./encoding.js";
 import { copyError, hasCode, NekoQError } from "./errors.js";
@@ -204,8 +205,9 @@ export class Merger {
       }
     }
 
-    // This runs after the callers have continued, so those that call again at once share the next batch.
-    process.nextTick(() => this.#endRequest(lane));
+    // The callers continue first, so that those who call again at once share the next batch.
+    await setImmediate();
+    this.#endRequest(lane);
   }
 }
 

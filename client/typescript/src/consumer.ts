@@ -27,7 +27,10 @@ export interface ConsumeOptions extends Stoppable {
   group?: string;
   /** How many handlers run at once. Default: 1. */
   concurrency?: number;
-  /** How many messages this consumer may hold. Default: about a quarter of a second of work. */
+  /**
+   * How many messages this consumer may hold. Default: about a quarter of a second of work, but only
+   * `concurrency` if the queue has `max_deliveries: 1` or `max_unacked`.
+   */
   prefetch?: number;
   /** How soon after this process has failed its messages are delivered again. Default: the queue's, with 15 s in place of 5 s. */
   ackWait?: Duration;
@@ -59,6 +62,8 @@ export class Consumer extends Background {
   #lastStart = 0;
   /** Whether messages were returned, and no handler has finished quickly since. */
   #stalled = false;
+  /** Whether messages that wait here would do harm, as when a crash would use up their only delivery. The server decides. */
+  #noPrefetch = false;
   #stallCheckAt = Infinity;
   #extendAt = Infinity;
   #watchAt = Infinity;
@@ -142,7 +147,7 @@ export class Consumer extends Background {
   /** Returns how many unhandled messages to hold: few for slow handlers, many for fast ones. */
   #window(): number {
     if (this.#stalled) return this.#concurrency;
-    const each = this.#handlerTime ? Math.floor(PREFETCH_TIME / this.#handlerTime) : 1;
+    const each = this.#handlerTime && !this.#noPrefetch ? Math.floor(PREFETCH_TIME / this.#handlerTime) : 1;
     return this.#prefetch ?? Math.max(this.#concurrency, Math.min(each * this.#concurrency, MAX_AUTO_PREFETCH));
   }
 
@@ -160,8 +165,12 @@ export class Consumer extends Background {
 
   async #take(wait: string | undefined, signal: AbortSignal | undefined): Promise<void> {
     const requestedAt = performance.now();
-    const { messages } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
+    const { messages, no_prefetch: noPrefetch = false } = await this.#receiver.take(Math.max(this.#room(), 1), wait, signal);
     for (const item of messages) this.#accept(new Message(item, requestedAt));
+
+    // The queue may have been changed since the window has grown.
+    this.#noPrefetch = noPrefetch && this.#prefetch === undefined;
+    if (this.#noPrefetch && this.#room() < 0) this.#returnUnstarted();
     this.state.notify();
   }
 
@@ -349,24 +358,30 @@ export class Consumer extends Background {
     if (next && this.#parked.delete(next)) this.#makeReady(next);
   }
 
+  #canBeReturned(message: Message): boolean {
+    const isStarted = this.#running.has(message) || this.#outcomes.has(message);
+    return !isStarted && message.stored && !this.#deliveries.mustWait(message);
+  }
+
   /** Gives all unstarted messages back once they have waited too long, so that other consumers can take them. */
   #returnStalled(): void {
-    const stays = (message: Message) =>
-      this.#running.has(message) || this.#outcomes.has(message) || !message.stored || this.#deliveries.mustWait(message);
-    const waiting = [...this.#held].filter((message) => !stays(message));
+    const oldest = this.#held.values().find((message) => this.#canBeReturned(message));
 
     // An explicit prefetch lets messages wait for as long as handlers keep starting.
-    this.#stallCheckAt = Math.max(waiting[0]?.receivedAt ?? Infinity, this.#prefetch ? this.#lastStart : 0) + STALL_TIME;
+    this.#stallCheckAt = Math.max(oldest?.receivedAt ?? Infinity, this.#prefetch ? this.#lastStart : 0) + STALL_TIME;
     if (performance.now() < this.#stallCheckAt) return;
     this.#stallCheckAt = Infinity;
     this.#stalled = true;
+    this.#returnUnstarted();
+  }
 
+  #returnUnstarted(): void {
     for (const [order, lane] of this.#lanes) {
-      if (!lane.every(stays)) this.#returnLane(order, lane);
+      if (lane.some((message) => this.#canBeReturned(message))) this.#returnLane(order, lane);
     }
     for (const message of this.#ready.splice(0)) {
-      if (stays(message)) this.#ready.push(message);
-      else this.#finish(message, RETURN);
+      if (this.#canBeReturned(message)) this.#finish(message, RETURN);
+      else this.#ready.push(message);
     }
   }
 

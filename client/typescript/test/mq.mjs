@@ -203,6 +203,35 @@ it("takes batches for a fast handler", async ({ client, proxied, proxy, name }) 
   assert.ok(sizes[0] === 1 && sizes.length < 250);
 });
 
+it("prefetches no message that has only one delivery, unless it is told to", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name, { max_deliveries: 1 });
+  const largestTake = async (total, options) => {
+    proxy.seen = [];
+    await client.mq.enqueueMany(name, Array(20).fill(""));
+    await using _ = await proxied.mq.consume(name, () => {}, { concurrency: 2, ...options });
+    await acked(client, name, total);
+    return Math.max(...proxy.requests("/take").map(({ body }) => JSON.parse(body).max ?? 0));
+  };
+
+  assert.equal(await largestTake(20), 2);
+  assert.equal(await largestTake(40, { prefetch: 10 }), 10);
+});
+
+it("returns what it has prefetched when the queue is changed to one delivery", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  await client.mq.enqueueMany(name, Array(30).fill("")); // these make the window grow
+  await proxied.mq.consume(name, () => {});
+  await acked(client, name, 30);
+  await eventually(() => proxy.requests("/take").some(({ body, isAnswered }) => !isAnswered && JSON.parse(body).max >= 5));
+
+  await client.mq.updateQueue(name, (await client.mq.getQueue(name)).revision, { maxDeliveries: 1 });
+  await client.mq.enqueueMany(name, Array(5).fill(""));
+  await acked(client, name, 35);
+
+  const [returned] = proxy.requests("/receipts/return");
+  assert.equal(JSON.parse(returned.body).receipts.length, 5);
+});
+
 it("keeps the order through concurrency and retries", async ({ client, name }) => {
   await makeQueue(client, name, {}, { order_by: "key" });
   const numbers = [...Array(20).keys()];

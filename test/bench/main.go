@@ -121,7 +121,7 @@ func parseFlags() (*settings, error) {
 	parts := flag.String("parts",
 		"clients,secure,delivery,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,idle,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,celery,bullmq,sdk-keys,prefetch,launch,consul,noisy",
 		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
-	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
+	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s); unless it is given, the parts celery, bullmq, sdk-keys, prefetch, launch and consul use 1s")
 	flag.IntVar(&s.rounds, "rounds", 3,
 		"runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")
 

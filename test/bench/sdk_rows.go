@@ -168,7 +168,7 @@ func (s *settings) measureSDKRows(ctx context.Context, title string, rows []sdkR
 		return fmt.Errorf("no row passes -match; the rows are:\n  %s", strings.Join(names, "\n  "))
 	}
 
-	printHeader(title)
+	printHeader(fmt.Sprintf("%s; %s a run", title, s.sdkRunTime()))
 	for _, row := range rows {
 		if !s.opSelected(row.name) || ctx.Err() != nil {
 			continue
@@ -178,6 +178,17 @@ func (s *settings) measureSDKRows(ctx context.Context, title string, rows []sdkR
 		}
 	}
 	return failures
+}
+
+// sdkRunTime returns -duration if it is given. The default is shorter than that of other parts, because there are many rows.
+func (s *settings) sdkRunTime() time.Duration {
+	d := time.Second
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "duration" {
+			d = s.duration
+		}
+	})
+	return d
 }
 
 func (s *settings) measureSDKRow(ctx context.Context, row sdkRow) error {
@@ -193,7 +204,7 @@ func (s *settings) measureSDKRow(ctx context.Context, row sdkRow) error {
 		defer c.close()
 		contenders[i] = c
 
-		if _, err := c.run(ctx, s.duration/2); err != nil {
+		if _, err := c.run(ctx, s.sdkRunTime()); err != nil {
 			return fmt.Errorf("warm up %s: %w", side, err)
 		}
 	}
@@ -204,7 +215,7 @@ func (s *settings) measureSDKRow(ctx context.Context, row sdkRow) error {
 			if c == nil {
 				continue
 			}
-			m, err := c.run(ctx, s.duration)
+			m, err := c.run(ctx, s.sdkRunTime())
 			if err != nil {
 				return fmt.Errorf("%s: %w", row.sides[i], err)
 			}

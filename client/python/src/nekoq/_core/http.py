@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import ssl
 import time
 from collections.abc import Awaitable, Callable
@@ -62,12 +61,13 @@ class Connection:
         self.reusable, self._deadline, self._liveness = False, deadline, liveness
         self._used_at = time.monotonic()
 
-        # A server that rejects a large request responds before it has read all of it.
-        with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
+        try:
             if liveness and len(request) > _SEND_BYTES:
                 await self._send_in_parts(request, liveness)
             else:
                 await self._stream.send(request, deadline)
+        except (ConnectionError, ssl.SSLEOFError):
+            pass  # a server that rejects a large request responds before it has read all of it
 
         try:
             return await self._read_response()

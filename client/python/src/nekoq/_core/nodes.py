@@ -38,11 +38,12 @@ class Node:
         return self.obsolete or len(self.group.nodes) > 1
 
     def take_idle(self) -> Connection | None:
-        with contextlib.suppress(IndexError):
+        try:
             while (connection := self.idle.pop()).is_stale():
                 connection.close()
-            return connection
-        return None
+        except IndexError:
+            return None
+        return connection
 
     def close_idle(self) -> None:
         with contextlib.suppress(IndexError):

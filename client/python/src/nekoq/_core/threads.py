@@ -19,6 +19,7 @@ from .runtime import Address, Handler, HandlerError, T, Work
 from .signals import on_stop_signals
 
 _RECEIVE_BYTES = 64 << 10
+_TIMEOUT_SLACK = 0.002  # seconds
 
 
 class _Cancelled(BaseException):
@@ -69,14 +70,14 @@ class _Scope:
             if self._interrupt:
                 self._interrupt()
 
-    def block(self, call: Callable[[], T], interrupt: Callable[[], None]) -> T:
+    def block(self, interrupt: Callable[[], None], call: Callable[..., T], *args: object) -> T:
         with self._lock:
             if self._cancelled:
                 raise _Cancelled
             self._interrupt = interrupt
 
         try:
-            return call()
+            return call(*args)
         finally:
             with self._lock:
                 self._interrupt = None
@@ -84,33 +85,42 @@ class _Scope:
                     raise _Cancelled
 
 
-def _block(call: Callable[[], T], interrupt: Callable[[], None]) -> T:
+def _block(interrupt: Callable[[], None], call: Callable[..., T], *args: object) -> T:
     """Make a blocking call, which the thread's scope can end with `interrupt`."""
     scope = _current.scope
-    return scope.block(call, interrupt) if scope else call()
+    return scope.block(interrupt, call, *args) if scope else call(*args)
 
 
 class _Waiter:
+    """A lock that is held until the wake-up. An `Event` takes several times as long."""
+
     def __init__(self) -> None:
-        self._woken = threading.Event()
+        self._asleep = threading.Lock()
+        self._asleep.acquire()
 
     def wake(self) -> None:
-        self._woken.set()
+        try:  # noqa: SIM105 (suppress would double its cost)
+            self._asleep.release()
+        except RuntimeError:  # it is already awake
+            pass
 
     async def wait(self, timeout: float | None) -> None:
-        _block(lambda: self._woken.wait(timeout), self.wake)
+        _block(self.wake, self._asleep.acquire, True, -1 if timeout is None else timeout)
 
 
 class _Stream:
     def __init__(self, connection: socket.socket) -> None:
         self._socket = connection
 
-    def _before(self, deadline: float, call: Callable[[], T]) -> T:
+    def _before(self, deadline: float, call: Callable[..., T], *args: object) -> T:
         remaining = deadline - time.monotonic()
         if remaining <= 0:
             raise TimeoutError("timed out")
-        self._socket.settimeout(remaining)
-        return _block(call, self._interrupt)
+
+        # Setting it is a system call, and most requests have about the same time as the last.
+        if not remaining <= (self._socket.gettimeout() or 0) <= remaining + 2 * _TIMEOUT_SLACK:
+            self._socket.settimeout(remaining + _TIMEOUT_SLACK)
+        return _block(self._interrupt, call, *args)
 
     def _interrupt(self) -> None:
         # Not SSLSocket.shutdown, which discards the TLS state that the blocked thread is using.
@@ -119,7 +129,7 @@ class _Stream:
 
     def open(self, address: Any, host: str, tls: ssl.SSLContext | None, deadline: float) -> None:
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._before(deadline, lambda: self._socket.connect(address))
+        self._before(deadline, self._socket.connect, address)
         if tls:
             self._socket = tls.wrap_socket(
                 self._socket, server_hostname=host, do_handshake_on_connect=False
@@ -127,10 +137,10 @@ class _Stream:
             self._before(deadline, self._socket.do_handshake)
 
     async def send(self, data: bytes, deadline: float) -> None:
-        self._before(deadline, lambda: self._socket.sendall(data))
+        self._before(deadline, self._socket.sendall, data)
 
     async def receive(self, deadline: float) -> bytes:
-        return self._before(deadline, lambda: self._socket.recv(_RECEIVE_BYTES))
+        return self._before(deadline, self._socket.recv, _RECEIVE_BYTES)
 
     def is_closed(self) -> bool:
         self._socket.settimeout(0)

@@ -8,6 +8,7 @@ from support import PATIENCE, Connect, Proxy, eventually
 
 import nekoq
 from nekoq import txn
+from nekoq.testing import LocalSwitch
 
 
 def test_ids(client: nekoq.Client, name: str, caplog: pytest.LogCaptureFixture) -> None:
@@ -169,7 +170,7 @@ def test_lock_is_renewed_until_it_is_lost(connect: Connect, proxy: Proxy, name: 
 
 def test_a_watch_continues_within_a_transaction(client: nekoq.Client, name: str) -> None:
     with client.kv.watch(name) as watch:
-        client.kv.txn(then=[nekoq.txn.put(name + key, "1") for key in "ab"])
+        client.kv.txn(then=[txn.put(name + key, "1") for key in "ab"])
         first, last = watch.next(), watch.next()
     assert first and last and len(first) == 4
     client.kv.put(name + "c", "1")
@@ -178,3 +179,24 @@ def test_a_watch_continues_within_a_transaction(client: nekoq.Client, name: str)
         with client.kv.watch(name, after=position) as watch:
             event = watch.next(PATIENCE)
         assert event and event.key == name + key
+
+
+def test_list_works_under_low_limits(connect: Connect) -> None:
+    keys = [f"key/{n:03}" for n in range(250)]
+    with LocalSwitch({"warehouse.max_list_limit": "100"}) as server:
+        client = connect(server.url)
+        for start in range(0, len(keys), 50):
+            client.kv.txn(then=[txn.put(key, "") for key in keys[start : start + 50]])
+        assert [entry.key for entry in client.kv.list("key/")] == keys
+
+
+def test_list_takes_large_pages(
+    proxied: nekoq.Client, proxy: Proxy, connect: Connect, name: str
+) -> None:
+    keys = [f"{name}/{n:03}" for n in range(250)]
+    for start in range(0, len(keys), 50):
+        proxied.kv.txn(then=[txn.put(key, bytes(300)) for key in keys[start : start + 50]])
+
+    assert [entry.key for entry in proxied.kv.list(name)] == keys
+    assert len(proxy.requests("prefix=")) == 1
+    assert len(connect(proxy.url, max_response_bytes=100_000).kv.list(name)) == len(keys)

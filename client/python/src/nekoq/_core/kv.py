@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import builtins
 import json
-from base64 import b64decode
+from binascii import a2b_base64
 from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Literal, NamedTuple, Protocol
 
 from .. import api
 from .._generated import Duration
-from ..errors import Error, NotFoundError
+from ..errors import Error, InvalidArgumentError, NotFoundError, TooLargeError
 from .background import Background
 from .encoding import duration, to_bytes, to_seconds
 from .transport import LONG_POLL, Transport
+
+_PAGE_KEYS = 1000  # larger pages are no faster
 
 
 class Entry(NamedTuple):
@@ -67,8 +69,8 @@ class Fence(Protocol):
 def _entry(item: Any) -> Entry:
     key = item["key"]
     if "key_base64" in item:
-        key = b64decode(item["key_base64"]).decode(errors="surrogateescape")
-    return Entry(key, b64decode(item.get("value") or ""), item["mod_revision"])
+        key = a2b_base64(item["key_base64"]).decode(errors="surrogateescape")
+    return Entry(key, a2b_base64(item.get("value") or ""), item["mod_revision"])
 
 
 def _entries_read(result: Any) -> Iterator[Entry]:
@@ -91,12 +93,20 @@ def if_holding(holding: Fence | None) -> list[dict[str, Any]]:
 async def _list(transport: Transport, prefix: str) -> tuple[list[Entry], int]:
     """Return all keys with a prefix, and the revision at which they were read."""
     entries: list[Entry] = []
-    token = None
+    request: dict[str, Any] = {"prefix": prefix, "limit": _PAGE_KEYS}
     while True:
-        page = await transport.call("warehouse-range", {"prefix": prefix, "page_token": token})
+        try:
+            page = await transport.call("warehouse-range", request)
+        except (InvalidArgumentError, TooLargeError):
+            # The server's max_list_limit or the client's max_response_bytes may be too low.
+            if request.pop("limit", None):
+                continue
+            raise
+
         entries += map(_entry, page.get("items") or ())
-        if not (token := page["next_page_token"]):
+        if not page["next_page_token"]:
             return entries, page["revision"]
+        request["page_token"] = page["next_page_token"]
 
 
 class KV:

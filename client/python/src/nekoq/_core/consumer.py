@@ -46,6 +46,10 @@ class _TimeLimit:
         return self.ends_at + STOP_SECONDS if self.is_cancelled else self.ends_at
 
 
+def _has_time(message: Message, deadline: AckDeadline) -> bool:
+    return time.monotonic() < deadline.start_by or not is_stored(message)
+
+
 def _has_stopped_for_loss(message: Message, scope: Scope, outcome: Outcome) -> bool:
     """Only a handler that knew nothing of the loss has completed its work by returning."""
     if scope.interrupted or message._loss_noticed:
@@ -271,40 +275,45 @@ class Consumer(Background):
                 self._last_start = time.monotonic()
                 deadline = self._held[message]
 
-            if await self._admit(message, deadline, scope, is_follower):
+                # A follower does not wait, because its predecessor may be with another consumer
+                # by then.
+                waits = not (is_follower or _has_time(message, deadline))
+                is_admitted = not waits and self._admit(message, deadline, scope)
+
+            if waits:
+                is_admitted = await self._admit_after_extension(message, deadline, scope)
+            if is_admitted:
                 await self._handle(message, scope)
             if message.lost or scope.interrupted:
                 return
 
-    async def _admit(
-        self, message: Message, deadline: AckDeadline, scope: Scope, is_follower: bool
+    async def _admit_after_extension(
+        self, message: Message, deadline: AckDeadline, scope: Scope
     ) -> bool:
-        """Have a message watched if its handler has time to start, and return it otherwise."""
-
-        def has_time() -> bool:
-            return time.monotonic() < deadline.start_by or not is_stored(message)
-
-        # A follower does not wait, because its predecessor may be with another consumer by then.
-        if not has_time() and not is_follower:
-            decided = await self._state.until(
-                lambda: has_time() or message.lost or self._stopping, deadline.extension
-            )
-            if not decided:
-                self._explain(message, deadline, "is returned unhandled")
+        decided = await self._state.until(
+            lambda: _has_time(message, deadline) or message.lost or self._stopping,
+            deadline.extension,
+        )
+        if not decided:
+            self._explain(message, deadline, "is returned unhandled")
 
         with self._state:
-            if message not in self._running:
-                return False  # the grace period has ended
-            if message.lost or not has_time():
-                self._finish(message, RETURN)
-                return False
-            if is_stored(message):
-                self._watched[message] = scope
-                self._watchdog.wake_by(deadline.cancel_at)
-            if self._timeout is not None:
-                limit = self._limits[message] = _TimeLimit(scope, time.monotonic() + self._timeout)
-                self._watchdog.wake_by(limit.check_at)
-            return True
+            # It is no longer running if the grace period has ended.
+            return message in self._running and self._admit(message, deadline, scope)
+
+    def _admit(self, message: Message, deadline: AckDeadline, scope: Scope) -> bool:
+        """Have a message watched if its handler has time to start, and return it otherwise."""
+        if message.lost or not _has_time(message, deadline):
+            self._finish(message, RETURN)
+            return False
+
+        if is_stored(message):
+            self._watched[message] = scope
+            self._watchdog.wake_by(deadline.cancel_at)
+        if self._timeout is not None:
+            limit = self._limits[message] = _TimeLimit(scope, time.monotonic() + self._timeout)
+            self._watchdog.wake_by(limit.check_at)
+        return True
 
     async def _handle(self, message: Message, scope: Scope) -> None:
         started, outcome = time.perf_counter(), None

@@ -150,6 +150,47 @@ def test_fast_handlers_get_batches(proxied: nekoq.Client, proxy: Proxy, name: st
     assert sizes[0] == 1 and len(sizes) < 150
 
 
+@pytest.mark.parametrize(("prefetch", "most"), [(None, 2), (10, 10)])
+def test_window_does_not_grow_with_a_single_delivery(
+    proxied: nekoq.Client, proxy: Proxy, name: str, prefetch: int | None, most: int
+) -> None:
+    make_queue(proxied, name, ack_wait=LONG, max_deliveries=1)
+    proxied.mq.publish_many(name, ["x"] * 30)
+    with proxied.mq.consume(name, lambda _: None, concurrency=2, prefetch=prefetch):
+        eventually(lambda: queue_counts(proxied, name)["acked"] == 30)
+
+    assert max(json.loads(seen.body)["max"] for seen in proxy.requests("/take")) == most
+
+
+def test_window_shrinks_when_the_queue_changes(
+    client: nekoq.Client,
+    proxied: nekoq.Client,
+    proxy: Proxy,
+    name: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("nekoq._core.consumer._STALL_SECONDS", 10 * PATIENCE)
+    monkeypatch.setattr("nekoq._core.consumer._PREFETCH_SECONDS", 10 * PATIENCE)
+    revision = client.mq.create_queue(name, ack_wait=LONG)["revision"]
+    finish = threading.Event()
+
+    def is_polling_for_many() -> bool:
+        eventually(lambda: not client.mq.peek(name))
+        take = proxy.requests("/take")[-1]
+        if "wait=" in take.path and json.loads(take.body)["max"] > 10:
+            return True
+        client.mq.enqueue(name, "fast")
+        return False
+
+    with proxied.mq.consume(name, lambda message: message.text == "fast" or finish.wait(PATIENCE)):
+        eventually(is_polling_for_many)
+        client.mq.update_queue(name, revision, max_deliveries=1)
+        client.mq.enqueue_many(name, ["slow"] * 10)
+        eventually(lambda: proxy.requests("/receipts/return"))
+        finish.set()
+        eventually(lambda: not client.mq.peek(name))  # which would also list dead letters
+
+
 def test_order_survives_concurrency_and_retries(client: nekoq.Client, name: str) -> None:
     make_queue(client, name, order_by="key", ack_wait=LONG)
     client.mq.publish_many(name, [nekoq.NewMessage(str(n), key="ab"[n % 2]) for n in range(20)])

@@ -91,6 +91,7 @@ class Consumer(Background):
         self._reporter = self._runtime.scope()
         self._watchdog = Watchdog(self._runtime, self._state, self._enforce_deadlines)
         self._backlog = False  # whether the queue probably has more messages
+        self._prefetch_harms = False  # as the latest take has reported
         self._handler_seconds = 0.0  # a moving average
 
         self._held: dict[Message, AckDeadline] = {}  # not yet settled
@@ -121,8 +122,8 @@ class Consumer(Background):
         return self
 
     async def _run(self) -> None:
-        # An older server holds what a cancelled request has taken until its deadline. So a backlog
-        # is taken without cancellation, and a long poll begins only when nothing is left to return.
+        # Returning what a cancelled request has taken is only best effort. So a backlog is taken
+        # without cancellation, and a long poll begins only when nothing is left to return.
         while not self._stopping:
             await self._state.until(self._wants_more)
             if self._backlog:
@@ -177,6 +178,8 @@ class Consumer(Background):
             return self._concurrency
         if self._prefetch:
             return self._prefetch
+        if self._prefetch_harms:
+            return self._concurrency
         each = int(_PREFETCH_SECONDS / self._handler_seconds) if self._handler_seconds else 1
         return max(self._concurrency, min(each * self._concurrency, _MAX_AUTO_PREFETCH))
 
@@ -219,6 +222,13 @@ class Consumer(Background):
             self._backlog = len(items) == limit
             if deadlines:
                 self._hold(deadlines)
+            self._note_prefetch_harms(taken.get("no_prefetch", False))
+
+    def _note_prefetch_harms(self, harms: bool) -> None:
+        """In some queues, a crash would turn the messages that only wait into dead letters."""
+        has_changed, self._prefetch_harms = harms != self._prefetch_harms, harms
+        if has_changed and self._room(self._window()) < 0:
+            self._return(self._lanes.give_up_waiting(time.monotonic()))
 
     def _hold(self, deadlines: dict[Message, AckDeadline]) -> None:
         now = time.monotonic()

@@ -143,7 +143,8 @@ class MQ(Inspection):
         future, the consumer waits for that. Each call has its own copy of the context variables.
 
         `prefetch` is how many messages this consumer may hold. By default it holds about a quarter
-        of a second of work. It returns those that slow handlers keep waiting for a second.
+        of a second of work, but no more than `concurrency` if the queue has `max_unacked` or a
+        `max_deliveries` of 1. It returns those that slow handlers keep waiting for a second.
         At shutdown, running handlers have the time `grace` to finish. Then their messages are
         lost, and are delivered again without the back-off.
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { setImmediate } from "node:timers/promises";
 
 import { ClosedError, InvalidArgumentError, OutcomeUnknownError, TooLargeError, UnavailableError, UnroutedError } from "nekoq";
 
@@ -34,6 +35,7 @@ function itMerges(title, body, { queue, timeout } = {}) {
     await eventually(() => proxied.kv.put(name, "opens the session").catch(() => false));
 
     const merged = async (calls, canned = []) => {
+      await setImmediate(); // an earlier batch counts as in flight until then
       proxy.intercept = ({ body: text }) => (text.endsWith("first") ? json({ ids: ["1-0"], revision: 1 }) : canned.shift());
 
       const first = [proxied.mq.enqueue(name, "first"), proxied.mq.enqueue(name, "first")];
@@ -54,12 +56,12 @@ itMerges("gives each caller its own IDs, and keeps their order", async ({ client
 it("sends lone calls at once, without a timer", async ({ t, client, proxied, proxy, name }) => {
   await makeQueue(client, name);
   await Promise.all(range(20).map((n) => proxied.mq.enqueue(name, n)));
-  await proxied.mq.enqueue(name, "ends the burst");
+  await setImmediate();
 
   const timers = t.mock.method(globalThis, "setTimeout");
   for (const n of range(3)) await proxied.mq.enqueue(name, n);
   assert.ok(timers.mock.calls.every(({ arguments: [, delay] }) => delay > 1000));
-  assert.deepEqual(sizes(proxy), [18, ...Array(6).fill(1)]);
+  assert.deepEqual(sizes(proxy), [18, ...Array(5).fill(1)]);
 });
 
 itMerges("sends delayed and large messages alone", async ({ proxied: { mq }, proxy, merged, name }) => {
@@ -74,9 +76,8 @@ itMerges("limits the messages and bytes of a request", async ({ proxied: { mq },
   assert.deepEqual(sizes(proxy), [512, 512, 6, 1, 1]);
 
   proxy.seen = [];
-  await mq.enqueue(name, "ends the burst");
   await merged(() => range(20).map(() => mq.enqueue(name, Buffer.alloc(30 << 10))));
-  assert.deepEqual(sizes(proxy), [9, 9, 2, 1, 1, 1]);
+  assert.deepEqual(sizes(proxy), [9, 9, 2, 1, 1]);
 });
 
 itMerges("sends what a caller passed, whatever it changes afterwards", async ({ client, proxied, merged, name }) => {
@@ -158,30 +159,37 @@ itMerges("leaves out a caller that aborts in time, and serves the others if one 
   assert.deepEqual(await storedTexts(client, name), ["2", "3"]);
 });
 
-itMerges("ends a request that all its callers have left", async ({ proxied, merged, name }) => {
-  const controller = new AbortController();
-  const { promise: closed, resolve } = Promise.withResolvers();
-  const stall = (response) => {
-    response.on("close", resolve);
-    controller.abort("enough");
-  };
+itMerges(
+  "ends a request that all its callers have left",
+  async ({ proxied, merged, name }) => {
+    const controller = new AbortController();
+    const { promise: closed, resolve } = Promise.withResolvers();
+    const stall = (response) => {
+      response.on("close", resolve);
+      controller.abort("enough");
+    };
 
-  const results = await merged(() => range(2).map((n) => proxied.mq.enqueue(name, n, { signal: controller.signal })), [stall]);
-  assert.deepEqual(results, ["enough", "enough"]);
-  await closed;
-}, { timeout: LONG });
+    const results = await merged(() => range(2).map((n) => proxied.mq.enqueue(name, n, { signal: controller.signal })), [stall]);
+    assert.deepEqual(results, ["enough", "enough"]);
+    await closed;
+  },
+  { timeout: LONG },
+);
 
 itMerges(
   "gives up at the timeout",
   async ({ proxied, merged, name }) => {
-    const calls = () => range(2).map((n) => proxied.mq.enqueue(name, n));
-    assert.ok((await merged(calls, [() => {}])).every((error) => error instanceof OutcomeUnknownError));
-
-    const down = (response) => response.writeHead(503, { "Retry-After": "3600" }).end();
-    assert.ok((await merged(calls, [down])).every((error) => error instanceof UnavailableError));
+    const errors = await merged(() => range(2).map((n) => proxied.mq.enqueue(name, n)), [() => {}]);
+    assert.ok(errors.every((error) => error instanceof OutcomeUnknownError));
   },
   { timeout: 2000 },
 );
+
+itMerges("tells each caller if no node has served the request", async ({ proxied, merged, name }) => {
+  const down = (response) => response.writeHead(503, { "Retry-After": "3600" }).end();
+  const errors = await merged(() => range(2).map((n) => proxied.mq.enqueue(name, n)), [down]);
+  assert.ok(errors.every((error) => error instanceof UnavailableError));
+});
 
 itMerges("fails the waiting callers when the client closes", async ({ proxied, merged, name }) => {
   const [first, second] = await merged(() => [proxied.mq.enqueue(name, "0"), proxied.mq.enqueue(name, "1"), proxied.close().then(() => "closed")]);

@@ -68,8 +68,8 @@ it("opens one session for all writes, even if the first of them leaves", async (
 });
 
 it("does not let a write that times out fail the others that wait for the session", async ({ proxied, proxy, name }) => {
-  proxy.canned = [() => {}];
   const impatient = proxied.call("warehouse-put", { key: name }, { timeout: 200 }).catch((error) => error);
+  proxy.holdBack = () => impatient;
   await proxied.kv.put(name, "");
   assert.ok((await impatient) instanceof UnavailableError);
 });

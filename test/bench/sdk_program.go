@@ -26,7 +26,7 @@ import (
 //   - "worker" runs jobs, and returns the number of the task as the result.
 //
 // BENCH_BODY names the file with the body of a task, and BENCH_LEDGER the ledger. Puts use BENCH_KEYS keys in turn.
-// Other variables name the servers.
+// BENCH_HANDLERS, if set, is the concurrency of a consumer. Other variables name the servers.
 type language struct {
 	name        string
 	interpreter string

@@ -54,6 +54,10 @@ func (s *settings) taskRows(l language, peer string) (rows []sdkRow) {
 		works = append(works, taskWork{"drain, " + formatBodySize(size), "enqueue", 1, size, "", (*taskSide).drain})
 	}
 
+	// With one handler, BullMQ waits for a sync between any two tasks. Our manual's consumers have eight.
+	largest := slices.Max(s.sdk.bodySizes)
+	works = append(works, taskWork{"8 handlers drain, " + formatBodySize(largest), "enqueue", 8, largest, "", (*taskSide).drain})
+
 	// The parameters of a job are limited to 16 KiB.
 	first, jobSize := s.sdk.bodySizes[0], min(s.sdk.bodySizes[0], 8<<10)
 	works = append(works,
@@ -237,7 +241,11 @@ func (t *taskSide) drain(ctx context.Context, r request) (measurement, error) {
 	}
 	t.awaitIdle(ctx)
 
-	consumer, err := t.language.start(ctx, t.side, "consumer", t.env)
+	env := t.env
+	if handlers := t.work.callers; handlers > 1 {
+		env = append(slices.Clone(env), fmt.Sprintf("BENCH_HANDLERS=%d", handlers))
+	}
+	consumer, err := t.language.start(ctx, t.side, "consumer", env)
 	if err != nil {
 		return measurement{}, err
 	}

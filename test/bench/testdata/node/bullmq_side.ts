@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once as onceEmitted } from "node:events";
 import { Queue, QueueEvents, Worker } from "bullmq";
 import manifest from "./package.json" with { type: "json" };
-import { newTask, once, QUEUE, record, repeated, serve, setting, type Task } from "./load.ts";
+import { HANDLERS, newTask, once, QUEUE, record, repeated, serve, setting, type Task } from "./load.ts";
 
 const [host, port] = setting("BENCH_REDIS").split(":");
 const options = { connection: { host, port: Number(port) } };
@@ -44,7 +44,7 @@ async function runClient(): Promise<void> {
 }
 
 async function runWorker(handle: (task: Task) => unknown): Promise<void> {
-  const worker = new Worker(QUEUE, async (job: { data: Task }) => handle(job.data), options);
+  const worker = new Worker(QUEUE, async (job: { data: Task }) => handle(job.data), { ...options, concurrency: HANDLERS });
   await onceEmitted(process, "SIGTERM");
   await worker.close();
 }

@@ -23,6 +23,7 @@ type Operation = (request: Request) => Promise<Record<string, number | string>>;
 export const QUEUE = "tasks";
 export const PREFIX = "bench/";
 export const VALUE = "x".repeat(200);
+export const HANDLERS = Number(process.env.BENCH_HANDLERS ?? 1); // both libraries default to 1
 
 export function setting(name: string): string {
   const value = process.env[name];

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type * as SDK from "../../../../client/typescript/dist/index.js";
-import { newTask, nextKey, once, PREFIX, QUEUE, record, repeated, serve, setting, type Task, VALUE } from "./load.ts";
+import { HANDLERS, newTask, nextKey, once, PREFIX, QUEUE, record, repeated, serve, setting, type Task, VALUE } from "./load.ts";
 
 const { Client } = (await import(setting("BENCH_SDK"))) as typeof SDK;
 await using client = new Client();
@@ -41,7 +41,7 @@ switch (process.argv[2]) {
     });
     break;
   case "consumer":
-    await client.mq.consume(QUEUE, (message) => record(message.json<Task>()));
+    await client.mq.consume(QUEUE, (message) => record(message.json<Task>()), { concurrency: HANDLERS });
     await client.runForever();
     break;
   case "worker":

@@ -12,6 +12,7 @@ URL = f"redis://{os.environ['BENCH_REDIS']}"
 
 app = celery.Celery("celery_side", broker=URL, backend=URL)
 app.conf.task_acks_late = True
+app.conf.worker_concurrency = load.HANDLERS or None
 
 
 # Without ignore_result, each enqueue would also subscribe to a result that nobody reads.

@@ -25,6 +25,7 @@ QUEUE = "tasks"
 PREFIX = "bench/"
 KEYS = int(os.environ.get("BENCH_KEYS", "1"))
 VALUE = "x" * 200
+HANDLERS = int(os.environ.get("BENCH_HANDLERS", "0"))  # 0 leaves the concurrency to the library
 
 _body: Task = json.loads(Path(os.environ["BENCH_BODY"]).read_bytes())
 _ledger = os.open(os.environ["BENCH_LEDGER"], os.O_WRONLY | os.O_APPEND)

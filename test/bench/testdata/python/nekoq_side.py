@@ -53,6 +53,10 @@ def run_client(client: nekoq.Client, runner: asyncio.Runner) -> None:
     runner.run(aio_client.close())
 
 
+def handle(message: nekoq.Message) -> None:
+    load.record(message.json())
+
+
 def run_job(run: nekoq.Run) -> str:
     return str(json.loads(run.params["task"])["number"])
 
@@ -64,7 +68,7 @@ def main() -> None:
                 with asyncio.Runner() as runner:
                     run_client(client, runner)
             case "consumer":
-                client.mq.consume(load.QUEUE, lambda message: load.record(message.json()))
+                client.mq.consume(load.QUEUE, handle, concurrency=load.HANDLERS or 1)
                 client.run_forever()
             case "worker":
                 client.jobs.work(load.QUEUE, run_job)

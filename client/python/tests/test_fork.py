@@ -5,6 +5,7 @@ import http.client
 import socket
 import subprocess
 import sys
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -26,6 +27,16 @@ def application(_, start_response):
     peers = len(client.discovery.lookup(name + "-peer"))
     start_response("200 OK", [])
     return [f"{settings.current['price']} {os.getpid() in told} {peers}".encode()]
+"""
+
+INVOICES = """
+import os, nekoq
+client, name = nekoq.Client(), os.environ["NAME"]
+client.ids.create(name, "sequence")
+
+def application(_, start_response):
+    start_response("200 OK", [])
+    return [client.ids.next(name).encode()]
 """
 
 BLOCKING = """
@@ -63,24 +74,24 @@ asyncio.run(main())
 """
 
 
-def test_gunicorn_with_preload(
-    nekoq_server: LocalSwitch,
-    nekoq_client: nekoq.Client,
-    name: str,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.fixture
+def application_environment(
+    nekoq_server: LocalSwitch, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    client = nekoq_client
-    make_queue(client, name)
-    client.config.set(name, "price", "5")
-    (tmp_path / "shop.py").write_text(APPLICATION)
     monkeypatch.setenv("NEKOQ_ENDPOINTS", nekoq_server.url)
     monkeypatch.setenv("NAME", name)
 
-    with socket.create_server(("127.0.0.1", 0)) as listener:
+
+@contextlib.contextmanager
+def preloading_gunicorn(
+    directory: Path, application: str, *options: str
+) -> Iterator[Callable[[], bytes]]:
+    """Yield a function that requests a page. The server's log is the directory's file "log"."""
+    (directory / "shop.py").write_text(application)
+    with socket.create_server(("127.0.0.1", 0)) as listener, (directory / "log").open("w") as log:
         port, fd = listener.getsockname()[1], listener.fileno()
-        command = [sys.executable, "-m", "gunicorn", "--preload", f"--bind=fd://{fd}", "shop"]
-        gunicorn = subprocess.Popen(command, cwd=tmp_path, pass_fds=[fd], stderr=subprocess.PIPE)
+        command = [sys.executable, "-m", "gunicorn", "--preload", f"--bind=fd://{fd}", *options]
+        gunicorn = subprocess.Popen([*command, "shop"], cwd=directory, pass_fds=[fd], stderr=log)
 
     def visit() -> bytes:
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, PATIENCE)) as web:
@@ -88,17 +99,34 @@ def test_gunicorn_with_preload(
             return web.getresponse().read()
 
     try:
+        yield visit
+    finally:
+        gunicorn.terminate()
+        gunicorn.wait(PATIENCE)
+
+
+@pytest.mark.usefixtures("application_environment")
+def test_gunicorn_with_preload(nekoq_client: nekoq.Client, name: str, tmp_path: Path) -> None:
+    client = nekoq_client
+    make_queue(client, name)
+    client.config.set(name, "price", "5")
+
+    with preloading_gunicorn(tmp_path, APPLICATION) as visit:
         assert visit() == b"5 False 0"
         client.config.set(name, "price", "6")
         client.discovery.register(f"{name}-peer", 80)
         eventually(lambda: visit() == b"6 True 1")
         eventually(lambda: queue_counts(client, name)["acked"] >= 2)
         assert len(client.discovery.lookup(name)) == 1
-    finally:
-        gunicorn.terminate()
-        _, log = gunicorn.communicate(timeout=PATIENCE)
+
     for loop in ("consumer", "registration"):
-        assert f"the {loop} of {name!r} runs only in the parent" in log.decode()
+        assert f"the {loop} of {name!r} runs only in the parent" in (tmp_path / "log").read_text()
+
+
+@pytest.mark.usefixtures("application_environment")
+def test_gunicorn_workers_get_results_of_their_own(tmp_path: Path) -> None:
+    with preloading_gunicorn(tmp_path, INVOICES, "--max-requests=1") as visit:
+        assert [visit() for _ in range(3)] == [b"1", b"2", b"3"]
 
 
 @pytest.mark.parametrize(

@@ -118,7 +118,7 @@ func (e *Env) NeedsReset(format string, args ...any) error {
 	return Permanent(resetNeeded{fmt.Errorf("%w; start over with `nekoq pipeline reset %s`", fmt.Errorf(format, args...), e.Task.Pipeline)})
 }
 
-// MaxRecords returns how many records a source may put into a batch.
+// MaxRecords returns how many records a source may put into a batch. Only a copy within PostgreSQL takes more.
 func (e *Env) MaxRecords() int { return cmp.Or(e.BatchRecords, api.MaxBatchRecords) }
 
 // Batch is a run of records with the position after the last of them.

@@ -17,8 +17,13 @@ import (
 	"nekoq/pipelines/internal/tableset"
 )
 
-// firstChunkRows is small, because the size of a table's rows is not known yet.
-const firstChunkRows = 64
+const (
+	// firstChunkRows is small, because the size of a table's rows is not known yet.
+	firstChunkRows = 64
+	// directChunkRows limits a chunk that goes straight into PostgreSQL. The target idles while the sink and the
+	// cluster each sync a commit, so fewer commits make the copy faster.
+	directChunkRows = 10_000
+)
 
 var errColumnsChanged = errors.New("the table's columns keep changing")
 
@@ -145,8 +150,20 @@ func (c *copier) chunk(ctx context.Context, conn *pgconn.PgConn, at copyPosition
 		return records, copyPosition{Table: at.Table + 1}, nil
 	}
 	fit := len(records) * (api.MaxBatchBytes * 3 / 4) / size
-	c.limit = max(1, min(fit, 4*c.limit, c.db.env.MaxRecords()))
+	c.limit = max(1, min(fit, 4*c.limit, maxChunkRows(&c.db.env)))
 	return records, next, nil
+}
+
+// maxChunkRows returns how many rows a chunk may have. It keeps to the usual size of a batch where a larger one
+// could fail: steps may multiply the records beyond one commit, a batch has already been too large, or a
+// user is skipping bad records, of which a pipeline remembers only one usual batch.
+func maxChunkRows(env *connector.Env) int {
+	task := &env.Task
+	direct := task.Spec.Sink.Postgres != nil && len(task.Spec.Steps) == 0
+	if direct && env.MaxRecords() == api.MaxBatchRecords && len(task.Skipped) == 0 {
+		return directChunkRows
+	}
+	return env.MaxRecords()
 }
 
 // describe reports whether a result has the expected columns. It takes their types from the result,

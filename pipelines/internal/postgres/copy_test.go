@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/sqlsink"
 	"nekoq/pipelines/pipelinestest"
 	"nekoq/services/testkit/wait"
 )
@@ -34,6 +36,57 @@ func TestSourceCopiesInKeyOrderWithoutSideEffects(t *testing.T) {
 	f.exec("DELETE FROM pairs WHERE word = ''")
 	require.Equal(t, attributesOf(records[140:], "id"), attributesOf(f.copyAll(), "id"))
 	require.NotEqual(t, records[0].Attribute("id"), records[1].Attribute("id"))
+}
+
+func TestChunksAreLargeOnlyOnTheDirectWayToPostgres(t *testing.T) {
+	const rows = 20_000
+	f := newSourceFixture(t, api.ModeCopy, fmt.Sprintf("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, %d)", rows), "t")
+	direct := f.env
+	direct.Task.Spec.Sink.Postgres = &api.DatabaseSink{}
+
+	for _, c := range []struct {
+		name    string
+		change  func(*connector.Env)
+		largest int
+	}{
+		{"direct", func(*connector.Env) {}, directChunkRows},
+		{"to a topic", func(e *connector.Env) { e.Task.Spec.Sink = api.Sink{Topic: "rows"} }, api.MaxBatchRecords},
+		{"with steps", func(e *connector.Env) { e.Task.Spec.Steps = []api.Step{{JQ: ".data"}} }, api.MaxBatchRecords},
+		{"with a skipped record", func(e *connector.Env) { e.Task.Skipped = []string{"fingerprint"} }, api.MaxBatchRecords},
+		{"after a batch was too large", func(e *connector.Env) { e.BatchRecords = 250 }, 250},
+	} {
+		f.env = direct
+		c.change(&f.env)
+		f.start()
+
+		copied, largest := 0, 0
+		for copied < rows {
+			n := len(f.read())
+			copied, largest = copied+n, max(largest, n)
+		}
+		require.Equal(t, rows, copied, c.name)
+		require.Equal(t, c.largest, largest, c.name)
+	}
+}
+
+func TestSinkDropsTheBuffersOfACopy(t *testing.T) {
+	f := newSinkFixture(t, "t", "CREATE TABLE t (id int PRIMARY KEY)")
+	decoder, err := newRowDecoder(f.env)
+	require.NoError(t, err)
+	f.sink = sqlsink.New(f.env, &sinkDatabase{env: f.env, decoder: decoder}, decoder.Decoder)
+	t.Cleanup(func() { _ = f.sink.Close() })
+
+	records := make([]connector.Record, directChunkRows+1)
+	for i := range records {
+		records[i].Data = fmt.Appendf(nil, `{"id":%d}`, i)
+	}
+	require.NoError(t, f.write(records[:directChunkRows]...))
+	require.NoError(t, f.write(records[directChunkRows]))
+
+	require.Equal(t, fmt.Sprint(len(records)), f.sql("SELECT count(*) FROM t"))
+	require.Less(t, cap(decoder.rows), api.MaxBatchRecords)
+	changes, _ := decoder.Decode(records[:1])
+	require.Less(t, cap(changes), api.MaxBatchRecords)
 }
 
 func TestSourceCopyEndsEqualDespiteWritesAndRestarts(t *testing.T) {

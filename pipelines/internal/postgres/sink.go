@@ -120,6 +120,11 @@ func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids ma
 
 func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, careful bool) (connector.Rejected, error) {
 	defer s.decoder.release()
+	if sqlsink.IsOversized(cap(s.decoder.rows), len(changes)) {
+		s.decoder.rows, s.decoder.cells, s.buffer = nil, nil, nil
+		s.keys = map[uint64]struct{}{}
+	}
+
 	s.careful = careful
 	if careful || len(s.prepared) > maxPrepared || s.sourceKeys != s.decoder.SourceKeys() {
 		s.sourceKeys = s.decoder.SourceKeys()

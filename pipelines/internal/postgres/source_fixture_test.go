@@ -136,7 +136,7 @@ func (f *sourceFixture) tryRead() ([]connector.Record, error) {
 	batch, err := f.source.Read(wait.Context(f.t))
 	if err == nil {
 		require.NotEmpty(f.t, batch.Position)
-		require.LessOrEqual(f.t, len(batch.Records), f.env.MaxRecords())
+		require.LessOrEqual(f.t, len(batch.Records), maxChunkRows(&f.env))
 		f.position = batch.Position
 	}
 	return batch.Records, err

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 )
@@ -70,9 +71,19 @@ func (d *Decoder) Release() {
 	d.changes = d.changes[:0]
 }
 
+// IsOversized reports whether a buffer with room for some records should be dropped before a batch. Without
+// that, a task would keep the memory for the large batches of a copy for as long as it runs.
+func IsOversized(room, records int) bool {
+	return room > 4*api.MaxBatchRecords && records <= api.MaxBatchRecords
+}
+
 // Decode returns the changes of the good records, which are valid until the next call, and the bad records.
 func (d *Decoder) Decode(records []connector.Record) (_ []Change, rejected connector.Rejected) {
 	d.Release()
+	if IsOversized(cap(d.changes), len(records)) {
+		d.parser, d.changes = change.Parser{}, nil
+	}
+
 	d.Skipped = 0
 	for i := range records {
 		c := Change{Index: i}

@@ -141,7 +141,7 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
 	flag.DurationVar(&s.steadyDuration, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")
 	flag.IntVar(&s.kills, "kills", 3, "leaders that the part ledger kills, one every 30 s (1 to 120)")
-	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time (1000 to 10000000, in thousands)")
+	flag.IntVar(&s.rows, "rows", 200_000, "records of a round of the pipeline parts that measure CPU time, and of pipeline-copy-time (1000 to 10000000, in thousands)")
 	flag.IntVar(&s.transactionRows, "transaction-rows", 5_000_000, "rows of the one transaction of the part pipeline-memory (1 to 50000000)")
 	flag.Float64Var(&s.capacityScale, "capacity-scale", 1, "factor for all sizes of the parts capacity, agents, replicas and idle (0.01 to 10)")
 	flag.DurationVar(&s.idleInterval, "idle-interval", defaultIdleInterval, "measured time of each row of the part idle (a multiple of 10s, up to 1h)")

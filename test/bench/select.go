@@ -76,6 +76,7 @@ func (s *settings) allParts() []part {
 		{"pipeline-changes", s.measureChangeCapture, nil},
 		{"pipeline-replica", s.measureTableReplication, nil},
 		{"pipeline-copy", s.measureInitialCopy, nil},
+		{"pipeline-copy-time", s.measureCopyTime, nil},
 		{"pipeline-file", s.measureFilePipeline, nil},
 		{"pipeline-queue", s.measureQueuePipeline, nil},
 		{"pipeline-latency", s.measurePipelineLatency, nil},

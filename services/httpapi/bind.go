@@ -36,6 +36,8 @@ type binding struct {
 	bodyRequired bool
 	status       int
 	isGet        bool
+
+	validOutlines outlineCache
 }
 
 // param is a request field that comes from the path or the query.

@@ -1,9 +1,12 @@
 package httpapi
 
 import (
+	"bytes"
+	"encoding/json"
 	"reflect"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/gin-gonic/gin"
 
@@ -48,46 +51,84 @@ func (b *binding) decodeJSON(c *gin.Context, body []byte, req any) error {
 	if err != nil {
 		return err
 	}
-	var tree any
-	if err := unmarshalJSON(outline, &tree); err != nil {
-		return err
+	if !b.validOutlines.has(outline) {
+		if err := b.validateOutline(outline, body); err != nil {
+			return err
+		}
+		b.validOutlines.add(outline)
 	}
-	if err := b.dropPathFields(c, tree); err != nil {
-		return err
-	}
-	if violations := b.validate(b.body, "body", tree); len(violations) > 0 {
-		return b.validationError(violations...)
-	}
+
 	if err := unmarshalJSON(body, req); err != nil {
 		return err
 	}
-	b.restorePathFields(c, reflect.ValueOf(req).Elem())
-	return nil
+	return b.keepPathFields(c, reflect.ValueOf(req).Elem())
 }
 
-// restorePathFields sets the path parameters that an empty field of the body has cleared.
-func (b *binding) restorePathFields(c *gin.Context, dst reflect.Value) {
-	for i := range b.params {
-		if p := &b.params[i]; p.path && dst.FieldByIndex(p.index).IsZero() {
-			b.setParam(c, p, dst, Param(c, p.name)) // readParams has validated it
+// validateOutline checks the outline of a body against the schema.
+func (b *binding) validateOutline(outline, body []byte) error {
+	var tree any
+	if err := unmarshalJSON(outline, &tree); err != nil {
+		// The position of a syntax error must be that in the body.
+		if syntaxErr := unmarshalJSON(body, &json.RawMessage{}); syntaxErr != nil {
+			return syntaxErr
 		}
+		return err
 	}
-}
 
-// dropPathFields removes the fields that repeat a path parameter from the decoded body, so that a client
-// can edit a GET response and send it back with its name. It rejects a value that contradicts the path.
-func (b *binding) dropPathFields(c *gin.Context, tree any) error {
+	// The body may repeat a path parameter, so that a client can edit a GET response and send it back with its name.
 	fields, _ := tree.(map[string]any)
 	for i := range b.params {
 		p := &b.params[i]
-		v, repeated := fields[p.name].(string)
-		if !p.path || !repeated {
-			continue
+		if _, isRepeated := fields[p.name].(string); isRepeated && p.path {
+			delete(fields, p.name)
 		}
-		if inPath := Param(c, p.name); v != inPath && v != "" {
-			return errs.Invalid(p.name, v, "the value in the path, "+strconv.Quote(inPath)+", or omit the field")
-		}
-		delete(fields, p.name)
+	}
+
+	if violations := b.validate(b.body, "body", tree); len(violations) > 0 {
+		return b.validationError(violations...)
 	}
 	return nil
+}
+
+// keepPathFields rejects a body that contradicts a path parameter, and restores one that an empty field has cleared.
+func (b *binding) keepPathFields(c *gin.Context, dst reflect.Value) error {
+	for i := range b.params {
+		p := &b.params[i]
+		if !p.path {
+			continue
+		}
+
+		field, inPath := dst.FieldByIndex(p.index), Param(c, p.name)
+		if field.Kind() == reflect.String && field.String() == inPath {
+			continue
+		}
+
+		inBody, wasCleared := field.Interface(), field.IsZero()
+		b.setParam(c, p, dst, inPath) // readParams has validated it
+		if !wasCleared && !reflect.DeepEqual(inBody, field.Interface()) {
+			return errs.Invalid(p.name, inBody, "the value in the path, "+strconv.Quote(inPath)+", or omit the field")
+		}
+	}
+	return nil
+}
+
+// outlineCache holds recent outlines that a route's schema has accepted. The requests of a program mostly differ only in
+// their texts, and so have the same outline. Such a request is decoded once, and not a second time for the validator.
+type outlineCache [16]atomic.Pointer[[]byte]
+
+const maxCachedOutlineBytes = 4 << 10
+
+func (c *outlineCache) slot(outline []byte) *atomic.Pointer[[]byte] {
+	return &c[len(outline)%len(c)]
+}
+
+func (c *outlineCache) has(outline []byte) bool {
+	cached := c.slot(outline).Load()
+	return cached != nil && bytes.Equal(*cached, outline)
+}
+
+func (c *outlineCache) add(outline []byte) {
+	if len(outline) <= maxCachedOutlineBytes {
+		c.slot(outline).Store(new(bytes.Clone(outline)))
+	}
 }

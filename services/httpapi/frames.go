@@ -27,7 +27,7 @@ type framedRequest interface {
 // framedResponse is a response that can be sent as frames.
 type framedResponse interface {
 	// DetachBodies returns a copy without the bodies of the messages, and these.
-	DetachBodies() (rest any, bodies [][]byte)
+	DetachBodies() (rest any, bodies []string)
 }
 
 func framesMedia() *huma.MediaType {
@@ -89,7 +89,7 @@ func writeFrames(c *gin.Context, status int, resp framedResponse) {
 	writeBody(c, status, []string{framesType}, frames)
 }
 
-func appendFrame(dst, frame []byte) []byte {
+func appendFrame[T string | []byte](dst []byte, frame T) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(frame)))
 	return append(dst, frame...)
 }

@@ -2,12 +2,15 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"reflect"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -32,9 +35,30 @@ func unmarshalJSON(body []byte, v any) error {
 		if err == nil {
 			return nil
 		}
+		if _, isBase64 := errors.AsType[base64.CorruptInputError](err); isBase64 {
+			return invalidBase64(err)
+		}
 		reason = describeJSONError(jsonerr.Refine(err, body, v))
 	}
 	return errs.New(errs.InvalidArgument, "body: %s", reason).With(errs.Detail{Field: "body", Limit: reason})
+}
+
+// invalidBase64 names the field, which the schema validator cannot do, because an outline has no base64.
+func invalidBase64(err error) error {
+	var field string
+	if located, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		for segment := range strings.SplitSeq(located.Field, ".") {
+			if _, err := strconv.Atoi(segment); err == nil {
+				field += "[" + segment + "]"
+			} else {
+				field += "." + segment
+			}
+		}
+	}
+	field = cmp.Or(strings.TrimPrefix(field, "."), "body")
+
+	const want = "want base64 encoded"
+	return errs.New(errs.InvalidArgument, "%s: %s", field, want).With(errs.Detail{Field: field, Limit: want})
 }
 
 // readAll reads a request body with little more memory than its size. The buffer grows towards

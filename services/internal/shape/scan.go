@@ -32,7 +32,7 @@ func (f *Field) Scan(text []byte) error {
 
 // Outline is like Scan, but also returns simplified JSON for a schema validator. Each Raw value becomes
 // {}, because only a later decoder knows its limits and the validator must not build it. A number in a
-// Numeric field becomes "0".
+// Numeric field becomes "0". A string for which the schema has no rule becomes "".
 func (s *Shape) Outline(text []byte) ([]byte, error) {
 	sc := scanner{lexer: lexer{text: text}, buildOutline: true}
 	if viol := sc.scanValue(s); viol != nil {
@@ -62,13 +62,8 @@ func (sc *scanner) scanValue(s *Shape) *violation {
 		return sc.scanOpaque(s, "{}")
 	case s.Numeric && (first == '-' || ('0' <= first && first <= '9')):
 		return sc.scanOpaque(s, `"0"`)
-	case first == '"' && (s.Kind == Text || s.Kind == Word):
-		_, size := sc.readString()
-		return sc.addText(s, size)
-	case first == '"' && s.Kind == Base64:
-		text, size := sc.readString()
-		padding := min(len(text)-len(bytes.TrimRight(text, "=")), 2)
-		return sc.addText(s, (size-padding)*3/4)
+	case first == '"' && (s.Kind == Text || s.Kind == Word || s.Kind == Base64):
+		return sc.scanString(s)
 	case first == '[' && s.Kind == List:
 		return sc.scanList(s)
 	case first == '{' && (s.Kind == Map || s.Kind == Pairs):
@@ -97,16 +92,40 @@ func (sc *scanner) addMismatch(size int) bool {
 	return sc.mismatchBytes <= maxMismatchBytes
 }
 
+func (sc *scanner) scanString(s *Shape) *violation {
+	start := sc.pos
+	text, size := sc.readString()
+	if s.isFree {
+		sc.replaceInOutline(start, `""`)
+	}
+
+	if s.Kind == Base64 {
+		padding := min(len(text)-len(bytes.TrimRight(text, "=")), 2)
+		size = (size - padding) * 3 / 4
+	}
+	return sc.addText(s, size)
+}
+
 // scanOpaque checks the size of a value that only its decoder can validate, and replaces it with
 // placeholder in the outline.
 func (sc *scanner) scanOpaque(s *Shape, placeholder string) *violation {
 	start := sc.pos
 	size := sc.skip()
-	if sc.buildOutline {
-		sc.outline = append(append(sc.outline, sc.text[sc.copied:start]...), placeholder...)
-		sc.copied = sc.pos
-	}
+	sc.replaceInOutline(start, placeholder)
 	return sc.addText(s, size)
+}
+
+// replaceInOutline writes placeholder in place of the value that began at start.
+func (sc *scanner) replaceInOutline(start int, placeholder string) {
+	if !sc.buildOutline {
+		return
+	}
+	if sc.outline == nil {
+		const usualOutlineBytes = 128
+		sc.outline = make([]byte, 0, usualOutlineBytes)
+	}
+	sc.outline = append(append(sc.outline, sc.text[sc.copied:start]...), placeholder...)
+	sc.copied = sc.pos
 }
 
 func (sc *scanner) scanList(s *Shape) *violation {

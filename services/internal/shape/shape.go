@@ -21,6 +21,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -61,6 +62,7 @@ type Shape struct {
 	Elem   *Shape  // set for List, Map and Pairs
 	Fields []Field // set for Struct
 
+	isFree        bool     // a Text or Base64 for which the schema has no rule
 	checkedFields []Field  // the Fields that Check must visit
 	missingLimits []string // see Unlimited
 }
@@ -145,6 +147,13 @@ func (t fieldTags) limit(name string) int {
 	return max(n, t.minLimit)
 }
 
+// textRules are the tags from which huma derives a rule for the content of a string.
+var textRules = []string{"enum", "encoding", "format", "minLength", "maxLength", "pattern", "uniqueItems"}
+
+func (t fieldTags) hasTextRule() bool {
+	return slices.ContainsFunc(textRules, func(name string) bool { return t.Get(name) != "" })
+}
+
 // requiredLimit returns the value of a limit tag, and records the tag as missing if the field lacks it.
 func (c *compiler) requiredLimit(t fieldTags, name string) int {
 	n := t.limit(name)
@@ -164,7 +173,9 @@ func (c *compiler) compile(t reflect.Type, tag fieldTags) *Shape {
 	}
 	kind, setting := t.Kind(), tag.Get("setting")
 	isBytes := kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8
-	sized := func(k Kind) *Shape { return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxBytes"), Setting: setting} }
+	sized := func(k Kind) *Shape {
+		return &Shape{Kind: k, Max: c.requiredLimit(tag, "maxBytes"), Setting: setting, isFree: !tag.hasTextRule()}
+	}
 	counted := func(k Kind, key, elem *Shape) *Shape {
 		return &Shape{
 			Kind:     k,

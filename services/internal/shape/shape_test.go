@@ -109,6 +109,22 @@ func TestOutlineLeavesOutRawValues(t *testing.T) {
 	require.Equal(t, `{"with": {}, "next":{"with":{}}}`, string(outline))
 }
 
+func TestOutlineKeepsOnlyTheTextsThatHaveARule(t *testing.T) {
+	type note struct {
+		Text  string            `json:"text" maxBytes:"8"`
+		Data  []byte            `json:"data" maxBytes:"8"`
+		Tags  map[string]string `json:"tags" maxCount:"1" maxKeyBytes:"8" maxBytes:"8"`
+		State string            `json:"state" enum:"on,off"`
+		Code  string            `json:"code" maxBytes:"8" pattern:"^[a-z]+$"`
+		At    time.Time         `json:"at"`
+	}
+	const kept = `"state":"on","code":"ab","at":"2026-01-01T00:00:00Z"}`
+
+	outline, err := shape.Of(reflect.TypeFor[note]()).Outline([]byte(`{"text":"a\"b","data":"MQ==","tags":{"k":"v"},` + kept))
+	require.NoError(t, err)
+	require.Equal(t, `{"text":"","data":"","tags":{"k":""},`+kept, string(outline))
+}
+
 func TestStoredRaisesLimits(t *testing.T) {
 	type Named struct {
 		Name string `json:"name" maxBytes:"8"`

@@ -34,14 +34,18 @@ func attachBodies(messages []NewMessage, next func() ([]byte, error)) (err error
 }
 
 // DetachBodies returns a copy without the bodies of the messages, and these.
-func (t *Taken) DetachBodies() (rest any, bodies [][]byte) {
+func (t *Taken) DetachBodies() (rest any, bodies []string) {
 	stripped := *t
 	stripped.Messages = slices.Clone(t.Messages)
 
-	bodies = make([][]byte, len(t.Messages))
+	bodies = make([]string, len(t.Messages))
 	for i := range stripped.Messages {
 		m := &stripped.Messages[i]
-		bodies[i] = m.Bytes()
+		if m.Text != nil {
+			bodies[i] = *m.Text
+		} else {
+			bodies[i] = string(m.Data)
+		}
 		m.Content = Content{}
 	}
 	return &stripped, bodies

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/testkit/virtual"
@@ -52,6 +53,20 @@ func TestEventLogIsRevertedOnlyAfterADefiniteRejection(t *testing.T) {
 			require.Equal(t, step.want, topic.KeepMessages, step.name)
 		}
 	})
+}
+
+func TestOnlyARetryGetsTheSameMessageIDs(t *testing.T) {
+	messages := []api.NewMessage{{}, {}, {ID: "own"}, {Headers: api.Headers{{Name: "Nats-Msg-Id", Value: "own"}}}}
+	first := withRetryIDs(messages, command.RequestID{Session: 7, Seq: 2, Acked: 1})
+	require.Equal(t, first, withRetryIDs(messages, command.RequestID{Session: 7, Seq: 2, Acked: 2}))
+	require.Equal(t, messages[2:], first[2:], "a producer's own ID stays")
+	require.Equal(t, messages, withRetryIDs(messages, command.RequestID{}))
+	require.Empty(t, messages[0].ID, "the request is unchanged")
+
+	next := withRetryIDs(messages, command.RequestID{Session: 7, Seq: 3, Acked: 3})
+	other := withRetryIDs(messages, command.RequestID{Session: 8, Seq: 2, Acked: 1})
+	distinct := map[string]bool{"": true, first[0].ID: true, first[1].ID: true, next[0].ID: true, other[0].ID: true}
+	require.Len(t, distinct, 5)
 }
 
 func TestStreamIsDeletedOnlyIfItsLogMayBe(t *testing.T) {

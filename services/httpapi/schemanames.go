@@ -16,7 +16,7 @@ type schemaNames struct {
 }
 
 // releasedSchemas reserves released names for their services, although a newer type of that name comes first.
-var releasedSchemas = map[string]string{"Credential": "Pipelines", "Stream": "Backup"}
+var releasedSchemas = map[string]string{"Credential": "Pipelines", "Session": "Access", "Stream": "Backup"}
 
 type schemaKey struct {
 	t    reflect.Type

@@ -196,19 +196,6 @@ export interface AccessSelf {
   user?: string;
 }
 
-export interface AccessSession {
-  /** Path on this server to which the browser is redirected. */
-  return?: string;
-  /** The user's roles. */
-  roles?: string[];
-  /** Session token. Send it as Authorization: Bearer TOKEN. */
-  token: string;
-  /** When the session expires. */
-  until: string;
-  /** User name. */
-  user: string;
-}
-
 export interface AccessToken {
   /** The access token. Send it as Authorization: Bearer TOKEN. */
   access_token: string;
@@ -5579,6 +5566,11 @@ export interface Paused {
   revision?: number;
 }
 
+export interface PeerSession {
+  /** ID of the session. Whoever knows it can use or close the session. */
+  id: string;
+}
+
 export interface PeerStream {
   /** Nodes that respond and have an up-to-date copy. */
   current: string[];
@@ -7349,8 +7341,16 @@ export interface Services {
 }
 
 export interface Session {
-  /** ID of the session. Whoever knows it can use or close the session. */
-  id: string;
+  /** Path on this server to which the browser is redirected. */
+  return?: string;
+  /** The user's roles. */
+  roles?: string[];
+  /** Session token. Send it as Authorization: Bearer TOKEN. */
+  token: string;
+  /** When the session expires. */
+  until: string;
+  /** User name. */
+  user: string;
 }
 
 export interface SessionEntry {
@@ -9401,7 +9401,7 @@ export interface AuthLoginInput {
   user?: string;
 }
 
-export type AuthLoginOutput = AccessSession;
+export type AuthLoginOutput = Session;
 
 /** Log out. */
 export type AuthLogoutInput = Record<string, never>;
@@ -13375,7 +13375,7 @@ export type SystemSessionCloseOutput = undefined;
 /** Open a client session. */
 export type SystemSessionOpenInput = Record<string, never>;
 
-export type SystemSessionOpenOutput = Session;
+export type SystemSessionOpenOutput = PeerSession;
 
 /** Forget a set of manifests. */
 export interface SystemSetForgetInput {

@@ -196,15 +196,6 @@ class AccessSelf(TypedDict):
     """Name of the caller; empty for an unauthenticated client."""
 
 
-AccessSession = TypedDict("AccessSession", {  # noqa: RUF100, UP013
-    "return": "NotRequired[str]",
-    "roles": "NotRequired[list[str]]",
-    "token": "str",
-    "until": "str",
-    "user": "str",
-})
-
-
 class AccessToken(TypedDict):
     access_token: str
     """The access token. Send it as Authorization: Bearer TOKEN."""
@@ -5428,6 +5419,11 @@ class Paused(TypedDict):
     """Store revision of the change. 0 if nothing changed."""
 
 
+class PeerSession(TypedDict):
+    id: str
+    """ID of the session. Whoever knows it can use or close the session."""
+
+
 class PeerStream(TypedDict):
     current: list[str]
     """Nodes that respond and have an up-to-date copy."""
@@ -7170,9 +7166,13 @@ class Services(TypedDict):
     """All components in start order, with disabled ones last."""
 
 
-class Session(TypedDict):
-    id: str
-    """ID of the session. Whoever knows it can use or close the session."""
+Session = TypedDict("Session", {  # noqa: RUF100, UP013
+    "return": "NotRequired[str]",
+    "roles": "NotRequired[list[str]]",
+    "token": "str",
+    "until": "str",
+    "user": "str",
+})
 
 
 class SessionEntry(TypedDict):
@@ -9196,7 +9196,7 @@ class AuthLoginInput(TypedDict):
     """User name."""
 
 
-AuthLoginOutput: TypeAlias = AccessSession
+AuthLoginOutput: TypeAlias = Session
 
 
 class AuthLogoutInput(TypedDict):
@@ -13420,7 +13420,7 @@ class SystemSessionOpenInput(TypedDict):
     """Open a client session."""
 
 
-SystemSessionOpenOutput: TypeAlias = Session
+SystemSessionOpenOutput: TypeAlias = PeerSession
 
 
 class SystemSetForgetInput(TypedDict):

@@ -20,9 +20,12 @@ const MAX_IN_FLIGHT = 2;
 const MANY_CALLERS = 8;
 /** The longest that a batch waits for a request in flight to finish. */
 const LINGER_MS = 3;
-/** A batch that reaches either limit is sent at once. A call with more than an eighth of a limit is not merged. */
+/** A batch that reaches either limit is sent at once. It then stays below 1 MiB, which many proxies allow by default. */
 const MAX_BATCH_MESSAGES = 512;
-const MAX_BATCH_BYTES = 256 << 10;
+const MAX_BATCH_BYTES = 512 << 10;
+/** A call that exceeds either limit is not merged. */
+const MAX_CALL_MESSAGES = 64;
+const MAX_CALL_BYTES = 128 << 10;
 /** The number of lanes at which the idle ones are forgotten. */
 const MAX_LANES = 4096;
 
@@ -216,7 +219,7 @@ function sizeOf(bodies: Data[]): number {
 }
 
 function isSmall(messages: number, bytes: number): boolean {
-  return messages <= MAX_BATCH_MESSAGES / 8 && bytes <= MAX_BATCH_BYTES / 8;
+  return messages <= MAX_CALL_MESSAGES && bytes <= MAX_CALL_BYTES;
 }
 
 /** Gives messages the headers that the server would add if they were sent alone. */

@@ -65,8 +65,8 @@ it("sends lone calls at once, without a timer", async ({ t, client, proxied, pro
 });
 
 itMerges("sends delayed and large messages alone", async ({ proxied: { mq }, proxy, merged, name }) => {
-  const large = "é".repeat(17 << 10);
-  const alone = [["", { delay: 1 }], ["", { at: new Date() }], [large], ["", { headers: { a: "x".repeat(33 << 10) } }]];
+  const large = "é".repeat(65 << 10);
+  const alone = [["", { delay: 1 }], ["", { at: new Date() }], [large], ["", { headers: { a: "x".repeat(129 << 10) } }]];
   await merged(() => [mq.enqueue(name, "a"), ...alone.map((call) => mq.enqueue(name, ...call)), mq.enqueueMany(name, range(65)), mq.enqueue(name, "b")]);
   assert.deepEqual(sizes(proxy), [65, 2, ...Array(6).fill(1)]);
 });
@@ -76,7 +76,7 @@ itMerges("limits the messages and bytes of a request", async ({ proxied: { mq },
   assert.deepEqual(sizes(proxy), [512, 512, 6, 1, 1]);
 
   proxy.seen = [];
-  await merged(() => range(20).map(() => mq.enqueue(name, Buffer.alloc(30 << 10))));
+  await merged(() => range(20).map(() => mq.enqueue(name, Buffer.alloc(60 << 10))));
   assert.deepEqual(sizes(proxy), [9, 9, 2, 1, 1]);
 });
 

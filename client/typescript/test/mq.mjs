@@ -208,8 +208,9 @@ it("prefetches no message that has only one delivery, unless it is told to", asy
   const largestTake = async (total, options) => {
     proxy.seen = [];
     await client.mq.enqueueMany(name, Array(20).fill(""));
-    await using _ = await proxied.mq.consume(name, () => {}, { concurrency: 2, ...options });
+    const consumer = await proxied.mq.consume(name, () => {}, { concurrency: 2, ...options });
     await acked(client, name, total);
+    await consumer.close();
     return Math.max(...proxy.requests("/take").map(({ body }) => JSON.parse(body).max ?? 0));
   };
 

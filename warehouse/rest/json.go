@@ -138,16 +138,33 @@ const kvOverhead = 240
 // kvs writes an array of keys. It grows the buffer once, because growing in steps would copy a large page
 // about five times.
 func (b *buffer) kvs(n string, items []api.KV, withValue bool) {
-	size := 0
+	b.b = slices.Grow(b.b, encodedSize(items, kvOverhead, withValue))
+	b.array(n, len(items), func(i int) { b.kv(&items[i], withValue) })
+}
+
+// briefOverhead is the usual size of a briefKey beside its name and its value.
+const briefOverhead = 48
+
+// briefKVs is kvs for keys of the type briefKey.
+func (b *buffer) briefKVs(n string, items []api.KV, withValue bool) {
+	b.b = slices.Grow(b.b, encodedSize(items, briefOverhead, withValue))
+	b.array(n, len(items), func(i int) {
+		b.key(items[i].Key)
+		if withValue {
+			b.base64("value", items[i].Value)
+		}
+		b.uint("mod_revision", items[i].ModRevision)
+	})
+}
+
+func encodedSize(items []api.KV, overhead int, withValue bool) (size int) {
 	for i := range items {
-		size += kvOverhead + len(items[i].Key) + len(items[i].Actor)
+		size += overhead + len(items[i].Key) + len(items[i].Actor)
 		if withValue {
 			size += base64.StdEncoding.EncodedLen(len(items[i].Value))
 		}
 	}
-	b.b = slices.Grow(b.b, size)
-
-	b.array(n, len(items), func(i int) { b.kv(&items[i], withValue) })
+	return size
 }
 
 // kv writes the fields of a key. A key that is not valid UTF-8, which other protocols can create, is also

@@ -305,7 +305,7 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 func list(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) error {
 	return func(c *gin.Context, do func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) error {
 		q, cfg := query{c: c}, limits()
-		wantCount := q.bool("count")
+		wantCount, isBrief := q.bool("count"), q.bool("brief")
 		req := api.RangeRequest{
 			Span: q.span(), Stale: q.stale(), KeysOnly: q.bool("keys_only"),
 			Limit: int64(q.limit(&cfg)), MaxBytes: cfg.MaxPageBytes, SkipCount: !wantCount,
@@ -324,7 +324,12 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 		res.Revision = cmp.Or(req.Revision, res.Revision)
 		setRevisionHeaders(c.Writer.Header(), &res.Header)
 		b := newObjectBuffer()
-		b.kvs("items", res.Items, !req.KeysOnly)
+		if isBrief {
+			b.kvs("items", nil, false /* withValue */)
+			b.briefKVs("brief_items", res.Items, !req.KeysOnly)
+		} else {
+			b.kvs("items", res.Items, !req.KeysOnly)
+		}
 		b.uint("revision", res.Revision)
 		if wantCount {
 			b.uint("count", page.offset+res.Count)

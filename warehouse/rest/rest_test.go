@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -216,6 +217,14 @@ func TestLists(t *testing.T) {
 	if len(items) != 2 || items[0].(map[string]any)["value"] != nil {
 		t.Errorf("range: %s", a.body)
 	}
+
+	full := d.ok("GET", "/v1/warehouse/kv?prefix=l/6", "").json["items"].([]any)[0].(map[string]any)
+	brief := d.ok("GET", "/v1/warehouse/kv?prefix=l/6&brief=true", "")
+	want := []any{map[string]any{"key": "l/6", "value": full["value"], "mod_revision": full["mod_revision"]}}
+	if !reflect.DeepEqual(brief.json["brief_items"], want) || len(brief.json["items"].([]any)) != 0 {
+		t.Errorf("brief: %s", brief.body)
+	}
+
 	if a := d.ok("GET", "/v1/warehouse/kv?prefix=none", ""); len(a.json["items"].([]any)) != 0 {
 		t.Errorf("nothing: %s", a.body)
 	}

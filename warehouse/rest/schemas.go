@@ -47,12 +47,21 @@ type deletedKeys struct {
 }
 
 type keyList struct {
-	Items         []form.KeyVersion `json:"items" doc:"Matching keys."`
+	Items         []form.KeyVersion `json:"items" doc:"Matching keys. Empty with brief."`
+	BriefItems    []briefKey        `json:"brief_items,omitzero" doc:"Matching keys, with brief."`
 	Revision      uint64            `json:"revision" doc:"Revision at which all pages are read."`
 	Count         uint64            `json:"count,omitempty" doc:"Number of keys in the whole range, if requested."`
 	NextPageToken string            `json:"next_page_token" doc:"Token for the next page. Empty on the last page."`
 	Stale         *api.Lag          `json:"stale,omitempty" doc:"For a stale read: how far this node may lag behind the leader."`
 	operation.Part
+}
+
+// briefKey is a key without its history and its lease.
+type briefKey struct {
+	Key         string `json:"key" doc:"Name of the key."`
+	KeyBytes    []byte `json:"key_base64,omitempty" doc:"Key in base64, if it is not valid UTF-8."`
+	Value       []byte `json:"value,omitzero" doc:"Value in base64. Omitted with keys_only."`
+	ModRevision uint64 `json:"mod_revision" doc:"Revision at which the key was last changed."`
 }
 
 type keyHistory struct {

@@ -81,11 +81,11 @@ function itemsRead(result: Output<"warehouse-txn">): Item[] {
 
 async function list(transport: Transport, prefix: string, signal?: AbortSignal): Promise<{ items: Item[]; revision: number }> {
   const pages: Item[][] = [];
-  const input: Input<"warehouse-range"> = { prefix, limit: PAGE_SIZE };
+  const input: Input<"warehouse-range"> = { prefix, brief: true, limit: PAGE_SIZE };
   for (;;) {
     try {
       const page = await transport.call("warehouse-range", input, { signal });
-      pages.push(page.items);
+      pages.push(page.brief_items ?? []);
       input.page_token = page.next_page_token;
       if (!input.page_token) return { items: pages.flat(), revision: page.revision };
     } catch (error) {

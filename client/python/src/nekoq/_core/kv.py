@@ -93,7 +93,7 @@ def if_holding(holding: Fence | None) -> list[dict[str, Any]]:
 async def _list(transport: Transport, prefix: str) -> tuple[list[Entry], int]:
     """Return all keys with a prefix, and the revision at which they were read."""
     entries: list[Entry] = []
-    request: dict[str, Any] = {"prefix": prefix, "limit": _PAGE_KEYS}
+    request: dict[str, Any] = {"prefix": prefix, "brief": True, "limit": _PAGE_KEYS}
     while True:
         try:
             page = await transport.call("warehouse-range", request)
@@ -103,7 +103,7 @@ async def _list(transport: Transport, prefix: str) -> tuple[list[Entry], int]:
                 continue
             raise
 
-        entries += map(_entry, page.get("items") or ())
+        entries += map(_entry, page["brief_items"])
         if not page["next_page_token"]:
             return entries, page["revision"]
         request["page_token"] = page["next_page_token"]

@@ -1,6 +1,7 @@
 """A write that is retried takes effect once, because it has a number in the client's session."""
 
 import asyncio
+import copy
 import shutil
 import subprocess
 import sys
@@ -19,9 +20,21 @@ LOST = b""  # as a canned response
 
 
 def numbers(proxy: Proxy, part: str) -> list[tuple[int, ...]]:
-    """Return the session, the number and the oldest unfinished number of each request."""
-    queries = [parse_qs(urlsplit(seen.path).query) for seen in proxy.requests(part)]
-    return [tuple(map(int, query["request_number"][0].split("."))) for query in queries]
+    """Return the session, the number and the oldest unfinished number of each request.
+
+    Numbers have gaps, so each is replaced by its position in its session.
+    """
+
+    def parse(part: str) -> list[tuple[int, ...]]:
+        queries = [parse_qs(urlsplit(seen.path).query) for seen in proxy.requests(part)]
+        return [tuple(map(int, query["request_number"][0].split("."))) for query in queries]
+
+    used = {request[:2] for request in parse("request_number")}
+
+    def position(session: int, number: int) -> int:
+        return sum(one == session and other <= number for one, other in used)
+
+    return [(id, position(id, number), position(id, oldest)) for id, number, oldest in parse(part)]
 
 
 def opened(proxy: Proxy) -> int:
@@ -102,6 +115,19 @@ def test_expired_session_is_replaced(
     expire(nekoq_client, proxy)
     assert proxied.kv.compare_and_set(name, revision, "2")
     assert opened(proxy) == 2
+
+
+def test_clones_of_a_process_keep_their_writes(connect: Connect, name: str) -> None:
+    original, clone = connect(), connect()
+    original.kv.put(name, "")
+    session = copy.copy(original._core._transport._sessions.current)
+    session._unfinished = {}
+    clone._core._transport._sessions.current = session
+
+    keys = [f"{name}/{index}" for index in range(4)]
+    for client, key in zip([original, clone, original, clone], keys, strict=True):
+        client.kv.put(key, "")
+    assert [entry.key for entry in original.kv.list(f"{name}/")] == keys
 
 
 def test_idle_session_is_not_tried(

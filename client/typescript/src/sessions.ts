@@ -13,7 +13,7 @@ const MAX_IDLE_MS = 30 * 60_000;
 const MAX_EXPIRED_SESSIONS = 2;
 const MAX_PERMISSION_CHANGES = 5;
 
-/** Numbers writes from 1. */
+/** Gives each write a higher number than the one before. */
 class Session {
   #next = 1;
   /** In ascending order. */
@@ -32,6 +32,13 @@ class Session {
   begin(): number | undefined {
     const now = Date.now();
     if (now - this.#usedAt > MAX_IDLE_MS || this.#next - this.oldestUnfinished >= WINDOW) return undefined;
+
+    if (this.#unfinished.size === 0) {
+      // Processes that are restored from one snapshot share a session. With equal numbers, their writes would be dropped as
+      // retries. The one that is behind gets an expiry.
+      const microseconds = now * 1000 + Math.floor((performance.now() % 1) * 1000);
+      this.#next = Math.max(this.#next, microseconds);
+    }
 
     this.#usedAt = now;
     this.#unfinished.add(this.#next);

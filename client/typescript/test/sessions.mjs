@@ -9,8 +9,17 @@ import { eventually, it, json, makeQueue, problem, server } from "./support.mjs"
 const lost = (response) => response.destroy();
 const opened = (proxy) => proxy.seen.filter(({ path }) => path === "/v1/system/sessions").length;
 
-/** Returns the session, the number and the oldest unfinished number of each numbered request. */
-const numbers = (proxy) => proxy.requests("request_number=").map(({ path }) => path.split("request_number=")[1].split("."));
+const parameters = (proxy) => proxy.requests("request_number=").map(({ path }) => path.split("request_number=")[1].split("."));
+
+/** Returns the session, the number and the oldest unfinished number of each request. Numbers have gaps, so it gives their positions. */
+function numbers(proxy) {
+  const positions = new Map();
+  for (const [session, requests] of Map.groupBy(parameters(proxy), ([id]) => id)) {
+    const used = [...new Set(requests.map(([, number]) => number))].sort((a, b) => a - b);
+    used.forEach((number, index) => positions.set(`${session}.${number}`, String(index + 1)));
+  }
+  return parameters(proxy).map(([session, ...rest]) => [session, ...rest.map((number) => positions.get(`${session}.${number}`))]);
+}
 
 /** Accepts puts without the server, for the tests that make thousands. */
 const acceptPuts = ({ path }) => (path.includes("/kv/") ? json({ revision: 1 }) : undefined);
@@ -109,6 +118,16 @@ it("replaces an expired session, unless an attempt may have taken effect", async
   await assert.rejects(proxied.ids.next(name), OutcomeUnknownError);
   assert.equal(await proxied.ids.next(name), "4");
   assert.equal(opened(proxy), 3);
+});
+
+it("does not reuse the number that a clone of the process has taken", async ({ client, proxied, proxy, name }) => {
+  await proxied.kv.put(name, "before the snapshot");
+  const [[session, last]] = parameters(proxy);
+  const next = Number(last) + 1;
+  await fetch(`${server.url}/v1/warehouse/kv/${name}?request_number=${session}.${next}.${next}`, { method: "PUT", body: "the clone" });
+
+  await proxied.kv.put(name, "the original");
+  assert.equal((await client.kv.get(name)).text, "the original");
 });
 
 it("gives up when every new session has expired", async ({ proxied, proxy, name }) => {

@@ -38,7 +38,13 @@ class Session:
     def begin(self) -> int | None:
         """Return the number for a new write, or None if that needs another session."""
         with self._lock:
-            number, now = self._next, time.time()
+            now = time.time()
+            if not self._unfinished:
+                # Processes that are restored from one snapshot share a session. With equal numbers,
+                # their writes would be dropped as retries. The one that is behind gets an expiry.
+                self._next = max(self._next, int(now * 1_000_000))
+
+            number = self._next
             self.has_ended |= now - self._used_at >= _MAX_IDLE_SECONDS
             if self.has_ended or number - self.oldest_unfinished() >= _WINDOW:
                 return None

@@ -1148,6 +1148,17 @@ export interface BindingList {
   filtered?: boolean;
 }
 
+export interface BriefKey {
+  /** Name of the key. */
+  key: string;
+  /** Key in base64, if it is not valid UTF-8. */
+  key_base64?: string;
+  /** Revision at which the key was last changed. */
+  mod_revision: number;
+  /** Value in base64. Omitted with keys_only. */
+  value?: string;
+}
+
 export interface Calendar {
   /** Author of the last change, as listener:principal. */
   actor?: string;
@@ -3769,11 +3780,13 @@ export interface KeyHistory {
 }
 
 export interface KeyList {
+  /** Matching keys, with brief. */
+  brief_items?: BriefKey[];
   /** Number of keys in the whole range, if requested. */
   count?: number;
   /** True if items were omitted because the caller lacks permission to read them. */
   filtered?: boolean;
-  /** Matching keys. */
+  /** Matching keys. Empty with brief. */
   items: KeyVersion[];
   /** Token for the next page. Empty on the last page. */
   next_page_token: string;
@@ -13982,6 +13995,8 @@ export interface WarehouseRangeInput {
   stale?: boolean;
   /** Omit the values. */
   keys_only?: boolean;
+  /** Return brief_items in place of items, which halves the time that a client needs to read a long list. */
+  brief?: boolean;
   /** Also return the number of keys in the whole range. */
   count?: boolean;
   /** Maximum entries per page. Defaults to warehouse.default_list_limit and cannot exceed warehouse.max_list_limit. */
@@ -14853,7 +14868,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "warehouse-put": { method: "PUT", path: "/v1/warehouse/kv/{key}", pathParams: ["key"], queryParams: ["if_revision", "ttl", "lease", "if_lock", "if_election", "token"], body: "raw", idempotencyKey: true, numbered: true, streams: false },
   "warehouse-quota-list": { method: "GET", path: "/v1/warehouse/quotas", pathParams: [], queryParams: [], body: null, idempotencyKey: false, numbered: false, streams: false },
   "warehouse-quota-set": { method: "PUT", path: "/v1/warehouse/quotas", pathParams: [], queryParams: ["new"], body: "json", idempotencyKey: true, numbered: true, streams: false },
-  "warehouse-range": { method: "GET", path: "/v1/warehouse/kv", pathParams: [], queryParams: ["prefix", "start", "end", "revision", "stale", "keys_only", "count", "limit", "page_token", "consistency"], body: null, idempotencyKey: false, numbered: false, streams: false },
+  "warehouse-range": { method: "GET", path: "/v1/warehouse/kv", pathParams: [], queryParams: ["prefix", "start", "end", "revision", "stale", "keys_only", "brief", "count", "limit", "page_token", "consistency"], body: null, idempotencyKey: false, numbered: false, streams: false },
   "warehouse-rollback": { method: "POST", path: "/v1/warehouse/rollback", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, numbered: true, streams: false },
   "warehouse-space": { method: "GET", path: "/v1/warehouse/space", pathParams: [], queryParams: [], body: null, idempotencyKey: false, numbered: false, streams: false },
   "warehouse-status": { method: "GET", path: "/v1/warehouse/status", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, numbered: false, streams: false },
@@ -15331,7 +15346,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "warehouse-put": { "key": "", "if_revision": "", "ttl": "", "lease": "", "if_lock": "", "if_election": "", "token": "", "body": "" },
   "warehouse-quota-list": {  },
   "warehouse-quota-set": { "new": "", "if_limits": "", "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },
-  "warehouse-range": { "prefix": "", "start": "", "end": "", "revision": "", "stale": "", "keys_only": "", "count": "", "limit": "", "page_token": "", "consistency": "" },
+  "warehouse-range": { "prefix": "", "start": "", "end": "", "revision": "", "stale": "", "keys_only": "", "brief": "", "count": "", "limit": "", "page_token": "", "consistency": "" },
   "warehouse-rollback": { "all": "", "dry_run": "", "end": "", "if_unchanged_since": "", "key": "", "prefix": "", "revision": "", "start": "", "store_revision": "" },
   "warehouse-space": {  },
   "warehouse-status": { "stale": "", "consistency": "" },

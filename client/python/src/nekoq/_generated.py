@@ -408,7 +408,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "warehouse-put": OperationInfo("PUT", "/v1/warehouse/kv/{key}", ("key",), ("if_revision", "ttl", "lease", "if_lock", "if_election", "token"), "raw", True, True, False, ()),
     "warehouse-quota-list": OperationInfo("GET", "/v1/warehouse/quotas", (), (), None, False, False, False, ()),
     "warehouse-quota-set": OperationInfo("PUT", "/v1/warehouse/quotas", (), ("new",), "json", True, True, False, ("if_limits", "max_bytes", "max_keys", "max_watches", "prefix", "write_rate")),
-    "warehouse-range": OperationInfo("GET", "/v1/warehouse/kv", (), ("prefix", "start", "end", "revision", "stale", "keys_only", "count", "limit", "page_token", "consistency"), None, False, False, False, ()),
+    "warehouse-range": OperationInfo("GET", "/v1/warehouse/kv", (), ("prefix", "start", "end", "revision", "stale", "keys_only", "brief", "count", "limit", "page_token", "consistency"), None, False, False, False, ()),
     "warehouse-rollback": OperationInfo("POST", "/v1/warehouse/rollback", (), (), "json", True, True, False, ("all", "dry_run", "end", "if_unchanged_since", "key", "prefix", "revision", "start", "store_revision")),
     "warehouse-space": OperationInfo("GET", "/v1/warehouse/space", (), (), None, False, False, False, ()),
     "warehouse-status": OperationInfo("GET", "/v1/warehouse/status", (), ("stale", "consistency"), None, False, False, False, ()),

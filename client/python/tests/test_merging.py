@@ -101,7 +101,7 @@ def test_delayed_and_large_messages_go_alone(
     make_queue(proxied, name)
     batches()
     together(lambda _: proxied.mq.enqueue(name, "", delay=60))
-    together(lambda _: proxied.mq.enqueue(name, bytes(33 << 10)))
+    together(lambda _: proxied.mq.enqueue(name, bytes(129 << 10)))
     assert sizes(proxy) == [1] * (2 * BATCH)
 
 

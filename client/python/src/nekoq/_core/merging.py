@@ -28,9 +28,13 @@ _MAX_IN_FLIGHT = 2
 _MANY_CALLERS = 8
 _LINGER_SECONDS = 0.003  # the longest that a batch waits for a request in flight
 
-# A batch that reaches either limit is sent at once. A call with over an eighth of one goes alone.
+# A batch that reaches either limit is sent at once. It stays below the 1 MiB that proxies allow.
 _MAX_MESSAGES = 512
-_MAX_BYTES = 256 << 10
+_MAX_BYTES = 512 << 10
+
+# A call that exceeds either limit goes alone.
+_MAX_CALL_MESSAGES = 64
+_MAX_CALL_BYTES = 128 << 10
 
 _MAX_DESTINATIONS = 4096  # beyond this, idle ones are forgotten
 
@@ -95,7 +99,7 @@ class _Destination:
     async def send(self, messages: list[EncodedMessage], due: Mapping[str, str]) -> Any:
         timeout = self._transport.settings.timeout
         size = sum([len(fields) + len(body) for fields, body in messages])
-        if due or len(messages) > _MAX_MESSAGES // 8 or size > _MAX_BYTES // 8:
+        if due or len(messages) > _MAX_CALL_MESSAGES or size > _MAX_CALL_BYTES:
             return await self._send_alone(messages, due, timeout)
 
         with self._lock:

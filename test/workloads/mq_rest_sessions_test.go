@@ -68,8 +68,8 @@ func TestNumberedRequestTakesEffectOnce(t *testing.T) {
 			d.post(http.StatusCreated, "topics/orders/publish?request_number="+session+".3.3", "three")
 		}
 
-		require.Contains(t, send(http.StatusGone, session+".1.1", "acknowledged"), "session_expired")
-		require.Contains(t, send(http.StatusGone, "17.1.1", "unknown session"), "session_expired")
+		require.Contains(t, send(http.StatusConflict, session+".1.1", "acknowledged"), "session_expired")
+		require.Contains(t, send(http.StatusConflict, "17.1.1", "unknown session"), "session_expired")
 		require.Contains(t, send(http.StatusBadRequest, session+".4.4", "both", "Idempotency-Key: k"), "not both")
 		for _, number := range []string{"", "0.1.1", session, session + ".4", session + ".0.0", session + ".4.5", session + ".4.4.4", session + ".-4.4"} {
 			require.Contains(t, send(http.StatusBadRequest, number, "malformed"), "SESSION.NUMBER.OLDEST", number)

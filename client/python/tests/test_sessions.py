@@ -1,13 +1,13 @@
 """A write that is retried takes effect once, because it has a number in the client's session."""
 
 import asyncio
-import copy
 import shutil
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
+from urllib.request import Request, urlopen
 
 import pytest
 from support import PATIENCE, Connect, Proxy, eventually, make_queue, problem
@@ -19,22 +19,23 @@ SESSIONS = "/v1/system/sessions"
 LOST = b""  # as a canned response
 
 
+def parameters(proxy: Proxy, part: str) -> list[tuple[int, ...]]:
+    """Return the session, the number and the oldest unfinished number of each request."""
+    queries = [parse_qs(urlsplit(seen.path).query) for seen in proxy.requests(part)]
+    return [tuple(map(int, query["request_number"][0].split("."))) for query in queries]
+
+
 def numbers(proxy: Proxy, part: str) -> list[tuple[int, ...]]:
-    """Return the session, the number and the oldest unfinished number of each request.
-
-    Numbers have gaps, so each is replaced by its position in its session.
-    """
-
-    def parse(part: str) -> list[tuple[int, ...]]:
-        queries = [parse_qs(urlsplit(seen.path).query) for seen in proxy.requests(part)]
-        return [tuple(map(int, query["request_number"][0].split("."))) for query in queries]
-
-    used = {request[:2] for request in parse("request_number")}
+    """Like `parameters`, but with the position of each number in its session, which has gaps."""
+    used = {request[:2] for request in parameters(proxy, "request_number")}
 
     def position(session: int, number: int) -> int:
         return sum(one == session and other <= number for one, other in used)
 
-    return [(id, position(id, number), position(id, oldest)) for id, number, oldest in parse(part)]
+    return [
+        (session, position(session, number), position(session, oldest))
+        for session, number, oldest in parameters(proxy, part)
+    ]
 
 
 def opened(proxy: Proxy) -> int:
@@ -117,17 +118,14 @@ def test_expired_session_is_replaced(
     assert opened(proxy) == 2
 
 
-def test_clones_of_a_process_keep_their_writes(connect: Connect, name: str) -> None:
-    original, clone = connect(), connect()
-    original.kv.put(name, "")
-    session = copy.copy(original._core._transport._sessions.current)
-    session._unfinished = {}
-    clone._core._transport._sessions.current = session
+def test_number_of_a_clone_is_not_reused(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+    proxied.kv.put(name, "before the snapshot")
+    session, last, _ = parameters(proxy, "/kv/")[0]
+    url = f"{proxy.url}/v1/warehouse/kv/{name}?request_number={session}.{last + 1}.{last + 1}"
+    urlopen(Request(url, b"the clone", method="PUT")).close()
 
-    keys = [f"{name}/{index}" for index in range(4)]
-    for client, key in zip([original, clone, original, clone], keys, strict=True):
-        client.kv.put(key, "")
-    assert [entry.key for entry in original.kv.list(f"{name}/")] == keys
+    proxied.kv.put(name, "the original")
+    assert proxied.kv.get(name).text == "the original"
 
 
 def test_idle_session_is_not_tried(

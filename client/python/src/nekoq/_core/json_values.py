@@ -11,7 +11,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import lru_cache
 from pathlib import PurePath
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from .encoding import to_base64
@@ -20,8 +20,8 @@ from .json_paths import PartError, PartTypeError, Step, not_finite_error, secret
 
 _MAX_EXACT_FLOAT = 2**53
 _UNCHANGED = frozenset({str, int, bool, type(None)})
-
-_C = TypeVar("_C", list[Any], dict[Any, Any])
+# Each container around a part that is not plain is checked again. This bounds how often.
+_MAX_PLAIN_DEPTH = 8
 
 
 def is_record(value: object) -> bool:
@@ -64,6 +64,31 @@ def is_written_as(value: object, plain: object) -> bool:
     return bool(form == plain) and isinstance(form, bool) == isinstance(plain, bool)
 
 
+def _are_plain(values: Iterable[Any], depth: int = _MAX_PLAIN_DEPTH) -> bool:
+    """Return whether flattening would leave the values as they are."""
+    if depth == 0:
+        return False
+
+    for value in values:
+        kind = type(value)
+        if kind in _UNCHANGED:
+            continue
+
+        if kind is dict:
+            for key in value:
+                if type(key) is not str:
+                    return False
+            is_plain = _are_plain(value.values(), depth - 1)
+        elif kind is list:
+            is_plain = _are_plain(value, depth - 1)
+        else:
+            is_plain = kind is float and 0.0 < value % 1.0 < 1.0  # not whole, infinite or NaN
+
+        if not is_plain:
+            return False
+    return True
+
+
 class Flattener:
     """Flattens one value. A part without a JSON form is an error, unless it has a substitute.
 
@@ -82,35 +107,10 @@ class Flattener:
         return _method_for(kind)(self, value)
 
     def _list(self, value: list[Any]) -> list[Any]:
-        if _UNCHANGED.issuperset(map(type, value)):
-            return value
-        return self._changed_items(value, enumerate(value))
+        return value if _are_plain(value) else self._array(value)
 
     def _dict(self, value: dict[Any, Any]) -> dict[str, Any]:
-        for key in value:
-            if type(key) is not str:
-                return self._mapping(value)
-        return self._changed_items(value, value.items())
-
-    def _changed_items(self, container: _C, items: Iterable[tuple[Any, Any]]) -> _C:
-        """Return a list or dict with plain items. It is copied when the first item changes."""
-        plain = container
-        for key, item in items:
-            kind: type = type(item)
-            if kind in _UNCHANGED:
-                continue
-            if kind is float and 0.0 < item % 1.0 < 1.0:  # neither whole, nor infinite, nor NaN
-                continue
-
-            try:
-                flat = _method_for(kind)(self, item)
-            except PartError as error:
-                raise error.within(Step(container, key)) from None
-
-            if flat is not item:
-                plain = container.copy() if plain is container else plain
-                plain[key] = flat
-        return plain
+        return value if _are_plain((value,)) else self._mapping(value)
 
     def _member(self, value: Enum) -> Any:
         return self.flatten(value.value)

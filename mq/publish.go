@@ -230,8 +230,8 @@ func (s *Service) encodePublish(req *api.PublishRequest, originals []*stored.Ori
 		}
 		if size > maxBytes+allowance {
 			return nil, withMessageNumber(i, errs.New(errs.TooLarge,
-				"messages: message %d has %d bytes including its key and headers, but topic %q accepts at most %d",
-				i+1, size, req.Topic, maxBytes).
+				"messages: message %d has %d bytes including its key and headers, but %s accepts at most %d",
+				i+1, size, describeDestination(req.Topic), maxBytes).
 				With(errs.Detail{Field: "messages", Value: itoa(size), Limit: itoa(maxBytes)}))
 		}
 		total += size
@@ -243,6 +243,13 @@ func (s *Service) encodePublish(req *api.PublishRequest, originals []*stored.Ori
 			With(errs.Detail{Field: "messages", Value: itoa(total), Limit: itoa(limit)})
 	}
 	return p.Encode(), nil
+}
+
+func describeDestination(topic string) string {
+	if topology.IsDefaultExchange(topic) {
+		return "a queue"
+	}
+	return "topic " + strconv.Quote(topic)
 }
 
 // withMessageNumber adds the 1-based number of the offending message to err.

@@ -438,7 +438,7 @@ def test_enqueue_many(client: nekoq.Client, name: str) -> None:
     with pytest.raises(nekoq.InvalidArgumentError, match="key"):
         client.mq.enqueue_many(name, ["fine", nekoq.NewMessage("x", key="routed")])
     with pytest.raises(nekoq.Error, match="1000"):
-        client.mq.enqueue_many(name, [""] * 1001)
+        client.mq.enqueue_many(name, iter(str, None))  # endless
     assert len(client.mq.peek(name)) == 4
 
     client.mq.enqueue_many(name, ["later"], delay="1h")

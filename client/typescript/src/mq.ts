@@ -1,7 +1,7 @@
 import type { Supervisor } from "./background.js";
 import { type ConsumeOptions, Consumer } from "./consumer.js";
 import { checkWellFormed, type Data } from "./encoding.js";
-import { UnroutedError } from "./errors.js";
+import { InvalidArgumentError, UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
 import { type Binary, formatStrictJSON, isBinary, viewOf } from "./json.js";
 import { Merger, type Outgoing } from "./merging.js";
@@ -79,7 +79,15 @@ function encodeOne(body: unknown, options: MessageOptions & Pick<PublishOptions,
   return { messages: [encodeFields(options, options.traceparent)], bodies: [encodeFrame(body, 0)] };
 }
 
+const MAX_MESSAGES = 1000;
+
 function encodeMany(list: readonly (NewMessage | string | Binary)[], traceparent: string | undefined): Outgoing {
+  if (typeof list?.entries !== "function") throw new TypeError("messages must be an array");
+  if (list.length > MAX_MESSAGES) {
+    const detail = `messages: ${list.length} are over the limit of ${MAX_MESSAGES}; split them`;
+    throw new InvalidArgumentError("invalid_argument", detail, { status: 400, fields: [{ field: "messages" }] });
+  }
+
   const outgoing: Outgoing = { messages: [], bodies: [] };
   for (const [index, one] of list.entries()) {
     const message: NewMessage = typeof one === "string" || isBinary(one) ? { body: one } : one;

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from .._generated import Duration
+from ..errors import InvalidArgumentError
 from .consumer import MAX_BATCH, Consumer
 from .encoding import duration, to_seconds
 from .handlers import check_handler
@@ -18,10 +19,17 @@ from .transport import Transport
 from .unrouted import OnUnrouted, UnroutedReporter
 
 
-def _new_messages(messages: Iterable[object], method_for_one: str) -> Iterable[NewMessage]:
+def _new_messages(messages: Iterable[object], method_for_one: str) -> Iterator[NewMessage]:
     if isinstance(messages, str | bytes | bytearray | memoryview | Mapping):
         raise TypeError(f"messages must be a list; use {method_for_one} for one message")
-    return (one if isinstance(one, NewMessage) else NewMessage(one) for one in messages)
+
+    for index, one in enumerate(messages):
+        if index == MAX_BATCH:
+            detail = f"messages: there are more than the limit of {MAX_BATCH}; split them"
+            raise InvalidArgumentError(
+                "invalid_argument", detail, status=400, fields=[{"field": "messages"}]
+            )
+        yield one if isinstance(one, NewMessage) else NewMessage(one)
 
 
 class MQ(Inspection):

@@ -71,6 +71,21 @@ def test_retried_event_is_logged_once(proxied: nekoq.Client, proxy: Proxy, name:
     assert not proxy.lose and ids == ["1", "2"]
 
 
+def test_secret_survives_a_lost_response(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+    proxied.call("auth-user-set", {"user": name})
+    proxy.lose = ["/tokens"]
+    assert proxied.call("auth-token-create", {"user": name})["token"]
+    assert not proxy.lose
+
+
+def test_request_to_responders_is_sent_once(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+    make_queue(proxied, name)
+    proxy.lose = ["/ask"]
+    with pytest.raises(nekoq.OutcomeUnknownError):
+        proxied.call("mq-ask", {"queue": name, "text": "charge"})
+    assert len(proxy.requests("/ask")) == 1
+
+
 def test_reads_and_own_keys_need_no_session(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
     proxied.kv.get(name)
     proxied.call("warehouse-put", {"key": name}, idempotency_key=name)

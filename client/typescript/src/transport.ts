@@ -1,6 +1,6 @@
 // Requests with authentication, retries and failover.
 
-import { randomInt } from "node:crypto";
+import { randomInt, randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 
 import { type Data, decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpResponse } from "./encoding.js";
@@ -25,6 +25,12 @@ const UPKEEP = new Set<OperationName>([
   "warehouse-lease-keepalive",
   "warehouse-lease-revoke",
 ]);
+
+/** A session does not keep the secret that these return, so a retry needs the stored response. */
+const RETURNS_SECRET = new Set<OperationName>(["auth-key-create", "auth-token-create", "hosts-invite-create"]);
+
+/** A retry of these would make the responders handle the request twice. */
+const REACHES_RESPONDERS = new Set<OperationName>(["mq-ask", "mq-call"]);
 
 /** A node that has no leader, or lags far behind it, adds this header to its responses. */
 const BEHIND = "nekoq-behind";
@@ -72,6 +78,8 @@ interface Plan {
   pool?: Pool;
   /** Returns the request for each attempt after the first. */
   renew?: () => EncodedRequest;
+  /** If so, an attempt whose outcome is unknown is the last one. */
+  takesEffectEachTime?: boolean;
   write?: NumberedWrite;
 }
 
@@ -107,7 +115,8 @@ export class Transport {
 
   /** Tries the nodes in turn until one responds. All attempts of a write carry one number, or the caller's idempotency key. */
   async request<Name extends OperationName>(name: Name, input: Input<Name>, options: RequestOptions = {}): Promise<HttpResponse> {
-    const { key, numbered = true, accept, bodies, retryInput } = options;
+    const { numbered = true, accept, bodies, retryInput } = options;
+    const key = options.key ?? (RETURNS_SECRET.has(name) ? randomUUID() : undefined);
     const encode = (fields: object) => {
       const encoded = encodeRequest(name, fields, bodies);
       if (accept) encoded.headers.Accept = accept;
@@ -125,8 +134,9 @@ export class Transport {
     const pool = request.wait > 0 ? options.pollPool : usualPool;
     const renew = retryInput && (() => encode(retryInput()));
     const write = OPERATIONS[name].numbered && numbered && !hasKey ? new NumberedWrite(this.#sessions) : undefined;
+    const takesEffectEachTime = !hasKey && REACHES_RESPONDERS.has(name);
     try {
-      return await this.#retry(request, options, { authenticate: true, pool, renew, write });
+      return await this.#retry(request, options, { authenticate: true, pool, renew, write, takesEffectEachTime });
     } finally {
       write?.finish();
     }
@@ -149,7 +159,8 @@ export class Transport {
     await this.#currentNode?.exchange(request, SESSION_CLOSE_MS, {}).catch(() => undefined);
   }
 
-  async #retry(request: EncodedRequest, options: RequestOptions, { authenticate, pool, renew, write }: Plan): Promise<HttpResponse> {
+  async #retry(request: EncodedRequest, options: RequestOptions, plan: Plan): Promise<HttpResponse> {
+    const { authenticate, pool, renew, write, takesEffectEachTime } = plan;
     const { signal, unref, splitsAfter } = options;
     const timeout = milliseconds("timeout", options.timeout ?? this.settings.timeout);
     const deadline = performance.now() + timeout + request.wait;
@@ -198,6 +209,7 @@ export class Transport {
         if (!uncertain && error.code === "too_many_requests") write?.finish();
 
         const pause = backoff.next(this.#moveOn(index, error));
+        if (uncertain && takesEffectEachTime) throw unknownOutcome(error);
         if (performance.now() + pause >= deadline) throw uncertain ? unknownOutcome(error) : error;
 
         await sleep(pause, [signal, this.#closed.signal], unref);

@@ -48,6 +48,20 @@ it("publishes once despite a lost response", async ({ client, proxied, proxy, na
   assert.equal((await client.call("mq-log-read", { topic: `${name}-log` })).messages.length, 1);
 });
 
+it("returns a secret despite a lost response", async ({ proxied, proxy, name }) => {
+  await proxied.call("auth-user-set", { user: name });
+  proxy.lose = ["/tokens"];
+  assert.ok((await proxied.call("auth-token-create", { user: name })).token);
+  assert.deepEqual(proxy.lose, []);
+});
+
+it("sends a request to responders once", async ({ client, proxied, proxy, name }) => {
+  await makeQueue(client, name);
+  proxy.lose = ["/ask"];
+  await assert.rejects(proxied.call("mq-ask", { queue: name, text: "charge" }), OutcomeUnknownError);
+  assert.equal(proxy.requests("/ask").length, 1);
+});
+
 it("opens no session for reads, idempotent changes and writes with a key", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name);
   await proxied.kv.get(name);

@@ -49,6 +49,8 @@ class Call:
     """Whether it is a write that gets a number in the client's session."""
     is_preparation = False
     """Whether it is a login or opens a session, whose effects the application does not notice."""
+    takes_effect_each_time = False
+    """If so, an attempt whose outcome is unknown is the last one."""
     authenticates = True
     waits_when_throttled = True
     """If false, `too_many_requests` ends the call, unless an attempt may have taken effect."""

@@ -48,6 +48,12 @@ Members = Mapping[str, Any] | Callable[[], Mapping[str, Any]]
 # These have connections of their own, so that a burst of calls cannot cost a lease or a message.
 _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse-lease-keepalive"}
 
+# A session does not keep the secret that these return, so a retry needs the stored response.
+_RETURNS_SECRET = {"auth-key-create", "auth-token-create", "hosts-invite-create"}
+
+# A retry of these would make the responders handle the request twice.
+_REACHES_RESPONDERS = {"mq-ask", "mq-call"}
+
 # A node that has no leader, or lags far behind it, adds this header to its responses.
 _BEHIND = "nekoq-behind"
 _PROBE_SECONDS = 1
@@ -142,6 +148,8 @@ class Transport:
         self.check_fork()
         request = encode_request(operation, members() if callable(members) else members)
         headers += tracing.request_headers(operation)
+        if key is True and operation in _RETURNS_SECRET:
+            key = os.urandom(16).hex()
         if isinstance(key, str):
             if not request.accepts_key:
                 raise ValueError(f"{operation} does not accept an idempotency key")
@@ -153,6 +161,7 @@ class Transport:
 
         call = Call(request, headers, self.settings.timeout if timeout is None else timeout, slots)
         call.is_numbered = key is True and request.accepts_number
+        call.takes_effect_each_time = key is True and operation in _REACHES_RESPONDERS
         if callable(members):
             call.renew = lambda: encode_request(operation, members())
         return await self.send(call)
@@ -234,6 +243,8 @@ class Transport:
             return None
         if error.status != 429 and self._current == index:
             self._current = (index + 1) % len(groups)
+        if call.takes_effect_each_time and call.is_uncertain:
+            return None
 
         pause = backoff.next(error)
         has_other_node = len(groups) > 1 or len(groups[0].nodes) > 1

@@ -99,7 +99,7 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	}
 
 	rule := perms.Deciding(&q)
-	if r.Service == "system" && r.Kind == "session" && mayOpenSession(perms, p) {
+	if r.Service == "system" && r.Kind == "session" && mayOpenSession(perms, p, rule) {
 		return nil
 	}
 	isDenied := rule != nil && rule.Deny
@@ -126,10 +126,13 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
 }
 
-// mayOpenSession reports whether a caller gets a client session without a rule for it. The SDKs need one for any
-// write, so even a rule that denies all of the system must not take it away.
-func mayOpenSession(perms *accesstable.Rights, p *auth.Principal) bool {
-	return p.Name != auth.Anonymous || perms.AllowsAnyChange(p.Door, policy.AddressOf(p.Addr))
+// mayOpenSession reports whether a caller gets a client session although no rule allows it. The SDKs need one for any
+// write, so whoever may write keeps it, even under a rule that denies all of the system.
+func mayOpenSession(perms *accesstable.Rights, p *auth.Principal, deciding *policy.Rule) bool {
+	if deciding == nil && p.Name != auth.Anonymous {
+		return true
+	}
+	return perms.AllowsAnyChange(p.Door, policy.AddressOf(p.Addr))
 }
 
 // requireRabbitRead checks a demand that comes with the same one on the queue or topic itself, and adds only

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -154,11 +155,15 @@ func TestNameWithColons(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	n.enableAuth()
-	logIn := func(name, password string) error {
-		conn, err := dialNATS(n.app.NATSAddr().String(), nats.UserInfo(name, password))
-		if err == nil {
-			conn.Close()
-		}
+	logIn := func(name, password string) (err error) {
+		// If a busy machine needs two seconds for the password, nats.go fails at the server's first ping.
+		wait.For(t, "the login ends before the first ping", func() bool {
+			var conn *nats.Conn
+			if conn, err = dialNATS(n.app.NATSAddr().String(), nats.UserInfo(name, password)); err == nil {
+				conn.Close()
+			}
+			return err == nil || !strings.Contains(err.Error(), "got 'PING'")
+		})
 		return err
 	}
 

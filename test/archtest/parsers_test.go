@@ -47,6 +47,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{dynamicRegexp, "pipelines/internal/file", "limits.RegexpSize, when the definition is validated"},
 	{dynamicRegexp, "hosts/agent/internal/policy", "only the host's administrator writes the file"},
 	{dynamicRegexp, "deploy/module", "a tool for maintainers"},
+	{dynamicRegexp, "internal/lazyregexp", "package variables, whose patterns are in the source"},
 }
 
 func TestParsersAreBounded(t *testing.T) {

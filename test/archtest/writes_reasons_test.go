@@ -157,7 +157,7 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/auth.app.logInByDevice": retry,
 	"cmd/nekoq/internal/cli/lock.app.acquire":       retry,
 	"mq.clientSession.submitOnce":                   "the client session deduplicates the retries",
-	"client.MQ.Take":                                retry,
+	"client.MQ.take":                                retry,
 	"mq/internal/session.Manager.Join":              retry,
 	"mq/broker/internal/eventlog.createStream":      retry,
 	"services/peer.securityAdmin.changeAsLeader":    retry,

@@ -118,6 +118,9 @@ func TestDenyRulesApplyOnEveryListener(t *testing.T) {
 		if o.Demands(q)[0] == auth.LoggedIn() {
 			continue // the service checks what is stored: TestDocumentedPermissions
 		}
+		if strings.HasPrefix(o.Name, "system.session_") {
+			continue // whoever may write anything needs a client session
+		}
 		kind, _ := policy.Of(o.Demands(q)[0].Resource)
 		r := rows[kind]
 		if r == nil {

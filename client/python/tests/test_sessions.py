@@ -140,7 +140,7 @@ def test_number_of_a_clone_is_not_reused(proxied: nekoq.Client, proxy: Proxy, na
     urlopen(Request(url, b"the clone", method="PUT")).close()
 
     proxied.kv.put(name, "the original")
-    assert proxied.kv.get(name).text == "the original"
+    assert [entry.text for entry in proxied.kv.list(name)] == ["the original"]
 
 
 def test_idle_session_is_not_tried(

@@ -55,7 +55,10 @@ type source struct {
 	copier     *copier
 	follower   *follower
 	chunksTurn bool
-	nextChunk  time.Time
+	// hasJustLooked makes the rows go before the next look at the catalog. A look can change the position, and the next
+	// one may be due by the time that is stored.
+	hasJustLooked bool
+	nextChunk     time.Time
 
 	confirmed atomic.Uint64 // the LSN of the committed position
 	retained  atomic.Uint64
@@ -125,7 +128,8 @@ func (s *source) next(ctx context.Context) (records []connector.Record, err erro
 			return nil, ctx.Err()
 		case t.changed:
 			return nil, nil
-		case follows && t.untilDue(s.at.LSN) <= 0:
+		case follows && !s.hasJustLooked && t.untilDue(s.at.LSN) <= 0:
+			s.hasJustLooked = true
 			err = t.refresh(ctx, s.at)
 		case t.plan.Copying() && (!follows || !t.plan.Following):
 			records, err = s.copy(ctx)
@@ -149,6 +153,8 @@ func (s *source) next(ctx context.Context) (records []connector.Record, err erro
 
 // copy returns the next chunk, or nothing if its table is locked.
 func (s *source) copy(ctx context.Context) ([]connector.Record, error) {
+	s.hasJustLooked = false
+
 	t := s.tracker
 	table := t.tables[t.plan.Current()]
 	records, next, err := s.copier.read(ctx, table, *s.at.cursor())
@@ -208,6 +214,8 @@ func (s *source) postponeCopy(table *sourceTable, obstacle string, pause time.Du
 
 // follow returns the next changes, or none if there are none within a time.
 func (s *source) follow(ctx context.Context, patience time.Duration) ([]connector.Record, error) {
+	s.hasJustLooked = false
+
 	if s.follower == nil {
 		stream, replay, err := s.slot.stream(ctx, s.at)
 		if err != nil {

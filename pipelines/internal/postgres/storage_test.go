@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/wait"
 )
 
 const partitionedItems = `CREATE TABLE items (id int PRIMARY KEY, name text) PARTITION BY LIST (id);
@@ -279,4 +281,18 @@ func TestSourceHandlesPartitionsWithAnotherReplicaIdentity(t *testing.T) {
 	records = f.take(2)
 	require.ErrorIs(t, records[0].Err, errKeyless)
 	require.ErrorContains(t, records[1].Err, "replica identity without the primary key")
+}
+
+// In a busy database, each look at the catalog changes the position, which the runtime then stores.
+func TestSourceFollowsEvenIfALookIsDueAtEveryRead(t *testing.T) {
+	t.Parallel()
+	f := newSourceFixture(t, api.ModeFollow, partitionedItems, "items")
+	f.start()
+	f.exec("INSERT INTO items VALUES (2)")
+
+	wait.For(t, "the row arrives", func() bool {
+		f.exec("SELECT pg_current_xact_id()")
+		f.source.(*source).tracker.looked = time.Time{}
+		return len(f.read()) > 0
+	})
 }

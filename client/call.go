@@ -42,7 +42,10 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 	case operation.ReadMuch:
 		send = c.readLarge
 	case operation.Repeat:
-		if _, polls := req.(interface{ Waits() time.Duration }); !polls {
+		_, polls := req.(interface{ Waits() time.Duration })
+		if method == mqapi.CallTopic.Method || method == mqapi.Ask.Method {
+			send = c.askResponders
+		} else if !polls {
 			send = c.repeat
 		}
 	}

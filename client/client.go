@@ -288,6 +288,12 @@ func (c *Client) readLarge(ctx context.Context, m wire.Method, req []byte) ([]by
 	return r.run(ctx)
 }
 
+// askResponders is read for a request to responders, who would handle a retry a second time.
+func (c *Client) askResponders(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, takesEffectEachTime: true, avoidsBehind: true}
+	return r.run(ctx)
+}
+
 // write sends a request that changes state. It carries a request ID, so a retry takes effect only once.
 // With FailFast there is no ID, and the write is not retried once it may have taken effect.
 func (c *Client) write(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {

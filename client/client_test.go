@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	mqapi "nekoq/mq/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
@@ -154,6 +155,7 @@ func (n *fakeNode) mux() *wire.Mux {
 	})
 	unary(wire.MethodPing, func(_ context.Context, req []byte) ([]byte, error) { return req, nil })
 	unary(mRead, func(context.Context, []byte) ([]byte, error) { return []byte(n.name), nil })
+	unary(mqapi.Ask.Method, func(context.Context, []byte) ([]byte, error) { return nil, nil })
 	unary(mWrite, func(ctx context.Context, req []byte) ([]byte, error) {
 		return n.f.apply(command.RequestIDFrom(ctx), string(req))
 	})

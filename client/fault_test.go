@@ -67,6 +67,25 @@ func TestWritesApplyOnceWhileConnectionsBreak(t *testing.T) {
 	})
 }
 
+func TestRequestToRespondersIsRetriedOnlyIfItHadNoEffect(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		node := newFakeNode(t, newFakeCluster(), "a")
+		c := connect(t, Config{Timeout: 20 * time.Second}, node)
+
+		var attempts atomic.Int64
+		set(&node.before, func(wire.Method) error {
+			if attempts.Add(1) == 1 {
+				return errs.New(errs.NoLeader, "no leader is known")
+			}
+			return errs.New(errs.OutcomeUnknown, "the connection was lost")
+		})
+
+		_, err := c.MQ().Ask(t.Context(), AskMembers{Queue: "work"})
+		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+		require.EqualValues(t, 2, attempts.Load())
+	})
+}
+
 // A full session window opens another session, and a hanging write does not block the others.
 func TestSessionWindow(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

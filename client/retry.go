@@ -26,6 +26,8 @@ type retrier struct {
 	write bool
 	sess  *session
 	large bool // a read whose response may overload a server
+	// takesEffectEachTime makes an attempt whose outcome is unknown the last one.
+	takesEffectEachTime bool
 	// avoidsBehind is set for a request that any node serves alike, but better if it is current.
 	avoidsBehind bool
 
@@ -112,7 +114,7 @@ func (r *retrier) shouldRetry(ep *endpoint, err error) bool {
 	code := errs.CodeOf(err)
 	if code == errs.OutcomeUnknown {
 		r.maybeApplied = true
-		if r.large || (r.write && r.sess == nil) { // a retry could crash another server, or write twice
+		if r.large || r.takesEffectEachTime || (r.write && r.sess == nil) { // a retry could crash another server, or act twice
 			r.failed.record(ep, err)
 			return false
 		}

@@ -78,12 +78,15 @@ def test_secret_survives_a_lost_response(proxied: nekoq.Client, proxy: Proxy, na
     assert not proxy.lose
 
 
-def test_request_to_responders_is_sent_once(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:
+@pytest.mark.parametrize("verb", ["ask", "purge", "redrive"])
+def test_request_that_would_act_again_is_sent_once(
+    proxied: nekoq.Client, proxy: Proxy, name: str, verb: str
+) -> None:
     make_queue(proxied, name)
-    proxy.lose = ["/ask"]
+    proxy.lose = [f"/{verb}"]
     with pytest.raises(nekoq.OutcomeUnknownError):
-        proxied.call("mq-ask", {"queue": name, "text": "charge"})
-    assert len(proxy.requests("/ask")) == 1
+        proxied.call(f"mq-{verb}", {"queue": name})
+    assert len(proxy.requests(f"/{verb}")) == 1
 
 
 def test_reads_and_own_keys_need_no_session(proxied: nekoq.Client, proxy: Proxy, name: str) -> None:

@@ -29,8 +29,8 @@ const UPKEEP = new Set<OperationName>([
 /** A session does not keep the secret that these return, so a retry needs the stored response. */
 const RETURNS_SECRET = new Set<OperationName>(["auth-key-create", "auth-token-create", "hosts-invite-create"]);
 
-/** A retry of these would make the responders handle the request twice. */
-const REACHES_RESPONDERS = new Set<OperationName>(["mq-ask", "mq-call"]);
+/** A retry of these would reach the responders twice, or act on newer messages and count only those. */
+const SENT_ONCE = new Set<OperationName>(["mq-ask", "mq-call", "mq-dead-delete", "mq-log-purge", "mq-purge", "mq-redrive", "mq-seek"]);
 
 /** A node that has no leader, or lags far behind it, adds this header to its responses. */
 const BEHIND = "nekoq-behind";
@@ -134,7 +134,7 @@ export class Transport {
     const pool = request.wait > 0 ? options.pollPool : usualPool;
     const renew = retryInput && (() => encode(retryInput()));
     const write = OPERATIONS[name].numbered && numbered && !hasKey ? new NumberedWrite(this.#sessions) : undefined;
-    const takesEffectEachTime = !hasKey && REACHES_RESPONDERS.has(name);
+    const takesEffectEachTime = !hasKey && SENT_ONCE.has(name);
     try {
       return await this.#retry(request, options, { authenticate: true, pool, renew, write, takesEffectEachTime });
     } finally {

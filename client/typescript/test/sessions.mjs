@@ -55,11 +55,13 @@ it("returns a secret despite a lost response", async ({ proxied, proxy, name }) 
   assert.deepEqual(proxy.lose, []);
 });
 
-it("sends a request to responders once", async ({ client, proxied, proxy, name }) => {
+it("sends a request once if it would act again", async ({ client, proxied, proxy, name }) => {
   await makeQueue(client, name);
-  proxy.lose = ["/ask"];
-  await assert.rejects(proxied.call("mq-ask", { queue: name, text: "charge" }), OutcomeUnknownError);
-  assert.equal(proxy.requests("/ask").length, 1);
+  for (const verb of ["ask", "purge", "redrive"]) {
+    proxy.lose = [`/${verb}`];
+    await assert.rejects(proxied.call(`mq-${verb}`, { queue: name }), OutcomeUnknownError);
+    assert.equal(proxy.requests(`/${verb}`).length, 1);
+  }
 });
 
 it("opens no session for reads, idempotent changes and writes with a key", async ({ client, proxied, proxy, name }) => {

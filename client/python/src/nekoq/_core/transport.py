@@ -51,8 +51,16 @@ _UPKEEP = {"mq-settle", "naming-heartbeat", "scheduling-worker-poll", "warehouse
 # A session does not keep the secret that these return, so a retry needs the stored response.
 _RETURNS_SECRET = {"auth-key-create", "auth-token-create", "hosts-invite-create"}
 
-# A retry of these would make the responders handle the request twice.
-_REACHES_RESPONDERS = {"mq-ask", "mq-call"}
+# A retry of these would reach the responders twice, or act on newer messages and count only those.
+_SENT_ONCE = {
+    "mq-ask",
+    "mq-call",
+    "mq-dead-delete",
+    "mq-log-purge",
+    "mq-purge",
+    "mq-redrive",
+    "mq-seek",
+}
 
 # A node that has no leader, or lags far behind it, adds this header to its responses.
 _BEHIND = "nekoq-behind"
@@ -161,7 +169,7 @@ class Transport:
 
         call = Call(request, headers, self.settings.timeout if timeout is None else timeout, slots)
         call.is_numbered = key is True and request.accepts_number
-        call.takes_effect_each_time = key is True and operation in _REACHES_RESPONDERS
+        call.takes_effect_each_time = key is True and operation in _SENT_ONCE
         if callable(members):
             call.renew = lambda: encode_request(operation, members())
         return await self.send(call)

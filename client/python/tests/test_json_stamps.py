@@ -128,6 +128,17 @@ def test_stamp_is_the_producers(cls: Any, place: str, monkeypatch: pytest.Monkey
     assert message.json(type(value)) == value
 
 
+def test_stamp_in_a_root_models_content(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Counts(RootModel[dict[str, int]]):
+        def model_post_init(self, _: Any) -> None:
+            self.root["stamp"] = host["id"]
+
+    message = sent(Counts({"a": 5}))
+
+    monkeypatch.setitem(host, "id", 2)
+    assert message.json(Counts).root == {"a": 5, "stamp": 1}
+
+
 @pytest.mark.parametrize("cls", [*MODELS, Validated])
 def test_body_of_another_producer(cls: Any) -> None:
     received = sent({"name": "A", "stamp": 7, "Stamp": 7}).json(cls)

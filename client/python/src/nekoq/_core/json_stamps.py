@@ -52,7 +52,7 @@ def restore_stamps(value: Any, body: Any, *, is_item: bool = False) -> None:
 
     cls: type = type(value)
     if is_root_model(cls):
-        restore_stamps(value.root, body, is_item=is_item)
+        _restore_fields(value, {"root": body}, is_item)
     elif is_model(cls) or dataclasses.is_dataclass(cls):
         _restore_fields(value, body, is_item)
     elif isinstance(value, (list, tuple, deque, dict)) and len(value) == len(body):
@@ -153,6 +153,9 @@ def _stages(instance: Any, body: Any, name: str) -> Iterator[Probe]:
     yield Probe(partial(_run_hooks, instance, name), fields, name)
     for validator in field_validators(cls, name):
         yield Probe(validator, fields, name)
+
+    if is_root_model(cls):
+        return  # its wrappers get the content, and not `body`
 
     keys = [key for key, *rest in _locations(cls)[name] if not rest and key in body]
     for wrapper in wrappers(cls) if keys else ():

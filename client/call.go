@@ -42,11 +42,15 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 	case operation.ReadMuch:
 		send = c.readLarge
 	case operation.Repeat:
-		_, polls := req.(interface{ Waits() time.Duration })
-		if method == mqapi.CallTopic.Method || method == mqapi.Ask.Method {
+		switch method {
+		case mqapi.CallTopic.Method, mqapi.Ask.Method:
 			send = c.askResponders
-		} else if !polls {
-			send = c.repeat
+		case mqapi.Purge.Method, mqapi.PurgeLog.Method, mqapi.Seek.Method, mqapi.Redrive.Method, mqapi.DropDead.Method:
+			send = c.writeOnce
+		default:
+			if _, polls := req.(interface{ Waits() time.Duration }); !polls {
+				send = c.repeat
+			}
 		}
 	}
 	encoded, err := send(ctx, method, payload)

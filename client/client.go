@@ -301,6 +301,13 @@ func (c *Client) write(ctx context.Context, m wire.Method, req []byte) ([]byte, 
 	return r.runInSession(ctx)
 }
 
+// writeOnce sends a change that can have no request ID, such as a purge. It is not retried once it may have taken
+// effect, because the retry would act on newer messages too, and count only those.
+func (c *Client) writeOnce(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}, write: true}
+	return r.run(ctx)
+}
+
 // runInSession is like run, but attaches a request ID with which the servers deduplicate retries.
 func (r *retrier) runInSession(ctx context.Context) ([]byte, error) {
 	c := r.c

@@ -155,7 +155,9 @@ func (n *fakeNode) mux() *wire.Mux {
 	})
 	unary(wire.MethodPing, func(_ context.Context, req []byte) ([]byte, error) { return req, nil })
 	unary(mRead, func(context.Context, []byte) ([]byte, error) { return []byte(n.name), nil })
-	unary(mqapi.Ask.Method, func(context.Context, []byte) ([]byte, error) { return nil, nil })
+	for _, method := range []wire.Method{mqapi.Ask.Method, mqapi.Purge.Method, mqapi.Redrive.Method} {
+		unary(method, func(context.Context, []byte) ([]byte, error) { return nil, nil })
+	}
 	unary(mWrite, func(ctx context.Context, req []byte) ([]byte, error) {
 		return n.f.apply(command.RequestIDFrom(ctx), string(req))
 	})

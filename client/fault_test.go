@@ -67,23 +67,34 @@ func TestWritesApplyOnceWhileConnectionsBreak(t *testing.T) {
 	})
 }
 
-func TestRequestToRespondersIsRetriedOnlyIfItHadNoEffect(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		node := newFakeNode(t, newFakeCluster(), "a")
-		c := connect(t, Config{Timeout: 20 * time.Second}, node)
+func TestRequestThatWouldActAgainIsRetriedOnlyIfItHadNoEffect(t *testing.T) {
+	requests := map[string]func(context.Context, MQ) (any, error){
+		"ask":   func(ctx context.Context, mq MQ) (any, error) { return mq.Ask(ctx, AskMembers{Queue: "work"}) },
+		"purge": func(ctx context.Context, mq MQ) (any, error) { return mq.Purge(ctx, "work", "") },
+		"redrive": func(ctx context.Context, mq MQ) (any, error) {
+			return mq.Redrive(ctx, RedriveMessages{Queue: "work", All: true})
+		},
+	}
+	for name, request := range requests {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				node := newFakeNode(t, newFakeCluster(), "a")
+				c := connect(t, Config{Timeout: 20 * time.Second}, node)
 
-		var attempts atomic.Int64
-		set(&node.before, func(wire.Method) error {
-			if attempts.Add(1) == 1 {
-				return errs.New(errs.NoLeader, "no leader is known")
-			}
-			return errs.New(errs.OutcomeUnknown, "the connection was lost")
+				var attempts atomic.Int64
+				set(&node.before, func(wire.Method) error {
+					if attempts.Add(1) == 1 {
+						return errs.New(errs.NoLeader, "no leader is known")
+					}
+					return errs.New(errs.OutcomeUnknown, "the connection was lost")
+				})
+
+				_, err := request(t.Context(), c.MQ())
+				require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
+				require.EqualValues(t, 2, attempts.Load())
+			})
 		})
-
-		_, err := c.MQ().Ask(t.Context(), AskMembers{Queue: "work"})
-		require.Equal(t, errs.OutcomeUnknown, errs.CodeOf(err), "%v", err)
-		require.EqualValues(t, 2, attempts.Load())
-	})
+	}
 }
 
 // A full session window opens another session, and a hanging write does not block the others.

@@ -37,14 +37,21 @@ run = ["/usr/bin/seq"]
 args = ["[0-9]+"]
 `
 
+// startFleet starts the programs of the release. Cluster version 1 has none, so its fleet does nothing.
 func startFleet(c *cluster, s *scripts) *fleet {
 	f := &fleet{c: c, s: s}
+	if f.isEmpty() {
+		return f
+	}
+
 	f.enrolAgent()
 	f.authoriseRuntime()
 	f.start(s.cli, "released")
 	f.attachToParent()
 	return f
 }
+
+func (f *fleet) isEmpty() bool { return f.s.version == 1 }
 
 // nekoq runs the released command line against a node.
 func (f *fleet) nekoq(n *process.Nekoq, args ...string) string {
@@ -111,6 +118,10 @@ func (f *fleet) start(binary, label string) {
 
 // upgrade restarts the agent and the runtime with the current build.
 func (f *fleet) upgrade() {
+	if f.isEmpty() {
+		return
+	}
+
 	for _, p := range f.running {
 		p.Terminate()
 	}
@@ -120,6 +131,10 @@ func (f *fleet) upgrade() {
 // requireWork requires all stored work to run, the apps to have their first processes, and a command
 // of the parent to reach the agent. id must differ at each call.
 func (f *fleet) requireWork(n *process.Nekoq, id string) {
+	if f.isEmpty() {
+		return
+	}
+
 	f.s.vars["id"] = id
 	f.s.run(f.c.T, n, "work.txt")
 	require.Contains(f.c.T, f.nekoq(f.parent, "host", "run", "count", "3", "--all", "--deep", "--expire", "1h"), "child/web1 | 3")
